@@ -48,6 +48,17 @@ impl Genesis {
         }
         Hash::of(&bytes)
     }
+
+    /// Returns the name and value, as in the file, of each field that differs in `other`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fields_unlike(&self, other: &Self) -> Vec<String> {
+        let [own, other] = [self, other].map(|genesis| -> Map<String, Value> {
+            serde_json::from_str(&genesis.to_json().unwrap_or_default()).unwrap_or_default()
+        });
+        let unlike = own.into_iter().filter(|(name, value)| other.get(name) != Some(value));
+        unlike.map(|(name, value)| format!("{name} {value}")).collect()
+    }
 }
 
 /// The reason why a genesis is invalid.

@@ -140,7 +140,16 @@ impl Store {
         if !Rocks::exists(&options.path) {
             return Err(OpenError::NotInitialised(options.path));
         }
-        let store = Self::start(Arc::new(open_rocks(&options.path)?), options, true, STEPS, COMMAND_VERSION)?;
+        Self::start_checkpoint(Arc::new(open_rocks(&options.path)?), options, true, signed)
+    }
+
+    pub(crate) fn start_checkpoint(
+        backend: Arc<dyn Backend>,
+        options: OpenOptions,
+        on_disk: bool,
+        signed: Option<Hash>,
+    ) -> Result<Self, OpenError> {
+        let store = Self::start(backend, options, on_disk, STEPS, COMMAND_VERSION)?;
         let entries = store.unapplied()?;
         let committed = store.inner.log.lock().committed.map(|id| id.index);
         let is_committed = |entry: &Entry| {

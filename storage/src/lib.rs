@@ -31,6 +31,7 @@ mod reader;
 mod record_counter;
 mod records;
 mod recover;
+mod rehearsal;
 mod replicated;
 mod restore;
 pub mod rocks;

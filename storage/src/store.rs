@@ -284,12 +284,7 @@ impl Store {
     /// Returns an error if the store is missing, in use, corrupt, too new or from another chain, or if the
     /// device fails.
     pub fn open(options: OpenOptions) -> Result<Self, OpenError> {
-        if !Rocks::exists(&options.path) {
-            return Err(OpenError::NotInitialised(options.path));
-        }
-        if options.path.join(CHECKPOINT_MARK).exists() {
-            return Err(OpenError::Checkpoint(options.path));
-        }
+        expect_startable(&options.path)?;
         let backend = open_rocks(&options.path)?;
         Self::start(Arc::new(backend), options, true, STEPS, COMMAND_VERSION)
     }
@@ -687,6 +682,17 @@ impl Backend for ReportingBackend {
 /// Mask for the low half of a generation, which counts reopens of the backend.
 const REOPEN_MASK: u64 = u32::MAX as u64;
 
+/// Refuses a directory without a store, or with a backup's.
+pub(crate) fn expect_startable(path: &Path) -> Result<(), OpenError> {
+    if !Rocks::exists(path) {
+        return Err(OpenError::NotInitialised(path.to_owned()));
+    }
+    if path.join(CHECKPOINT_MARK).exists() {
+        return Err(OpenError::Checkpoint(path.to_owned()));
+    }
+    Ok(())
+}
+
 pub(crate) fn open_rocks(path: &Path) -> Result<Rocks, OpenError> {
     Rocks::open(path)
         .map_err(|error| if is_lock_error(&error) { OpenError::InUse(path.to_owned()) } else { error.into() })
@@ -722,11 +728,14 @@ fn migrate_and_verify(
     let found: IdentityRecord = decode("identity", &bytes)?;
     let wanted = &options.genesis;
     if found.genesis.hash() != wanted.hash() || options.chain_id != found.genesis.chain_id {
-        let name =
-            |chain_id: &str, genesis: &Genesis| format!("chain {chain_id:?} (genesis {})", genesis.hash());
+        let name = |chain_id: &str, genesis: &Genesis, other: &Genesis| {
+            let mut parts = vec![format!("genesis {}", genesis.hash())];
+            parts.extend(genesis.fields_unlike(other));
+            format!("chain {chain_id:?} ({})", parts.join(", "))
+        };
         return Err(OpenError::OtherChain {
-            found: name(&found.genesis.chain_id, &found.genesis),
-            wanted: name(&options.chain_id, wanted),
+            found: name(&found.genesis.chain_id, &found.genesis, wanted),
+            wanted: name(&options.chain_id, wanted, &found.genesis),
         });
     }
     Ok(found)

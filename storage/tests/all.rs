@@ -12,6 +12,7 @@ mod log;
 mod opening;
 mod openraft_suite;
 mod recover;
+mod rehearsal;
 mod settings;
 mod signers;
 mod synced;

@@ -112,7 +112,14 @@ pub trait App: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Checks the app's other settings and files for `baton config check`, without changing anything.
+    /// Returns whether [`App::open`] changes nothing but [`Site::store`], and works beside a running node. Checks such
+    /// as `baton config check` then call it, on a store that keeps its writes in memory.
+    fn opens_without_effects(&self) -> bool {
+        self.keeps_state_in_store()
+    }
+
+    /// Checks or describes the app's files for `baton config check`, without changing anything. An app that
+    /// [opens without effects](App::opens_without_effects) need not repeat the checks of `open`.
     ///
     /// # Errors
     ///

@@ -35,7 +35,7 @@ use crate::home::Home;
 use crate::p2p;
 
 /// Maximum size of key input, in bytes. A private key in hex has only 128 digits.
-const LIMIT: u64 = 4096;
+pub(crate) const LIMIT: u64 = 4096;
 
 /// The reason why a key command failed.
 #[derive(Debug, thiserror::Error)]

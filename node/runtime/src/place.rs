@@ -1,5 +1,8 @@
 //! Locates the home directory of a command, and gives access to the files of a stopped node.
 
+#[doc(hidden)]
+pub mod republished;
+
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -129,7 +132,8 @@ impl StoppedNode {
     ///
     /// Returns an error if the genesis is missing or invalid.
     pub fn genesis(&self) -> Result<Genesis, ExitError> {
-        Ok(genesis::load(&self.files.genesis())?)
+        let file = genesis::load(&self.files.genesis())?;
+        Ok(republished::in_force(file, &self.files.store(), &self.files, &self.settings))
     }
 
     /// Returns the path of the passphrase file.

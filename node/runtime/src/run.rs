@@ -17,7 +17,10 @@ mod full;
 mod join_gate;
 mod members;
 mod newcomer;
+mod opening;
 mod ports;
+#[doc(hidden)]
+pub mod rehearsal;
 mod resources;
 mod roster;
 mod settings;
@@ -33,18 +36,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::{Actor, Addr};
-use baton_actors::availability::da::celestia::Celestia;
-use baton_actors::availability::da::{self, DaLayer};
+use baton_actors::availability::da::DaLayer;
 use baton_actors::leadership::tip_verifier;
 use baton_actors::signing::signer;
 use baton_actors::signing::signer::guard::Progress;
 use baton_actors::support::journal::Journal;
-use baton_actors::world::{Clock, World};
 use baton_messages::control::Principal;
-use baton_messages::types::{Hash, Height};
-use baton_storage::{Reader, Store};
+use baton_storage::Reader;
 use control::ControlPort;
 use newcomer::Newcomer;
+use opening::{Member, OpenHome, Role};
 use ports::Servers;
 use resources::{Resources, Running};
 use settings::settings;
@@ -55,19 +56,15 @@ use tracing::{error, info};
 use crate::admin::answer::{AdminService, Timeouts};
 use crate::admin::routing::Control;
 use crate::app::Intake;
-use crate::clock::SystemClock;
 use crate::config::Config;
-use crate::config::celestia::celestia_config;
-use crate::config::rules::TX_FRAME;
 use crate::exit::{self, ExitCode, ExitError};
 use crate::kv_http::PostBatcher;
 use crate::kv_http::pool::PoolIntake;
-use crate::place::open_options;
 use crate::rpc::{self, Limits};
-use crate::start::{self, Start};
+use crate::start::{Mode, Start};
 use crate::status::{self, Board};
 use crate::wiring::{Node, Parts, Threads, Wiring};
-use crate::{admin, cluster, failpoints, import, logging, metrics, namespaces, p2p};
+use crate::{admin, cluster, failpoints, logging, metrics, namespaces};
 
 /// Runs the node until it receives a signal or a stop command.
 ///
@@ -89,10 +86,13 @@ pub fn run(start: Start) -> Result<(), ExitError> {
     };
     let system = actix_rt::System::with_tokio_rt(runtime);
     let node = Box::pin(async move {
-        if start.config.node.aggregator && !catch_up::is_due(&start)? {
-            return serve(start).await.map(|()| false);
+        let limits = Limits::default().within(rpc::serve::raise_open_files());
+        let signals = Signals::listen()?;
+        let (home, newcomer, role) = opening::open(start, &Mode::Real).await?;
+        match role {
+            Role::Member(member) => serve(home, newcomer, member, limits, signals).await.map(|()| false),
+            Role::Follower(follower) => full::serve(home, newcomer, follower, limits, signals).await,
         }
-        full::serve(start).await
     });
     // The future of `block_on` is polled whenever any actor wakes, and a task only for its own events.
     let ended = system.block_on(async { actix_rt::spawn(node).await.expect("a panic ends the process") });
@@ -123,34 +123,19 @@ fn fail_stop_on_panic() {
 }
 
 /// Runs a cluster member, which may be the only member.
-async fn serve(start: Start) -> Result<(), ExitError> {
-    let Start { mut config, genesis, mut keys } = start;
-    let (limits, signals) = (Limits::default().within(rpc::serve::raise_open_files()), Signals::listen()?);
-    p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
-    let has_engine = !config.raft.witness;
-    let accounts = da::accounts::Metrics::default();
-    let da = if has_engine {
-        Some(Celestia::counted(celestia_config(&config)?, accounts.clone()).map_err(ExitError::config)?)
-    } else {
-        None
-    };
-    if let Some(da) = &da {
-        blob_limit::apply(&mut config, da).await;
-    }
+async fn serve(
+    home: OpenHome,
+    newcomer: Newcomer,
+    member: Member,
+    limits: Limits,
+    signals: Signals,
+) -> Result<(), ExitError> {
+    let Member { keys, da, accounts, begins_after } = member;
     let da = da.map(Rc::new);
-    let store = Store::open(open_options(&config.files, &genesis))?;
-    let begins_after = check_store(&store, &config).await?;
-    store.begin_roster(crate::config::cluster::first_roster(&config.settings)?)?;
-    failpoints::pass("node.store_opened");
-    let mut newcomer = Newcomer::member(&config, &genesis, &store)?;
-    newcomer.compare().await?;
-
-    let clock: Arc<dyn Clock> = Arc::new(SystemClock(failpoints::clock_offset()));
-    let world = World::bounded(clock, seed(), config.node.max_clock_drift);
-    let signer = signing::register(&config, &store, &mut keys).await?;
+    let (store, world) = (home.store.clone(), home.world.clone());
+    let has_engine = !home.config.raft.witness;
     let has_external_key = keys.iter().any(|key| key.is_external());
-    let opened = Resources::open(config, genesis, store.clone(), signer, world.clone(), limits, false);
-    let (mut outside, for_actors) = opened.await?;
+    let (mut outside, for_actors) = Resources::open(home, limits).await?;
     let (config, journal) = (outside.config.clone(), outside.journal.clone());
     let signer_metrics = signer::Metrics::default();
     signer_metrics.register(outside.registry.registry());
@@ -298,23 +283,6 @@ async fn serve(start: Start) -> Result<(), ExitError> {
     ended
 }
 
-/// Checks that this node may produce blocks on the store. If `baton import` took the chain over from ev-node,
-/// returns the last imported block.
-async fn check_store(store: &Store, config: &Config) -> Result<Option<(Height, Hash)>, ExitError> {
-    check_queue(store, config.max_block_bytes)?;
-    if !config.raft.witness {
-        namespaces::check(store, namespaces::Role::Sequencer, namespaces::configured(&config.settings))
-            .await?;
-    }
-    let (identity, reader) = (store.identity(), store.reader());
-    info!(chain = %identity.chain_id, storage = %identity.storage, boot = identity.boot,
-        tip = reader.tip().height.0, "opened the store");
-    let begins = import::begins_at(&config.files, &reader, config.da.forced_namespace.is_some())?;
-    start::check_produces(store)?;
-    start::check_first(config, reader.membership().membership().voter_ids().next().is_some())?;
-    Ok(begins.map(|finished| (finished.height, finished.hash)))
-}
-
 fn connect_journal(setup: &mut tip_verifier::Setup, journal: &Addr<Journal>) {
     setup.forks = Some(journal.clone().recipient());
     let user = Principal::Local { uid: rustix::process::geteuid().as_raw(), pid: None };
@@ -395,25 +363,6 @@ fn intake(node: &Node, has_pool: bool, condition: &rpc::Condition) -> Intake {
     }
 }
 
-/// Refuses to start a single sequencer if a queued transaction no longer fits into a block, so that the operator can
-/// still have it mined. A cluster needs its member, and the leader's limit decides there.
-fn check_queue(store: &Store, max_block_bytes: usize) -> Result<(), ExitError> {
-    if store.reader().has_other_members() {
-        return Ok(());
-    }
-    let room = max_block_bytes.saturating_sub(TX_FRAME);
-    let largest = store.queue().load()?.into_iter().map(|(_, tx)| tx.0.len()).max().unwrap_or(0);
-    if largest > room {
-        Err(ExitError::config(format!(
-            "the queue has an accepted transaction of {largest} bytes, but block.max_bytes {max_block_bytes} allows only \
-             {room}: set block.max_bytes to at least {} until a block includes it",
-            largest + TX_FRAME
-        )))
-    } else {
-        Ok(())
-    }
-}
-
 /// Reads the chain's progress from the store, for the signer's first check of the guard.
 ///
 /// After a crash, the store may be behind the guard until Raft has reapplied its log. The signer then refuses
@@ -435,31 +384,4 @@ fn progress(reader: &Reader) -> Result<Progress, ExitError> {
         height = height.previous();
     }
     Ok(Progress { last_block, last_signed: None })
-}
-
-/// Returns the random seed for this run.
-#[allow(clippy::disallowed_methods)] // The only place that reads entropy.
-fn seed() -> u64 {
-    rand::random()
-}
-
-#[cfg(test)]
-mod tests {
-    use baton_messages::types::Tx;
-    use baton_storage::memory::{Disk, options};
-    use bytes::Bytes;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn startup_fails_while_a_queued_transaction_fits_no_block() {
-        let store =
-            Store::create_in_memory(&Disk::new(), options("chain"), uuid::Uuid::from_u128(1)).unwrap();
-        assert!(check_queue(&store, 0).is_ok(), "nothing waits");
-        store.queue().append(vec![Tx(Bytes::from(vec![7; 1000]))], Height(0)).await.unwrap();
-        assert!(check_queue(&store, 1000 + TX_FRAME).is_ok());
-        let refused = check_queue(&store, 999 + TX_FRAME).unwrap_err();
-        assert!(refused.to_string().contains("1016"), "{refused}");
-        assert_eq!(refused.code, crate::exit::ExitCode::Config);
-    }
 }

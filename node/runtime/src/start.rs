@@ -6,6 +6,7 @@ pub mod assumed;
 use std::path::Path;
 use std::sync::Arc;
 
+use baton_actors::availability::da::accounts;
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::signing::signer::key::Key;
 use baton_actors::signing::signer::key_file::{KeyFileError, Passphrase};
@@ -25,7 +26,7 @@ use crate::exit::ExitError;
 use crate::keys::Keyring;
 use crate::place::NodeArgs;
 use crate::place::{home, home_to_write};
-use crate::{failpoints, genesis, keys};
+use crate::{failpoints, keys};
 
 /// The reason why a node must not produce blocks, although it is configured as a sequencer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -58,6 +59,21 @@ impl From<NoProducer> for ExitError {
     }
 }
 
+/// The purpose of a run through the steps of a start.
+pub(crate) enum Mode {
+    Real,
+    /// A check of a home. It changes no file, and contacts no other node.
+    Rehearsal,
+    /// A check of a backup, with the store that its restore would make.
+    RehearsedRestore(Store),
+}
+
+impl Mode {
+    pub(crate) const fn is_real(&self) -> bool {
+        matches!(self, Self::Real)
+    }
+}
+
 /// The validated inputs for starting a node. The store, the guard and the ports are not open yet.
 pub struct Start {
     pub config: Config,
@@ -75,7 +91,7 @@ baton_ports::debug_with!(Start { config, genesis });
 /// Returns an error with exit code 78 if an input is invalid, or 75 if a certificate is not valid yet.
 pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
     let root = home(args.home.as_deref())?;
-    let (mut config, warnings) = Config::load(&root, &args.flags, &Env::of_process())?;
+    let (config, warnings) = Config::load(&root, &args.flags, &Env::of_process())?;
     let enable_spans = crate::traces::start(&config)?;
     for warning in warnings {
         warn!("{warning}");
@@ -87,27 +103,40 @@ pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
     if let Some(kind) = config.settings.inferred_engine() {
         warn!(kind = %kind.value, reason = %kind.source, "assuming engine.kind: set it in evnode.yaml, so that other commands use it too");
     }
+    let start = read_inputs(config, &Mode::Real)?;
+    enable_spans(&start.genesis.chain_id);
+    Ok(start)
+}
+
+/// Validates the settings and certificates, and reads the genesis and the keys.
+pub(crate) fn read_inputs(mut config: Config, mode: &Mode) -> Result<Start, ExitError> {
     config.check_start()?;
-    check_certificates(&config)?;
-    config.raft.record.check()?;
+    check_credentials(&config)?;
     if let Some(warning) = config.raft.record.warning() {
         warn!("{warning}");
     }
     let genesis = assumed::load_genesis(&mut config)?;
-    let files = &config.files;
-    enable_spans(&genesis.chain_id);
-    if config.raft.witness || !config.node.aggregator {
-        return Ok(Start { config, genesis, keys: vec![] });
+    let has_keys = config.node.aggregator && !config.raft.witness;
+    let keys = if has_keys { open_keys(&config, &genesis, mode)? } else { vec![] };
+    Ok(Start { config, genesis, keys })
+}
+
+fn open_keys(config: &Config, genesis: &Genesis, mode: &Mode) -> Result<Vec<Box<dyn Key>>, ExitError> {
+    let ring = Keyring::of(&config.files, &config.settings)?;
+    ring.check(genesis)?;
+    let passphrase_file = if ring.needs_passphrase() { config.passphrase_file.as_deref() } else { None };
+    // Stdin can be read only once, and a start that follows the check needs it.
+    if !mode.is_real() && passphrase_file == Some(Path::new("-")) {
+        return ring.external().map(|entry| entry.open(None)).collect();
     }
-    let ring = Keyring::of(files, &config.settings)?;
-    ring.check(&genesis)?;
-    let passphrase_file = config.passphrase_file.as_deref().filter(|_| ring.needs_passphrase());
     let keys = ring.open_with(passphrase_file.map(read_passphrase).transpose()?.as_ref())?;
-    ring.remember()?;
+    if mode.is_real() {
+        ring.remember()?;
+    }
     for leftover in ring.leftovers() {
         warn!("{leftover}: delete it and its copies once the node's signer works");
     }
-    Ok(Start { config, genesis, keys })
+    Ok(keys)
 }
 
 /// Reads the passphrase. `contrib/baton.service` provides an empty credential in place of a missing file.
@@ -163,40 +192,36 @@ pub fn access_warning(config: &Config) -> Option<String> {
 /// Returns the error with which `baton start` would fail.
 #[doc(hidden)]
 pub fn check_services(config: &Config) -> Result<(), ExitError> {
+    check_credentials(config)?;
+    clients(config, accounts::Metrics::default()).map(drop)
+}
+
+fn check_credentials(config: &Config) -> Result<(), ExitError> {
     check_certificates(config)?;
     config.raft.record.check()?;
-    crate::p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
-    crate::archive::open(&config.settings)?;
-    if !config.raft.witness && !config.da.address.is_empty() {
-        Celestia::new(crate::config::celestia::celestia_config(config)?).map_err(ExitError::config)?;
-    }
     Ok(())
 }
 
-/// Runs the checks of `prepare` for `baton config check`, without decrypting the key.
+/// Validates the settings of peers and archive, and returns the node's DA client. Sends no request.
+pub(crate) fn clients(config: &Config, accounts: accounts::Metrics) -> Result<Option<Celestia>, ExitError> {
+    crate::p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
+    crate::archive::open(&config.settings)?;
+    if config.raft.witness || config.da.address.is_empty() {
+        return Ok(None);
+    }
+    let settings = crate::config::celestia::celestia_config(config)?;
+    Celestia::counted(settings, accounts).map(Some).map_err(ExitError::config)
+}
+
+/// Runs the part of a start that precedes the store. Changes no file, and reads no passphrase from stdin.
 ///
 /// # Errors
 ///
 /// Returns the error with which `baton start` would fail.
 pub fn check(config: &Config) -> Result<Genesis, ExitError> {
-    config.check_start()?;
-    check_services(config)?;
-    let files = &config.files;
-    let genesis = genesis::load(&files.genesis())?;
-    if config.raft.witness || !config.node.aggregator {
-        return Ok(genesis);
-    }
-    let ring = Keyring::of(files, &config.settings)?;
-    ring.check(&genesis)?;
-    ring.external().try_for_each(|entry| entry.open(None).map(drop))?;
-    // Do not check a passphrase on stdin. Stdin can be read only once, and `baton start` still needs to read
-    // the passphrase.
-    if let Some(file) =
-        config.passphrase_file.as_deref().filter(|file| ring.needs_passphrase() && *file != Path::new("-"))
-    {
-        read_passphrase(file)?;
-    }
-    Ok(genesis)
+    let start = read_inputs(config.clone(), &Mode::Rehearsal)?;
+    clients(config, accounts::Metrics::default())?;
+    Ok(start.genesis)
 }
 
 /// Checks that the node may produce blocks on this store.

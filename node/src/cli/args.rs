@@ -260,7 +260,7 @@ pub struct ConfigArgs {
 pub enum ConfigCommand {
     /// Print every value and its source, without secrets.
     Show(Box<NodeArgs>),
-    /// Check configuration, genesis and key files like `baton start`, without opening the store or ports.
+    /// Open settings, genesis, keys, store and engine as `baton start` does, and change nothing.
     Check(Box<NodeArgs>),
     /// Print the documentation of all settings, as in docs/reference/config.md.
     Reference,

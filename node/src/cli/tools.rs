@@ -25,8 +25,7 @@ use crate::{keys, store_tool};
 ///
 /// # Errors
 ///
-/// Returns an error if the configuration is invalid. `config check` also fails on an invalid genesis or key
-/// file.
+/// Returns an error if the configuration is invalid. `config check` also fails wherever a start would refuse the home.
 pub fn config(command: ConfigCommand) -> Result<(), ExitError> {
     match command {
         ConfigCommand::Reference => print(&reference::page()),

@@ -1,55 +1,36 @@
-//! `baton config check`: runs the startup checks without binding a port or changing the store.
+//! `baton config check`: runs a start up to its first lasting effect.
 
 use baton_messages::genesis::Genesis;
-use baton_storage::OpenError;
-use baton_storage::rocks::Rocks;
+use baton_runtime::run::rehearsal::{self, Rehearsed};
 
-use crate::app;
 use crate::config::{Config, table};
 use crate::exit::ExitError;
 use crate::logging::note;
-use crate::namespaces::{self, Role};
-use crate::{keys, start, this_thread};
+use crate::profile::Role;
+use crate::{app, genesis, start, this_thread};
 
-/// Runs all startup checks, except whether the passphrase decrypts the key.
+/// Opens keys, store and engine as a start does, but changes no file and reads no passphrase from stdin.
 ///
 /// # Errors
 ///
 /// Returns the error, including the exit code, with which `baton start` would fail.
 pub fn check(config: &Config) -> Result<Genesis, ExitError> {
-    let genesis = start::check(config)?;
-    if let Some(doubt) = start::access_warning(config) {
-        note(&format!("warning: {doubt}"));
+    Ok(rehearse(config)?.genesis)
+}
+
+/// Like [`check`], with all findings.
+pub(crate) fn rehearse(config: &Config) -> Result<Rehearsed, ExitError> {
+    let rehearsed = rehearsal::of_home(config)?;
+    for warning in start::access_warning(config).into_iter().chain(genesis::repeats(&config.files.genesis()))
+    {
+        note(&format!("warning: {warning}"));
     }
-    let files = &config.files;
-    // A missing p2p key is not an error, because startup generates one.
-    if !config.p2p.listen_address.is_empty() && files.node_key().exists() {
-        keys::node_key(files)?;
+    if Role::of(config).has_engine()
+        && let Some(app) = app::find(&config.settings.value(table::ENGINE_KIND))
+    {
+        app.check_home(&config.files, &config.settings)?;
     }
-    crate::genesis::repeats(&files.genesis()).iter().for_each(|repeat| note(&format!("warning: {repeat}")));
-    let has_store = Rocks::exists(&files.store());
-    if !has_store && !start::assumed::creates_store(config) {
-        return Err(OpenError::NotInitialised(files.store()).into());
-    }
-    let has_engine = !config.raft.witness && !config.node.light;
-    if let Some(app) = app::find(&config.settings.value(table::ENGINE_KIND)).filter(|_| has_engine) {
-        app.check_home(files, &config.settings)?;
-    }
-    let uses_da = !config.raft.witness && (config.node.aggregator || !config.da.address.is_empty());
-    if uses_da && has_store {
-        let role = if config.node.aggregator { Role::Sequencer } else { Role::FullNode };
-        let now = namespaces::configured(&config.settings);
-        namespaces::check_stored(&files.store(), role, now, genesis.initial_height)?;
-    }
-    // `check_first` stops a node that should join a cluster from forming one alone. The check applies only to
-    // a node that has not joined yet. Membership is recorded in the store, but this command does not read
-    // that record. It uses the file `lives.json` instead, which lists the other members that the node has
-    // seen. A node without that file cannot have joined a cluster.
-    let never_joined = files.member_mark().exists() && !files.lives().exists();
-    if config.node.aggregator && never_joined {
-        start::check_first(config, false)?;
-    }
-    Ok(genesis)
+    Ok(rehearsed)
 }
 
 /// Reports on standard error whether this node can read and write its vote record, if it has one.

@@ -29,9 +29,9 @@ use self::finding::{Finding, Level, Report};
 use crate::config::{Config, Env, config_file};
 use crate::exit::ExitError;
 use crate::logging::print;
-use crate::place::{self, NodeArgs};
+use crate::place::{self, NodeArgs, StoppedNode};
 use crate::rpc::Limits;
-use crate::{genesis, this_thread};
+use crate::this_thread;
 
 /// Limit of open files below which the store and the connections to other nodes may run out of them.
 const MIN_OPEN_FILES: u64 = 1024;
@@ -97,7 +97,8 @@ fn load(root: &Path, args: &NodeArgs) -> Result<(Config, Vec<Finding>), Finding>
 fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
     let mut findings = home::check(config);
     findings.extend(disk::check(config));
-    let genesis = genesis::load(&config.files.genesis()).ok();
+    let genesis =
+        StoppedNode { files: config.files.clone(), settings: config.settings.clone() }.genesis().ok();
     let runtime = this_thread()?;
     let (ports, peers, da, engine) = runtime.block_on(async {
         // The ports are released first, because a peer's address may lead to this machine.

@@ -179,9 +179,8 @@ impl App for EngineApi {
         false
     }
 
-    fn check_home(&self, files: &Home, settings: &Settings) -> Result<(), ExitError> {
-        address(settings, &config(files, settings)?.eth_url)?;
-        super::eth_server::config(settings).map(drop)
+    fn opens_without_effects(&self) -> bool {
+        true
     }
 
     fn listen_address(&self, settings: &Settings) -> Option<(&'static str, String)> {
@@ -189,7 +188,7 @@ impl App for EngineApi {
     }
 
     fn probe<'a>(&self, files: &'a Home, settings: &'a Settings) -> Option<EngineProbe<'a>> {
-        // `check_home` reports invalid settings.
+        // `open` reports invalid settings.
         Some(Box::pin(probe(config(files, settings).ok()?)))
     }
 

@@ -50,8 +50,7 @@ impl App for EvmApp {
     }
 
     fn check_home(&self, files: &Home, settings: &Settings) -> Result<(), ExitError> {
-        genesis::check(&genesis::path(files, settings), settings)?;
-        super::eth_server::config(settings).map(drop)
+        genesis::describe(&genesis::path(files, settings), settings)
     }
 
     fn listen_address(&self, settings: &Settings) -> Option<(&'static str, String)> {

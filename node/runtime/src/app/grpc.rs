@@ -76,6 +76,10 @@ impl App for GrpcEngine {
         false
     }
 
+    fn opens_without_effects(&self) -> bool {
+        true
+    }
+
     fn probe<'a>(&self, _: &'a Home, settings: &'a Settings) -> Option<EngineProbe<'a>> {
         let (address, within) = (address(settings).ok()?, settings.value(table::ENGINE_CALL_TIMEOUT));
         Some(Box::pin(async move {

@@ -14,6 +14,7 @@ use crate::config::{Config, table};
 use crate::exit::ExitError;
 use crate::following::ReadArchive;
 use crate::namespaces::signpost;
+use crate::start::Mode;
 
 /// Free space, in multiples of `disk.min_free`, below which pruning stops waiting for the archive. Snapshots need two,
 /// and the store needs room to free any.
@@ -48,10 +49,16 @@ pub(super) fn writing(resources: &mut Resources) -> Result<Option<Setup>, ExitEr
 }
 
 /// Returns the archive of a node that follows the chain. Lowers `snapshot.join_blocks` if its next block is gone there.
-pub(super) async fn reading(config: &mut Config, store: &Store) -> Result<Option<ReadArchive>, ExitError> {
+pub(super) async fn reading(
+    config: &mut Config,
+    store: &Store,
+    mode: &Mode,
+) -> Result<Option<ReadArchive>, ExitError> {
     let Some(archive) = archive::open(&config.settings)? else { return Ok(None) };
     let (archive, reader) = (archive::pinned(archive, &config.files)?, store.reader());
-    if let Ok(Ok(head)) = timeout(START_WITHIN, archive.head()).await {
+    if mode.is_real()
+        && let Ok(Ok(head)) = timeout(START_WITHIN, archive.head()).await
+    {
         let head = head.of(reader.genesis()).map_err(archive::failed)?;
         if head.first > reader.next_height() {
             config.snapshot.join_blocks =

@@ -20,8 +20,6 @@ use crate::config::Config;
 use crate::exit::ExitError;
 use crate::following::FullNode;
 use crate::import::record::{Finished, Record};
-use crate::place::open_options;
-use crate::start::Start;
 
 /// Number of block times without a new block after which the chain counts as idle. The wait is at least
 /// `MIN_IDLE_TIME`.
@@ -39,20 +37,17 @@ type CaughtUp = (Finished, Option<ForcedPosition>);
 ///
 /// # Errors
 ///
-/// Returns an error if the store or the import record cannot be read.
-pub(super) fn is_due(start: &Start) -> Result<bool, ExitError> {
-    let config = &start.config;
+/// Returns an error if the import record cannot be read.
+pub(super) fn is_due(config: &Config, store: &Store) -> Result<bool, ExitError> {
     let imports = Record::read(&config.files)?.is_some_and(|record| record.finished.is_none());
     if config.node.catch_up.is_none() || imports {
         return Ok(false);
     }
-    let store = Store::open(open_options(&config.files, &start.genesis))?;
     let reader = store.reader();
     let belongs = store.cluster().is_some()
         || reader.applied().is_some()
         || reader.last_log().is_some()
         || reader.membership().membership().voter_ids().next().is_some();
-    store.close();
     Ok(!belongs)
 }
 

@@ -1,71 +1,52 @@
 //! `baton start` for a node that follows a chain: runs it from a validated configuration to a clean exit.
 
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Actor;
-use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da::{self, DaLayer};
 use baton_actors::execution::engine;
 use baton_actors::execution::syncer::follow::forced;
 use baton_actors::execution::syncer::{self, follow};
 use baton_actors::following::{da_retriever, peer_sync};
-use baton_actors::world::{Clock, World};
-use baton_messages::chain::Signer;
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
-use baton_messages::types::{DaHeight, Height};
-use baton_storage::{FollowError, Store};
+use baton_messages::types::DaHeight;
 use tokio::sync::Notify;
 use tracing::info;
 
 use super::branch::Branch;
 use super::newcomer::Newcomer;
+use super::opening::{Follower, OpenHome, cannot_follow};
 use super::ports::Servers;
 use super::resources::{Resources, Running};
 use super::settings::largest_forced;
 use super::shutdown::{Alarm, Signals, close, stop};
-use super::{bind_admin, catch_up, seed};
+use super::{bind_admin, catch_up};
+use crate::admin;
 use crate::app::Intake;
-use crate::clock::SystemClock;
-use crate::config::celestia::celestia_config;
 use crate::config::{Config, table};
 use crate::exit::ExitError;
 use crate::following::{self, Following, NoIntake};
-use crate::namespaces::{self, Role};
-use crate::place::open_options;
 use crate::rpc::{self, Limits};
-use crate::start::{Start, assumed};
 use crate::status::following as board;
 use crate::wiring::Threads;
-use crate::{admin, failpoints, p2p};
 
 /// Follows the chain until the node stops.
 ///
 /// A sequencer that has lost its store also follows the chain, until it has caught up. In that case this
 /// function returns `true`, and the node must restart to produce blocks.
-pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
-    let Start { mut config, genesis, .. } = start;
-    let (limits, mut signals) =
-        (Limits::default().within(rpc::serve::raise_open_files()), Signals::listen()?);
-    p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
-    let mode = if config.node.aggregator { "catch-up" } else { config.node.mode() };
-    let da = if config.da.address.is_empty() {
-        None
-    } else {
-        Some(Celestia::new(celestia_config(&config)?).map_err(ExitError::config)?)
-    };
-    let options = open_options(&config.files, &genesis);
-    let store = if assumed::creates_store(&config) {
-        Store::create(options, uuid::Uuid::new_v4())?
-    } else {
-        Store::open(options)?
-    };
-    if da.is_some() {
-        let role = if config.node.aggregator { Role::Sequencer } else { Role::FullNode };
-        namespaces::check(&store, role, namespaces::configured(&config.settings)).await?;
-    }
+pub(super) async fn serve(
+    home: OpenHome,
+    newcomer: Newcomer,
+    follower: Follower,
+    limits: Limits,
+    mut signals: Signals,
+) -> Result<bool, ExitError> {
+    let Follower { da, archive } = follower;
+    let (config, genesis) = (home.config.clone(), home.genesis.clone());
+    let (store, world) = (home.store.clone(), home.world.clone());
+    let (mode, catches_up) = (Follower::mode(&config), config.node.aggregator);
     let da: Option<Rc<dyn DaLayer>> = match (da, config.settings.trusted_block()?) {
         (Some(da), Some(trusted)) => {
             let namespace = Namespace::of(&config.settings.value(table::DA_NAMESPACE));
@@ -76,26 +57,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
         }
         (da, _) => da.map(|da| Rc::new(da) as _),
     };
-    let identity = store.identity();
-    info!(chain = %identity.chain_id, storage = %identity.storage, boot = identity.boot,
-        tip = store.reader().tip().height.0, mode, "opened the store to follow the chain");
-    failpoints::pass("node.store_opened");
-    let mut newcomer = Newcomer::follower(&config, &genesis, &store)?;
-    if let Some(snapshot) = newcomer.compare().await? {
-        // The blocks below this snapshot are gone, so it is worth a download however low it is.
-        config.snapshot.join_blocks = config.snapshot.join_blocks.min(snapshot.0);
-    }
-
-    let clock: Arc<dyn Clock> = Arc::new(SystemClock(failpoints::clock_offset()));
-    let world = World::bounded(clock, seed(), config.node.max_clock_drift);
-    let (signer, catches_up) = (signer(&store, &genesis), config.node.aggregator);
-    let archive = super::archive::reading(&mut config, &store).await?;
-    // Only an archive has what a takeover needs beside a snapshot. A backup's queue is checked against every later block.
-    let needs_every_block = catches_up && (archive.is_none() || store.restore_point()?.height > Height(0));
-    let opened =
-        Resources::open(config, genesis, store.clone(), signer, world.clone(), limits, needs_every_block);
-    let (mut outside, for_actors) = opened.await?;
-    let (config, genesis) = (outside.config.clone(), outside.genesis.clone());
+    let (mut outside, for_actors) = Resources::open(home, limits).await?;
     let (alarm, alarmed) = Alarm::new();
     let following = Following {
         settings: following::Settings { p2p: for_actors.network_config, ..settings(&config, &genesis) },
@@ -126,10 +88,7 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
         "wait" => following::OnOmission::Wait,
         _ => following::OnOmission::Stop,
     };
-    let node = following.start_reading(on_omission, archive).await.map_err(|error| match error {
-        FollowError::HasLog | FollowError::HeadersOnly | FollowError::WholeBlocks => ExitError::config(error),
-        FollowError::Store(error) => ExitError::from(error),
-    })?;
+    let node = following.start_reading(on_omission, archive).await.map_err(cannot_follow)?;
 
     let board = board::Config {
         reply_within: Duration::from_millis(500),
@@ -194,15 +153,6 @@ pub(super) async fn serve(start: Start) -> Result<bool, ExitError> {
     servers.end().await;
     info!("stopped");
     taken.and(ended).map(|last| last.is_some())
-}
-
-/// Returns the identity of the chain's signer. The public key comes from the headers, so it is empty until
-/// the store has a header.
-fn signer(store: &Store, genesis: &Genesis) -> Signer {
-    let known = store.reader().follow().map(|follow| follow.signer);
-    known
-        .filter(|signer| !signer.pub_key.is_empty())
-        .unwrap_or_else(|| Signer { address: genesis.proposer_address.clone(), ..Signer::default() })
 }
 
 fn settings(config: &Config, genesis: &Genesis) -> following::Settings {

@@ -11,7 +11,6 @@ use baton_actors::execution::engine::kv::View;
 use baton_actors::execution::engine::{self, Execution, SnapshotPlan};
 use baton_actors::support::journal::{self, Journal};
 use baton_actors::support::record_file::Rotation;
-use baton_actors::world::World;
 use baton_messages::chain::Signer;
 use baton_messages::cluster::GetCluster;
 use baton_messages::da::Namespace;
@@ -26,9 +25,10 @@ use baton_web::deadlines;
 use tracing::info;
 
 use super::execution::Engine;
+use super::opening::{OpenHome, has_engine};
 use super::ports::{Ports, Servers};
 use super::{checks, snapshots};
-use crate::app::{self, Intake, Opened};
+use crate::app::{Intake, Opened};
 use crate::config::{Config, table};
 use crate::disk::{self, DiskWatch};
 use crate::exit::ExitError;
@@ -95,38 +95,19 @@ pub(super) struct Running {
 }
 
 impl Resources {
-    /// Opens the engine, the event journal, the peer-to-peer network and the snapshots.
-    ///
-    /// `needs_every_block` disables snapshots.
+    /// Opens the event journal and the peer-to-peer network.
     ///
     /// # Errors
     ///
     /// Returns an error if a resource is misconfigured, damaged or in use.
-    pub(super) async fn open(
-        config: Config,
-        genesis: Genesis,
-        store: Store,
-        signer: Signer,
-        world: World,
-        limits: Limits,
-        needs_every_block: bool,
-    ) -> Result<(Self, ForActors), ExitError> {
+    pub(super) async fn open(home: OpenHome, limits: Limits) -> Result<(Self, ForActors), ExitError> {
+        let OpenHome { config, genesis, store, signer, world, engine, snapshots, publisher } = home;
+        let Engine { execution, view, mut app } = engine;
         let limits = Limits { idle: config.settings.value(table::RPC_IDLE_TIMEOUT), ..limits };
-        let has_engine = has_engine(&config);
-        let Engine { execution, view, mut app } =
-            if has_engine { Engine::open(&config, &genesis, &store, &world)? } else { Engine::default() };
         let now: journal::Now = Arc::new(move || world.wall());
         let mut registry = metrics::Builder::new(&genesis.chain_id, &config.metrics_namespace);
         let (journal, journal_metrics) = open_journal(&config, store.reader(), now.clone())?;
-        let state_in_store = app::keeps_state_in_store(&config.settings.value(table::ENGINE_KIND));
-        let snapshots = if state_in_store && has_engine && !needs_every_block {
-            Some(snapshots::plan(&config, &genesis, &store, &signer)?)
-        } else {
-            None
-        };
         let snapshot_files = snapshots.as_ref().map(|plan| plan.snapshots.clone());
-        let rules = super::cluster_settings::of(&config, app.as_ref()).rules;
-        let publisher = Publisher::open(&config, &genesis, rules, &store, snapshot_files.clone())?;
         let network_metrics = p2p::Metrics::default();
         let (network, network_config) =
             open_network(&config, &genesis, &signer, network_metrics.clone(), publisher.responder()).await?;
@@ -255,11 +236,6 @@ impl Resources {
         DiskWatch::start_with_growth(watch, disk, self.disk_metrics, self.disk_growth);
         Reports::begin(&config.raft.node_id, &condition, engine_metrics)
     }
-}
-
-/// Returns whether the node executes blocks. Witnesses and light nodes do not.
-fn has_engine(config: &Config) -> bool {
-    !config.raft.witness && !config.node.light
 }
 
 /// Returns the rotation settings of the audit files.

@@ -1,13 +1,13 @@
 //! Completes a full node that is set up like ev-node's: a bare `init`, a copied genesis, and flags at every start.
 
 use baton_messages::genesis::Genesis;
-use baton_storage::Store;
 use baton_storage::rocks::Rocks;
 use tracing::warn;
 
 use crate::config::Config;
 use crate::exit::ExitError;
 use crate::genesis;
+use crate::place::republished;
 
 /// Returns whether the next start creates the store. A sequencer's never does, because it could begin a second chain.
 #[must_use]
@@ -25,19 +25,17 @@ pub(super) fn load_genesis(config: &mut Config) -> Result<Genesis, ExitError> {
     for repeat in &repeats {
         warn!("{repeat}");
     }
-    if config.node.aggregator || (repeats.is_empty() && !config.files.bare_mark().exists()) {
-        return Ok(file);
+    let genesis = republished::in_force(file.clone(), &config.files.store(), &config.files, &config.settings);
+    if file.da_start_height != genesis.da_start_height && republished::sets_first_read(&config.files) {
+        warn!("da_start_height has changed: reading DA from the higher value");
+        config.da.start_height = config.da.start_height.max(file.da_start_height.0);
     }
-    let Some(stored) = Store::peek_genesis(&config.files.store()) else { return Ok(file) };
-    let moved = Genesis { da_start_height: file.da_start_height, ..stored.clone() };
-    if file == stored || file != moved {
-        return Ok(file);
+    if file != genesis {
+        warn!(
+            in_file = file.fields_unlike(&genesis).join(", "),
+            in_store = genesis.fields_unlike(&file).join(", "),
+            "the genesis file has changed: keeping the store's genesis"
+        );
     }
-    warn!(
-        in_file = file.da_start_height.0,
-        in_store = stored.da_start_height.0,
-        "da_start_height has changed: keeping the store's genesis, and reading DA from the higher value"
-    );
-    config.da.start_height = config.da.start_height.max(file.da_start_height.0);
-    Ok(stored)
+    Ok(genesis)
 }

@@ -18,7 +18,7 @@ use crate::admin::client;
 use crate::admin::protocol::{Answer, Command, Kind};
 use crate::config::template::template;
 use crate::config::{Env, Flags, Settings, table};
-use crate::exit::ExitError;
+use crate::exit::{ExitCode, ExitError};
 use crate::home::Home;
 use crate::keys::layout;
 use crate::logging::{note, print};
@@ -104,7 +104,11 @@ fn complete(
         Manifest { format: FORMAT, created, baton: crate::version(), summary: contents.check_tip()?, files };
     let omissions = rehearsal::omissions(&contents)?;
     // A restore can correct the settings with flags, so the backup is worth keeping.
-    let warning = rehearsal::check_settings(&contents).err().map(|error| format!("warning: {error}"));
+    let warning = match rehearsal::check_start(&contents) {
+        Ok(_) => None,
+        Err(error) if error.code == ExitCode::Integrity => return Err(error),
+        Err(error) => Some(format!("warning: {error}")),
+    };
     manifest.write(to)?;
     Ok((manifest, omissions.into_iter().chain(left_out).chain(warning).collect()))
 }

@@ -1,28 +1,41 @@
-//! Rehearses a restore: builds the new home's settings, and looks for the keys that it needs.
+//! Rehearses a restore: builds the new home's settings and store, opens them as a start does, and looks for the keys.
 //!
 //! A rehearsal writes no file, opens no connection and decrypts no key.
 
 use std::collections::BTreeSet;
 
+use baton_actors::signing::signer::guard::Guard;
 use baton_messages::types::Height;
+use baton_runtime::run::rehearsal::of_restore;
+use baton_storage::{OpenOptions, Store};
+use futures::executor::block_on;
 
+use super::manifest::STORE;
 use super::settings::configure;
 use super::verify::Contents;
 use crate::config::{Env, Flags, Settings, table};
-use crate::exit::ExitError;
+use crate::exit::{ExitCode, ExitError};
+use crate::keys;
 use crate::keys::layout;
-use crate::{keys, start};
+use crate::place::open_options;
 
-/// Checks that a restored home would start with the backup's settings. Returns notes on those that it would lack.
-pub(super) fn check_settings(contents: &Contents) -> Result<Vec<String>, ExitError> {
+/// Checks that a restored home would start from the backup. Returns notes on the settings that it would lack.
+pub(super) fn check_start(contents: &Contents) -> Result<Vec<String>, ExitError> {
     let (flags, notes) = placeholders(&contents.settings);
     // The backup has the same files as a home that was just restored.
     let root = std::path::absolute(contents.files.root()).map_err(ExitError::other)?;
-    let checked = configure(&root, flags, &Env::default(), contents)
-        .and_then(|(config, disabled)| start::check_services(&config).map(|()| [notes, disabled].concat()));
-    checked.map_err(|error| {
-        ExitError::config(format!("a restore needs flags that correct the backup's settings: {error}"))
-    })
+    let refused = |error: ExitError| match error.code {
+        ExitCode::Integrity => error,
+        _ => ExitError::config(format!(
+            "a restore needs flags that correct the backup's settings, or corrected files: {error}"
+        )),
+    };
+    let (config, disabled) = configure(&root, flags, &Env::default(), contents).map_err(refused)?;
+    let options = OpenOptions { path: root.join(STORE), ..open_options(&contents.files, &contents.genesis) };
+    let signed = contents.guard.as_ref().and_then(Guard::guarded).map(|(_, hash)| hash);
+    let store = block_on(Store::rehearse_restore(options, signed))?;
+    of_restore(&config, store).map_err(refused)?;
+    Ok([notes, disabled].concat())
 }
 
 /// Returns a placeholder and a note for each required setting that a backup withholds.

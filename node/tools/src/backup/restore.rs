@@ -14,6 +14,7 @@ use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height, Member};
 use baton_runtime::backup::MOVED;
 use baton_runtime::import::read_guard;
+use baton_runtime::run::rehearsal;
 use baton_runtime::run::takeover::QUEUE_FILE;
 use baton_storage::{OpenOptions, Store};
 use uuid::Uuid;
@@ -34,7 +35,7 @@ use crate::namespaces::signpost;
 use crate::place::{absolute_paths, home_to_write, open_options};
 use crate::profile::chain_file;
 use crate::recover::first_reachable;
-use crate::{keys, start, this_thread};
+use crate::{keys, this_thread};
 
 /// The name of the file that marks a home as being restored. It has the paths that the restore writes to.
 const UNFINISHED: &str = "restore-unfinished";
@@ -69,7 +70,7 @@ pub(super) fn run(args: &RestoreArgs) -> Result<(), ExitError> {
     transfer::remove(&root.join(UNFINISHED))?;
     contents.external_state().iter().chain(&disabled).for_each(|omission| note(omission));
     // A flag may name a file that can only be put into the home now.
-    if let Err(error) = start::check_services(&config) {
+    if let Err(error) = rehearsal::of_home(&Config { passphrase_file: Some("-".into()), ..config.clone() }) {
         note(&format!("warning: correct this before the start: {error}"));
     }
     let home = root.display();

@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use baton_actors::signing::signer::guard::Guard;
+use baton_messages::engine::EngineError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
 use baton_runtime::import::read_guard;
@@ -21,12 +22,12 @@ use crate::exit::ExitError;
 use crate::home::Home;
 use crate::import::proposers::after_tip;
 use crate::logging::{note, print};
-use crate::place::open_options;
+use crate::place::{open_options, republished};
 use crate::{app, genesis, keys, this_thread};
 
 pub(super) fn run(backup: &Path) -> Result<(), ExitError> {
     let (manifest, contents) = verify(backup)?;
-    let omissions = [rehearsal::omissions(&contents)?, rehearsal::check_settings(&contents)?].concat();
+    let omissions = [rehearsal::omissions(&contents)?, rehearsal::check_start(&contents)?].concat();
     omissions.iter().for_each(|omission| note(omission));
     for file in manifest.files.iter().filter(|file| file.name_in(CONFIG).is_some()) {
         let path = backup.join(&file.path);
@@ -125,14 +126,16 @@ pub(super) struct Contents {
 }
 
 impl Contents {
+    /// Opens a backup, and reads its whole store. The manifest cannot show damage that preceded the copy.
     pub(super) fn open(backup: &Path) -> Result<Self, ExitError> {
         let files = Home::new(backup);
         // The backup has the Ethereum genesis at the default path.
         let flags = Flags([(table::ETH_GENESIS.name, String::new())].into());
         let settings = Settings::gather(Some(&backup.join(SETTINGS)), &flags, &Env::default())?;
-        let genesis = genesis::load(&files.genesis())?;
         let path = backup.join(STORE);
+        let genesis = republished::in_force(genesis::load(&files.genesis())?, &path, &files, &settings);
         let store = Store::open_read_only(OpenOptions { path, ..open_options(&files, &genesis) })?;
+        store.read_all_records()?;
         Ok(Self { guard: read_guard(&files, &genesis)?, files, settings, genesis, store })
     }
 
@@ -185,10 +188,14 @@ impl Contents {
                 conflict.difference
             )));
         }
-        // An engine that has not run yet has no position. It starts from the genesis.
-        let Ok(position) = block_on(engine.position()) else {
-            note("warning: the engine has no state, so a restored node executes every block");
-            return Ok(());
+        let position = match block_on(engine.position()) {
+            Ok(position) => position,
+            Err(error @ EngineError::Corrupt(_)) => return Err(error.into()),
+            // An engine that has not run yet has no position. It starts from the genesis.
+            Err(_) => {
+                note("warning: the engine has no state, so a restored node executes every block");
+                return Ok(());
+            }
         };
         let (height, differs) = (position.height, |(one, other): (Hash, Hash)| one != other);
         let is_other_block = position.hash.zip(reader.hash(height)?).is_some_and(differs);

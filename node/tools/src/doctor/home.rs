@@ -2,8 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use baton_actors::signing::signer::FileGuard;
 use baton_actors::signing::signer::files::read_private;
+use baton_actors::signing::signer::guard::{Guard, Progress};
+use baton_actors::signing::signer::slot::{ChainId, Slots};
 use baton_messages::genesis::Genesis;
+use baton_messages::types::Height;
+use baton_runtime::run::rehearsal::Rehearsed;
 use baton_transport::validity;
 
 use super::finding::{Finding, Level};
@@ -30,13 +35,13 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
     if has_key {
         findings.extend(signers::check(config));
     }
-    // A service usually receives its passphrase in a flag, which this command then lacks.
-    let passphrase_file = config.passphrase_file.clone().or_else(|| Some("-".into()));
-    match check::check(&Config { passphrase_file, ..config.clone() }) {
-        Ok(genesis) => {
+    let earlier_guard = FileGuard::peek(&config.files.guard()).unwrap_or(Slots::Missing);
+    // The check of the signers has used the passphrase, which may come from a pipe.
+    match check::rehearse(&Config { passphrase_file: Some("-".into()), ..config.clone() }) {
+        Ok(Rehearsed { genesis, progress, .. }) => {
             let valid = format!("{} is valid for chain {}", config.files.root().display(), genesis.chain_id);
             findings.insert(0, Finding::ok("settings", valid));
-            findings.extend(has_key.then(|| guard(config, &genesis)));
+            findings.extend(has_key.then(|| guard(config, &genesis, &earlier_guard, progress)));
         }
         Err(error) => {
             findings.push(Finding::failure("settings", error, "correct this, or the node does not start"))
@@ -84,21 +89,27 @@ fn permissions(config: &Config) -> Vec<Finding> {
     }
 }
 
-fn guard(config: &Config, genesis: &Genesis) -> Finding {
-    let (check, remedy) =
-        ("guard", "read \"The guard refuses\" in docs/operate/failures.md before you change anything");
-    let guard = match keys::show_guard(&config.files) {
-        Ok(guard) => guard,
-        Err(error) => return Finding::failure(check, error, remedy),
-    };
-    let path = guard.path.display();
-    match (&guard.chain_id, guard.hash.as_ref().and(guard.height)) {
-        (None, _) => Finding::failure(check, format!("{path} is {}", guard.state), remedy),
-        (Some(chain), _) if *chain != genesis.chain_id => {
-            Finding::failure(check, format!("{path} belongs to chain {chain}"), remedy)
+/// Applies the signer's rules to the guard. `earlier` was read before the store that `progress` describes.
+fn guard(config: &Config, genesis: &Genesis, earlier: &Slots, progress: Progress) -> Finding {
+    let path = config.files.guard();
+    let chain = ChainId { name: genesis.chain_id.clone(), genesis: genesis.hash() };
+    let judge = || -> Result<Guard, Box<dyn std::error::Error>> {
+        // A running node signs meanwhile, so only the later guard can be too old, and only the earlier one too new.
+        let later = Guard::open(&FileGuard::peek(&path)?, &chain)?.ok_or("it is missing")?;
+        later.check(&Progress { last_block: Height(u64::MAX), ..progress })?;
+        if let Some(earlier) = Guard::open(earlier, &chain)? {
+            earlier.check(&Progress { last_signed: None, ..progress })?;
         }
-        (Some(_), Some(height)) => Finding::ok(check, format!("at height {height}")),
-        (Some(_), None) => Finding::ok(check, "nothing was signed yet"),
+        Ok(later)
+    };
+    match judge().map(|guard| guard.guarded()) {
+        Ok(Some((height, _))) => Finding::ok("guard", format!("at height {height}")),
+        Ok(None) => Finding::ok("guard", "nothing was signed yet"),
+        Err(error) => Finding::failure(
+            "guard",
+            format!("{}: {error}", path.display()),
+            "read \"The guard refuses\" in docs/operate/failures.md before you change anything",
+        ),
     }
 }
 

@@ -8,7 +8,7 @@ fn mode(path: &Path) -> u32 {
     path.metadata().expect("the file exists").permissions().mode() & 0o777
 }
 
-fn copy(from: &Path, to: &Path) {
+pub(super) fn copy(from: &Path, to: &Path) {
     assert!(std::process::Command::new("cp").arg("-a").args([from, to]).status().expect("cp runs").success());
 }
 

@@ -1,11 +1,13 @@
 //! Tests `baton backup`, `baton queue` and the queues in `baton recover`, with real processes.
 
+mod agreement;
 mod archive;
 mod bucket;
 mod ethereum;
 mod files;
 mod queue;
 mod takeover;
+mod verdicts;
 
 use std::fs;
 use std::path::Path;

@@ -52,7 +52,7 @@ pub(super) fn read(path: &Path) -> Result<Chain, ExitError> {
 }
 
 /// Reads the genesis file for `baton config check`, and prints the result.
-pub(super) fn check(path: &Path, settings: &Settings) -> Result<(), ExitError> {
+pub(super) fn describe(path: &Path, settings: &Settings) -> Result<(), ExitError> {
     let reading = read_with(path, Reading::for_existing_chain)?;
     note(&format!("read the Ethereum genesis {}", path.display()));
     show(&reading, settings);
