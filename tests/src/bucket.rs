@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::retention::archive::{Archive, HEAD, Head, NEWEST, Objects};
+use baton_actors::retention::archive::{Archive, ColdObject, HEAD, Head, NEWEST, Objects};
 use baton_actors::retention::archiver::{Metrics, Retention, Setup};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -28,6 +28,10 @@ pub struct Contents {
     delayed: Vec<(String, Bytes)>,
     /// Whether the members' disks lack room for blocks that wait.
     pub disks_are_full: bool,
+    /// The objects in cold storage, until they are written again.
+    pub cold: BTreeSet<String>,
+    /// The number of versions of each object, if the bucket keeps them.
+    pub versions: Option<BTreeMap<String, u64>>,
 }
 
 /// The archive of a simulated chain. Clones share it.
@@ -57,6 +61,7 @@ impl Bucket {
         Setup {
             archive: self.archive(),
             interval: Duration::from_millis(500),
+            idle_interval: Duration::from_secs(15),
             snapshot_interval: Duration::ZERO,
             check_interval: Duration::from_secs(3_600),
             check_rate: 4 << 20,
@@ -100,6 +105,9 @@ impl Objects for Bucket {
     async fn get(&self, name: &str, max_bytes: usize) -> io::Result<Option<Bytes>> {
         self.round_trip().await?;
         let Some(object) = self.lock().objects.get(name).cloned() else { return Ok(None) };
+        if self.lock().cold.contains(name) {
+            return Err(io::Error::other(ColdObject::default()));
+        }
         if object.len() > max_bytes { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(Some(object)) }
     }
 
@@ -112,7 +120,15 @@ impl Objects for Bucket {
         }
         contents.delays_after = contents.delays_after.map(|left| left - 1);
         contents.objects.insert(name.to_owned(), content);
+        contents.cold.remove(name);
+        if let Some(versions) = &mut contents.versions {
+            *versions.entry(name.to_owned()).or_default() += 1;
+        }
         Ok(())
+    }
+
+    fn keeps_versions(&self) -> bool {
+        self.lock().versions.is_some()
     }
 
     async fn delete(&self, name: &str) -> io::Result<()> {

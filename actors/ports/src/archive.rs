@@ -6,6 +6,12 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 
+/// The cause of a failed read of an object that exists, but is in cold storage.
+#[derive(Clone, Copy, Debug, Default, thiserror::Error)]
+#[error("the object is in cold storage")]
+#[non_exhaustive]
+pub struct ColdObject;
+
 /// Named objects. A name is a relative path with `/`. Errors contain no credential.
 #[async_trait]
 pub trait Objects: std::fmt::Debug + Send + Sync {
@@ -20,4 +26,9 @@ pub trait Objects: std::fmt::Debug + Send + Sync {
 
     /// Lists the names of all objects below a folder, in any order.
     fn list(&self, folder: &str) -> BoxStream<'static, io::Result<String>>;
+
+    /// Returns whether the last write has shown that the store keeps replaced objects, as under Object Lock.
+    fn keeps_versions(&self) -> bool {
+        false
+    }
 }

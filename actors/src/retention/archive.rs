@@ -21,7 +21,7 @@ use baton_messages::codec;
 use baton_messages::genesis::Genesis;
 use baton_messages::snapshot::{MAX_SNAPSHOT_ANSWER, Offer};
 use baton_messages::types::{Hash, Height, Timestamp};
-pub use baton_ports::archive::Objects;
+pub use baton_ports::archive::{ColdObject, Objects};
 use baton_storage::RestorePoint;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::check::{Check, Gap, Pass};
 pub use self::run::Run;
-pub(crate) use self::run::{MAX_RUN_BLOCKS, run_name};
+pub(crate) use self::run::{MAX_RUN_BLOCKS, possible_starts, run_name};
 
 /// The format version that this program writes and reads.
 pub const FORMAT: u32 = 1;
@@ -54,6 +54,9 @@ pub(crate) const CHUNKS_IN_FLIGHT: usize = 4;
 const BASE_TIMEOUT: Duration = Duration::from_secs(10);
 const MIN_BYTES_PER_SECOND: usize = 256 << 10;
 
+/// Limit of [`Head::idle_time`], for which a restore waits.
+const MAX_IDLE_TIME: Duration = Duration::from_secs(600);
+
 /// The reason why an archive cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -68,6 +71,8 @@ pub enum Error {
     Format(u32),
     #[error("the archive belongs to another chain: give each chain its own archive.url")]
     OtherChain,
+    #[error("{0} in the archive is in cold storage: bring it back with the tools of the bucket's provider")]
+    Cold(String),
 }
 
 impl Error {
@@ -113,6 +118,9 @@ pub struct Head {
     pub snapshots: Vec<Listed>,
     #[serde(default)]
     pub check: Check,
+    /// The time after the last block for which the writer may hold back empty blocks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle_seconds: Option<u64>,
 }
 
 /// A snapshot whose upload is complete.
@@ -135,6 +143,12 @@ impl Head {
     /// Returns `OtherChain` otherwise.
     pub fn of(self, genesis: &Genesis) -> Result<Self, Error> {
         if self.genesis == genesis.hash().to_string() { Ok(self) } else { Err(Error::OtherChain) }
+    }
+
+    /// Returns the time for which this head may stay unchanged while the chain makes empty blocks.
+    #[must_use]
+    pub fn idle_time(&self) -> Duration {
+        Duration::from_secs(self.idle_seconds.unwrap_or(0)).min(MAX_IDLE_TIME)
     }
 
     /// Returns the snapshots after which the archive has at least `blocks` blocks, newest first.
@@ -228,7 +242,7 @@ impl Archive {
     pub async fn run_with(&self, height: Height, head: &Head) -> Result<Run, Error> {
         let newest = (height > head.sealed).then(|| NEWEST.to_owned());
         let mut failure = Error::Missing(format!("block {height}"));
-        for name in newest.into_iter().chain(run::possible_starts(height).map(run_name)) {
+        for name in newest.into_iter().chain(possible_starts(height).map(run_name)) {
             match self.run_in(&name).await {
                 Ok(run) if run.has(height) => return Ok(run),
                 Ok(_) if name != NEWEST => break,
@@ -281,6 +295,9 @@ pub async fn in_time<T>(
     match tokio::time::timeout(within, request).await {
         Ok(Ok(value)) => Ok(value),
         Ok(Err(error)) if error.kind() == io::ErrorKind::FileTooLarge => Err(Error::damaged(name, error)),
+        Ok(Err(error)) if error.get_ref().is_some_and(|cause| cause.is::<ColdObject>()) => {
+            Err(Error::Cold(name.to_owned()))
+        }
         Ok(Err(error)) => Err(unavailable(error.to_string())),
         Err(_) => Err(unavailable(format!("no reply within {within:?}"))),
     }

@@ -9,6 +9,8 @@
 
 mod checking;
 mod chores;
+mod cold;
+mod idle;
 mod release;
 mod repair;
 mod reporting;
@@ -63,6 +65,8 @@ pub struct Setup {
     pub archive: Archive,
     /// Time between two rounds.
     pub interval: Duration,
+    /// Time for which empty blocks may wait if the store keeps versions.
+    pub idle_interval: Duration,
     /// Chain time between two uploaded snapshots.
     pub snapshot_interval: Duration,
     /// Time between the starts of two whole checks, and the bytes per second that one reads.
@@ -259,6 +263,7 @@ impl Archiver {
         let stuck_rounds = self.stuck_rounds;
         let results = done.len();
         let owed_from = self.head.as_ref().map(Head::owed_from);
+        let now = self.world.now();
         let round = async move {
             let role = links.raft.send(GetRaftView).timeout(REPLY_WITHIN).await?.role;
             let view = links.supervisor.send(GetSupervisorView).timeout(REPLY_WITHIN).await?;
@@ -274,7 +279,7 @@ impl Archiver {
                 }
             }
             let may_skip = leads && stuck_rounds >= SKIP_AFTER_ROUNDS;
-            Ok(Round::Uploaded(task.upload(upload, view.executed, done, owed_from, may_skip).await?))
+            Ok(Round::Uploaded(task.upload(upload, view.executed, done, owed_from, may_skip, now).await?))
         };
         ctx.spawn(round.into_actor(self).map(move |round: Result<Round, Error>, this, ctx| {
             this.done.drain(..if round.is_ok() { results } else { 0 });
@@ -310,6 +315,9 @@ impl Archiver {
         } else if let Some(reading) = self.reading.take() {
             // The request for a large object would outlast the outage by minutes.
             ctx.cancel_future(reading);
+        }
+        if self.head.as_ref().is_some_and(|head| self.task.is_idle(head, self.world.now())) {
+            next = None;
         }
         let next = next.filter(|next| *next < self.task.reader.tip().height);
         let is_stuck = next.is_some() && std::mem::replace(&mut self.stuck_at, next) == next;

@@ -9,18 +9,23 @@ mod web;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::retention::archive::{self, Archive, HEAD, HEAD_COPY, NEWEST, Objects, PROFILE};
+use baton_actors::retention::archive::{
+    self, Archive, ColdObject, HEAD, HEAD_COPY, NEWEST, Objects, PROFILE,
+};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt};
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{Attribute, Attributes, ObjectStore, ObjectStoreExt, RetryConfig};
+use object_store::{
+    Attribute, Attributes, ObjectStore, ObjectStoreExt, RetryConfig, StaticCredentialProvider,
+};
 
 pub use self::pin::pinned;
 use crate::config::archive_url::ArchiveUrl;
@@ -40,7 +45,12 @@ pub fn open(settings: &Settings) -> Result<Option<Archive>, ExitError> {
         Some(ArchiveUrl::Directory(root)) => {
             let prefix = Path::from_absolute_path(&root).map_err(|error| invalid(&error))?;
             let store = PrefixStore::new(LocalFileSystem::new().with_fsync(true), prefix);
-            Arc::new(Store { store: Box::new(store), root: Some(root), is_reader: false })
+            Arc::new(Store {
+                store: Box::new(store),
+                root: Some(root),
+                is_reader: false,
+                keeps_versions: AtomicBool::default(),
+            })
         }
         Some(ArchiveUrl::Bucket { name, prefix }) => {
             let prefix = Path::from_url_path(prefix).map_err(|error| invalid(&error))?;
@@ -74,15 +84,17 @@ fn bucket(
         settings.non_empty(table::ARCHIVE_SECRET_ACCESS_KEY),
     ) {
         (Some(id), Some(secret)) => {
-            // The environment's session token belongs to other keys.
-            let kept =
-                [Key::Endpoint, Key::S3Endpoint, Key::Region, Key::VirtualHostedStyleRequest, Key::Checksum];
-            let kept = kept.map(|key| Some((key, builder.get_config_value(&key)?)));
-            builder = kept
-                .into_iter()
-                .flatten()
-                .fold(AmazonS3Builder::new(), |it, (key, value)| it.with_config(key, value));
-            builder = builder.with_access_key_id(id.trim()).with_secret_access_key(secret.trim());
+            // The environment's session token belongs to other keys. Its other variables, such as those for encryption, apply.
+            let keys = AwsCredential {
+                key_id: id.trim().to_owned(),
+                secret_key: secret.trim().to_owned(),
+                token: None,
+            };
+            builder = builder
+                .with_access_key_id(id.trim())
+                .with_token("")
+                .with_skip_signature(false)
+                .with_credentials(Arc::new(StaticCredentialProvider::new(keys)));
         }
         (None, None) => {}
         _ => {
@@ -132,7 +144,12 @@ fn bucket(
     let build = |builder: AmazonS3Builder| -> Result<Store, ExitError> {
         let bucket = builder.build().map_err(|error| ExitError::config(format!("archive.url: {error}")))?;
         let is_reader = !settings.value(table::NODE_AGGREGATOR);
-        Ok(Store { store: Box::new(PrefixStore::new(bucket, prefix.clone())), root: None, is_reader })
+        Ok(Store {
+            store: Box::new(PrefixStore::new(bucket, prefix.clone())),
+            root: None,
+            is_reader,
+            keeps_versions: AtomicBool::default(),
+        })
     };
     if has_source || (!has_no_role && settings.non_empty(table::ARCHIVE_ENDPOINT).is_none()) {
         return Ok(Archive(Arc::new(build(builder)?)));
@@ -151,6 +168,8 @@ struct Store {
     root: Option<PathBuf>,
     /// Whether a denied block counts as missing. A sequencer must not assume that: it could sign the height again.
     is_reader: bool,
+    /// Whether the reply to the last upload named a version.
+    keeps_versions: AtomicBool,
 }
 
 baton_ports::debug_with!(Store { root });
@@ -235,6 +254,9 @@ impl Objects for Store {
             {
                 Ok(None)
             }
+            Err(error) if error.to_string().contains("<Code>InvalidObjectState</Code>") => {
+                Err(io::Error::other(ColdObject::default()))
+            }
             // Without the right to list, S3 denies a missing key. Only blocks are looked for.
             Err(error @ object_store::Error::PermissionDenied { .. })
                 if self.is_reader
@@ -253,7 +275,14 @@ impl Objects for Store {
         if self.root.is_none() && [HEAD, HEAD_COPY, NEWEST, PROFILE].contains(&name) {
             attributes.insert(Attribute::CacheControl, "no-cache".into());
         }
-        self.store.put_opts(&path, content.into(), attributes.into()).await.map(drop).map_err(cause)
+        let reply = self.store.put_opts(&path, content.into(), attributes.into()).await.map_err(cause)?;
+        // While versioning is suspended, each upload replaces the version `null`.
+        self.keeps_versions.store(reply.version.is_some_and(|version| version != "null"), Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn keeps_versions(&self) -> bool {
+        self.keeps_versions.load(Ordering::Relaxed)
     }
 
     async fn delete(&self, name: &str) -> io::Result<()> {

@@ -25,7 +25,7 @@ fn plan(keep_blocks: Option<u64>) -> ClusterPlan {
     }
 }
 
-fn start(seed: u64, keep_blocks: Option<u64>, blocks: u64) -> (Cluster, Bucket) {
+pub(super) fn start(seed: u64, keep_blocks: Option<u64>, blocks: u64) -> (Cluster, Bucket) {
     let (cluster, bucket) = (Cluster::start_with(3, seed, plan(keep_blocks)), Bucket::default());
     cluster.machine(0).use_archive(bucket.setup(Retention {
         snapshots: 2,
@@ -36,7 +36,7 @@ fn start(seed: u64, keep_blocks: Option<u64>, blocks: u64) -> (Cluster, Bucket) 
 }
 
 /// Waits until the archive has `more` blocks above the current tip.
-fn archive(cluster: &mut Cluster, bucket: &Bucket, more: u64) {
+pub(super) fn archive(cluster: &mut Cluster, bucket: &Bucket, more: u64) {
     let (goal, deadline) = (highest_tip(cluster).0 + more, cluster.elapsed() + Duration::from_secs(120));
     while bucket.head().last.0 < goal {
         assert!(cluster.elapsed() < deadline, "{:?}", bucket.head());
@@ -237,7 +237,7 @@ fn a_second_history_of_the_chain_overwrites_nothing() {
     });
 }
 
-fn until(cluster: &mut Cluster, bucket: &Bucket, what: &str, holds: impl Fn(&Head) -> bool) {
+pub(super) fn until(cluster: &mut Cluster, bucket: &Bucket, what: &str, holds: impl Fn(&Head) -> bool) {
     let deadline = cluster.elapsed() + Duration::from_secs(60);
     while !holds(&bucket.head()) {
         assert!(cluster.elapsed() < deadline, "waited for {what}: {:?}", bucket.head());

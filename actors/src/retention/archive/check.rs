@@ -16,6 +16,9 @@ pub struct Check {
     pub completed: Option<Timestamp>,
     pub pass: Option<Pass>,
     pub gap: Option<Gap>,
+    /// The value of [`Pass::cold`] after the last complete pass.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cold: Option<Height>,
 }
 
 /// A pass in progress.
@@ -32,6 +35,9 @@ pub struct Pass {
     pub snapshot: Option<(Height, u32)>,
     /// The lowest and the highest block that this pass could not replace.
     pub lost: Option<(Height, Height)>,
+    /// The highest block or snapshot that this pass has skipped, because it is in cold storage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cold: Option<Height>,
 }
 
 /// Lost blocks below [`Head::first`]. Readers see only the part of the archive above them.

@@ -17,7 +17,7 @@ pub(crate) fn run_name(first: Height) -> String {
 }
 
 /// Returns the heights at which the sealed run with this block can start, highest first.
-pub(super) fn possible_starts(height: Height) -> impl Iterator<Item = Height> {
+pub(crate) fn possible_starts(height: Height) -> impl Iterator<Item = Height> {
     let lower = |start: &u64| (!start.is_multiple_of(MAX_RUN_BLOCKS)).then(|| start & (start - 1));
     std::iter::successors(Some(height.0), lower).filter(|start| *start > 0).map(Height)
 }

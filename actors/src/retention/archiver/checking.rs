@@ -8,11 +8,13 @@ use std::time::Duration;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Height, Timestamp};
 use tokio::time::{Instant, sleep};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
+use super::cold::if_readable;
+use super::repair::Found;
 use super::upload::unless_lost;
 use super::{Error, Task};
-use crate::retention::archive::{HEAD_COPY, Head, Pass};
+use crate::retention::archive::{self, HEAD_COPY, Head, Pass};
 
 /// Duration of a step, in rounds.
 const STEP_ROUNDS: u32 = 4;
@@ -44,6 +46,12 @@ impl Step {
         }
         if after.check.completed != before.check.completed {
             info!(first = after.first.0, "checked the archive");
+            if let Some(cold) = after.check.cold {
+                warn!(
+                    up_to = cold.0,
+                    "the check skipped objects in cold storage: a restore may need them back"
+                );
+            }
         }
         // A chore may have listed or retired snapshots during the step.
         after
@@ -75,7 +83,7 @@ impl Task {
             || head.check.completed.is_none_or(|began| now.distance(began) >= self.setup.check_interval);
         let mut needs_rewrite = false;
         if spots || (is_due && head.check.pass.is_none()) {
-            needs_rewrite = unless_lost(archive.head_in(HEAD_COPY).await)?.is_none()
+            needs_rewrite = if_readable(archive.head_in(HEAD_COPY).await)?.is_none()
                 || !self.has_block(head.last, &head).await?;
             is_due |= !self.repair_profile(&head, MAX_SPOT_BYTES).await?
                 || !self.has_block(head.first, &head).await?;
@@ -87,7 +95,8 @@ impl Task {
             self.repair_profile(&head, usize::MAX).await?;
             head.check.pass = Some(Pass { began: now, until: head.last, ..Pass::default() });
         }
-        let deadline = Instant::now() + self.setup.interval * STEP_ROUNDS;
+        // Each step writes the head.
+        let deadline = Instant::now() + (self.setup.interval * STEP_ROUNDS).max(head.idle_time());
         while let Some(pass) = head.check.pass.clone()
             && Instant::now() < deadline
         {
@@ -111,9 +120,9 @@ impl Task {
     }
 
     async fn has_block(&self, height: Height, head: &Head) -> Result<bool, Error> {
-        let bytes = self.read_run(height, head).await?.map(|run| run.bytes());
-        self.pace(bytes.unwrap_or(0)).await;
-        Ok(bytes.is_some())
+        let found = self.read_run(height, head).await?;
+        self.pace(if let Found::Run(run) = &found { run.bytes() } else { 0 }).await;
+        Ok(!matches!(found, Found::Lost))
     }
 
     async fn check_run(&self, head: &mut Head, pass: Pass) -> Result<(), Error> {
@@ -123,7 +132,15 @@ impl Task {
             head.check.pass = Some(Pass { snapshot: Some((Height(0), 0)), ..pass });
             return Ok(());
         }
-        let run = self.repair_run(height, head).await?;
+        let run = match self.read_run(height, head).await? {
+            Found::Run(run) => Some(run),
+            Found::Lost => self.replace_run(height).await?,
+            Found::Cold { end } => {
+                self.pace(0).await;
+                head.check.pass = Some(Pass { block: end, parent: None, cold: Some(end.previous()), ..pass });
+                return Ok(());
+            }
+        };
         self.pace(run.as_ref().map_or(0, |run| run.bytes())).await;
         let header = |height| Some(run.as_ref()?.header(height)?.signed.header);
         let block = run.as_ref().map_or_else(|| self.after_lost(height), |run| run.end());
@@ -148,7 +165,7 @@ impl Task {
     async fn check_snapshot(
         &self,
         head: &mut Head,
-        pass: Pass,
+        mut pass: Pass,
         (from, chunk): (Height, u32),
         deadline: Instant,
     ) -> Result<(), Error> {
@@ -156,6 +173,7 @@ impl Task {
         let Some(height) = heights.filter(|height| (from..=pass.until).contains(height)).min() else {
             head.check.completed = Some(pass.began);
             head.check.pass = None;
+            head.check.cold = pass.cold;
             if head.repair_from.take().is_some() {
                 head.check.gap = None;
             }
@@ -172,7 +190,13 @@ impl Task {
             }
             Ok((height.next(), 0))
         };
-        let next = unless_lost(read.await)?;
+        let next = match read.await {
+            Err(archive::Error::Cold(_)) => {
+                pass.cold = pass.cold.max(Some(height));
+                Some((height.next(), 0))
+            }
+            read => unless_lost(read)?,
+        };
         if next.is_none() && !self.replace_snapshot(height).await? {
             head.snapshots.retain(|listed| listed.height != height);
         }

@@ -9,7 +9,7 @@ use baton_storage::snapshots::SnapshotError;
 use futures::{StreamExt, TryStreamExt};
 use tracing::info;
 
-use super::upload::unless_lost;
+use super::cold::is_lost;
 use super::{Done, Error, Task};
 use crate::retention::archive::{
     CHUNKS_IN_FLIGHT, Head, Listed, MAX_RUN_BLOCKS, chunk_name, in_time, offer_names,
@@ -60,7 +60,7 @@ impl Task {
         if planned.first > self.reader.initial_height()
             && (planned.first, planned.snapshots.first()) != (head.first, head.snapshots.first())
             && let Some(oldest) = planned.snapshots.first().map(|listed| listed.height)
-            && unless_lost(self.setup.archive.check_snapshot(oldest).await)?.is_none()
+            && is_lost(self.setup.archive.check_snapshot(oldest).await)?
             && !self.replace_snapshot(oldest).await?
         {
             return Ok(Some(Done::LostSnapshot(oldest)));
@@ -104,7 +104,7 @@ impl Task {
             return Ok(None);
         }
         for listed in &head.snapshots {
-            if unless_lost(self.setup.archive.offer(listed.height).await)?.is_none()
+            if is_lost(self.setup.archive.offer(listed.height).await)?
                 && !self.replace_snapshot(listed.height).await?
             {
                 return Ok(Some(Done::LostSnapshot(listed.height)));

@@ -5,19 +5,35 @@ use baton_messages::types::{Hash, Height};
 use bytes::Bytes;
 use tracing::warn;
 
+use super::cold::if_readable;
 use super::upload::unless_lost;
 use super::{Error, Task};
 use crate::retention::archive::{
     self, Head, MAX_RUN_BLOCKS, MAX_TEXT_BYTES, PROFILE, Run, file_name, run_name,
 };
 
+/// The state of a block in the archive.
+pub(super) enum Found {
+    Run(Run),
+    /// The blocks below `end` are in cold storage.
+    Cold {
+        end: Height,
+    },
+    /// Its run is missing, or wrong from that block on.
+    Lost,
+}
+
 impl Task {
-    /// Reads the run with the block at `height`. Returns `None` if it is missing, or wrong from that block on.
-    pub(super) async fn read_run(&self, height: Height, head: &Head) -> Result<Option<Run>, Error> {
-        let Some(run) = unless_lost(self.setup.archive.run_with(height, head).await)? else {
-            return Ok(None);
+    /// Reads the run with the block at `height`.
+    pub(super) async fn read_run(&self, height: Height, head: &Head) -> Result<Found, Error> {
+        let run = match self.setup.archive.run_with(height, head).await {
+            Err(archive::Error::Cold(name)) => return self.behind_cold(&name, height, head),
+            read => unless_lost(read)?,
         };
-        Ok(self.is_valid_run(&run, height)?.then_some(run))
+        Ok(match run {
+            Some(run) if self.is_valid_run(&run, height)? => Found::Run(run),
+            Some(_) | None => Found::Lost,
+        })
     }
 
     /// Compares a run with the store, and verifies the blocks that the store lacks.
@@ -41,16 +57,26 @@ impl Task {
         Ok(true)
     }
 
-    /// Like [`Self::read_run`], but replaces a lost run. Returns `None` if this member lacks its blocks too.
+    /// Reads a run, or replaces a lost or cold one. Returns `None` if this member lacks its blocks.
     pub(super) async fn repair_run(&self, height: Height, head: &Head) -> Result<Option<Run>, Error> {
-        if let Some(run) = self.read_run(height, head).await? {
-            return Ok(Some(run));
+        match self.read_run(height, head).await? {
+            Found::Run(run) => Ok(Some(run)),
+            Found::Cold { .. } | Found::Lost => self.replace_run(height).await,
         }
-        let name = run_name(height);
-        let mut open = Run::new(height);
+    }
+
+    /// Uploads the run that begins at `first`, and reads it back. Returns `None` if this member lacks its blocks.
+    pub(super) async fn replace_run(&self, first: Height) -> Result<Option<Run>, Error> {
+        let Some(run) = self.own_run(first)? else { return Ok(None) };
+        self.replace(&run_name(first), run.encode()).await?;
+        Ok(Some(run))
+    }
+
+    /// Builds the sealed run that begins at `first` from the store.
+    pub(super) fn own_run(&self, first: Height) -> Result<Option<Run>, Error> {
+        let mut open = Run::new(first);
         while self.extend(&mut open)? {
             if let Some(run) = open.seal() {
-                self.replace(&name, run.encode()).await?;
                 return Ok(Some(run));
             }
         }
@@ -105,11 +131,11 @@ impl Task {
     }
 
     async fn has(&self, name: &str, content: &Bytes) -> Result<bool, Error> {
-        Ok(unless_lost(self.setup.archive.get(name, content.len()).await)?.as_ref() == Some(content))
+        Ok(if_readable(self.setup.archive.get(name, content.len()).await)?.as_ref() == Some(content))
     }
 
     async fn replace(&self, name: &str, content: Bytes) -> Result<(), Error> {
-        warn!(name, "replacing a missing or damaged object in the archive");
+        warn!(name, "replacing a missing, damaged or cold object in the archive");
         self.setup.archive.put(name, content.clone()).await?;
         if !self.has(name, &content).await? {
             return Err(

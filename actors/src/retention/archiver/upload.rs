@@ -4,11 +4,12 @@
 //! the same bytes, and an older head makes the next round start from what it names.
 
 use baton_messages::signer::MAX_UNSIGNED_TAIL;
-use baton_messages::types::{Hash, Height};
+use baton_messages::types::{Hash, Height, Timestamp};
 use baton_storage::RestorePoint;
 use bytes::Bytes;
 use tracing::{error, warn};
 
+use super::repair::Found;
 use super::{Done, Error, Task};
 use crate::retention::archive::{
     self, FORMAT, HEAD, HEAD_COPY, Head, NEWEST, PROBE, PROFILE, Run, file_name, run_name,
@@ -38,6 +39,7 @@ impl Task {
         done: Vec<Done>,
         owed_from: Option<Height>,
         may_skip: bool,
+        now: Timestamp,
     ) -> Result<Box<Upload>, Error> {
         let archive = &self.setup.archive;
         let stored = archive.head_in(HEAD).await;
@@ -50,6 +52,11 @@ impl Task {
         };
         let old = upload.head.clone();
         let point = self.restore_point();
+        if !is_resumed && done.is_empty() && self.is_idle(&old, now) {
+            upload.point = point;
+            upload.has_backlog = false;
+            return Ok(upload);
+        }
         self.append(&mut upload, executed, may_skip).await?;
         let Upload { head, open, .. } = &mut *upload;
         let last = open.end().previous();
@@ -69,7 +76,8 @@ impl Task {
         }
         let head = &mut upload.head;
         self.upload_profile(head).await?;
-        head.revoked = Vec::from_iter(self.reader.roster().unwrap_or_default().revoked).join(" ");
+        head.revoked = self.revoked();
+        head.idle_seconds = self.idle_seconds(last);
         head.moved = (self.setup.moved)();
         head.included = head.included.max(self.reader.da_progress().included).min(last);
         for done in done {
@@ -139,7 +147,7 @@ impl Task {
                 let mut head =
                     Head { format: FORMAT, genesis: genesis.hash().to_string(), first, ..Head::default() };
                 // Both heads may be lost from an archive that still has older blocks. A check then finds them.
-                let has_older = self.read_run(first.previous(), &head).await?.is_some();
+                let has_older = !matches!(self.read_run(first.previous(), &head).await?, Found::Lost);
                 let owed_from = owed_from.or(has_older.then(|| self.reader.initial_height()));
                 if let Some(from) = owed_from.filter(|from| *from < first) {
                     head.lose(from, first.previous());
@@ -193,6 +201,11 @@ impl Task {
             return Ok(false);
         };
         Ok(self.reader.block(run.end())?.map(|block| run.push(signed, block.data().clone())).is_some())
+    }
+
+    /// Returns the value for [`Head::revoked`].
+    pub(super) fn revoked(&self) -> String {
+        Vec::from_iter(self.reader.roster().unwrap_or_default().revoked).join(" ")
     }
 
     /// Returns the state at the tip, unless a block changes it meanwhile.

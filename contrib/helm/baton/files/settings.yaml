@@ -42,6 +42,7 @@ archive.region: text
 archive.access_key_id: text
 archive.secret_access_key: text
 archive.interval: duration
+archive.idle_interval: duration
 archive.snapshot_interval: duration
 archive.check_interval: duration
 archive.check_rate: bytes

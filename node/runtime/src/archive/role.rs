@@ -58,6 +58,10 @@ impl Objects for Fallback {
         self.either(self.anonymous.delete(name), self.role.delete(name)).await
     }
 
+    fn keeps_versions(&self) -> bool {
+        self.anonymous.keeps_versions() || self.role.keeps_versions()
+    }
+
     fn list(&self, folder: &str) -> BoxStream<'static, io::Result<String>> {
         // A listing follows an upload, which has settled the choice.
         let store = if self.needs_role.load(Ordering::Relaxed) { &self.role } else { &self.anonymous };

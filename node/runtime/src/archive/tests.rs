@@ -16,14 +16,18 @@ async fn fake(given: &[(&'static str, &str)], has_no_role: bool, reply: Reply) -
     let url = format!("http://{}", listener.local_addr().unwrap());
     let router: axum::Router = axum::Router::new().fallback(move |uri: Uri, headers: HeaderMap| async move {
         let (status, body) = reply(uri.path(), &headers);
-        (StatusCode::from_u16(status).unwrap(), [("etag", "1")], body)
+        let version = if uri.path().ends_with("versioned") { "7" } else { "null" };
+        (StatusCode::from_u16(status).unwrap(), [("etag", "1"), ("x-amz-version-id", version)], body)
     });
     tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
     let mut flags = Flags(given.iter().map(|&(key, value)| (key, value.to_owned())).collect());
     flags.0.insert("archive.endpoint", url.clone());
     let settings = Settings::gather(None, &flags, &Env::default()).unwrap();
-    let variables =
-        AmazonS3Builder::new().with_config(Key::MetadataEndpoint, url).with_config(Key::Checksum, "sha256");
+    let variables = AmazonS3Builder::new()
+        .with_config(Key::MetadataEndpoint, url)
+        .with_config(Key::Checksum, "sha256")
+        .with_config("aws_server_side_encryption".parse().unwrap(), "AES256")
+        .with_token("foreign");
     bucket(&settings, "bucket".to_owned(), &Path::from("chain"), variables, has_no_role).unwrap().0
 }
 
@@ -38,9 +42,12 @@ fn an_error_keeps_the_code_of_a_reply_and_not_the_quoted_request() {
 }
 
 #[tokio::test]
-async fn an_upload_has_checksum_agent_and_cache_rule() {
+async fn an_upload_has_checksum_encryption_agent_and_cache_rule() {
     let reply: Reply = |path, headers| {
         let is_right = headers.contains_key("x-amz-checksum-sha256")
+            && has(headers, "x-amz-server-side-encryption", "AES256")
+            && has(headers, "authorization", "=id/")
+            && !headers.contains_key("x-amz-security-token")
             && has(headers, "user-agent", "baton/")
             && has(headers, "cache-control", "no-cache") != path.ends_with("/1");
         if is_right { (200, "") } else { DENIED }
@@ -81,5 +88,23 @@ async fn an_endpoint_gets_the_role_only_if_it_needs_one() {
         let objects = fake(&[], has_no_role, reply).await;
         objects.put("public", Bytes::from_static(b"content")).await.unwrap();
         assert_eq!(objects.put("private", Bytes::from_static(b"content")).await.is_err(), has_no_role);
+    }
+}
+
+#[tokio::test]
+async fn a_cold_object_differs_from_a_refusal() {
+    let objects = fake(&KEYS, true, |_, _| (403, "<Error><Code>InvalidObjectState</Code></Error>")).await;
+    assert_eq!(
+        Archive(objects).get("blocks/0/1", 1).await,
+        Err(archive::Error::Cold("blocks/0/1".to_owned()))
+    );
+}
+
+#[tokio::test]
+async fn an_upload_shows_whether_the_bucket_keeps_versions() {
+    let objects = fake(&KEYS, true, |_, _| (200, "")).await;
+    for (name, keeps_versions) in [("versioned", true), ("suspended", false)] {
+        objects.put(name, Bytes::from_static(b"content")).await.unwrap();
+        assert_eq!(objects.keeps_versions(), keeps_versions);
     }
 }

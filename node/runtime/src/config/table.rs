@@ -334,6 +334,7 @@ settings! {
     ARCHIVE_ACCESS_KEY_ID = own("archive.access_key_id", Text, "").doc("Empty: `AWS_ACCESS_KEY_ID`, or the role of the pod or machine.");
     ARCHIVE_SECRET_ACCESS_KEY = own("archive.secret_access_key", Text, "").secret().doc("The secret of `archive.access_key_id`. Prefer the environment to a flag.");
     ARCHIVE_INTERVAL = own("archive.interval", Duration, "2s").rule(Rule::Positive).doc("Time between two uploads of new blocks. Each takes two writes.");
+    ARCHIVE_IDLE_INTERVAL = own("archive.idle_interval", Duration, "1m").doc("Time for which empty blocks may wait if the bucket keeps versions, as under Object Lock. Whole seconds, and at most ten minutes, count; 0: no wait.");
     ARCHIVE_SNAPSHOT_INTERVAL = own("archive.snapshot_interval", Duration, "6h").doc("Minimum time between two archived snapshots; `snapshot.interval` determines when one is taken.");
     ARCHIVE_CHECK_INTERVAL = own("archive.check_interval", Duration, "24h").rule(Rule::Positive).doc("Time between the starts of two checks. Each downloads the whole archive.");
     ARCHIVE_CHECK_RATE = own("archive.check_rate", Bytes, "1048576").rule(Rule::AtLeast(65536)).doc("Maximum number of bytes per second that a check reads.");

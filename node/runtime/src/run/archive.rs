@@ -32,6 +32,7 @@ pub(super) fn writing(resources: &mut Resources) -> Result<Option<Setup>, ExitEr
     Ok(archive::open(settings)?.map(|archive| Setup {
         archive,
         interval: settings.value(table::ARCHIVE_INTERVAL),
+        idle_interval: settings.value(table::ARCHIVE_IDLE_INTERVAL),
         snapshot_interval: settings.value(table::ARCHIVE_SNAPSHOT_INTERVAL),
         check_interval: settings.value(table::ARCHIVE_CHECK_INTERVAL),
         check_rate: settings.value(table::ARCHIVE_CHECK_RATE),

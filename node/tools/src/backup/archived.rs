@@ -250,9 +250,15 @@ async fn prove(
     Ok(None)
 }
 
-/// Refuses if a member uploads blocks within two rounds.
+/// Refuses if a member uploads blocks within two rounds, after the time for which empty blocks may wait.
 async fn check_at_rest(archive: &Archive, before: &Head, given: &Settings) -> Result<(), ExitError> {
-    tokio::time::sleep((given.value(table::ARCHIVE_INTERVAL) * 2).min(LONGEST_WATCH)).await;
+    let idle = before.idle_time();
+    if !idle.is_zero() {
+        note(&format!(
+            "watching the archive for {idle:?}, because the sequencer of an idle chain writes it that rarely"
+        ));
+    }
+    tokio::time::sleep(idle + (given.value(table::ARCHIVE_INTERVAL) * 2).min(LONGEST_WATCH)).await;
     match archive.head().await.map_err(failed)?.last {
         last if last > before.last => Err(ExitError::config(format!(
             "nothing was changed: a sequencer still runs, and has just uploaded block {last}. Let a new member join it instead"

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::io::{self, ErrorKind};
 
-use baton_actors::retention::archive::{Archive, Error, HEAD, MAX_TEXT_BYTES, PROBE, in_time};
+use baton_actors::retention::archive::{Archive, Error, HEAD, Head, MAX_TEXT_BYTES, PROBE, in_time};
 use baton_messages::genesis::Genesis;
 use futures::{TryFutureExt, TryStreamExt};
 
@@ -31,14 +31,13 @@ pub(super) async fn check(settings: &Settings, genesis: Option<&Genesis>) -> Opt
     let is_refused = Cell::new(false);
     let found = probe(&archive, genesis, uploads, &is_refused).await;
     Some(match found {
-        Ok(found) => match archive.head().await.ok().and_then(|head| head.lost()) {
-            Some((from, to)) => Finding::warning(
-                CHECK,
-                format!("the archive has lost blocks from {from} to {to}"),
-                "put their objects back, or delete head.json to give them up",
-            ),
-            None => Finding::ok(CHECK, found),
-        },
+        Ok(found) => archive
+            .head()
+            .await
+            .ok()
+            .as_ref()
+            .and_then(unreadable_part)
+            .unwrap_or_else(|| Finding::ok(CHECK, found)),
         Err(Error::Missing(_)) => {
             Finding::warning(CHECK, "the archive is empty", "if the chain has started, check archive.url")
         }
@@ -49,6 +48,22 @@ pub(super) async fn check(settings: &Settings, genesis: Option<&Genesis>) -> Opt
         ),
         Err(error) => Finding::failure(CHECK, error, REMEDY),
     })
+}
+
+/// Reports the objects that the leader's checks could not read.
+fn unreadable_part(head: &Head) -> Option<Finding> {
+    if let Some((from, to)) = head.lost() {
+        return Some(Finding::warning(
+            CHECK,
+            format!("the archive has lost blocks from {from} to {to}"),
+            "put their objects back, or delete head.json to give them up",
+        ));
+    }
+    Some(Finding::warning(
+        CHECK,
+        format!("objects up to block {} are in cold storage, and are not checked", head.check.cold?),
+        "bring them back before a restore, or choose a storage class with immediate reads",
+    ))
 }
 
 /// Tries the node's requests. Sets `is_refused` if one fails for another reason than an outage.
