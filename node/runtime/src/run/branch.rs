@@ -51,12 +51,17 @@ impl<L: DaLayer> Branch<L> {
         while hashes.len() <= count {
             let known = hashes.len();
             let first = reader.genesis().da_start_height;
-            let is_pruned =
+            let Scan { is_pruned, lowest } =
                 add_parents(&layer, namespace, first, top, &mut hashes, count).await.map_err(|error| {
                     ExitError::retry_later(format!("cannot look for node.trusted_block on DA: {error}"))
                 })?;
             // Older ancestors come from peers or the archive, and must link to these.
             if hashes.len() == known && known > 1 && is_pruned {
+                return Ok(Self { layer, namespace, reader, top, hashes });
+            }
+            // A plan keeps the setting for longer than DA keeps blocks. DA then has no branch to choose from.
+            if hashes.len() == 1 && lowest.map_or(is_pruned, |lowest| lowest > top) {
+                info!(height = top.0, "DA begins above the trusted block");
                 return Ok(Self { layer, namespace, reader, top, hashes });
             }
             if hashes.len() == known {
@@ -87,8 +92,15 @@ fn header_in(blob: &Blob) -> Option<Header> {
     DaHeaderEnvelope::decode(&blob.data).ok().map(|envelope| envelope.signed.header)
 }
 
+/// The result of one pass over DA.
+struct Scan {
+    /// Whether the pass ended at a pruned block.
+    is_pruned: bool,
+    /// The lowest height of a header, on any branch.
+    lowest: Option<Height>,
+}
+
 /// Reads DA from its head down to `first`, and appends the last hash's parent until block `top` has `count` ancestors.
-/// Returns whether it ended at a pruned block.
 async fn add_parents(
     layer: &impl DaLayer,
     namespace: Namespace,
@@ -96,7 +108,8 @@ async fn add_parents(
     top: Height,
     hashes: &mut Vec<Hash>,
     count: usize,
-) -> Result<bool, DaError> {
+) -> Result<Scan, DaError> {
+    let mut lowest = None;
     let head = layer.head().await?.height.0;
     let da = DaReader::direct(layer, &[namespace], REPLY_WITHIN);
     let mut blocks = da.blocks((first.0.max(1)..=head).rev(), IN_FLIGHT);
@@ -104,7 +117,7 @@ async fn add_parents(
         && let Some((DaHeight(height), blobs)) = blocks.next().await
     {
         if matches!(blobs, Err(DaError::Pruned(_))) {
-            return Ok(true);
+            return Ok(Scan { is_pruned: true, lowest });
         }
         if (head - height).is_multiple_of(LOG_EVERY) {
             info!(
@@ -116,7 +129,9 @@ async fn add_parents(
         let link = |header: Header| {
             Some(((header.height.0, header.hash()), Hash(header.last_header_hash[..].try_into().ok()?)))
         };
-        let parents: BTreeMap<_, _> = blobs?.iter().filter_map(header_in).filter_map(link).collect();
+        let headers: Vec<_> = blobs?.iter().filter_map(header_in).collect();
+        lowest = headers.iter().map(|header| header.height).chain(lowest).min();
+        let parents: BTreeMap<_, _> = headers.into_iter().filter_map(link).collect();
         while let Some(parent) = hashes
             .last()
             .and_then(|child| parents.get(&(top.0.checked_sub(hashes.len() as u64 - 1)?, *child)))
@@ -124,7 +139,7 @@ async fn add_parents(
             hashes.push(*parent);
         }
     }
-    Ok(false)
+    Ok(Scan { is_pruned: false, lowest })
 }
 
 #[async_trait(?Send)]

@@ -155,7 +155,12 @@ async fn the_key_and_the_archive_bring_a_pruned_chain_back() {
     run_in(&restored.home(), 75, &["cluster", "roster"]).await.reports("is restoring the chain");
     waiting.kill().await;
     let producing = restored.start(&["--archive.restore_without_peers", "--node.keep_blocks=2000"]);
-    restored.until("production", |status| status["supervisor"]["grant"].is_u64()).await;
+    let status = restored.until("production", |status| status["supervisor"]["grant"].is_u64()).await;
+    let trusted = format!(
+        "--node.trusted_block={}:{}",
+        status["tip"]["height"],
+        status["tip"]["hash"].as_str().expect("a hash")
+    );
     mined(members, &eth, &transfer(1, 2)).await;
     eth.get("eth_sendRawTransaction", json!([transfer(0, 0)])).await;
     mined(members, &eth, &transfer(0, 0)).await;
@@ -177,7 +182,8 @@ async fn the_key_and_the_archive_bring_a_pruned_chain_back() {
 
     run_in(&safe.path().join("home"), 78, &restore).await.reports("a sequencer still runs");
     producing.kill().await;
-    restore_without_da_and_snapshots(&mut network, archive.path(), &restore).await;
+    restore_without_da_and_snapshots(&mut network, archive.path(), &[&restore[..], &[&trusted]].concat())
+        .await;
 }
 
 /// A drill begins with a snapshot, as the restore has, and fails for an archive that has lost its blocks.
@@ -195,7 +201,7 @@ async fn drill(live: &Newcomer, archive: &Path) {
     run_in(&home, 64, &["backup", "drill", show(&home)]).await.reports("is not empty");
 }
 
-/// Final blocks stay final when `da.start_height` skips the pruned DA blocks.
+/// Final blocks stay final when `da.start_height` skips the pruned DA blocks. The trusted block is among them.
 async fn restore_without_da_and_snapshots(
     network: &mut DaNetwork,
     archive: &std::path::Path,
