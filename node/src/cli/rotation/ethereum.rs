@@ -55,7 +55,7 @@ pub(super) async fn rotate(node: &RunningNodeArgs, args: &RotateArgs) -> Result<
             check_members(&status, new)?;
             precompile.add_proof(prove).await?;
             note(&format!(
-                "the admin is {}; run this command again just before it sends the call",
+                "the admin is {}; just before it sends the call, check it on a member with `baton keys rotate {new} --calldata`",
                 precompile.admin
             ));
             return precompile.print_call(new);
