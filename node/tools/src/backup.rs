@@ -19,6 +19,7 @@ mod rehearsal;
 mod restore;
 mod settings;
 mod transfer;
+mod trial;
 mod verify;
 
 use std::path::PathBuf;

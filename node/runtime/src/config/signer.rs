@@ -266,7 +266,12 @@ impl Settings {
     }
 
     /// Returns the height and the hash in `node.trusted_block`, if it is set.
-    pub(crate) fn trusted_block(&self) -> Result<Option<(Height, Hash)>, ConfigError> {
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the value has another form.
+    #[doc(hidden)]
+    pub fn trusted_block(&self) -> Result<Option<(Height, Hash)>, ConfigError> {
         let key = table::NODE_TRUSTED_BLOCK;
         let parse = |text: String| {
             let (height, hash) = text.split_once(':')?;

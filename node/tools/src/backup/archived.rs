@@ -60,7 +60,19 @@ pub(super) async fn connect(settings: &Settings) -> Result<(Archive, Head, Fetch
     Ok((archive, head.of(&profile.genesis).map_err(failed)?, profile))
 }
 
+/// The use of a restored home.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Takeover,
+    /// The home never starts, so the chain may still run.
+    Drill,
+}
+
 pub(super) fn restore(url: String, args: &RestoreArgs) -> Result<(), ExitError> {
+    make_home(url, args, Purpose::Takeover)
+}
+
+pub(super) fn make_home(url: String, args: &RestoreArgs, purpose: Purpose) -> Result<(), ExitError> {
     let (root, mut flags) = (home_to_write(args.node.home.as_deref())?, args.node.flags.clone());
     flags.0.insert(table::ARCHIVE_URL.name, url);
     let planned = args.signer_from.as_deref().filter(|from| is_planned(from));
@@ -95,8 +107,10 @@ pub(super) fn restore(url: String, args: &RestoreArgs) -> Result<(), ExitError> 
             "an archive has no addresses: set --da.address, and the DA node's token",
         ));
     }
-    super::restore::confirm(args)?;
-    thread.block_on(check_at_rest(&archive, &head, &given))?;
+    if purpose == Purpose::Takeover {
+        super::restore::confirm(args)?;
+        thread.block_on(check_at_rest(&archive, &head, &given))?;
+    }
     let is_own = |key: Hash| plan_keys.as_ref().is_none_or(|home| layout::holds(home, key));
     let (start, proven) =
         thread.block_on(choose_start(&archive, head.clone(), &profile, &given, &mut flags, is_own))?;

@@ -21,7 +21,7 @@ use serde_with::base64::Base64;
 use serde_with::{DisplayFromStr, serde_as};
 use tokio::time::{Instant, sleep};
 
-use super::{archived, transfer};
+use super::{archived, transfer, trial};
 use crate::config::template::template;
 use crate::config::value::reachable;
 use crate::config::{Env, Flags, Settings, table};
@@ -57,6 +57,14 @@ pub struct DrillArgs {
     #[arg(long, value_name = "D", default_value = "10m", value_parser = crate::config::value::parse_duration)]
     timeout: Duration,
 
+    /// Take the settings and genesis files from this home of a plan. For `drill.sh`.
+    #[arg(long, value_name = "DIR", hide = true)]
+    planned: Option<PathBuf>,
+
+    /// Only make the home of a restore from this archive, and remove it. For `drill.sh`.
+    #[arg(long, value_name = "URL", hide = true, requires = "planned")]
+    restore: Option<String>,
+
     #[command(flatten)]
     node: NodeArgs,
 }
@@ -70,7 +78,8 @@ struct Header {
     height: u64,
     #[serde_as(as = "DisplayFromStr")]
     time: u64,
-    last_header_hash: String,
+    #[serde_as(as = "Base64")]
+    last_header_hash: Vec<u8>,
     data_hash: String,
     #[serde_as(as = "Base64")]
     app_hash: Vec<u8>,
@@ -84,8 +93,17 @@ struct Header {
 ///
 /// Returns an error with exit code 70 if the archive does not give the live chain.
 pub fn run(args: DrillArgs, home: Option<PathBuf>) -> Result<(), ExitError> {
+    if let Some((url, planned)) = args.restore.as_ref().zip(args.planned.as_ref()) {
+        return trial::restore(url, planned, &args.scratch, &args.node.flags);
+    }
     let live = StoppedNode::of(&NodeArgs { home: args.node.home.clone().or(home), flags: Flags::default() })?;
-    let (flags, scratch) = (isolated(&live.settings, &args.node.flags)?, &args.scratch);
+    check_engine(&live.settings, &args.node.flags)?;
+    let rpc = reachable(&live.settings.value(table::RPC_ADDRESS));
+    let source = match &args.planned {
+        Some(home) => StoppedNode::of(&NodeArgs { home: Some(home.clone()), flags: Flags::default() })?,
+        None => live,
+    };
+    let (flags, scratch) = (isolated(&source.settings, &args.node.flags)?, &args.scratch);
     if !scratch.join(SECONDS).exists() && !transfer::names(scratch)?.is_empty() {
         return Err(ExitError::usage(format!("{} is not empty: name a new directory", scratch.display())));
     }
@@ -93,14 +111,14 @@ pub fn run(args: DrillArgs, home: Option<PathBuf>) -> Result<(), ExitError> {
     let lock = File::open(scratch).map_err(failed("open", scratch))?;
     lock.try_lock()
         .map_err(|_| ExitError::retry_later(format!("another drill uses {}", scratch.display())))?;
-    let verdict = this_thread()?.block_on(rehearse(&args, &live, flags));
+    let verdict = this_thread()?.block_on(rehearse(&args, &source, &rpc, flags));
     transfer::remove(&scratch.join("home"))?;
     print(&verdict?)?;
     transfer::remove(scratch)
 }
 
-/// Returns the settings of a full node that shares only the archive with the `live` node.
-fn isolated(live: &Settings, given: &Flags) -> Result<Flags, ExitError> {
+/// Refuses to drive the external engine of the `live` node.
+fn check_engine(live: &Settings, given: &Flags) -> Result<(), ExitError> {
     let own: &[_] = match live.value(table::ENGINE_KIND).as_str() {
         "engine-api" => &[table::EVM_ETH_URL, table::EVM_ENGINE_URL],
         _ => &[table::ENGINE_OPTIONS],
@@ -110,6 +128,12 @@ fn isolated(live: &Settings, given: &Flags) -> Result<Flags, ExitError> {
             return Err(ExitError::usage(format!("a drill needs an empty engine of its own: set --{key}")));
         }
     }
+    Ok(())
+}
+
+/// Returns the settings of a full node that shares only the archive with the `live` node.
+fn isolated(live: &Settings, given: &Flags) -> Result<Flags, ExitError> {
+    check_engine(live, given)?;
     let is_kept = |name: &str| {
         let is_shared = KEYS.iter().any(|key| key.name == name) && !name.starts_with("signer.");
         is_shared || name.starts_with("archive.") || name == table::SNAPSHOT_JOIN_BLOCKS.name
@@ -131,16 +155,22 @@ fn isolated(live: &Settings, given: &Flags) -> Result<Flags, ExitError> {
     }
 }
 
-async fn rehearse(args: &DrillArgs, live: &StoppedNode, mut flags: Flags) -> Result<String, ExitError> {
-    let (watch, rpc) =
-        (Stopwatch::resume(&args.scratch)?, reachable(&live.settings.value(table::RPC_ADDRESS)));
+/// Restores with the files of `source`, and compares the result with the node at `rpc`.
+async fn rehearse(
+    args: &DrillArgs,
+    source: &StoppedNode,
+    rpc: &str,
+    mut flags: Flags,
+) -> Result<String, ExitError> {
+    let watch = Stopwatch::resume(&args.scratch)?;
     let given = Settings::gather(None, &flags, &Env::default())?;
     let (archive, head, mut profile) = archived::connect(&given).await?;
     if let Some(lost) = head.lost() {
         note(&loss_warning(lost));
     }
-    let newest = header(&rpc, 0).await?;
-    let expected = header(&rpc, head.last.0.min(newest.height)).await?;
+    let newest = header(rpc, 0).await?;
+    check_branch(&source.settings, rpc, newest.height).await?;
+    let expected = header(rpc, head.last.0.min(newest.height)).await?;
     let lag = Duration::from_nanos(newest.time.saturating_sub(expected.time));
     if lag > MAX_LAG + given.value(table::ARCHIVE_INTERVAL) && newest.height > expected.height + 1 {
         return Err(ExitError::integrity(format!(
@@ -148,7 +178,7 @@ async fn rehearse(args: &DrillArgs, live: &StoppedNode, mut flags: Flags) -> Res
             head.last, newest.height
         )));
     }
-    let head = archived::distrust(head, &mut profile, live.genesis()?)?;
+    let head = archived::distrust(head, &mut profile, source.genesis()?)?;
     let (last, is_own) = (head.last, |key: Hash| newest.proposer_address == key.0);
     // The comparison with the live header detects a replaced snapshot, so a drill needs no pin.
     let (first, _) = archived::choose_start(&archive, head, &profile, &given, &mut flags, is_own).await?;
@@ -156,7 +186,7 @@ async fn rehearse(args: &DrillArgs, live: &StoppedNode, mut flags: Flags) -> Res
         flags.0.insert(table::SNAPSHOT_JOIN_BLOCKS.name, "0".to_owned());
     }
     note(&format!("executing the archive's blocks {first} to {last}"));
-    let mut node = ScratchNode::start(&args.scratch, live, flags)?;
+    let mut node = ScratchNode::start(&args.scratch, source, flags)?;
     node.reach(last, &watch, args.timeout).await?;
     let (height, root) = (expected.height, hex::encode(&expected.app_hash));
     if header(&node.rpc, height).await? != expected {
@@ -167,6 +197,17 @@ async fn rehearse(args: &DrillArgs, live: &StoppedNode, mut flags: Flags) -> Res
         watch.save()?,
         height.saturating_sub(1)
     ))
+}
+
+/// Refuses a `node.trusted_block` that is not in the live chain, unless the node has pruned its child.
+async fn check_branch(settings: &Settings, rpc: &str, tip: u64) -> Result<(), ExitError> {
+    let Some((Height(height), hash)) = settings.trusted_block()? else { return Ok(()) };
+    if height > tip || header(rpc, height + 1).await.is_ok_and(|child| child.last_header_hash != hash.0) {
+        return Err(ExitError::config(format!(
+            "node.trusted_block {height}:{hash} is not in the live chain: correct it"
+        )));
+    }
+    Ok(())
 }
 
 fn loss_warning((from, to): (Height, Height)) -> String {

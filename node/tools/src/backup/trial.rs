@@ -1,0 +1,53 @@
+//! The first half of a plan's drill: the real restore, into a home that never starts.
+
+use std::path::Path;
+use std::time::Duration;
+
+use baton_actors::availability::da::DaLayer;
+use baton_actors::availability::da::celestia::Celestia;
+
+use super::archived::{self, Purpose};
+use super::{RestoreArgs, transfer};
+use crate::config::celestia::celestia_config;
+use crate::config::{Config, Env, Flags, table};
+use crate::exit::ExitError;
+use crate::place::NodeArgs;
+use crate::{check, this_thread};
+
+const DA_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Restores the archive with the `planned` home's keys and settings, checks the result as a start does, and removes it.
+///
+/// # Errors
+///
+/// Returns the error with which the restore or the start would fail, or an error if the DA node does not reply.
+pub(super) fn restore(url: &str, planned: &Path, scratch: &Path, flags: &Flags) -> Result<(), ExitError> {
+    if !transfer::names(scratch)?.is_empty() {
+        return Err(ExitError::usage(format!("{} is not empty: name a new directory", scratch.display())));
+    }
+    let args = RestoreArgs {
+        backup: url.into(),
+        signer_from: Some(planned.join("config")),
+        others_are_gone: false,
+        node: NodeArgs { home: Some(scratch.to_owned()), flags: flags.clone() },
+    };
+    let url = archived::url(&args.backup)
+        .ok_or_else(|| ExitError::config(format!("{url} holds no archive: correct archive.url")))?;
+    let verdict = archived::make_home(url, &args, Purpose::Drill).and_then(|()| check_start(scratch, flags));
+    transfer::remove(scratch).and(verdict)
+}
+
+fn check_start(home: &Path, flags: &Flags) -> Result<(), ExitError> {
+    let (config, _) = Config::load(home, flags, &Env::of_process())?;
+    check::check(&config)?;
+    let da = Celestia::new(celestia_config(&config)?).map_err(ExitError::config)?;
+    let reason = match this_thread()?.block_on(async { tokio::time::timeout(DA_TIMEOUT, da.head()).await }) {
+        Ok(Ok(_)) => return Ok(()),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "no reply".to_owned(),
+    };
+    let address = config.settings.setting(table::DA_ADDRESS).shown();
+    Err(ExitError::config(format!(
+        "a restore would wait for the DA node {address} ({reason}): check da.address"
+    )))
+}
