@@ -1,5 +1,5 @@
 #!/bin/sh
-# Reaches one host of the plan that wrote this directory, as `ssh root@HOST`. `baton cluster run` decides what to do there.
+# Reaches one host of the plan that wrote this directory, over SSH. `baton cluster run` decides what to do there.
 # shellcheck disable=SC2016  # the host's shell expands the scripts in single quotes
 set -eu
 umask 077
@@ -8,69 +8,124 @@ usage() {
     cat >&2 <<'END'
 usage: sh host.sh HOST VERB
   baton COMMAND…                     run `baton` with the node's user, home, passphrase and /etc/baton.env
+  run SCRIPT                         run a shell command as root, also on a balancer
   state                              print running, starting, stopped, or empty if there is no store either
+  unused                             succeed if the home waits to join a cluster, and has never been in one
+  vacate                             stop the node of such a home, and remove the home
   install [FLAG…]                    copy the program and the host's directory, and run its install.sh
-  restore URL [NAME=VALUE…]          the same from an archive, with variables that last until the next install
+  preview                            the same up to the first change, for `--dry-run`
+  restore URL [NAME=VALUE…]          install from an archive, with variables that last until the next install
   restore-backup DIR [NAME=VALUE…]   the same from a backup on this machine
+  try-restore URL [NAME=VALUE…]      the same into a scratch home, which is removed at once
+  drill SCRATCH [FLAG…]              execute the archive with the plan's files, and compare it with the node
   restart                            enable the unit, and start or restart it
+  unbalance NAME…                    on a balancer: take these servers out of HAProxy
 END
     exit 64
 }
 [ $# -ge 2 ] || usage
-host=$1 verb=$2 from=$(dirname "$0")/hosts/$1
+out=$(cd "$(dirname "$0")" && pwd)
+host=$1 verb=$2 from=$out/hosts/$1
 shift 2
-[ -d "$from" ] || { echo "host.sh: the plan has no host $host" >&2; exit 64; }
+login_of() { NAME=$1 awk '$1 == ENVIRON["NAME"] { print $2; exit }' "$out/logins"; }
+user=$(login_of "$host")
+[ -n "$user" ] || [ -d "$from" ] || { echo "host.sh: the plan has no host $host" >&2; exit 64; }
+[ -n "$user" ] || user=$(login_of '*')
 
+# A socket's path has at most 108 bytes, which TMPDIR may exceed.
+work=$(mktemp -d "${HOST_SOCKETS:-/tmp}/baton.XXXXXXXX")
+trap 'rm -rf "$work"' EXIT
+trap 'exit 1' HUP INT TERM
+
+# Drops the output of the login shell's own files. If the script has never begun, that output has the cause.
+marker='baton: the output begins'
+after_marker() {
+    greeting=''
+    while IFS= read -r text; do
+        case $text in *"$marker") exec cat ;; esac
+        greeting="$greeting$text "
+    done
+    [ -z "$greeting$text" ] || printf '%s\n' "$greeting$text" >&2
+    exit 255
+}
+# Firewalls limit the rate of new connections, so all commands of a run share one.
 remote() { # script, arguments
-    script="PATH=/usr/local/bin:\$PATH; $1" line='sh -ec'
+    script="echo $marker; PATH=/usr/local/bin:\$PATH:/usr/sbin:/sbin; $1" line='sh -ec'
     shift
+    [ "$user" = root ] || line="sudo -n $line"
     for word in "$script" sh "$@"; do line="$line '$(printf '%s' "$word" | sed "s/'/'\\\\''/g")'"; done
-    # shellcheck disable=SC2029  # the words are quoted above
-    ssh -o ConnectTimeout=10 -o ServerAliveInterval=10 "root@$host" "$line"
+    {
+        code=0
+        # shellcheck disable=SC2029  # the words are quoted above
+        ssh -o ConnectTimeout=10 -o ServerAliveInterval=10 -o RequestTTY=no -o ControlMaster=auto -o ControlPersist=60 \
+            -o "ControlPath=${HOST_SOCKETS:-$work}/%C" "$user@$host" "$line" || code=$?
+        echo $code >"$work/code"
+    } | (after_marker) || return
+    read -r code <"$work/code"
+    return "$code"
 }
 
-# The checksum also detects a transfer that was cut off.
-copy_program() {
+# Functions for the scripts that run the program.
+node_functions=$(sed '/^ *#/d' "$out/environment.sh")'
+    cd /; home=/var/lib/baton; baton=$(command -v baton || echo baton)
+    node() { with_environment setpriv --reuid baton --regid baton --init-groups /usr/bin/env BATON_HOME=$home "$@"; }
+    has_no_log() { node "$baton" store inspect | tr -d " \n" | grep -q "\"tip\":{\"height\":0,.*\"applied\":null,"; }
+    is_unused() {
+        [ -e $home/data/member ] && [ ! -e $home/data/restored ] && grep -q "^  join: ..[^]]" $home/config/evnode.yaml &&
+            { [ ! -e $home/config/guard ] || node "$baton" keys guard | grep -q ": fresh,"; } &&
+            { node "$baton" cluster status --json | grep -q "\"cluster\": *null" || has_no_log; }
+    }
+'
+
+compare_programs() {
     program=${HOST_PROGRAM:-$(command -v baton)}
     sum=$(sha256sum <"$program")
     there=$(remote 'if path=$(command -v baton); then sha256sum <"$path"; fi' </dev/null)
-    [ "$sum" = "$there" ] || remote '
-        new=/usr/local/bin/baton.$$; trap "rm -f $new" EXIT
+}
+# Copies the program to $staged, unless the host has it. The checksum also detects a transfer that was cut off.
+staged=''
+stage_program() {
+    compare_programs
+    [ "$sum" != "$there" ] || return 0
+    staged=$(remote '
+        find /usr/local/bin -maxdepth 1 -name ".baton.*" -mtime +0 -delete
+        new=$(mktemp /usr/local/bin/.baton.XXXXXXXX); trap "rm -f $new" EXIT
         cat >$new; [ "$(sha256sum <$new)" = "$1" ]; chmod 755 $new; $new version >/dev/null
-        sync $new; mv $new /usr/local/bin/baton' "$sum" <"$program"
+        sync $new; trap - EXIT; echo $new' "$sum" <"$program")
 }
 
-# Prints the warnings, or the causes of a failure. An interrupted run may still hold the lock.
-install_with() { # variables of a restore, flags of install.sh
-    copy_program
-    tar -C "$from" -cf - . | remote '
-        umask 077; exec 9>/run/baton-install.lock; flock 9
-        d=/run/baton-install; rm -rf $d; mkdir $d; trap "rm -r $d" EXIT; tar -C $d -xof -
-        if [ "${2:-}" = --restore ]; then printf "%s\n" "$1" >$d/restore.env; fi
-        shift
-        if said=$(sh $d/install.sh "$@" 2>&1); then
-            printf "%s\n" "$said" | grep -i "^warn" | grep -v "is not reachable" || true
-        else
-            code=$?; printf "%s\n" "$said" | sed "/^ok /d" >&2; exit $code
-        fi' "$@"
+# Runs a script with the host's directory in $d. An interrupted run may still hold the lock.
+with_directory() { # script, flags of install.sh
+    body=$1
+    shift
+    if [ -e "$work/restore.env" ]; then tar -cf - -C "$from" . -C "$work" restore.env; else tar -cf - -C "$from" .; fi 2>"$work/tar" |
+        remote '
+            umask 077; exec 9>/run/baton-install.lock; flock 9
+            d=/run/baton-install trial=/var/lib/baton.drill; rm -rf $d $trial; mkdir $d
+            trap "rm -rf $d $trial $1" EXIT; trap "exit 1" HUP PIPE TERM; shift; tar -C $d -xof -
+            briefly() {
+                if said=$("$@" 2>&1); then
+                    printf "%s\n" "$said" | grep -i "^warn" | grep -v "is not reachable" || true
+                else
+                    code=$?; printf "%s\n" "$said" | sed "/^ok /d" >&2; exit $code
+                fi
+            }
+            '"$body" "$staged" "$@" ${staged:+--program "$staged"} ${HOST_OVERWRITE:+--overwrite}
+    cat "$work/tar" >&2
+}
+install_with() { # flags of install.sh
+    stage_program
+    with_directory 'briefly sh $d/install.sh "$@"' "$@"
 }
 
 case $verb in
     baton)
-        remote '
-            cd /; export BATON_HOME=/var/lib/baton; quote=$(printf "\47")
-            if [ -e /etc/baton.env ]; then
-                while IFS="=" read -r name value || [ -n "$name" ]; do
-                    case $value in \"*\" | "$quote"*"$quote") value=${value#?}; value=${value%?} ;; esac
-                    case $name in "" | *[!A-Za-z0-9_]*) ;; *) export "$name=$value" ;; esac
-                done </etc/baton.env
-            fi
-            if [ -e /etc/baton.passphrase ]; then
-                exec </etc/baton.passphrase; export BATON_SIGNER_PASSPHRASE_FILE=-
-                if [ "${1:-}" = doctor ]; then set -- "$@" --signer.passphrase_file -; fi
-            fi
-            exec setpriv --reuid baton --regid baton --init-groups baton "$@"' "$@" </dev/null
+        remote "$node_functions"'
+            [ -e /etc/baton.passphrase ] || { node "$baton" "$@"; exit; }
+            if [ "${1:-}" = doctor ]; then set -- "$@" --signer.passphrase_file -; fi
+            node BATON_SIGNER_PASSPHRASE_FILE=- "$baton" "$@" </etc/baton.passphrase' "$@" </dev/null
         ;;
+    run) [ $# -ge 1 ] || usage; remote "$*" ;;
     state)
         remote 'case $(systemctl is-active baton) in
             active) echo running ;;
@@ -78,18 +133,65 @@ case $verb in
             *) if [ -e /var/lib/baton/data/baton ]; then echo stopped; else echo empty; fi ;;
         esac'
         ;;
-    install) install_with '' "$@" ;;
-    restore | restore-backup)
+    unused) remote "$node_functions is_unused" </dev/null ;;
+    vacate)
+        # The unit makes a home on a wiped disk. Its node may join a cluster until it has stopped.
+        remote "$node_functions"'
+            cmp -s - $home/config/genesis.json && is_unused 2>/dev/null || exit 0
+            systemctl stop baton
+            has_no_log || { systemctl start baton; echo "this host has just joined a running cluster" >&2; exit 64; }
+            rm -rf /etc/baton.host $home/config $home/data $home/plan.revision' <"$from/home/config/genesis.json"
+        ;;
+    install) install_with "$@" ;;
+    preview)
+        compare_programs
+        with_directory 'sh $d/install.sh "$@"' --check
+        [ "$sum" = "$there" ] || printf 'change ~ program: SHA-256 %.12s -> %.12s\n' "${there:-none}" "$sum"
+        ;;
+    restore | restore-backup | try-restore)
         [ $# -ge 1 ] || usage
         source=$1 copy=/var/backups/baton-restore
         shift
+        # The variables may be secrets, and sudo logs arguments.
+        for pair; do
+            printf '%s="%s"\n' "${pair%%=*}" "$(printf '%s' "${pair#*=}" | sed 's/[\\"$`]/\\&/g')"
+        done >"$work/restore.env"
+        if [ "$verb" = try-restore ]; then
+            stage_program
+            with_directory 'briefly sh $d/install.sh --home $trial "$@"' --restore "$source" --drill
+            exit
+        fi
         if [ "$verb" = restore-backup ]; then
             tar -C "$source" -cf - . | remote 'umask 077; rm -rf "$1"; mkdir -p "$1"; tar -C "$1" -xof -' $copy
             source=$copy
         fi
-        install_with "$(printf '%s\n' "$@")" --restore "$source" --others-are-gone
+        install_with --restore "$source" --others-are-gone
         remote 'rm -rf "$1"' $copy
         ;;
-    restart) remote 'systemctl enable baton; systemctl restart baton' ;;
+    drill)
+        stage_program
+        tar -C "$from/home" --exclude 'signer.*' --exclude keys --exclude tls --exclude node_key.json -cf - . |
+            remote "$node_functions"'
+                d=$(mktemp -d /run/baton-drill.XXXXXXXX) baton=${1:-$baton}
+                trap "rm -rf $d $1" EXIT; trap "exit 1" HUP PIPE TERM; shift
+                tar -C $d -xof -; chown -R baton: $d
+                node "$baton" backup drill --planned $d "$@"' "$staged" "$@"
+        ;;
+    restart)
+        remote 'systemctl enable baton
+            systemctl restart baton || { journalctl -q -t baton -n 1 -o cat >&2 2>/dev/null; exit 1; }'
+        ;;
+    # The file keeps the operator's own changes, such as TLS. A reload would leave open sockets with the thief.
+    unbalance)
+        remote '
+            file=/etc/haproxy/haproxy.cfg due=/run/baton-unbalance
+            cp -p $file $file.new; trap "rm -f $file.new" EXIT
+            NAMES=" $* " awk "\$1 == \"server\" && index(ENVIRON[\"NAMES\"], \" \" tolower(\$2) \" \") { \$0 = \"# stolen:\" \$0 } 1" $file >$file.new
+            for name; do printf " server %s \n" "$name"; done | grep -qiFf - $file.new ||
+                { echo "$file has no server named $*" >&2; exit 78; }
+            if ! cmp -s $file $file.new; then haproxy -c -f $file.new >&2; touch $due; mv $file.new $file; fi
+            if [ -e $due ]; then systemctl restart haproxy; rm $due; fi
+            echo "HAProxy runs without $*"' "$@" </dev/null
+        ;;
     *) usage ;;
 esac

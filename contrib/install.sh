@@ -12,6 +12,10 @@ usage: sh install.sh [--new-chain | --certificates | --if-empty] [--home DIR] [-
   --if-empty        only make the home again, if its disk was lost; otherwise keep its keys for that case
   --home DIR        only make the home DIR, as the current user, without systemd
   --restore BACKUP  every member is lost: make the home from a backup, or from the URL of the archive
+  --drill           with --home and --restore URL: try that restore beside the live chain, and remove the home
+  --check           stop before the first change, and list the changes
+  --overwrite       install this copy of the plan although the host has changes from another one
+  --program FILE    use this program, and move it to /usr/local/bin/baton once it has accepted the home
 END
     exit 64
 }
@@ -28,12 +32,16 @@ home=/var/lib/baton
 kept=/etc/baton.host
 PATH=$PATH:/usr/sbin:/sbin
 settings=$from/home/config/evnode.yaml
-system=yes backup='' confirmed='' new_chain='' certificates='' if_empty=''
+system=yes backup='' confirmed='' new_chain='' certificates='' if_empty='' drill='' check='' overwrite='' staged=''
 while [ $# -gt 0 ]; do
     case $1 in
         --new-chain) new_chain=yes ;;
         --certificates) certificates=yes ;;
         --if-empty) if_empty=yes ;;
+        --drill) drill=yes ;;
+        --check) check=yes ;;
+        --overwrite) overwrite=yes ;;
+        --program) [ -n "${2:-}" ] || usage; staged=$2; shift ;;
         --others-are-gone) confirmed=$1 ;;
         --home) [ -n "${2:-}" ] || usage; home=$2 system=''; shift ;;
         --restore) [ -n "${2:-}" ] || usage; backup=$2; shift ;;
@@ -43,6 +51,8 @@ while [ $# -gt 0 ]; do
 done
 [ -z "$new_chain" ] || [ -z "$backup" ] || usage
 [ -z "$certificates$if_empty" ] || [ -z "$new_chain$backup" ] || usage
+[ -z "$check" ] || [ -z "$certificates$if_empty" ] || usage
+[ -z "$drill" ] || { [ -n "$backup" ] && [ -z "$system" ]; } || usage
 # Only voters have this file.
 if [ -n "$new_chain" ] && [ -e "$from/new-chain.yaml" ]; then settings=$from/new-chain.yaml; fi
 
@@ -51,10 +61,10 @@ if [ -n "$system" ]; then
     [ "$(id -u)" = 0 ] || die "run this as root, or add --home DIR"
     # The .deb has the program in /usr/bin.
     [ -x "$baton" ] || baton=/usr/bin/baton
-    [ -x "$baton" ] || die "baton is in neither /usr/local/bin nor /usr/bin: install the program first"
+    [ -x "$baton" ] || [ -n "$staged$check" ] || die "baton is in neither /usr/local/bin nor /usr/bin: install the program first"
     as_node() (cd / && exec setpriv --reuid baton --regid baton --init-groups -- "$@")
 else
-    baton=$(command -v baton) || die "baton is not in PATH"
+    baton=${staged:-$(command -v baton)} || die "baton is not in PATH"
     passphrase=$from/passphrase
     as_node() { "$@"; }
 fi
@@ -102,6 +112,13 @@ if [ -e "$former" ] && [ -e "$from/home/config/tls/ca.pem" ]; then
             die "this copy of the plan has a former authority, listed in $former: use the newest copy; nothing was changed"
     done
 fi
+# It would also undo every other change since, such as the removal of an operator.
+revision=$home/plan.revision
+if [ -z "$overwrite$if_empty" ] && [ -s "$revision" ] && ! grep -qsFf "$revision" "$from/revisions"; then
+    die "this host has changes that this copy of the plan lacks: use the newest copy. If it is lost, \`--dry-run --overwrite\` \
+lists the changes that \`--overwrite\` undoes; nothing was changed"
+fi
+record_revision() { tail -n 1 "$from/revisions" | cut -d ' ' -f 1 | put /dev/stdin plan.revision; }
 if [ -n "$certificates" ]; then
     [ -d "$home/config/tls" ] || die "$home has no certificates yet: install this host first"
     for name in tls/ca.pem tls/node.key tls/node.pem operators.pem tls/withdrawn; do
@@ -109,6 +126,7 @@ if [ -n "$certificates" ]; then
         put "$from/home/config/$name" "config/$name"
         if [ -n "$system" ] && [ -d "$kept" ]; then cp "$from/home/config/$name" "$kept/home/config/$name"; fi
     done
+    [ ! -e "$from/revisions" ] || record_revision
     exit 0
 fi
 address_of() { sed -n 's/.*"pub_key": *"\([^"]*\)".*/\1/p' "$1" | base64 -d | digest; }
@@ -137,6 +155,60 @@ for key in "$home"/config/keys/*; do
     [ -e "$key/signer.yaml" ] || grep -qiF "${key##*/}" "$settings" || in_use "$key/signer.json"
 done
 
+unit=/etc/systemd/system/baton.service
+# Prints up to 50 lines that only the first file has.
+lines_only_in() { # file, other file, prefix
+    grep -svxFf "$2" "$1" | grep -Ev '^(#|\[|$|ExecStart)' | cut -c 1-200 | sed -n "1,50s|^ *|change $3 |p"
+}
+changed_lines() { # installed file, planned file
+    lines_only_in "$1" "$2" "- ${2##*/}:"
+    lines_only_in "$2" "$1" "+ ${2##*/}:"
+}
+# `baton cluster run` compares the settings itself, because it knows their defaults and hides secrets.
+list_changes() {
+    [ -e "$home/config/evnode.yaml" ] || { echo 'change + a new home'; return; }
+    as_node grep . "$home/config/evnode.yaml" | sed 's/^/setting /'
+    for file in "$from"/home/config/keys/*/* "$from"/home/config/* "$from"/home/config/tls/*; do
+        name=${file#"$from/home/"}
+        if [ ! -f "$file" ] || cmp -s "$file" "$home/$name"; then continue; fi
+        if [ ! -e "$home/$name" ] || [ -L "$home/$name" ]; then echo "change + $name" && continue; fi
+        case $name in
+            config/evnode.yaml | config/guard | config/lives.json | */signer.pub) ;;
+            config/control-access) changed_lines "$home/$name" "$file" ;;
+            *genesis.json) changed_lines "$home/$name" "$file"; echo "change ~ $name (cannot be undone once a fork has begun)" ;;
+            *) echo "change ~ $name" ;;
+        esac
+    done
+    for file in "$home"/config/signer.json "$home"/config/keys/*/signer.json; do
+        [ ! -e "$file" ] || stays "$file" || echo "change - key $(address_of "$file") (cannot be undone)"
+    done
+    [ ! -e "$from/passphrase" ] || cmp -s "$from/passphrase" "$passphrase" || echo 'change ~ passphrase (cannot be undone)'
+    [ -z "$system" ] || changed_lines $unit "$from/baton.service"
+}
+if [ -n "$check" ]; then
+    list_changes
+    exit 0
+fi
+
+# The program gets the variables that the unit gives it.
+environment_files=''
+if [ -n "$system" ]; then environment_files='/etc/baton.env /etc/baton.restore.env'; fi
+if [ -n "$drill" ]; then environment_files="/etc/baton.env $from/restore.env"; fi
+# shellcheck source=contrib/environment.sh
+. "$from/environment.sh"
+node() {
+    [ -n "$system" ] || { "$baton" "$@"; return; }
+    (cd / && with_environment setpriv --reuid baton --regid baton --init-groups -- "$baton" "$@")
+}
+adopt_program() {
+    [ -n "$system" ] && [ -n "$staged" ] || return 0
+    baton=/usr/local/bin/baton
+    mv "$staged" $baton
+    staged=''
+    sed -i "s|^ExecStart=/usr/bin/baton |ExecStart=$baton |" $unit
+    if has_systemd; then systemctl daemon-reload; fi
+}
+
 if [ -n "$system" ] && [ -z "$if_empty" ]; then
     id baton >/dev/null 2>&1 || useradd --system --user-group --home-dir "$home" --shell /usr/sbin/nologin baton
     if [ -e "$from/passphrase" ]; then
@@ -148,8 +220,7 @@ if [ -n "$system" ] && [ -z "$if_empty" ]; then
     sed -i "s|^ExecStart=/usr/local/bin/baton |ExecStart=$baton |" /etc/systemd/system/baton.service
     rm -f /etc/baton.restore.env
     if [ -e "$from/restore.env" ]; then
-        # Quotes keep systemd from interpreting the values.
-        sed "s/=\(.*\)/='\1'/" "$from/restore.env" >/etc/baton.restore.env
+        cp "$from/restore.env" /etc/baton.restore.env
         sed -i '/^ExecStart=/i EnvironmentFile=/etc/baton.restore.env' /etc/systemd/system/baton.service
     fi
     if [ -z "$backup" ] && grep -q '^ *roster:.*repair-after [0-9]' "$settings"; then
@@ -159,15 +230,9 @@ if [ -n "$system" ] && [ -z "$if_empty" ]; then
         rm -rf "$kept"
     fi
     if has_systemd; then systemctl daemon-reload; fi
-    # The commands below need the node's secrets and file limit.
-    for name in BATON_DA_AUTH_TOKEN $(grep -soE '^(AWS|VAULT_CLIENT|BATON_ARCHIVE)_[A-Z0-9_]+' /etc/baton.env || true); do
-        secret=$(sed -n "s/^$name=//p" /etc/baton.env 2>/dev/null || true)
-        case $secret in \"*\" | \'*\') secret=${secret#?}; secret=${secret%?} ;; esac
-        if [ -n "$secret" ]; then export "$name=$secret"; fi
-    done
-    if [ -e "$from/restore.env" ]; then
-        while read -r line; do [ -z "$line" ] || export "${line?}"; done <"$from/restore.env"
-    fi
+    if [ ! -x "$baton" ] || [ -n "$backup" ]; then adopt_program; fi
+    baton=${staged:-$baton}
+    # The commands below need the node's file limit.
     # shellcheck disable=SC3045  # dash, bash and BusyBox have -n
     ulimit -n 65536 2>/dev/null || true
 fi
@@ -175,7 +240,8 @@ fi
 # Prints the generated evnode.yaml on stdin with the plan's settings for where blocks come from, except for those that
 # a variable names.
 with_planned_sources() {
-    awk '/^[a-z]/ { section = $1; sub(/:.*/, "", section); is_source = section ~ /^(da|p2p|archive)$/; if (is_source) next }
+    # shellcheck disable=SC2016  # awk's fields
+    with_environment awk '/^[a-z]/ { section = $1; sub(/:.*/, "", section); is_source = section ~ /^(da|p2p|archive)$/; if (is_source) next }
         !is_source { if (!planned) print; next }
         /^  [a-z]/ {
             key = $1; sub(/:.*/, "", key)
@@ -198,6 +264,12 @@ if [ -n "$backup" ] && [ -n "$confirmed" ] && { is_half_restored || is_repeated;
     echo "$home has a restored store already: keeping it, and adding the plan's files"
 elif [ -n "$backup" ]; then
     if [ -e "$from/passphrase" ]; then set -- --signer.passphrase_file "$passphrase"; fi
+    trusted=$(sed -n 's/^  trusted_block: "\(.*\)"$/\1/p' "$settings")
+    if [ -n "$trusted" ]; then export BATON_NODE_TRUSTED_BLOCK="${BATON_NODE_TRUSTED_BLOCK-$trusted}"; fi
+    if [ -n "$drill" ]; then
+        with_environment "$baton" backup drill "$home" --restore "$backup" --planned "$from/home" "$@"
+        exit
+    fi
     # An archive gets the plan's keys and settings. A backup without --with-key gets its key files.
     if [ ! -d "$backup/config" ] || { [ -e "$from/passphrase" ] && ! find "$backup/config" -name signer.json | grep -q .; }; then
         set -- "$@" --signer-from "$from/home/config"
@@ -205,7 +277,7 @@ elif [ -n "$backup" ]; then
     # A remote backup omits an address that may hold credentials.
     da=${BATON_DA_ADDRESS:-$(sed -n '/^da:/,/^[a-z]/s/^  address: "\(.*\)"$/\1/p' "$settings")}
     if [ -d "$backup/config" ] && [ -n "$da" ]; then export BATON_DA_ADDRESS="$da"; fi
-    "$baton" backup restore "$backup" --home "$home" "$@" ${confirmed:+"$confirmed"}
+    with_environment "$baton" backup restore "$backup" --home "$home" "$@" ${confirmed:+"$confirmed"}
 fi
 if [ -n "$system" ] && [ "$(stat -c %U "$home")" != baton ]; then
     chmod 700 "$home"
@@ -219,6 +291,7 @@ if [ -n "$backup" ] && { [ -d "$backup/config" ] || is_repeated; }; then
     echo "took the settings under da, p2p and archive from the plan"
 fi
 
+record_revision
 for file in "$from"/home/config/keys/*/* "$from"/home/config/* "$from"/home/config/tls/*; do
     [ -f "$file" ] || continue
     name=${file#"$from/home/"}
@@ -240,8 +313,8 @@ fi
 # `rotate.sh` has checked that the chain no longer needs these keys. `keys retire` audits the removal, but refuses on a
 # node that has missed the rotation.
 for key in $(if [ -e "$from/withdrawn" ]; then sed -n 's/^key //p' "$from/withdrawn"; fi); do
-    if as_node "$baton" keys list --home "$home" 2>/dev/null | grep -q "^$key"; then
-        as_node "$baton" keys retire "$key" --home "$home" >/dev/null 2>&1 || true
+    if node keys list --home "$home" 2>/dev/null | grep -q "^$key"; then
+        node keys retire "$key" --home "$home" >/dev/null 2>&1 || true
     fi
     as_node rm -rf "$home/config/keys/$key"
     if is_retired "$from/home" && ! stays "$home/config/signer.json"; then
@@ -249,23 +322,52 @@ for key in $(if [ -e "$from/withdrawn" ]; then sed -n 's/^key //p' "$from/withdr
         as_node rm -f "$home/config/signer.json"
     fi
 done
+former_settings=''
+if has_store && [ -e "$home/config/evnode.yaml" ]; then former_settings=$(as_node cat "$home/config/evnode.yaml"); fi
 put "$settings" config/evnode.yaml
 
 # The guard and the store are made here, so that no copy of them exists.
 if ! has_store; then
     if [ -e "$from/new-chain.yaml" ]; then set -- --member; fi
-    output=$(as_node "$baton" init --home "$home" "$@" 2>&1) || die "$output"
+    output=$(node init --home "$home" "$@" 2>&1) || die "$output"
 fi
 
 [ -z "$if_empty" ] || exit 0
-if [ -n "$system" ]; then set -- doctor; else set -- config check; fi
-if [ -e "$from/passphrase" ]; then
-    as_node "$baton" "$@" --home "$home" --signer.passphrase_file - <"$passphrase"
-    key=" --signer.passphrase_file $passphrase"
-else
-    as_node "$baton" "$@" --home "$home"
-    key=''
-fi
+
+# Runs `baton doctor` as a copy of the unit and its drop-ins, so that it has the node's sandbox, variables and credential.
+# It may also read the state of the clock.
+doctor_in_unit() {
+    copy=/run/systemd/system/baton-doctor.service findings=/run/baton-doctor.out
+    {
+        systemctl cat baton | awk '/^\[/ { is_kept = /^\[Service\]/ } is_kept'
+        printf '%s\n' ExecStartPre= ExecStart= ExecStartPost= ExecStop= ExecStopPost= Type=oneshot Restart=no WatchdogSec=0 \
+            RuntimeDirectoryPreserve=yes ProtectClock=no 'SystemCallFilter=@system-service adjtimex clock_adjtime' \
+            StandardOutput=append:$findings StandardError=inherit \
+            "ExecStart=$baton doctor --home $home${key:+ --signer.passphrase_file %d/passphrase}"
+    } >$copy
+    : >$findings
+    systemctl daemon-reload
+    systemctl start --quiet baton-doctor && verdict=0 || verdict=78
+    [ "$verdict" = 0 ] || echo "checked in the unit's sandbox, to which \`systemctl edit baton\` can add ReadWritePaths:"
+    cat $findings
+    systemctl reset-failed baton-doctor 2>/dev/null || true
+    rm $copy $findings
+    return "$verdict"
+}
+examine() {
+    if [ -n "$system" ] && [ -S /run/systemd/private ]; then doctor_in_unit; return; fi
+    if [ -n "$system" ]; then set -- doctor; else set -- config check; fi
+    if [ -n "$key" ]; then node "$@" --home "$home" --signer.passphrase_file - <"$passphrase"; else node "$@" --home "$home"; fi
+}
+key=''
+if [ -e "$from/passphrase" ]; then key=" --signer.passphrase_file $passphrase"; fi
+# The node may restart at any time, so it must not be left with refused settings.
+examine || {
+    code=$?
+    [ -z "$former_settings" ] || printf '%s\n' "$former_settings" | put /dev/stdin config/evnode.yaml
+    exit $code
+}
+adopt_program
 if [ -n "$system" ] && has_systemd; then
     echo "installed; start the node with \`systemctl enable --now baton\`, or restart it"
 elif [ -n "$system" ]; then

@@ -8,7 +8,7 @@ usage() {
     cat >&2 <<'END'
 usage: sh renew.sh PLAN [--authority] [--homes DIR]
   --authority   also replace the certificate authority
-  --homes DIR   the homes are DIR/NAME on this machine, instead of behind `ssh root@NAME`
+  --homes DIR   the homes are DIR/NAME on this machine, instead of behind ssh
 END
     exit 64
 }
@@ -33,6 +33,9 @@ done
 [ -e "$out/ca/ca.pem" ] || die 78 "run the copy of this script that \`baton cluster plan\` has written"
 exec 9>"$out/.renewing"
 flock -n 9 || die 75 "another renewal is running"
+HOST_SOCKETS=$(mktemp -d /tmp/baton.XXXXXXXX)
+export HOST_SOCKETS
+trap 'rm -rf "$HOST_SOCKETS"' EXIT
 
 put() { cat "$1" >"$2.new" && sync "$2.new" && mv "$2.new" "$2"; }
 # Removes a directory in one step, because the plan takes one that exists as complete.
@@ -44,15 +47,15 @@ install_on() {
         sh "$out/hosts/$1/install.sh" --certificates --home "$homes/$1"
     else
         # shellcheck disable=SC2016  # the host's shell expands them
-        tar -C "$out/hosts/$1" -cf - install.sh home/config/tls home/config/operators.pem home/config/genesis.json home/config/node_key.json |
-            ssh "root@$1" 'd=$(mktemp -d) && trap "rm -r $d" EXIT && tar -C "$d" -xof - && sh "$d/install.sh" --certificates'
+        tar -C "$out/hosts/$1" -cf - install.sh revisions home/config/tls home/config/operators.pem home/config/genesis.json home/config/node_key.json |
+            sh "$out/host.sh" "$1" run 'd=$(mktemp -d) && trap "rm -r $d" EXIT && tar -C "$d" -xof - && sh "$d/install.sh" --certificates'
     fi
 }
 await() {
     if [ -n "$homes" ]; then
         baton cluster wait --caught-up --home "$homes/$1"
     else
-        ssh "root@$1" baton cluster wait --caught-up --home /var/lib/baton
+        sh "$out/host.sh" "$1" baton cluster wait --caught-up
     fi >/dev/null
 }
 # A voter that is down must not keep the others from their renewal.

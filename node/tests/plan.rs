@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+mod files;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -24,7 +26,7 @@ host=fake/$2
 case "$3 $4" in
     'state ') if [ -e "$host.store" ]; then echo running; else echo empty; fi ;;
     restore* | 'install --new-chain') touch "$host.store" ;;
-    'restart ') ;;
+    'restart ' | 'vacate ') ;;
     'baton config') baton config show --home "$host.home" ;;
     'baton cluster') cat "$host.status" ;;
     *) exit 1 ;;
@@ -156,7 +158,8 @@ fn another_run_keeps_every_key_and_adds_the_new_host() {
     assert!(shown.contains("new        out/hosts/c") && shown.contains("changed    out/hosts/a"), "{shown}");
     let second = site.files("out");
     for (name, bytes) in &first {
-        let is_derived = [".yaml", ".yml", ".cfg", "/env", "/roster"].iter().any(|end| name.ends_with(end));
+        let is_derived =
+            [".yaml", ".yml", ".cfg", "/env", "/roster", "/revisions"].iter().any(|end| name.ends_with(end));
         assert!(is_derived || second[name] == *bytes, "{name} changed");
     }
     assert_eq!(second["out/hosts/c/home/config/signer.json"], first["out/hosts/a/home/config/signer.json"]);
@@ -547,7 +550,7 @@ fn lost_batching_and_an_empty_include_are_reported() {
 fn dry_runs_and_refused_operations_change_nothing() {
     let site = Site::planned(&format!("{HEAD}{HOSTS}archive.url: /mnt/archive\n"));
     // No case may get as far as a host.
-    fs::write(site.path("out/host.sh"), "touch reached; exit 1").unwrap();
+    site.run("sh", &["-c", "mkdir fake; echo 'touch reached; exit 1' >fake/ssh; chmod +x fake/ssh"]).unwrap();
     let before = site.files(".");
     for (script, flags, expected) in [
         ("launch", "", "[12/12] wait until w has caught up"),
@@ -562,7 +565,7 @@ fn dry_runs_and_refused_operations_change_nothing() {
         ("rotate", "--keep-key --stolen x", "no host or operator x"),
         ("rotate", "--keep-key --stolen a,B", "every member"),
     ] {
-        let line = format!("sh out/{script}.sh out.yaml --dry-run {flags} 2>&1 || true");
+        let line = format!("PATH=$PWD/fake:$PATH sh out/{script}.sh out.yaml --dry-run {flags} 2>&1 || true");
         let shown = site.run("sh", &["-c", &line]).unwrap();
         assert!(shown.contains(expected), "{line}: {shown}");
     }

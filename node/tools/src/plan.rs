@@ -8,6 +8,7 @@
 //! hosts/NAME/      home, systemd unit and install.sh
 //! operators/NAME/  a client certificate for the control API
 //! roster           the statements for `baton cluster roster --file`
+//! stored-plan.*    copies of the plan and of the files that it names
 //! haproxy.cfg, prometheus.yml, alerts.yml
 //! launch.sh, …     the commands of [`operations`], host.sh, and renew.sh
 //! ```
@@ -24,8 +25,11 @@ mod nodes;
 #[doc(hidden)]
 pub mod operations;
 mod operators;
+mod revisions;
 mod secrets;
 mod services;
+mod spelling;
+mod stored;
 
 use std::fmt::Write;
 use std::fs::{File, TryLockError};
@@ -122,6 +126,7 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
         let change = change.max(certificates::list_operators(&out, node, &plan.operators)?);
         let change = change.max(certificates::withdraw_authorities(&out, node)?);
         let change = if renewed.contains(&node.host.name) { change.max(Change::Changed) } else { change };
+        revisions::record(&node.directory)?;
         let _ = writeln!(
             summary,
             "{change:<9}  {}  {}  {}",
@@ -134,6 +139,7 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
         let path = out.join(name);
         let _ = writeln!(summary, "{:<9}  {}", update(&path, text.as_bytes())?, path.display());
     }
+    stored::write(&plan, &args.file, &out)?;
     let (roster, statements) = (out.join("roster"), plan.roster().join("\n"));
     if update(&roster, format!("{}{statements}\n", hosts::GENERATED).as_bytes())? != Change::Unchanged
         && chain.change != Change::New
@@ -162,6 +168,7 @@ fn output_directory(args: &PlanArgs) -> Result<PathBuf, ExitError> {
     match &args.out {
         Some(out) if out.as_os_str().is_empty() => Err(ExitError::usage("--out is empty")),
         Some(out) => Ok(out.clone()),
+        None if args.file.ends_with(stored::PLAN) => Ok(Path::new(".").join(args.file.with_file_name(""))),
         None if args.file.extension().is_some() => Ok(args.file.with_extension("")),
         None => Err(ExitError::usage(format!("{} has no extension: set --out", args.file.display()))),
     }
@@ -188,7 +195,11 @@ fn next_steps(args: &PlanArgs, out: &Path, chain: &ChainFiles) -> String {
     };
     match chain.change {
         Change::New => {
-            format!("{} holds {secrets}: keep it secret, and keep a copy\nnext: {launch}", out.display())
+            format!(
+                "{} holds {secrets}: keep it secret, and keep a copy. It has the plan too, as {}\nnext: {launch}",
+                out.display(),
+                stored::PLAN
+            )
         }
         Change::Changed | Change::Unchanged => {
             format!("next: `{upgrade}` for changed hosts, `{replace}` for new ones")

@@ -36,6 +36,8 @@ const FIXED: &str = "fixed.json";
 const ADVICE: &str = "recommended.txt";
 /// The file with the members' highest `node.keep_blocks`, after a restore without the chain's first blocks.
 pub(super) const KEEP_BLOCKS: &str = "keep_blocks";
+/// The file with the `node.trusted_block` of the last theft or restore.
+pub(super) const TRUSTED_BLOCK: &str = "trusted_block";
 /// The recommendations that a chain without that file never had.
 const LATER_ADVICE: [&str; 4] = [
     table::RAFT_ROSTER.name,

@@ -12,6 +12,8 @@ use serde_yaml_ng::{Mapping, Value as Yaml};
 
 use super::genesis::Chain;
 use super::operators::Operators;
+use super::services::SshName;
+use super::{spelling, stored};
 use crate::config::cluster::{is_dialled, is_loopback, is_name};
 use crate::config::file::{File, read_yaml};
 use crate::config::{ConfigError, Settings, Source, Warning, table};
@@ -49,6 +51,10 @@ pub(super) struct Plan {
     pub(super) hosts: Vec<Host>,
     pub(super) balancer: Balancer,
     pub(super) operators: Operators,
+    /// The login on all hosts and balancers, unless it is root.
+    pub(super) ssh_user: Option<SshName>,
+    /// The path of the included file.
+    pub(super) include: Option<PathBuf>,
     /// The roster's statements for `repair_after` and `prefer_after`, as far as the plan has these keys.
     times: Vec<String>,
     /// The texts that YAML has read as other numbers.
@@ -69,6 +75,9 @@ pub(super) struct Balancer {
     /// The addresses from which HAProxy connects to the members.
     #[serde(default)]
     pub(super) addresses: Vec<IpAddr>,
+    /// The names under which `ssh` reaches the HAProxy machines.
+    #[serde(default)]
+    pub(super) hosts: Vec<SshName>,
     /// The `host:port` that HAProxy binds.
     pub(super) listen: Option<String>,
 }
@@ -105,6 +114,8 @@ pub(super) struct Host {
     /// Whether the host starts as a learner.
     pub(super) is_spare: bool,
     priority: u8,
+    /// The login on this host, in place of the plan's.
+    pub(super) ssh_user: Option<SshName>,
     /// The settings of this host only.
     pub(super) settings: Settings,
     /// The host's position in the file.
@@ -122,6 +133,7 @@ struct HostEntry {
     spare: bool,
     #[serde(default)]
     priority: u8,
+    ssh_user: Option<SshName>,
     #[serde(default)]
     settings: Yaml,
 }
@@ -137,14 +149,21 @@ impl Plan {
                 path.display()
             )));
         };
+        // As in a Compose file, these keys only hold anchors.
+        top.retain(|key, _| !key.as_str().is_some_and(|key| key.starts_with("x-")));
         let mut take = |key: &str| top.shift_remove(key).filter(|value| !value.is_null());
         let (chain, hosts) = (take("chain"), take("hosts"));
         let (balancer, include) = (take("balancer"), take("include"));
         let (operators, revoked) = (take("operators"), take("revoked"));
+        let ssh_user = take("ssh_user").map(|yaml| typed(file, "ssh_user", yaml)).transpose()?;
         let mut times = vec![];
         for key in ["repair_after", "prefer_after"] {
             let Some(time) = take(key) else { continue };
-            times.push(format!("{} {}", key.replace('_', "-"), typed::<String>(file, key, time)?));
+            times.push(format!(
+                "{} {}",
+                key.replace('_', "-"),
+                spelling::roster_time(typed(file, key, time)?)
+            ));
             Roster::default().edited(&times).map_err(|rule| refused(&file.source(key), key, &rule))?;
         }
         if let Some(engine) = top.get_mut("engine").filter(|engine| engine.is_string()) {
@@ -157,10 +176,11 @@ impl Plan {
         // Unknown keys come first, because a misspelt `hosts` would otherwise be reported as missing.
         let mut settings = settings(file, &Yaml::Mapping(top))?;
         let (mut misread, mut warnings) = (settings.misread().to_vec(), vec![]);
-        if let Some(include) = include {
-            let path = path.with_file_name("").join(typed::<PathBuf>(file, "include", include)?);
-            let (text, yaml) = read(&path)?;
-            let included = self::settings(File { path: &path, text: &text, prefix: "" }, &yaml)?;
+        let include = include.map(|yaml| typed::<PathBuf>(file, "include", yaml)).transpose()?;
+        let include = include.map(|named| stored::locate(path, &named, stored::INCLUDE));
+        if let Some(path) = &include {
+            let (text, yaml) = read(path)?;
+            let included = self::settings(File { path, text: &text, prefix: "" }, &yaml)?;
             if included.iter().all(|one| !one.is_set()) {
                 warnings.push(format!("the included file {} has no settings", path.display()));
             }
@@ -168,16 +188,11 @@ impl Plan {
             included.iter().filter(|one| one.is_set()).for_each(|one| settings.put(one.clone()));
         }
         let missing = |key| refused(&file.source(key), key, "is missing");
-        let mut chain = chain.ok_or_else(|| missing("chain"))?;
+        let chain = chain.ok_or_else(|| missing("chain"))?;
         misread.extend(chain.get("id").and_then(|id| file.misread("chain.id", id, str::to_owned)));
-        // A number may be in quotes. A key that takes text reads the same digits either way.
-        for value in chain.as_mapping_mut().into_iter().flat_map(Mapping::values_mut) {
-            let number =
-                value.as_str().and_then(|text| text.parse::<u64>().ok().filter(|it| it.to_string() == text));
-            number.into_iter().for_each(|number| *value = number.into());
-        }
-        let mut chain: Chain = typed(file, "chain", chain)?;
-        chain.eth_genesis = chain.eth_genesis.map(|genesis| path.with_file_name("").join(genesis));
+        warnings.extend(spelling::empty_accounts(&chain));
+        let mut chain: Chain = typed(file, "chain", spelling::unquote(chain))?;
+        chain.eth_genesis = chain.eth_genesis.map(|named| stored::locate(path, &named, stored::ETH_GENESIS));
         chain.standard_contracts = chain.standard_contracts.map(|file| path.with_file_name("").join(file));
         let hosts: Mapping = typed(file, "hosts", hosts.ok_or_else(|| missing("hosts"))?)?;
         if hosts.len() > MAX_HOSTS {
@@ -197,8 +212,20 @@ impl Plan {
         misread.extend(hosts.iter().flat_map(|host| host.settings.misread()).cloned());
         let seats = hosts.iter().filter(|host| host.role != Role::Full && !host.is_spare).count();
         let stolen = BTreeSet::new();
-        let plan =
-            Self { chain, hosts, balancer, operators, times, misread, warnings, seats, stolen, settings };
+        let plan = Self {
+            chain,
+            hosts,
+            balancer,
+            operators,
+            ssh_user,
+            include,
+            times,
+            misread,
+            warnings,
+            seats,
+            stolen,
+            settings,
+        };
         plan.check_chain(file)?;
         plan.check_hosts(file)?;
         Ok(plan)
@@ -379,12 +406,14 @@ impl Host {
 }
 
 fn read(path: &Path) -> Result<(String, Yaml), ExitError> {
-    read_yaml(path).map_err(|error| match error {
+    let (text, mut yaml) = read_yaml(path).map_err(|error| match error {
         ConfigError::Missing { .. } | ConfigError::OtherName { .. } => {
             ExitError::config(format!("{} does not exist", path.display()))
         }
         error => error.into(),
-    })
+    })?;
+    spelling::merge(&mut yaml).map_err(|rule| ExitError::config(format!("{}: {rule}", path.display())))?;
+    Ok((text, yaml))
 }
 
 fn host(file: File<'_>, name: Yaml, entry: Yaml) -> Result<Host, ExitError> {
@@ -395,9 +424,9 @@ fn host(file: File<'_>, name: Yaml, entry: Yaml) -> Result<Host, ExitError> {
         let rule = "must be letters, digits, '-', '_' and '.', like a host name";
         return Err(refused(&source, &format!("hosts: the name {name:?}"), rule));
     }
-    let HostEntry { address, role, spare, priority, settings: own } = match entry {
+    let HostEntry { address, role, spare, priority, ssh_user, settings: own } = match entry {
         Yaml::String(address) => HostEntry { address, ..HostEntry::default() },
-        entry => typed(file, &key, entry)?,
+        entry => typed(file, &key, spelling::unquote(entry))?,
     };
     let address = match address.parse::<IpAddr>() {
         Ok(ip) if !ip.is_unspecified() && !ip.is_multicast() => ip.to_string(),
@@ -416,7 +445,7 @@ fn host(file: File<'_>, name: Yaml, entry: Yaml) -> Result<Host, ExitError> {
         let rule = format!("must be the same on every host: move it from {name} to the top level");
         return Err(setting.bad_value(&rule).into());
     }
-    Ok(Host { name, address, role, is_spare: spare, priority, settings: own, source })
+    Ok(Host { name, address, role, is_spare: spare, priority, ssh_user, settings: own, source })
 }
 
 /// Reads the settings in one part of a file.
@@ -425,7 +454,7 @@ fn settings(file: File<'_>, yaml: &Yaml) -> Result<Settings, ExitError> {
     settings.add_part(&file, yaml).map_err(|error| match error {
         ConfigError::UnknownKey { key, from } => ExitError::config(format!(
             "unknown key {}{key} ({from}): a plan has chain, hosts, balancer, operators, revoked, include, repair_after, \
-             prefer_after, and the settings that `baton config reference` lists",
+             prefer_after, ssh_user, and the settings that `baton config reference` lists",
             file.prefix
         )),
         error => error.into(),

@@ -6,6 +6,7 @@ use super::chain::{ChainFiles, KeyFiles};
 use super::file::Role;
 use super::nodes::Node;
 use super::{Change, names_in, update};
+use crate::config::archive_url::ArchiveUrl;
 use crate::config::recommended::RECOMMENDED;
 use crate::config::template::template;
 use crate::config::{Env, Flags, Settings, table};
@@ -15,6 +16,7 @@ use crate::profile::chain_file;
 
 const UNIT: &str = include_str!("../../../../contrib/baton.service");
 const INSTALL: &str = include_str!("../../../../contrib/install.sh");
+pub(super) const ENVIRONMENT: &str = include_str!("../../../../contrib/environment.sh");
 
 /// The first line of a derived file.
 pub(super) const GENERATED: &str = "# Written by `baton cluster plan`. Change the plan, not this file.\n";
@@ -73,11 +75,12 @@ pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> R
     let settings = |settings: &Settings| format!("{GENERATED}{}", template(settings));
     let (config, new_chain) = (settings(&node.config.settings), node.new_chain.as_ref().map(settings));
     let key = (role == Role::Member).then_some(&chain.key);
-    let unit = unit(key.is_some_and(|key| key.passphrase.is_some()));
+    let unit = unit(key.is_some_and(|key| key.passphrase.is_some()), &archive_access(node));
     let mut files = vec![
         (home.genesis(), &chain.genesis[..]),
         (directory.join("baton.service"), unit.as_bytes()),
         (directory.join("install.sh"), INSTALL.as_bytes()),
+        (directory.join("environment.sh"), ENVIRONMENT.as_bytes()),
     ];
     if let Some((kind, bytes)) = chain_file(&node.config).zip(chain.engine_file.as_deref()) {
         files.push((kind.path(home, &node.config.settings), bytes));
@@ -115,14 +118,27 @@ pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> R
     Ok(change.max(update(&home.config(), config.as_bytes())?))
 }
 
+/// Returns the lines that open the unit's sandbox for an archive in a directory.
+///
+/// Unlike `ReadWritePaths`, a bind mount also works below `/home` and `/tmp`. The node starts without the directory too.
+fn archive_access(node: &Node<'_>) -> String {
+    let Some(ArchiveUrl::Directory(path)) = node.config.settings.archive_url() else { return String::new() };
+    let path = path.to_string_lossy().replace('\\', r"\\").replace('"', "\\\"").replace('%', "%%");
+    let key = if node.host.role == Role::Member { "BindPaths" } else { "BindReadOnlyPaths" };
+    format!(
+        "\n[Unit]\nAfter=remote-fs.target\n\n[Service]\nProtectHome=tmpfs\n{key}=\"-{}\"\n",
+        path.replace(['\n', '\r'], " ")
+    )
+}
+
 /// Returns `contrib/baton.service` without its instructions, and without the passphrase on a host that has no key file.
-fn unit(has_key_file: bool) -> String {
+fn unit(has_key_file: bool, additions: &str) -> String {
     let (_, unit) = UNIT.split_once("[Unit]").expect("the file is a unit");
     let is_needed = |line: &&str| has_key_file || !line.contains("Credential=");
     let lines = unit.lines().filter(|line| !line.starts_with('#')).filter(is_needed).map(|line| {
         if has_key_file { line } else { line.trim_end_matches(" --signer.passphrase_file %d/passphrase") }
     });
-    format!("{GENERATED}[Unit]{}\n", lines.collect::<Vec<_>>().join("\n"))
+    format!("{GENERATED}[Unit]{}\n{additions}", lines.collect::<Vec<_>>().join("\n"))
 }
 
 /// Returns the hosts that have a directory, but are not in the plan.

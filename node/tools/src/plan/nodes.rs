@@ -62,6 +62,7 @@ pub(super) fn configure<'a>(
     let mut all =
         plan.hosts.iter().map(|host| Draft::of(plan, host, &advice)).collect::<Result<Vec<_>, _>>()?;
     limit_history(&mut all, &super::chain::root(out))?;
+    select_branch(&mut all, &super::chain::root(out))?;
     check_addresses(&all)?;
     let configure = |own: &Draft<'a>| {
         let mut draft = Draft { host: own.host, settings: own.settings.clone() };
@@ -82,6 +83,22 @@ fn limit_history(all: &mut [Draft<'_>], chain: &Path) -> Result<(), ExitError> {
             && !draft.settings.value(table::NODE_ARCHIVE)
         {
             draft.settings.put(limit.setting(table::NODE_KEEP_BLOCKS).clone());
+        }
+    }
+    Ok(())
+}
+
+/// Gives the stored trusted block to each host for which the plan names no later one.
+fn select_branch(all: &mut [Draft<'_>], chain: &Path) -> Result<(), ExitError> {
+    let name = super::chain::TRUSTED_BLOCK;
+    let Some(text) = super::secrets::list(chain, name)?.pop_first() else { return Ok(()) };
+    let mut stored = Settings::defaults();
+    let key = stored.setting(table::NODE_TRUSTED_BLOCK).key;
+    stored.set(key, &text, Source::File { path: chain.join(name), line: None })?;
+    let height = |settings: &Settings| settings.trusted_block().map(|block| block.map(|(height, _)| height));
+    for draft in all.iter_mut().filter(|draft| draft.host.role != Role::Witness) {
+        if height(&draft.settings)? < height(&stored)? {
+            draft.settings.put(stored.setting(table::NODE_TRUSTED_BLOCK).clone());
         }
     }
     Ok(())

@@ -1,17 +1,22 @@
 //! `baton cluster run`: carries a plan out on its hosts (`docs/adr/0068-operations-of-a-plan.md`).
 //!
-//! Write the plan -> look at the cluster -> list the steps (`steps`) -> run those that the journal lacks (`perform`).
+//! Write the plan -> look at the cluster -> list the steps (`steps`) -> show the changes (`preview`) -> run the steps
+//! that the journal lacks (`perform`). A dry run and a drill write to a copy of the plan's directory.
 //!
 //! Every step can be repeated. One that fails with exit code 75 waits for something, and is tried again.
 
 mod args;
 mod journal;
 mod perform;
+mod preview;
 mod reach;
 mod rotation;
+mod scratch;
 mod seats;
 mod steps;
+mod theft;
 
+use std::cell::Cell;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
@@ -20,9 +25,10 @@ use baton_runtime::backup::failed;
 
 pub use self::args::Operation;
 use self::journal::Journal;
+use self::scratch::Scratch;
 use super::file::{Plan, Role};
 use super::nodes::{self, Node, PeerIds};
-use super::{chain, hosts};
+use super::{PlanArgs, chain, hosts, revisions};
 use crate::admin::status::Status;
 use crate::config::{Env, Flags, Settings, config_file, table};
 use crate::exit::ExitError;
@@ -44,7 +50,9 @@ pub(super) fn scripts() -> impl Iterator<Item = (&'static str, String)> {
                 ),
             )
         });
-    scripts.into_iter().chain([("host.sh", HOST_SCRIPT.to_owned())])
+    scripts
+        .into_iter()
+        .chain([("host.sh", HOST_SCRIPT.to_owned()), ("environment.sh", hosts::ENVIRONMENT.to_owned())])
 }
 
 /// One run of an operation.
@@ -52,6 +60,12 @@ struct Run<'a> {
     operation: &'a Operation,
     plan: &'a Plan,
     out: PathBuf,
+    /// The directory with `host.sh` and the hosts' files: `out`, or its copy in a rehearsal.
+    files: PathBuf,
+    /// The place of the sockets through which all commands for a host share one connection.
+    sockets: Scratch,
+    /// Whether the balancers are known to lead to no stolen host.
+    is_balancer_safe: Cell<bool>,
     /// The hosts that are neither stolen nor skipped.
     nodes: Vec<Node<'a>>,
     journal: Journal,
@@ -74,18 +88,43 @@ pub fn run(operation: &Operation) -> Result<(), ExitError> {
     operation.check(&plan, &out)?;
     let is_recorded = !common.dry_run && !matches!(operation, Operation::Drill { .. });
     let _lock = is_recorded.then(|| lock(&out)).transpose()?;
-    if is_recorded {
-        super::write(&common.plan)?.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
-    }
+    scratch::sweep(&out);
+    let copy = (!is_recorded).then(|| Scratch::copy_of(&out)).transpose()?;
+    let files = copy.as_ref().map_or_else(|| out.clone(), Scratch::plan);
+    let report =
+        super::write(&PlanArgs { out: Some(files.clone()), ..common.plan.clone() }).map_err(|error| {
+            ExitError::new(
+                error.code,
+                error.message.replace(&*files.to_string_lossy(), &out.to_string_lossy()),
+            )
+        })?;
+    report.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
     plan.exclude(operation.stolen())?;
     let mut nodes = nodes::configure(&plan, &out, &PeerIds::new())?;
     nodes.retain(|node| !common.skip.contains(&node.host.name));
-    let mut run = Run { operation, plan: &plan, journal: Journal::open(&out, operation)?, out, nodes };
+    let mut run = Run {
+        operation,
+        plan: &plan,
+        journal: Journal::open(&out, operation)?,
+        out,
+        files,
+        // A socket's path has at most 108 bytes, which TMPDIR may exceed.
+        sockets: Scratch::new(Path::new("/tmp"))?,
+        is_balancer_safe: Cell::new(operation.stolen().is_empty()),
+        nodes,
+    };
     let steps = run.prepare()?;
     for (number, step) in (1..).zip(&steps) {
         let is_done = run.journal.is_done(step);
-        print(&format!("[{number}/{}] {step}{}\n", steps.len(), if is_done { " (done)" } else { "" }))?;
-        if is_done || common.dry_run {
+        let mark = if is_done {
+            " (done)"
+        } else if step.is_permanent() {
+            preview::PERMANENT
+        } else {
+            ""
+        };
+        print(&format!("[{number}/{}] {step}{mark}\n", steps.len()))?;
+        if is_done || (common.dry_run && !(operation.changes_running_cluster() && step.is_check())) {
             continue;
         }
         run.perform(step).map_err(|error| {
@@ -94,7 +133,7 @@ pub fn run(operation: &Operation) -> Result<(), ExitError> {
                 format!("step {number} stopped: {error}; the same command continues from there"),
             )
         })?;
-        if is_recorded {
+        if is_recorded && !step.is_always_due() {
             run.journal.record(step, run.inputs())?;
         }
     }
@@ -103,7 +142,8 @@ pub fn run(operation: &Operation) -> Result<(), ExitError> {
         run.journal.close()?;
     }
     if common.dry_run {
-        print("dry run: nothing was changed\n")
+        let limit = if operation.changes_running_cluster() { "" } else { ", and no step was tried" };
+        print(&format!("dry run: nothing was changed{limit}\n"))
     } else {
         print(&format!("{}\n", run.closing_words()))
     }
@@ -133,9 +173,12 @@ impl Run<'_> {
             }
         }
         let mut hosts: Vec<_> = self.nodes.iter().map(|node| node.host).collect();
-        if let Operation::Upgrade { .. } | Operation::Replace { .. } | Operation::Rotate(_) = self.operation {
+        let mut can_restart = false;
+        if self.operation.changes_running_cluster() {
             let status = self.patiently(|| self.status())?;
             self.check_members(&status)?;
+            self.preview()?;
+            can_restart = seats::can_restart(&status.members, &self.plan.stolen);
             let line = |name: &str| status.members.iter().find(|line| line.name == name);
             let new = hosts.iter().filter(|host| host.role != Role::Full && line(&host.name).is_none());
             self.journal.joining.extend(new.map(|host| host.name.clone()));
@@ -145,7 +188,7 @@ impl Run<'_> {
             self.journal.earlier_keys =
                 self.ring()?.entries().iter().map(|it| it.address().to_string()).collect();
         }
-        Ok(steps::list(self.operation, &hosts, &first, &self.journal.joining))
+        Ok(steps::list(self.operation, &hosts, &first, &self.journal.joining, can_restart))
     }
 
     /// Refuses to continue a launch on a voter that has lost its store, because it would found the chain again.
@@ -153,7 +196,7 @@ impl Run<'_> {
         let voters =
             self.nodes.iter().map(|node| node.host).filter(|it| it.role != Role::Full && !it.is_spare);
         for name in voters.map(|host| &host.name).filter(|name| self.journal.started.contains(*name)) {
-            if self.is_empty_host(name)? {
+            if self.has_no_chain(name)? {
                 return Err(ExitError::usage(format!(
                     "{name} has lost its store since this launch started it, and a second launch could fork the chain: \
                      use replace.sh or restore.sh. If the chain never had a block, delete {}",
@@ -168,7 +211,7 @@ impl Run<'_> {
     /// host, even a skipped one, because both nodes would sign.
     fn continues_restore(&self, first: &str) -> Result<bool, ExitError> {
         let Some(earlier) = self.journal.restored_host() else { return Ok(false) };
-        match self.is_empty_host(earlier) {
+        match self.has_no_chain(earlier) {
             Ok(true) => {
                 note(&format!("{earlier} has no store: beginning anew"));
                 Ok(false)
@@ -235,11 +278,7 @@ impl Run<'_> {
         let program = self.operation.common().program.clone().or_else(|| std::env::current_exe().ok());
         let program =
             program.and_then(|path| path.metadata().ok()).map(|file| (file.len(), file.modified().ok()));
-        let (mut text, mut open) = (format!("{program:?}"), vec![self.out.join("hosts")]);
-        while let Some(path) = open.pop() {
-            open.extend(super::names_in(&path).iter().map(|name| path.join(name)));
-            text.extend(std::fs::read(path).map(|bytes| Hash::of(&bytes).to_string()));
-        }
+        let text = format!("{program:?}{}", revisions::digest(&self.files.join("hosts")));
         Hash::of(text.as_bytes()).to_string()
     }
 
@@ -247,9 +286,13 @@ impl Run<'_> {
         let (out, services) = (self.out.display(), "install haproxy.cfg and prometheus.yml again");
         let mut words = match self.operation {
             Operation::Launch(_) => format!("the chain runs; update your copies of {out}"),
-            Operation::Upgrade { .. } => "the hosts run this program with the plan's settings".to_owned(),
+            Operation::Upgrade { .. } => {
+                format!("the hosts run this program with the plan's settings; update your copies of {out}")
+            }
             Operation::Replace { .. } => {
-                format!("the cluster has the plan's members; {services}, and erase removed disks")
+                format!(
+                    "the cluster has the plan's members; {services}, erase removed disks, and update your copies of {out}"
+                )
             }
             Operation::Rotate(_) => {
                 format!("the hosts have the secrets of {}; replace your copies of {out}", self.journal.began)

@@ -1,6 +1,8 @@
-//! Derives the configuration of HAProxy and Prometheus, and provides the script that renews certificates.
+//! Derives the configuration of HAProxy, Prometheus and `ssh`, and provides the script that renews certificates.
 
 use std::fmt::Write;
+
+use serde::Deserialize;
 
 use super::file::{Plan, Role};
 use super::hosts::GENERATED;
@@ -11,14 +13,43 @@ const HAPROXY: &str = include_str!("../../../../contrib/haproxy.cfg");
 const RENEW: &str = include_str!("../../../../contrib/renew.sh");
 const ALERTS: &str = include_str!("../../../../docs/alerts.yml");
 
+/// The name of a user or a machine, which `ssh` cannot take for an option.
+#[derive(Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub(super) struct SshName(pub(super) String);
+
+impl TryFrom<String> for SshName {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<Self, String> {
+        let is_plain = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.:@".contains(letter));
+        if name.is_empty() || name.starts_with('-') || !is_plain {
+            return Err(format!("{name:?} is not a name for ssh: use letters, digits, '-', '_' and '.'"));
+        }
+        Ok(Self(name))
+    }
+}
+
 /// Returns the name and the text of each file.
-pub(super) fn files(plan: &Plan, nodes: &[Node<'_>]) -> [(&'static str, String); 4] {
+pub(super) fn files(plan: &Plan, nodes: &[Node<'_>]) -> [(&'static str, String); 5] {
     [
         ("haproxy.cfg", haproxy(plan, nodes)),
         ("prometheus.yml", prometheus(nodes)),
         ("alerts.yml", ALERTS.to_owned()),
         ("renew.sh", RENEW.to_owned()),
+        ("logins", logins(plan)),
     ]
+}
+
+/// Returns the lines `HOST USER` for `host.sh`. The host `*` stands for all others.
+fn logins(plan: &Plan) -> String {
+    let user = plan.ssh_user.as_ref().map_or("root", |user| &user.0);
+    let mut text = GENERATED.to_owned();
+    for host in &plan.hosts {
+        text.extend(host.ssh_user.iter().map(|own| format!("{} {}\n", host.name, own.0)));
+    }
+    text.extend(plan.balancer.hosts.iter().map(|balancer| format!("{} {user}\n", balancer.0)));
+    format!("{text}* {user}\n")
 }
 
 /// Returns `contrib/haproxy.cfg` with the plan's addresses in place of its variables.

@@ -7,11 +7,14 @@ use std::time::Duration;
 use baton_messages::types::Hash;
 use clap::{Args, Subcommand};
 
-use crate::config::value::parse_duration;
+use crate::config::value::{parse_duration, show_duration};
 use crate::config::{Env, Flags, Settings, table};
 use crate::exit::ExitError;
 use crate::plan::file::{Plan, Role};
 use crate::plan::{PlanArgs, chain, names_in};
+
+/// The block time up to which an operation begins even with a shorter timeout.
+const USUAL_BLOCK_TIME: Duration = Duration::from_secs(60);
 
 /// Carry a plan out on its hosts, over SSH. The scripts in the plan's directory call these commands.
 #[derive(Clone, Debug, Subcommand)]
@@ -66,7 +69,7 @@ pub enum Operation {
 pub struct Common {
     #[command(flatten)]
     pub(super) plan: PlanArgs,
-    /// Print the steps, and change nothing.
+    /// Print the changes and the steps, and change nothing.
     #[arg(long)]
     pub(super) dry_run: bool,
     /// Leave out hosts that are down.
@@ -75,6 +78,9 @@ pub struct Common {
     /// Restart a member even if the chain stops meanwhile.
     #[arg(long)]
     pub(super) allow_downtime: bool,
+    /// Install this copy of the plan although a host has changes from another one.
+    #[arg(long)]
+    pub(super) overwrite: bool,
     /// The program for the hosts [default: the `baton` in PATH].
     #[arg(long, value_name = "FILE")]
     pub(super) program: Option<PathBuf>,
@@ -94,7 +100,7 @@ pub struct RotateArgs {
     /// Send the call with the proposer admin's key, which stays on this machine [default: print the call, and wait].
     #[arg(long, value_name = "FILE")]
     pub(super) key_file: Option<PathBuf>,
-    /// The Ethereum JSON-RPC for that call [default: the balancer, or else a member].
+    /// The Ethereum JSON-RPC for that call [default: the balancer, unless it may list a stolen host; or else a member].
     #[arg(long, value_name = "URL", requires = "key_file")]
     pub(super) rpc_url: Option<String>,
     /// Rotate to a key that `baton keys add` has put into the plan, such as one in a KMS [default: a new key file].
@@ -126,6 +132,10 @@ impl Operation {
             | Self::Restore { common, .. }
             | Self::Drill { common, .. } => common,
         }
+    }
+
+    pub(super) const fn changes_running_cluster(&self) -> bool {
+        matches!(self, Self::Upgrade { .. } | Self::Replace { .. } | Self::Rotate(_))
     }
 
     pub(super) fn stolen(&self) -> BTreeSet<String> {
@@ -167,6 +177,14 @@ impl Operation {
             .map(|host| &host.settings)
             .chain([&plan.settings])
             .any(|it| it.non_empty(table::ARCHIVE_URL).is_some());
+        let block_time = plan.settings.value(table::NODE_BLOCK_TIME);
+        if block_time > common.timeout.max(USUAL_BLOCK_TIME) && !matches!(self, Self::Drill { .. }) {
+            return refuse(&format!(
+                "node.block_time is {}, so no block is due within --timeout: `m` means minutes, and `ms` milliseconds. \
+                 If the value is right, raise --timeout",
+                show_duration(block_time)
+            ));
+        }
         match self {
             Self::Launch(_) if chain::root(out).join(super::LAUNCHED).exists() => refuse(
                 "this chain was launched before, and a second launch would fork it: use upgrade.sh, replace.sh or restore.sh",

@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use baton_runtime::backup::failed;
 
-use super::reach::{later, output};
+use super::reach::{explained_output, later, output};
 use super::steps::Step;
 use super::{Operation, Run, seats};
 use crate::admin::status::Status;
@@ -39,6 +39,17 @@ impl Run<'_> {
             (Step::Seats, _) => self.patiently(|| self.assign_seats()),
             (Step::NewAuthority, _) => self.replace_authority(),
             (Step::NewPassphrase, _) => self.change_passphrase(),
+            (Step::Balancer, _) => self.clear_balancers(),
+            (Step::Divert(host), _) => {
+                self.divert(host);
+                Ok(())
+            }
+            (Step::Trust, _) => self.trust_tip(),
+            (Step::Block, _) => self.await_block(),
+            (Step::TryRestore(host), Operation::Drill { flags, .. }) => {
+                self.make_home(host, ["try-restore", &self.archive_url(flags)?], flags)?;
+                self.check_survivors(host)
+            }
             (Step::CheckRotation, Operation::Rotate(args)) => self.check_rotation(args),
             (Step::NewKey, Operation::Rotate(args)) => self.add_key(args),
             (Step::Call, Operation::Rotate(args)) => self.call(args),
@@ -53,6 +64,7 @@ impl Run<'_> {
                 | Step::Call
                 | Step::Retire
                 | Step::Restore(_)
+                | Step::TryRestore(_)
                 | Step::Drill(_),
                 _,
             ) => {
@@ -80,12 +92,22 @@ impl Run<'_> {
     }
 
     /// Returns whether a host has neither a store nor a running node.
-    pub(super) fn is_empty_host(&self, host: &str) -> Result<bool, ExitError> {
+    fn is_empty_host(&self, host: &str) -> Result<bool, ExitError> {
         Ok(self.on(host, &["state"])?.trim() == "empty")
     }
 
+    /// Returns whether a host is empty, or has only the unused home that its unit makes on a wiped disk.
+    pub(super) fn has_no_chain(&self, host: &str) -> Result<bool, ExitError> {
+        Ok(self.is_empty_host(host)? || self.on(host, &["unused"]).is_ok())
+    }
+
     fn check_empty(&self, host: &str) -> Result<(), ExitError> {
-        if self.is_empty_host(host)? {
+        let is_empty = match self.operation {
+            Operation::Restore { .. } => self.has_no_chain(host)?,
+            // An unused home waits for a chain that was launched before.
+            _ => self.is_empty_host(host)?,
+        };
+        if is_empty {
             return Ok(());
         }
         Err(ExitError::usage(format!(
@@ -95,7 +117,7 @@ impl Run<'_> {
     }
 
     fn install(&self, host: &str, words: &[&str]) -> Result<(), ExitError> {
-        let findings = self.patiently(|| output(host, self.command(host, words).stderr(Stdio::inherit())))?;
+        let findings = self.patiently(|| explained_output(host, &mut self.command(host, words)))?;
         findings.lines().for_each(|line| note(&format!("  {line}")));
         Ok(())
     }
@@ -156,6 +178,7 @@ impl Run<'_> {
                 return self.wait(host, condition);
             }
             match self.public_status(host) {
+                Some(status) if status["follow"]["evidence"].as_u64() > Some(0) => self.report_fork(host),
                 Some(status) if status["ready"] == true || self.status()?.paused.is_some() => {}
                 Some(status) => return Err(ExitError::retry_later(format!("{host}: {}", status["reasons"]))),
                 None => {
@@ -163,6 +186,28 @@ impl Run<'_> {
                 }
             }
             Ok(())
+        })
+    }
+
+    /// Waits for a block above the current tip. A paused chain owes none, and a lazy one only a leader that produces.
+    fn await_block(&self) -> Result<(), ExitError> {
+        let height =
+            |status: &Status| status.members.iter().filter_map(|line| line.height).max().unwrap_or(0);
+        let before = height(&self.patiently(|| self.status())?);
+        let is_lazy = self.plan.settings.value(table::NODE_LAZY_MODE);
+        self.patiently(|| {
+            let status = self.status()?;
+            let leader = status.members.iter().find(|line| line.role == "leader");
+            let is_producing = leader.is_some_and(|leader| leader.producing);
+            if let Some(reason) = &status.paused {
+                print(&format!("  no block is due until `baton resume`: {reason}\n"))
+            } else if is_producing && height(&status) > before {
+                print(&format!("  block {} is committed\n", height(&status)))
+            } else if is_producing && is_lazy && leader.is_some_and(seats::is_fit) {
+                print("  the leader waits for a transaction\n")
+            } else {
+                Err(ExitError::retry_later(format!("no block after {before}: see `baton cluster status`")))
+            }
         })
     }
 
@@ -232,26 +277,47 @@ impl Run<'_> {
         self.write_plan()
     }
 
+    /// Returns the archive that a restore reads.
+    fn archive_url(&self, flags: &Flags) -> Result<String, ExitError> {
+        let planned = self.first_member()?.config.settings.value(table::ARCHIVE_URL);
+        Ok(flags.0.get(table::ARCHIVE_URL.name).cloned().unwrap_or(planned))
+    }
+
+    /// Runs a restoring verb of `host.sh` with its source, and passes the flags as variables.
+    fn make_home(&self, host: &str, words: [&str; 2], flags: &Flags) -> Result<(), ExitError> {
+        let settings = &self.node(host).config.settings;
+        let variables: Vec<_> =
+            flags.0.iter().map(|(name, value)| format!("{}={value}", settings.get(name).key.env())).collect();
+        self.install(host, &words.into_iter().chain(variables.iter().map(String::as_str)).collect::<Vec<_>>())
+    }
+
     fn restore(&self, host: &str, backup: Option<&Path>, flags: &Flags) -> Result<(), ExitError> {
         let settings = &self.node(host).config.settings;
-        let mut words = match backup {
-            Some(backup) => vec!["restore-backup".to_owned(), backup.display().to_string()],
-            None => {
-                let url = flags.0.get(table::ARCHIVE_URL.name).cloned();
-                vec!["restore".to_owned(), url.unwrap_or_else(|| settings.value(table::ARCHIVE_URL))]
-            }
-        };
-        words.extend(flags.0.iter().map(|(name, value)| format!("{}={value}", settings.get(name).key.env())));
         if let Some(url) = settings.non_empty(table::RAFT_RECORD_URL) {
             note(&format!(
                 "  warning: delete the vote record {url} now: with it, one old machine is a majority"
             ));
         }
-        self.install(host, &words.iter().map(String::as_str).collect::<Vec<_>>())?;
+        // The nodes on wiped disks run with the certificates of the former authority.
+        for voter in self.nodes.iter().filter(|node| node.host.role != Role::Full) {
+            self.on(&voter.host.name, &["vacate"])?;
+        }
+        match backup {
+            Some(backup) => self.make_home(host, ["restore-backup", &backup.to_string_lossy()], flags)?,
+            None => self.make_home(host, ["restore", &self.archive_url(flags)?], flags)?,
+        }
         self.start(host)?;
         self.patiently(|| {
             self.check_alive(host)?;
-            let status: Status = self.query(host, "cluster")?;
+            // The admin socket is closed while the node changes from following to producing. Other errors have the same
+            // exit code, and name what the node waits for.
+            let status: Status = self.query(host, "cluster").map_err(|error| {
+                if error.message.contains("no running node found") {
+                    ExitError::new(error.code, format!("{host} is starting"))
+                } else {
+                    error
+                }
+            })?;
             if let Some(reason) = &status.paused {
                 note(&format!("  warning: the chain waits for `baton resume`: {reason}"));
             } else if !status.members.iter().any(|line| line.producing) {
@@ -262,6 +328,9 @@ impl Run<'_> {
             }
             Ok(())
         })?;
+        if let Some(block) = flags.0.get(table::NODE_TRUSTED_BLOCK.name) {
+            self.remember_branch(block)?;
+        }
         self.record_history(host, flags)
     }
 
@@ -292,9 +361,13 @@ impl Run<'_> {
 
     fn drill(&self, host: &str, scratch: &str, flags: &Flags) -> Result<(), ExitError> {
         let timeout = show_duration(self.operation.common().timeout);
+        // These two settings select the snapshot, and the drill's host may have others than the restoring member.
+        let mut flags = flags.clone();
+        for name in [table::ARCHIVE_URL.name, table::NODE_KEEP_BLOCKS.name] {
+            flags.0.entry(name).or_insert(self.first_member()?.config.settings.get(name).value.to_string());
+        }
         self.patiently(|| {
-            let mut command =
-                self.command(host, &["baton", "backup", "drill", scratch, "--timeout", &timeout]);
+            let mut command = self.command(host, &["drill", scratch, "--timeout", &timeout]);
             command.args(flags.0.iter().map(|(name, value)| format!("--{name}={value}")));
             print(&output(host, command.stderr(Stdio::inherit()))?)
         })

@@ -1,6 +1,6 @@
 //! Runs commands on the hosts through `host.sh`, and waits for conditions.
 
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
@@ -15,10 +15,30 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum time between two reports of the reason for a wait.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The exit code of `ssh` and of `host.sh` for a failed connection or login.
+const UNREACHABLE: i32 = 255;
+
 /// Runs a command, and returns its stdout. An error has the command's exit code, and the last line of its stderr.
 pub(super) fn output(place: &str, command: &mut Command) -> Result<String, ExitError> {
-    let output =
-        command.output().map_err(|error| ExitError::other(format!("cannot run {command:?}: {error}")))?;
+    judge(place, &execute(command)?)
+}
+
+/// Like [`output`], but prints the other lines of a failed command's stderr.
+pub(super) fn explained_output(place: &str, command: &mut Command) -> Result<String, ExitError> {
+    let output = execute(command)?;
+    if !matches!(output.status.code(), Some(0 | UNREACHABLE))
+        && let Some((details, _)) = String::from_utf8_lossy(&output.stderr).trim_end().rsplit_once('\n')
+    {
+        note(details);
+    }
+    judge(place, &output)
+}
+
+fn execute(command: &mut Command) -> Result<Output, ExitError> {
+    command.output().map_err(|error| ExitError::other(format!("cannot run {command:?}: {error}")))
+}
+
+fn judge(place: &str, output: &Output) -> Result<String, ExitError> {
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     let codes =
         [ExitCode::Clean, ExitCode::Usage, ExitCode::Integrity, ExitCode::RetryLater, ExitCode::Config];
@@ -26,6 +46,13 @@ pub(super) fn output(place: &str, command: &mut Command) -> Result<String, ExitE
         codes.into_iter().find(|code| output.status.code() == Some(*code as i32)).unwrap_or(ExitCode::Other);
     let text = match code {
         ExitCode::Clean => return Ok(stdout.into_owned()),
+        // The last line of ssh is often only "Connection closed".
+        _ if output.status.code() == Some(UNREACHABLE) => {
+            let cause = stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+            format!(
+                "cannot log in: \"{cause:.2000}\". Check ssh_user, or add `--skip {place}` if this node is down"
+            )
+        }
         _ if stderr.is_empty() => format!("failed ({})", output.status),
         _ => stderr.lines().next_back().unwrap_or_default().to_owned(),
     };
@@ -40,8 +67,10 @@ pub(super) fn later(error: ExitError) -> ExitError {
 impl Run<'_> {
     pub(super) fn command(&self, host: &str, words: &[&str]) -> Command {
         let mut command = Command::new("sh");
-        command.arg(self.out.join("host.sh")).arg(host).args(words).stdin(Stdio::null());
+        command.arg(self.files.join("host.sh")).arg(host).args(words).stdin(Stdio::null());
         command.env("HOST_PROGRAM", self.operation.common().program.clone().unwrap_or_default());
+        command.env("HOST_SOCKETS", &self.sockets.path);
+        command.env("HOST_OVERWRITE", if self.operation.common().overwrite { "yes" } else { "" });
         command
     }
 

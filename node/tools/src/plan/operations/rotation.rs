@@ -129,6 +129,14 @@ impl Run<'_> {
                     output(&member, command.stderr(Stdio::inherit()))
                 })?;
                 if !call.is_empty() {
+                    if !self.is_balancer_safe.get() {
+                        let members: Vec<_> =
+                            self.members().filter_map(|node| node.dial(table::ETH_ADDRESS)).collect();
+                        note(&format!(
+                            "  the balancer may lead to the thief, so use a member: {}",
+                            members.join(", ")
+                        ));
+                    }
                     print(&format!("  send this call for {new} from the proposer admin's account:\n{call}"))?;
                 }
             }
@@ -156,7 +164,10 @@ impl Run<'_> {
         let port = balancer.listen.as_ref().and_then(|listen| listen.rsplit(':').next()?.parse().ok());
         let front =
             balancer.addresses.first().map(|ip| std::net::SocketAddr::new(*ip, port.unwrap_or(ETH_PORT)));
-        let eth = front.map(|front| front.to_string()).or_else(|| member.dial(table::ETH_ADDRESS));
+        let eth = match front {
+            Some(front) if self.is_balancer_safe.get() => Some(front.to_string()),
+            Some(_) | None => member.dial(table::ETH_ADDRESS),
+        };
         let url = args.rpc_url.clone().or(eth.map(|eth| format!("http://{eth}")));
         let admins = self.plan.operators.roles.iter().filter(|(_, role)| **role >= AccessRole::Admin);
         let tls = admins
@@ -169,7 +180,9 @@ impl Run<'_> {
         };
         let mut rotate =
             local_keys(&["rotate", address, "--rpc-url", &url, "--remote", &control, "--remote-tls"])?;
-        output("the call", rotate.arg(tls).arg("--key-file").arg(key_file).stdin(Stdio::inherit())).map(drop)
+        output("the call", rotate.arg(tls).arg("--key-file").arg(key_file).stdin(Stdio::inherit()))
+            .map(drop)
+            .map_err(|error| ExitError::new(error.code, format!("{error} (--rpc-url selects another node)")))
     }
 
     pub(super) fn retire(&self, args: &RotateArgs) -> Result<(), ExitError> {

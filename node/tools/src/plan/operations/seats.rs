@@ -26,6 +26,13 @@ pub(super) fn relies_on_stolen(members: &[Line], stolen: &BTreeSet<String>, host
     !lost.is_empty() && left.len() <= voters.count() / 2
 }
 
+/// Returns whether a majority is left during a restart, without the stolen voters.
+pub(super) fn can_restart(members: &[Line], stolen: &BTreeSet<String>) -> bool {
+    let voters = members.iter().filter(|line| line.voter);
+    let left = voters.clone().filter(|line| is_fit(line) && !stolen.contains(&line.name.to_lowercase()));
+    left.count() > voters.count() / 2 + 1
+}
+
 /// Returns the members that the plan lacks.
 pub(super) fn leavers<'a>(plan: &Plan, members: &'a [Line]) -> impl Iterator<Item = &'a Line> {
     members

@@ -31,10 +31,33 @@ pub(super) enum Step {
     NewAuthority,
     Restore(String),
     Open(String),
+    TryRestore(String),
     Drill(String),
+    Balancer,
+    Divert(String),
+    Trust,
+    Block,
 }
 
 impl Step {
+    /// Returns whether the step only reads, so that a dry run can take it.
+    pub(super) const fn is_check(&self) -> bool {
+        matches!(self, Self::CheckKey | Self::CheckRotation)
+    }
+
+    /// Returns whether a continued run repeats the step, because it only warns of a failure.
+    pub(super) const fn is_always_due(&self) -> bool {
+        matches!(self, Self::Balancer | Self::Divert(_))
+    }
+
+    /// Returns whether no later run reverses the step.
+    pub(super) const fn is_permanent(&self) -> bool {
+        matches!(
+            self,
+            Self::NewPassphrase | Self::Call | Self::Retire | Self::NewAuthority | Self::Restore(_)
+        )
+    }
+
     /// Returns whether the step must be repeated after a change of the plan or the program.
     pub(super) const fn depends_on_files(&self) -> bool {
         use Step::{Await, InstallFounder, Join, Open, Restart, Roster, Seats, Start, Withdraw};
@@ -74,6 +97,11 @@ impl fmt::Display for Step {
             Self::NewAuthority => write!(f, "replace the authority and all certificates in the plan"),
             Self::Restore(host) => write!(f, "restore the chain on {host}"),
             Self::Open(host) => write!(f, "restart {host} with the plan's settings"),
+            Self::TryRestore(host) => write!(f, "run the restore on {host}, up to the start of the node"),
+            Self::Balancer => write!(f, "take stolen hosts out of the load balancer"),
+            Self::Divert(host) => write!(f, "stop {host} from forwarding transactions to stolen hosts"),
+            Self::Trust => write!(f, "store a final block of the new key in the plan"),
+            Self::Block => write!(f, "wait for a new block"),
             Self::Drill(host) => write!(f, "restore the archive into a scratch directory on {host}"),
         }
     }
@@ -86,36 +114,54 @@ pub(super) fn restart_rank(line: Option<&Line>) -> impl Ord + use<> {
 }
 
 /// Lists an operation's steps. A restore begins on `first`, and `joining` has the hosts that the cluster lacked.
+/// With `can_restart`, the cluster can spare a voter before those hosts have joined.
 pub(super) fn list(
     operation: &Operation,
     hosts: &[&Host],
     first: &str,
     joining: &BTreeSet<String>,
+    can_restart: bool,
 ) -> Vec<Step> {
     let each = |step: fn(String) -> Step, is_meant: &dyn Fn(&Host) -> bool| -> Vec<Step> {
         hosts.iter().filter(|host| is_meant(host)).map(|host| step(host.name.clone())).collect()
     };
-    let grow = |is_new: &dyn Fn(&Host) -> bool| {
-        [vec![Step::Roster], each(Step::Join, is_new), each(Step::Await, is_new), vec![Step::Seats]].concat()
+    let seat = |is_new: &dyn Fn(&Host) -> bool| {
+        [each(Step::Join, is_new), each(Step::Await, is_new), vec![Step::Seats]].concat()
     };
+    let grow = |is_new: &dyn Fn(&Host) -> bool| [vec![Step::Roster], seat(is_new)].concat();
     let is_new = |host: &Host| joining.contains(&host.name);
     let restarts = each(Step::Restart, &|host| !is_new(host));
     match operation {
         Operation::Launch(_) => [Step::CheckEmpty, Step::InstallFounder, Step::Start, Step::Await]
             .map(|step| each(step, &|_| true))
             .concat(),
-        Operation::Upgrade { .. } => restarts,
-        Operation::Replace { .. } => [vec![Step::CheckKey], grow(&is_new), restarts].concat(),
+        Operation::Upgrade { .. } => [restarts, vec![Step::Block]].concat(),
+        Operation::Replace { .. } => {
+            [vec![Step::CheckKey], grow(&is_new), restarts, vec![Step::Block]].concat()
+        }
         Operation::Rotate(args) => {
             let mut steps = vec![Step::CheckKey];
             steps.extend((!args.keep_key).then_some(Step::CheckRotation));
+            let is_theft = !operation.stolen().is_empty();
             steps.push(Step::NewPassphrase);
+            steps.extend(is_theft.then_some(Step::Balancer));
             steps.extend((!args.keep_key && args.to.is_none()).then_some(Step::NewKey));
-            steps.extend(grow(&is_new).into_iter().chain(restarts));
+            steps.push(Step::Roster);
+            steps.extend(each(Step::Divert, &|host| is_theft && host.role == Role::Full));
+            // The call needs only the members' restarts. A new host may take hours to catch up.
+            let mut call = each(Step::Restart, &|host| host.role == Role::Member && !is_new(host));
+            call.extend((!args.keep_key).then_some(Step::Call));
+            if can_restart && !joining.is_empty() {
+                steps.extend([call, seat(&is_new)].concat());
+            } else {
+                steps.extend([seat(&is_new), call].concat());
+            }
             if !args.keep_key {
-                steps.extend([Step::Call, Step::Retire]);
+                steps.extend(is_theft.then_some(Step::Trust));
+                steps.push(Step::Retire);
                 steps.extend(each(Step::Withdraw, &|host| host.role == Role::Member));
             }
+            steps.extend(each(Step::Restart, &|host| host.role != Role::Member && !is_new(host)));
             steps
         }
         Operation::Restore { .. } => [
@@ -129,7 +175,7 @@ pub(super) fn list(
             let able = hosts.iter().filter(|host| host.role != Role::Witness);
             let idlest = able.max_by_key(|host| (host.is_spare, host.role == Role::Full));
             let host = on.as_ref().or(idlest.map(|host| &host.name)).map_or(first, String::as_str);
-            vec![Step::CheckKey, Step::Drill(host.to_owned())]
+            vec![Step::CheckKey, Step::TryRestore(first.to_owned()), Step::Drill(host.to_owned())]
         }
     }
 }

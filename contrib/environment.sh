@@ -1,0 +1,59 @@
+# shellcheck shell=sh
+# Reads files such as /etc/baton.env by the rules of `EnvironmentFile=` in systemd.exec(5). A shell would expand and split
+# the values.
+
+# Prints an `export` command for each assignment in a file.
+exports_of() {
+    # Before version 254, a backslash continues a comment too.
+    version=254
+    if grep -q '^[[:blank:]]*[#;].*[\]$' "$1"; then version=$(systemctl --version 2>/dev/null | awk '{ print $2; exit }'); fi
+    LC_ALL=C awk -v version="${version:-254}" '
+        function take(pattern) {
+            if (!match(rest, pattern)) return 0
+            taken = substr(rest, 1, RLENGTH); rest = substr(rest, RLENGTH + 1)
+            return 1
+        }
+        function double_quoted(    text) {
+            while (rest != "" && !take("^\"")) {
+                if (take("^\\\\[\"\\\\`$]")) text = text substr(taken, 2)
+                else if (!take("^\\\\\n") && take("^.[^\"\\\\]*")) text = text taken
+            }
+            return text
+        }
+        function unquoted(    text) {
+            while (rest != "" && !take("^[ \t]*[\r\n]")) {
+                if (take("^\\\\[^\r\n]")) text = text substr(taken, 2)
+                else if (!take("^\\\\[\r\n]") && take("^.[^ \t\r\n\\\\]*")) text = text taken
+            }
+            return text
+        }
+        function value(    text) {
+            for (;;) {
+                take("^[ \t]+")
+                if (take("^\"")) text = text double_quoted()
+                else if (take("^\047[^\047]*")) { text = text substr(taken, 2); take("^\047") }
+                else return text unquoted()
+            }
+        }
+        { rest = rest $0 "\n" }
+        END {
+            comment = version + 0 < 254 ? "^[#;]([^\r\n\\\\]|\\\\.)*" : "^[#;][^\r\n]*"
+            while (rest != "") {
+                if (take("^[ \t\r\n]+") || take(comment)) continue
+                take("^.[^=\r\n]*"); name = taken; sub(/[ \t]+$/, "", name)
+                if (!take("^=")) continue
+                found = value(); gsub("\047", "\047\"\047\"\047", found)
+                if (name ~ /^[A-Za-z_][A-Za-z0-9_]*$/) print "export " name "=\047" found "\047"
+            }
+        }' "$1"
+}
+
+# Runs a program with the variables of $environment_files. They do not reach the calling script.
+with_environment() (
+    exports=$(for file in ${environment_files-/etc/baton.env}; do [ ! -e "$file" ] || exports_of "$file" || exit; done) || exit
+    program=$(command -v "$1") || { echo "$1 is not installed" >&2; exit 127; }
+    shift
+    set -- "$program" "$@"
+    eval "$exports"
+    exec "$@"
+)

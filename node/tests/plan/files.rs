@@ -1,0 +1,101 @@
+//! The spellings of a plan, its copies, and the files that it gives to systemd.
+
+use std::fs;
+
+use super::{BATON, HEAD, HOSTS, Site};
+
+#[test]
+fn ordinary_spellings_give_the_same_hosts() {
+    let site = Site::planned(&format!(
+        "{HEAD}{HOSTS}  s: {{ address: s, spare: true, priority: 2, settings: {{ log.level: debug }} }}\nrepair_after: 5400s\n"
+    ));
+    let plain = site.files("out/hosts");
+    let anchors =
+        "x-a: &a { spare: yes, priority: 9 }\nx-b: &b { <<: *a, settings: { <<: [{ log.level: debug }] } }\n";
+    let plan =
+        format!("{anchors}{HEAD}{HOSTS}  s: {{ <<: *b, address: s, priority: \"2\" }}\nrepair_after: 1.5h\n");
+    site.plan(&plan).unwrap();
+    assert!(site.files("out/hosts") == plain);
+    site.refuses(&plan.replace("yes", "maybe"), &["hosts.s", "spare"]);
+    site.refuses(&plan.replace("1.5h", "1.5s"), &["repair_after"]);
+    site.refuses(&plan.replace("*b", "b"), &["`<<` needs a map"]);
+    site.refuses(&format!("{plan}ssh_user: -v\n"), &["ssh_user", "not a name"]);
+}
+
+#[test]
+fn an_empty_admin_is_reported() {
+    let site = Site::new();
+    site.write(&format!("{HEAD}{HOSTS}").replace("id: one", "id: one\n  proposer_admin:"));
+    let shown = site.run("sh", &["-c", "baton cluster plan out.yaml --insecure-fast-kdf 2>&1"]).unwrap();
+    assert!(shown.contains("warning: chain.proposer_admin is empty"), "{shown}");
+}
+
+#[test]
+fn a_copy_of_the_directory_has_the_whole_plan() {
+    let site = Site::new();
+    fs::write(site.path("more.yaml"), "log.level: debug\n").unwrap();
+    site.plan(&format!("{HEAD}{HOSTS}include: more.yaml\n")).unwrap();
+    site.run("sh", &["-c", "mv out copy; rm out.yaml more.yaml"]).unwrap();
+    let shown = site.run(BATON, &["cluster", "plan", "copy/stored-plan.yaml"]).unwrap();
+    assert!(shown.lines().all(|line| line.starts_with("unchanged")), "{shown}");
+}
+
+#[test]
+fn further_edits_do_not_make_an_old_copy_the_newest() {
+    let plan = |level: &str| format!("{HEAD}{HOSTS}log.level: {level}\n");
+    let site = Site::planned(&plan("info"));
+    site.run("cp", &["-Rp", "out", "old"]).unwrap();
+    site.plan(&plan("debug")).unwrap();
+    site.install("w", "w", &[]).unwrap();
+    site.run("sh", &["-c", "rm -r out; mv old out"]).unwrap();
+    for level in ["info", "warn", "error"] {
+        site.plan(&plan(level)).unwrap();
+        for flags in [&[][..], &["--check"], &["--certificates"]] {
+            assert!(site.install("w", "w", flags).unwrap_err().contains("this copy of the plan lacks"));
+        }
+    }
+    site.install("w", "w", &["--overwrite"]).unwrap();
+    site.install("w", "w", &[]).unwrap();
+    assert_eq!(site.setting("w", "log.level"), "error");
+}
+
+#[test]
+fn the_sandbox_admits_an_archive_in_a_directory() {
+    let site =
+        Site::planned(&format!("{HEAD}{HOSTS}  f: {{ address: f, role: full }}\narchive.url: /mnt/my 5%\n"));
+    let unit =
+        |host: &str| fs::read_to_string(site.path(&format!("out/hosts/{host}/baton.service"))).unwrap();
+    assert!(unit("a").contains("\nBindPaths=\"-/mnt/my 5%%\"\n"));
+    assert!(unit("f").contains("\nBindReadOnlyPaths=") && !unit("w").contains("/mnt"));
+}
+
+#[test]
+fn the_trusted_block_of_a_restore_reaches_every_home() {
+    let site = Site::planned(&format!(
+        "{HEAD}{HOSTS}  f: {{ address: f, role: full }}\narchive.url: /mnt/archive\n"
+    ));
+    let status = r#"{"node":"a","version":1,"joint":false,"command_version":1,"paused":"a test","reasons":[],"members":[]}"#;
+    fs::create_dir(site.path("fake")).unwrap();
+    fs::write(site.path("fake/a.status"), status).unwrap();
+    let block = format!("7:{}", "ab".repeat(32));
+    site.operate("restore", &format!("--others-are-gone --node.trusted_block {block}"));
+    for host in ["b", "f"] {
+        assert_eq!(site.setting(&format!("out/hosts/{host}/home"), "node.trusted_block"), block);
+    }
+}
+
+#[test]
+fn variables_are_read_by_the_rules_of_systemd() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    for (text, value) in [
+        ("V=YQ=", "YQ="),
+        ("V=old\n  V = a  b \r\n;V=no\nexport V=no\n", "a  b"),
+        ("V=it's $(false) #1\n", "it's $(false) #1"),
+        ("V='a\\\nb' \"\\\"\\n\"\n", "a\\\nb\"\\n"),
+        ("V=a\\\nb\\\\\n", "ab\\"),
+    ] {
+        fs::write(site.path("env"), text).unwrap();
+        let script = ". out/environment.sh; environment_files=env; with_environment printenv V";
+        assert_eq!(site.run("sh", &["-ec", script]).unwrap(), format!("{value}\n"), "{text}");
+    }
+}

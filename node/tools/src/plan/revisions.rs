@@ -1,0 +1,47 @@
+//! The history of a host's directory, by which `install.sh` recognises an outdated copy of the plan.
+//!
+//! Each line has a revision and the hash of the files. A revision is the hash of the previous line and the files, so
+//! two copies share it only if they have the same history. A host accepts a directory that lists its own revision.
+
+use std::path::Path;
+
+use baton_actors::signing::signer::files::{self, FileError};
+use baton_messages::types::Hash;
+
+use super::{names_in, update};
+use crate::exit::ExitError;
+
+const FILE: &str = "revisions";
+/// Number of revisions that a host can miss before it needs `--overwrite`.
+const MAX_REVISIONS: usize = 1000;
+const MAX_BYTES: u64 = 1 << 20;
+
+/// Returns a hash of the contents of all files below a directory, without their history.
+pub(super) fn digest(directory: &Path) -> String {
+    let mut hashes = String::new();
+    let mut open = vec![directory.to_owned()];
+    while let Some(path) = open.pop() {
+        open.extend(names_in(&path).iter().filter(|name| *name != FILE).map(|name| path.join(name)));
+        hashes.extend(std::fs::read(path).map(|bytes| Hash::of(&bytes).to_string()));
+    }
+    Hash::of(hashes.as_bytes()).to_string()
+}
+
+/// Adds a revision if a file of the host has changed since the last one.
+pub(super) fn record(directory: &Path) -> Result<(), ExitError> {
+    let path = directory.join(FILE);
+    let bytes = match files::read_public(&path, MAX_BYTES) {
+        Err(FileError::Missing { .. }) => vec![],
+        bytes => bytes.map_err(ExitError::config)?,
+    };
+    let text = String::from_utf8_lossy(&bytes);
+    let mut lines: Vec<_> = text.lines().collect();
+    let last = lines.last().copied().unwrap_or_default();
+    let contents = digest(directory);
+    if last.ends_with(&contents) {
+        return Ok(());
+    }
+    let next = format!("{} {contents}\n", Hash::of(format!("{last}{contents}").as_bytes()));
+    lines.push(&next);
+    update(&path, lines[lines.len().saturating_sub(MAX_REVISIONS)..].join("\n").as_bytes()).map(drop)
+}
