@@ -8,7 +8,8 @@
 # /usr/local/bin. `ssh`, `scp` and `systemctl` are the stand-ins in this directory. A `yaml` block is saved as cluster.yaml.
 #
 # Hooks in DIRECTORY: HOST.env is added to the environment of that host's node. `before.sh` and `after.sh` are sourced
-# around the guide. With `language=bash` in `before.sh`, the `bash` blocks run in place of the `sh` blocks.
+# around the guide. With `language=bash` in `before.sh`, the `bash` blocks run in place of the `sh` blocks. If the file
+# `real` exists, the hosts run systemd and OpenSSH: see machines.sh.
 set -euo pipefail
 [ $$ = 1 ] || { echo "run.sh: this is not a new PID namespace" >&2; exit 64; }
 here=$(cd "$(dirname "$0")" && pwd)
@@ -17,7 +18,8 @@ export STAGE=$3
 declare -A hosts=([node1]=1 [node2]=2 [node3]=3 [node4]=4 [node5]=5 [node6]=6 [node7]=7 [full1]=9 [front]=10)
 
 show_logs() { tail -n 25 "$STAGE"/*.log >&2 || true; }
-trap '(($? == 0)) || show_logs' EXIT
+clean_up() { :; }
+trap '(($? == 0)) || show_logs; clean_up' EXIT
 
 until_true() { # command...
     local - deadline=$((SECONDS + 180))
@@ -34,7 +36,7 @@ mkdir -m 755 "$STAGE/bin" "$STAGE/operator" "$STAGE/operator/bin"
 touch "$STAGE/program"
 mount --bind "$program" "$STAGE/program"
 printf '#!/bin/sh\nexec %s/program "$@"\n' "$STAGE" | install /dev/stdin "$STAGE/operator/bin/baton"
-install "$here"/{ssh,scp,systemctl} "$STAGE/bin"
+install "$here"/{ssh,scp,systemctl,../../contrib/environment.sh} "$STAGE/bin"
 export HOST_PATH=$STAGE/bin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 export PATH=$STAGE/operator/bin:$HOST_PATH
 
@@ -63,7 +65,21 @@ make_host() { # name
         mount --bind $root/bin /usr/local/bin; mount --bind $root/run /run
         mount --bind $root/var /var; mount --bind $root/etc /etc"
 }
+# Runs a command as root on a host.
+console() { "$STAGE/bin/ssh" "root@$1" "${@:2}"; }
+# Kills the nodes of these hosts at the same moment, and erases their files.
+lose() { # hosts
+    local host unit pids=()
+    for host; do
+        unit=$STAGE/$host/run/units/baton
+        if touch "$unit/stopping" 2>/dev/null; then pids+=("$(cat "$unit/pid")"); fi
+    done
+    kill -KILL "${pids[@]}" 2>/dev/null || true
+    for host; do console "$host" 'systemctl stop baton; rm -rf /var/lib/baton /etc/baton.passphrase /etc/baton.host /usr/local/bin/baton'; done
+}
 umask 022
+# shellcheck source=/dev/null
+if [ -e "$STAGE/real" ]; then . "$here/machines.sh"; fi
 for name in "${!hosts[@]}"; do
     if grep -qw "$name" "$guide"; then make_host "$name"; fi
 done

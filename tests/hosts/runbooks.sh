@@ -2,6 +2,7 @@
 # Runs the first example of each runbook on the cluster of docs/operate/deploy.md, under load. Each of the plan's scripts
 # is killed once, and then run again. run.sh sources this file before the guide.
 
+. "$here/common.sh"
 export ARCHIVE=$STAGE/archive
 mkdir -m 777 "$ARCHIVE"
 if [ -n "${BATON_WEED:-}" ]; then
@@ -24,8 +25,7 @@ give_credentials() { # host
 make_host node7
 for host in node{1..7} full1; do give_credentials "$host"; done
 
-# The first two accounts of a devnet: the owner, and the payer of the load.
-(umask 077 && echo ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80 >admin.key)
+# The second account of a devnet pays for the load.
 payer=0x70997970C51812dc3A010C7d01b50e0d17dc79C8
 load() { # rate, time
     baton load --eth http://10.0.0.10:8545 --eth-key 59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d \
@@ -44,13 +44,14 @@ baton() {
 
 declare -A kill_at=([launch]='start node3' [rotate]='update and restart' [drill]='executing the'
     [restore]='waiting: \|with the plan' [replace]='wait until' [upgrade]='^.2/')
-also_stolen=()
+also_stolen=() restore_flags=()
 has_printed() { grep -qs "$1" "$2" || ! kill -0 "$3" 2>/dev/null; }
 sh() {
-    local name=${1#cluster/} began=$SECONDS pid
+    local name=${1#cluster/} began=$SECONDS pid opened
     name=${name%.sh}
     [ -n "${kill_at[$name]+known}" ] || { command sh "$@"; return; }
     if [ "$name" = rotate ]; then set -- "$@" "${also_stolen[@]}"; fi
+    if [ "$name" = restore ]; then set -- "$@" "${restore_flags[@]}"; fi
     if [ -n "${kill_at[$name]}" ]; then
         command sh "$@" --dry-run >"$name.dry"
         setsid sh "$@" --insecure-fast-kdf >"$STAGE/$name-killed.log" 2>&1 &
@@ -60,7 +61,14 @@ sh() {
         wait $pid || true
         kill_at[$name]=''
     fi
+    if [ -e "$STAGE/real" ]; then opened=$(connections node1); fi
     command sh "$@" --insecure-fast-kdf --timeout 3m 2>&1 | tee "$name.out"
+    if [ -e "$STAGE/real" ]; then
+        opened=$(($(connections node1) - opened))
+        echo "$name opened $opened connections to node1"
+        # A connection closes after an idle minute.
+        ((opened <= 1 + (SECONDS - began) / 60))
+    fi
     echo "$name took $((SECONDS - began)) s"
 }
 
@@ -69,13 +77,6 @@ runbook() {
     # shellcheck source=/dev/null
     . <(awk '/^```$/ && open { exit } open; /^```sh$/ { open = 1 }' "${guide%/*}/$1")
 }
-refuses() { # text of the refusal, command...
-    local - said
-    set +x
-    if said=$("${@:2}" 2>&1); then echo "not refused: ${*:2}" >&2 && return 1; fi
-    grep -E "$1" <<<"$said" || { echo "another refusal: $said" >&2 && return 1; }
-}
-on() { sh cluster/host.sh "$1" baton "${@:2}"; }
 has_voters() { [ "$(baton cluster status | awk '$2 ~ /^(leader|voter)$/ { print $1 }' | xargs)" = "$*" ]; }
 field() { sed -E "s/.*\"$1\":\"?([^\",}]*).*/\1/"; }
 full_block() { URL=http://10.0.0.9:8545 rpc eth_getBlockByNumber "\"$1\", false"; }
@@ -88,22 +89,10 @@ full_node_follows() {
     [ "$(full_block "$(field number <<<"$block")" | field hash)" = "$(field hash <<<"$block")" ]
 }
 
-find_leader() { # hosts; sets $leader
-    leader=$(baton cluster status | awk '$1 == "leader" { print $2 }') && [[ " $* " == *" $leader "* ]]
-}
-# The leader dies last, so that it has published each block whole.
-lose() { # hosts
-    local host leader
-    until_true find_leader "$@"
-    for host in $(printf '%s\n' "$@" | grep -vx "$leader") "$leader"; do
-        ssh "root@$host" 'touch /run/units/baton/stopping; systemctl kill -s KILL baton; systemctl stop baton
-            rm -rf /var/lib/baton /etc/baton.passphrase /etc/baton.host /usr/local/bin/baton'
-    done
-}
-
 # Stands in for a multisig, which sends the call some time after the script has printed it.
 send_printed_call() {
     until grep -qs 'send this call for' rotate.out; do sleep 1; done
+    lacks '^ *server node5' "$STAGE/front/etc/haproxy/haproxy.cfg"
     until_true baton keys rotate "$(awk '/send this call for/ { print $5 }' rotate.out)" --key-file admin.key \
         --rpc-url http://10.0.0.10:8545 --remote 10.0.0.1:7332
 }
@@ -113,7 +102,7 @@ old_secrets_open_nothing() {
     for host in node{1..4} node6; do
         refuses '^$' grep -rF -e "$(field pub_key <before/chain/config/signer.json)" -f before/chain/passphrase \
             "$STAGE/$host"/{etc/baton.*,var/lib/baton/config}
-        refuses '^$' grep -E 'trusted_|rotated_address|catchup_timeout:' "$STAGE/$host/var/lib/baton/config/evnode.yaml"
+        refuses '^$' grep -E 'trusted_proposer|rotated_address|catchup_timeout:' "$STAGE/$host/var/lib/baton/config/evnode.yaml"
     done
     key=$(cd cluster/chain && echo config/keys/*)
     baton keys status | grep "^proposer  *${key##*/}"
@@ -133,11 +122,12 @@ lacks_the_key() {
 }
 # With every member lost, only the key keeps the stolen host from taking the chain over.
 old_key_restores_nothing() {
-    ssh root@node5 mv /var/lib/baton /var/lib/stolen
-    sh before/host.sh node5 restore "$ARCHIVE"
+    console node5 mv /var/lib/baton /var/lib/stolen
+    sh before/host.sh node5 restore "$ARCHIVE" BATON_ARCHIVE_RESTORE_WITHOUT_PEERS=true \
+        "BATON_NODE_TRUSTED_BLOCK=$(cat cluster/chain/trusted_block)"
     sh before/host.sh node5 restart
     until_true lacks_the_key
-    ssh root@node5 'systemctl stop baton && rm -r /var/lib/baton && mv /var/lib/stolen /var/lib/baton'
+    console node5 'systemctl stop baton && rm -r /var/lib/baton && mv /var/lib/stolen /var/lib/baton'
 }
 
 keep_loading() {
@@ -152,7 +142,7 @@ final_transactions() {
     done | grep -o '"transactions":\[[^]]*' | grep -Eo '0x[0-9a-f]{64}' | tail -n 20
 }
 
-worst_day() {
+worst_day() { # what is lost: members or everything
     local admin loader kept final hash
     (set +x && keep_loading) 2>"$STAGE/load.log" &
     loader=$!
@@ -160,6 +150,7 @@ worst_day() {
     refuses 'has a store' command sh cluster/restore.sh cluster.yaml --others-are-gone
     cp -a cluster before
     also_stolen=(--stolen bob)
+    start_thief node5
     until_true baton handoff --to node5
 
     (set +x && send_printed_call) >"$STAGE/admin.log" 2>&1 &
@@ -171,20 +162,33 @@ worst_day() {
     . cluster/operators/alice/env
     until_true has_voters node{1..4} node6
     old_secrets_open_nothing
-    ssh root@node5 'cat /etc/baton.passphrase; systemctl stop baton' | cmp - before/chain/passphrase
+    console node5 'cat /etc/baton.passphrase; systemctl stop baton' | cmp - before/chain/passphrase
+    grep 'full1 has found a fork' rotate.out
+    sh cluster/host.sh full1 run 'systemctl stop baton && rm -r /var/lib/baton/data'
+    sh cluster/host.sh full1 install
+    sh cluster/host.sh full1 restart
+    until_true is_final "$(cut -d : -f 1 cluster/chain/trusted_block)"
 
     sh cluster/drill.sh cluster.yaml
     grep "state root after block .* is the live chain's" drill.out
 
     [ -s loads ]
     [ ! -e load-failed ]
-    lose node{1..4} node6
-    kept=$(full_block latest)
-    final=$(final_transactions)
-    until_true test -e load-failed
+    if [ "$1" = everything ]; then
+        final=$(final_transactions)
+        kept=$(full_block finalized)
+        lose node{1..4} node6 full1
+        restore_flags=(--archive.restore_without_peers)
+    else
+        lose node{1..4} node6
+        kept=$(full_block latest)
+        final=$(final_transactions)
+    fi
     old_key_restores_nothing
+    until_true test -e load-failed
     : >loads
     runbook recovery.md
+    lacks 'no running node found' restore.out
     until_true grep -q '"mined":[1-9]' loads
     touch load-ends
     wait $loader
@@ -196,6 +200,7 @@ worst_day() {
     full_node_follows
     old_secrets_open_nothing
     refuses 'former authority' sh before/host.sh node1 install
+    kill "$thief"
 }
 
 processes() { cat "$STAGE"/{node{1..4},node{6,7},full1}/run/units/baton/pid; }

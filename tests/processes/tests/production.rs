@@ -2,6 +2,8 @@
 //!
 //! `tests/hosts/run.sh` provides the hosts.
 
+mod scripts;
+
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -35,6 +37,19 @@ struct Stage(TempDir);
 impl Stage {
     fn new() -> Self {
         Self(tempfile::tempdir().expect("a temporary directory"))
+    }
+
+    /// Returns a stage whose hosts run systemd and OpenSSH.
+    fn real() -> Self {
+        for program in ["/lib/systemd/systemd", "/usr/sbin/sshd", "/usr/bin/sudo"] {
+            assert!(
+                Path::new(program).exists(),
+                "{program} is missing: install systemd, openssh-server and sudo"
+            );
+        }
+        let stage = Self::new();
+        stage.write("real", "");
+        stage
     }
 
     fn write(&self, name: &str, text: &str) {
@@ -89,14 +104,14 @@ fn five_commands_give_three_namespaces_a_cluster() {
 /// Launches the production guide's cluster, and then runs a command of `runbooks.sh`.
 ///
 /// The archive is in SeaweedFS if `BATON_WEED` names that program, and otherwise in a directory.
-fn launch_and_run(test: &'static str, command: &str) {
+fn launch_and_run(test: &'static str, stage: fn() -> Stage, command: &str) {
     if Haproxy::program().is_none() {
         return skip(test, "haproxy", "haproxy is not installed");
     }
     if Apart::of(&format!("production::{test}")) == Apart::Done {
         return;
     }
-    let stage = Stage::new();
+    let stage = stage();
     stage.write("before.sh", &format!(". '{ROOT}/tests/hosts/runbooks.sh'"));
     stage.write("after.sh", command);
     let shown = stage.follow("deploy.md", "5. Monitoring");
@@ -107,13 +122,23 @@ fn launch_and_run(test: &'static str, command: &str) {
 
 #[test]
 fn the_production_guide_starts_five_members() {
-    launch_and_run("the_production_guide_starts_five_members", "until_true has_voters node{1..5}");
+    launch_and_run(
+        "the_production_guide_starts_five_members",
+        Stage::new,
+        "until_true has_voters node{1..5}",
+    );
 }
 
 #[test]
 #[ignore = "takes several minutes"]
 fn the_runbooks_survive_a_theft_and_a_total_loss() {
-    launch_and_run("the_runbooks_survive_a_theft_and_a_total_loss", "worst_day");
+    launch_and_run("the_runbooks_survive_a_theft_and_a_total_loss", Stage::real, "worst_day everything");
+}
+
+#[test]
+#[ignore = "takes several minutes"]
+fn a_restore_keeps_the_last_block_of_a_full_node() {
+    launch_and_run("a_restore_keeps_the_last_block_of_a_full_node", Stage::new, "worst_day members");
 }
 
 /// Needs HAProxy and Prometheus. `BATON_QUIET_SECONDS` sets the time without an election.

@@ -1,0 +1,178 @@
+# shellcheck shell=bash disable=SC1091,SC2154  # run.sh sets $here
+# Trials of a plan's scripts on small clusters. run.sh sources this file in place of a guide.
+
+. "$here/common.sh"
+mkdir -m 777 "$STAGE/archive" "$STAGE/no-archive"
+cat >cluster.yaml <<END
+chain: { id: my-chain }
+include: ../times.yaml
+ssh_user: ${SSH_USER:-root}
+da: { address: "$DA", namespace: my-chain, block_time: 1s, batching_strategy: immediate, mempool_ttl: 1 }
+node.block_time: 500ms
+archive.url: $STAGE/archive
+repair_after: 10m
+operators: { alice: admin, carol: admin }
+hosts:
+  node1: 10.0.0.1
+  node2: 10.0.0.2
+  node3: 10.0.0.3
+END
+echo 'raft.heartbeat_timeout: 2s' >../times.yaml
+
+# Runs a script of the plan $plan, and keeps its output in `said`.
+script() { sh "${plan:-cluster}/$1.sh" "${plan:-cluster}.yaml" --insecure-fast-kdf --timeout "${patience:-3m}" "${@:2}" 2>&1 | tee said; }
+launch() { baton cluster plan cluster.yaml --insecure-fast-kdf && script launch; }
+copy_plan() { rm -rf "$1" && cp -a cluster "$1" && cp cluster.yaml "$1.yaml"; }
+restore() { script restore --others-are-gone --archive.restore_without_peers; }
+installed() { find "$STAGE"/node?/{bin,var/lib/baton/config/{evnode.yaml,control-access}} -type f -exec sha256sum {} +; }
+planned() { find cluster -type f -exec sha256sum {} + | sort; }
+
+upgrades() {
+    local before
+    for host in node{1..3}; do touch "$STAGE/$host/greets"; done
+    launch
+    copy_plan old
+    { cat bin/baton && echo '# another build'; } >next
+
+    sed -i 's/, carol: admin//; s/500ms/400ms/' cluster.yaml
+    printf '%s\n' 'archive.keep_snapshots: 1' 'da.auth_token: hunter2' >>cluster.yaml
+    before=$(installed && planned)
+    script upgrade --dry-run --program next
+    [ "$(installed && planned)" = "$before" ]
+    grep -Fx '  ~ node.block_time: "500ms" -> "400ms"' said
+    grep -Fx '  ~ archive.keep_snapshots: "2" -> "1" (cannot be undone)' said
+    grep -Fx '  - control-access: admin carol' said
+    grep -F '  ~ program' said
+    lacks hunter2 said
+    script upgrade --program next
+    grep 'block [0-9]* is committed' said
+    cmp next "$STAGE/node3/bin/baton"
+
+    # No refused run replaces a program or a setting.
+    before=$(installed)
+    plan=old refuses 'this copy of the plan lacks' script upgrade --dry-run
+    plan=old refuses 'this copy of the plan lacks' script upgrade
+    plan=old script upgrade --dry-run --overwrite
+    grep -Fx '  + control-access: admin carol' said
+    plan=old script drill
+    grep 'warning: .*this copy of the plan lacks' said
+    cp old.yaml other.yaml
+    baton cluster plan other.yaml --insecure-fast-kdf
+    plan=other refuses 'another node or chain' script upgrade --overwrite
+    sed -i 's/400ms/400m/' cluster.yaml
+    refuses 'node.block_time is 6h40m' script upgrade
+    sed -i 's/400m/400ms/; s/:26658/:1/' cluster.yaml
+    refuses 'FAIL +da' script upgrade
+    [ "$(installed)" = "$before" ]
+
+    touch "$STAGE/node3/down"
+    refuses 'Connection reset by peer.*--skip node3' script upgrade
+}
+
+# Changes one thing in the plan `damaged`. A restore survives the harmless ones.
+harmful=(archive da passphrase key genesis branch)
+harmless=(authority derived)
+damage() {
+    case $1 in
+        archive) sed -i 's|/archive$|/no-archive|' damaged.yaml ;;
+        da) sed -i 's/:26658/:1/' damaged.yaml ;;
+        passphrase) echo "$RANDOM" >damaged/chain/passphrase ;;
+        key) truncate -s $((RANDOM % 100)) damaged/chain/config/signer.json ;;
+        genesis) sed -i "s/my-chain/chain-$RANDOM/" damaged/chain/config/genesis.json ;;
+        branch) printf '2:%064d\n' "$RANDOM" >damaged/chain/trusted_block ;;
+        authority) rm damaged/ca/ca.key ;;
+        derived) echo "$RANDOM" >"damaged/hosts/node$((RANDOM % 3 + 1))/passphrase" ;;
+    esac
+}
+has_archived() { grep -Eqs '"last": *([4-9]|[0-9]{2})' "$STAGE/archive/head.json"; }
+has_unused_home() { [ "$(sh cluster/host.sh "$1" state)" = running ] && sh cluster/host.sh "$1" unused; }
+
+damaged_plans() { # seed, number of harmful changes
+    local kinds=() kind host
+    RANDOM=$1
+    for ((kind = 0; kind < $2; kind++)); do kinds+=("${harmful[($1 + kind) % ${#harmful[@]}]}"); done
+    # Every command that reads the archive must get the node's variables, whatever their names.
+    for host in node{1..3}; do printf '%s\n' SECRET=c2VjcmV0= ' NO_PROXY = "a b"' >"$STAGE/$host/etc/baton.env"; done
+    # shellcheck disable=SC2016  # the program's shell expands them
+    sed -i '1a case $1 in backup | doctor | start) [ "$SECRET$NO_PROXY" = "c2VjcmV0=a b" ] || exit 78 ;; esac' bin/baton
+    launch
+    until_true has_archived
+    for kind in "${kinds[@]}"; do
+        copy_plan damaged
+        damage "$kind"
+        plan=damaged patience=10s refuses '^baton: ' script drill
+        mv damaged "$kind"
+        mv damaged.yaml "$kind.yaml"
+    done
+    copy_plan damaged
+    damage "${harmless[$1 % ${#harmless[@]}]}"
+    plan=damaged script drill
+    refuses 'has a store' restore
+
+    # The units make new homes on wiped disks.
+    for host in node{1..3}; do console "$host" 'systemctl stop baton && rm -r /var/lib/baton/*'; done
+    for host in node{1..3}; do console "$host" systemctl start baton; done
+    for host in node{1..3}; do until_true has_unused_home "$host"; done
+    plan=damaged restore
+    lacks 'no running node found' said
+    for kind in "${kinds[@]}"; do
+        lose node{1..3}
+        plan=$kind patience=20s refuses '^baton: ' restore
+        lacks "restart node1 with the plan's settings" said
+        [ "$kind" != da ] || grep 'stopped: .*DA' said
+    done
+}
+
+theft() {
+    for host in node4 full1 front; do make_host $host; done
+    sed -i "s/id: my-chain/&, fund: ['$OWNER=1'], proposer_admin: '$OWNER'/" cluster.yaml
+    printf '%s\n' '  node4: { address: 10.0.0.4, spare: yes }' '  full1: { address: 10.0.0.9, role: full }' 'engine: evm' \
+        'balancer: { addresses: [10.0.0.10], hosts: [front] }' >>cluster.yaml
+    launch
+    sh cluster/host.sh front run 'cat >/etc/haproxy/haproxy.cfg && systemctl restart haproxy' <cluster/haproxy.cfg
+    until_true has_archived
+    start_thief node3
+
+    script rotate --stolen node3 &
+    until_true grep -q 'send this call for' said
+    lacks '^ *server node3' "$STAGE/front/etc/haproxy/haproxy.cfg"
+    lacks -F 10.0.0.3 "$STAGE/full1/var/lib/baton/config/evnode.yaml"
+    lacks 'run this command again' said
+    until_true baton keys rotate "$(awk '/send this call for/ { print $5 }' said)" --key-file admin.key \
+        --rpc-url http://10.0.0.10:8545 --remote 10.0.0.1:7332 --remote-tls cluster/operators/alice
+    wait $!
+    grep 'full1 has found a fork' said
+
+    # A new home follows the right branch, while the thief still signs.
+    lose full1
+    sh cluster/host.sh full1 install
+    sh cluster/host.sh full1 restart
+    until_true full_node_has "$(cut -d : -f 1 cluster/chain/trusted_block)"
+    full_node_reports '"evidence":0'
+    kill "$thief"
+}
+full_node_has() { [[ $(curl -s http://10.0.0.9:7331/status) =~ \"executed\":([0-9]+) ]] && ((BASH_REMATCH[1] > $1)); }
+
+# Compares contrib/environment.sh with systemd on random files, and lets the sandbox refuse an archive. Needs machines.sh.
+real_units() {
+    local pieces=(V_a V_b $'\nV_c=' $'\nV_d = ' $'\nV_e=' '=' ' ' $'\t' $'\n' $'\r\n' '"' "'" "\\" '#' $'\n;' '$' '`' x é) text round count
+    cp "$here/../../contrib/environment.sh" "$STAGE/node1/etc"
+    printf '%s\n' '[Unit]' StartLimitIntervalSec=0 '[Service]' Type=oneshot EnvironmentFile=/etc/baton.env 'ExecStart=/usr/bin/env -0' \
+        StandardOutput=truncate:/var/seen >"$STAGE/node1/etc/systemd/system/env.service"
+    RANDOM=1
+    set +x
+    for ((round = 0; round < ${1:-200}; round++)); do
+        text=''
+        for ((count = 0; count < 30; count++)); do text+=${pieces[RANDOM % ${#pieces[@]}]}; done
+        printf '%s\n' "$text" >"$STAGE/node1/etc/baton.env"
+        console node1 'systemctl start env && sh -c ". /etc/environment.sh; with_environment env -0" >/var/read'
+        cmp <(grep -z ^V_ "$STAGE/node1/var/seen" | sort -z) <(grep -z ^V_ "$STAGE/node1/var/read" | sort -z) ||
+            { printf 'read differently: %q\n' "$text" && return 1; }
+    done
+    set -x
+    mkdir -m 777 "$STAGE/node1/var/archive"
+    echo BATON_ARCHIVE_URL=/var/archive >"$STAGE/node1/etc/baton.env"
+    refuses 'FAIL +archive.*Read-only' launch
+    sed -i 's/^ssh_user:.*//' cluster.yaml
+    refuses 'Permission denied \(publickey\).*ssh_user' script launch
+}

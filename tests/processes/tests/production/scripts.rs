@@ -1,0 +1,51 @@
+//! Runs the trials of `tests/hosts/scripts.sh`.
+
+use sim::process::{Apart, Haproxy};
+use sim::skip;
+
+use super::{ROOT, Stage};
+
+fn trial(test: &str, stage: fn() -> Stage, command: &str) {
+    if Apart::of(&format!("production::scripts::{test}")) == Apart::Done {
+        return;
+    }
+    let stage = stage();
+    stage.write("after.sh", &format!(". '{ROOT}/tests/hosts/scripts.sh'\n{command}"));
+    // The guide only provides its three hosts.
+    println!("{}", stage.follow("cluster-plan.md", "Three hosts"));
+}
+
+#[test]
+fn an_upgrade_shows_its_changes_or_changes_nothing() {
+    trial("an_upgrade_shows_its_changes_or_changes_nothing", Stage::new, "upgrades");
+}
+
+#[test]
+fn drill_and_restore_agree_on_a_damaged_plan() {
+    trial("drill_and_restore_agree_on_a_damaged_plan", Stage::new, "damaged_plans ${SEED:-0} 1");
+}
+
+#[test]
+#[ignore = "takes several minutes"]
+fn drill_and_restore_agree_on_every_damage() {
+    trial(
+        "drill_and_restore_agree_on_every_damage",
+        Stage::real,
+        "damaged_plans ${SEED:-$RANDOM} ${#harmful[@]}",
+    );
+}
+
+#[test]
+fn a_thief_who_signs_loses_key_users_and_new_homes() {
+    let test = "a_thief_who_signs_loses_key_users_and_new_homes";
+    if Haproxy::program().is_none() {
+        return skip(test, "haproxy", "haproxy is not installed");
+    }
+    trial(test, Stage::new, "theft");
+}
+
+#[test]
+#[ignore = "boots systemd"]
+fn checks_have_the_units_variables_and_sandbox() {
+    trial("checks_have_the_units_variables_and_sandbox", Stage::real, "real_units");
+}
