@@ -320,6 +320,9 @@ fn http_client(url: &Url, authorization: Option<HeaderValue>) -> Result<reqwest:
     builder.connect_timeout(DIAL_WITHIN).build().map_err(ConfigError::Http)
 }
 
+/// The body with which celestia-node refuses a request above its concurrency limit, before any handler runs.
+const TOO_MANY_REQUESTS: &[u8] = b"server busy, try again later";
+
 /// Maps an HTTP status to an error. Returns `Ok` for status 400 or 500 with a JSON body, because go-jsonrpc,
 /// the server's library, sends JSON-RPC errors that way.
 fn check_status(status: StatusCode, body: &[u8], token: Option<&AuthToken>) -> Result<(), DaError> {
@@ -330,6 +333,10 @@ fn check_status(status: StatusCode, body: &[u8], token: Option<&AuthToken>) -> R
         413 => Err(DaError::TooBig(status.to_string())),
         // A rate limiter refuses a request before the DA node handles it.
         429 => Err(DaError::NotSent(status.to_string())),
+        // A proxy also sends 503 after it has forwarded a request, so only celestia-node's own text is proof.
+        503 if body.trim_ascii() == TOO_MANY_REQUESTS => {
+            Err(DaError::NotSent(format!("{status}: server busy")))
+        }
         300..=499 if status != StatusCode::REQUEST_TIMEOUT => {
             Err(DaError::Other(format!("{status}; check the DA address")))
         }

@@ -69,3 +69,10 @@ fn only_local_addresses_bypass_the_proxy() {
     assert!(local("http://localhost:1") && local("http://127.0.0.1:1") && local("http://[::1]:1"));
     assert!(!local("http://da.example:1") && !local("http://10.0.0.1:1"));
 }
+
+#[test]
+fn only_the_503_of_celestia_node_has_a_known_outcome() {
+    let fate = |body: &str| check_status(StatusCode::SERVICE_UNAVAILABLE, body.as_bytes(), None);
+    assert!(matches!(fate("server busy, try again later\n"), Err(DaError::NotSent(_))));
+    assert!(matches!(fate("upstream connect error or disconnect"), Err(DaError::Unavailable(_))));
+}
