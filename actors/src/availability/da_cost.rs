@@ -3,7 +3,7 @@
 //! [`Meter::advance`] measures each final block and adds it to a sliding window of one day. [`Meter::rates`] scales
 //! the totals of that window to daily rates.
 //!
-//! The log records the range of blocks in each submission. Every member therefore finds the same cost for a block,
+//! The log records the DA height of each block. Every member therefore finds the same cost for a block,
 //! whichever member posted it, and a restart needs no stored counter.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use baton_messages::chain::Block;
 use baton_messages::command::Lane;
-use baton_messages::types::{Height, Tx};
+use baton_messages::types::{DaHeight, Height, Tx};
 pub use baton_ports::da_cost::{DEFAULT_GAS_PRICE, Pricing, UTIA_PER_TIA};
 use baton_storage::{Reader, StoreError};
 
@@ -72,8 +72,8 @@ pub struct Meter {
     fees: Option<BlockFees>,
     /// The last block that `advance` has processed.
     measured_to: Option<Height>,
-    /// The first height of each lane's last counted submission.
-    counted_submissions: BTreeMap<Lane, Height>,
+    /// The DA height of each lane's last counted submission.
+    counted_submissions: BTreeMap<Lane, DaHeight>,
     /// The window, oldest bucket first.
     buckets: VecDeque<Totals>,
 }
@@ -159,11 +159,14 @@ impl Meter {
 
     /// Returns a block's DA cost in utia, or `None` if one of its submissions is not recorded.
     ///
-    /// The first measured block of a submission also pays the submission's fixed cost.
+    /// The first measured block of a submission also pays the submission's fixed cost. A lane has at most one
+    /// submission per DA block. Recorded ranges cannot identify it, because a restore records one for each block.
     fn charge_block(&mut self, block: &Block) -> Result<Option<f64>, StoreError> {
         let mut utia = 0.0;
         for (lane, bytes) in blob_sizes(block) {
-            let Some(submission) = self.reader.range_begins(lane, block.height())? else { return Ok(None) };
+            let da_height = self.reader.da_height(lane, block.height())?;
+            // Zero marks a block that DA had pruned before this node saw it.
+            let Some(submission) = da_height.filter(|da_height| da_height.0 > 0) else { return Ok(None) };
             let previous_submission = self.counted_submissions.insert(lane, submission);
             if previous_submission != Some(submission) {
                 utia += self.pricing.utia(self.pricing.submission_gas());
@@ -205,6 +208,8 @@ fn blob_sizes(block: &Block) -> Vec<(Lane, usize)> {
 
 #[cfg(test)]
 mod tests {
+    use baton_messages::command::{Command, Submitted};
+    use baton_messages::types::StateRoot;
     use baton_storage::Completion;
 
     use super::*;
@@ -225,5 +230,28 @@ mod tests {
                 Some(Rates { window: DAY, tia_per_day: tia * 1_440.0, fees_per_day: None })
             );
         }
+    }
+
+    #[test]
+    fn a_restored_batch_counts_as_one_submission() {
+        let cost = |ranges: &[(u64, u64, u64)]| {
+            let chain = TestChain::new(Completion::Inline);
+            let blocks = [(); 2].map(|()| chain.commit(&StateRoot::default(), vec![]));
+            for &(from, to, at) in ranges {
+                let range = Submitted {
+                    lane: Lane::Header,
+                    from: Height(from),
+                    to: Height(to),
+                    da_height: DaHeight(at),
+                };
+                chain.apply(Command::Submitted(range));
+            }
+            let mut meter = Meter::new(chain.store.reader(), Pricing::default(), DAY, None);
+            blocks.map(|block| meter.charge_block(&block).unwrap())
+        };
+        let batch = cost(&[(1, 2, 7)]);
+        assert_eq!(cost(&[(1, 1, 7), (2, 2, 7)]), batch);
+        assert!(cost(&[(1, 1, 7), (2, 2, 8)]) > batch);
+        assert_eq!(cost(&[(1, 2, 0)]), [None, None]);
     }
 }
