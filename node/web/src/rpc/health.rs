@@ -212,6 +212,13 @@ fn nodes(members: &[(MemberId, Member)]) -> Vec<Node<'_>> {
 pub fn raft_node(node: &str, status: &NodeStatus, reasons: &[String]) -> Value {
     let supervisor = status.supervisor.as_ref();
     let cluster = status.cluster.as_ref();
+    // A member that cannot post or sign is still ready, so readiness alone does not explain `eligible`.
+    let mut reasons = reasons.to_vec();
+    for reason in supervisor.iter().flat_map(|supervisor| &supervisor.eligibility.reasons) {
+        if !is_advisory(reason) && !reasons.contains(reason) {
+            reasons.push(reason.clone());
+        }
+    }
     let mut body = json!({
         "is_leader": false,
         "node_id": node,
@@ -449,6 +456,9 @@ mod tests {
         status.supervisor.as_mut().unwrap().eligibility.reasons = vec!["key: sealed".to_owned()];
         assert_eq!(reasons(&status), []);
         assert_eq!(raft_node("n2", &status, &[])["eligible"], json!(false));
+        for unready in [vec![], vec!["key: sealed".to_owned()]] {
+            assert_eq!(raft_node("n2", &status, &unready)["reasons"], json!(["key: sealed"]));
+        }
     }
 
     #[test]
