@@ -72,6 +72,23 @@ fn a_full_node_follows_a_node_while_it_produces() {
 }
 
 #[test]
+fn a_stopped_full_node_reports_no_failure_of_da() {
+    let machine = produced(2, 6);
+    let goal = included(&machine);
+    sim_run(2, move || async move {
+        let plan = FollowPlan::on(machine.another(1), Power::default());
+        let full = FollowingNode::start(&plan).await.expect("on");
+        full.reach(goal).await;
+        for actor in &full.wired.shutdown {
+            actor.send(baton_messages::supervisor::Shutdown).await.expect("it stops");
+        }
+        machine.ledger.set_away(true);
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        assert_eq!(full.metrics.retriever.failures.get(), 0);
+    });
+}
+
+#[test]
 fn a_full_node_neither_loses_nor_invents_blocks_on_power_loss() {
     let machine = produced(5, 30);
     let goal = included(&machine);

@@ -19,9 +19,12 @@ pub mod decode;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, WrapFuture};
+use actix::{
+    Actor, ActorContext, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, WrapFuture,
+};
 use baton_messages::da::{AwaitDaBlock, Blob, DaError, GetBlobs, GetDaHead, GetDaHeader, Namespace};
 use baton_messages::follow::{Candidate, DaHint, DaPruned, DaRead, Offer, Origin, Piece, RetrievalChanged};
+use baton_messages::supervisor::Shutdown;
 use baton_messages::types::{DaHeight, Hash};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -217,6 +220,15 @@ impl Actor for DaRetriever {
         let namespaces = [config.header_namespace, config.data_namespace];
         let da = DaReader::new(&self.reading.links.get, &namespaces, config.reply_within).without_retries();
         self.begin_round(Scan::new(da, from, config.in_flight), ctx);
+    }
+}
+
+impl Handler<Shutdown> for DaRetriever {
+    type Result = ();
+
+    /// Stops reading. Each read checks the network against the store, so a closed store would look like a DA failure.
+    fn handle(&mut self, _: Shutdown, ctx: &mut Context<Self>) {
+        ctx.stop();
     }
 }
 

@@ -39,6 +39,7 @@ struct Actors {
     /// field is set.
     peers: Option<PeerPorts>,
     da: Option<Addr<Da>>,
+    retriever: Option<Addr<DaRetriever>>,
     /// The DA retriever's port for hints about the DA heights of blocks.
     hint: Option<Recipient<DaHint>>,
 }
@@ -99,8 +100,9 @@ impl Following {
         let da = self.parts.da.take().map(|layer| Gate::around(layer, builder.store.clone(), headers, None));
         let da = da.map(|layer| start_da(layer, &self.settings.da, &self.metrics.da));
         let retriever_ctx = da.is_some().then(context::<DaRetriever>);
-        let hint = retriever_ctx.as_ref().map(|ctx| port(&ctx.address()));
-        let actors = Actors { observer, syncer, peer_sync, p2p, archive, peers, heads, da, hint };
+        let retriever = retriever_ctx.as_ref().map(AsyncContext::address);
+        let hint = retriever.as_ref().map(port);
+        let actors = Actors { observer, syncer, peer_sync, p2p, archive, peers, heads, da, retriever, hint };
 
         let mut following = self.begin_following(&actors).await?;
         let (cursor, strict_from) = (following.cursor(), following.strict_from());
@@ -294,7 +296,7 @@ fn newest_on_da(reader: &Reader) -> Result<Option<da_retriever::Held>, StoreErro
 }
 
 fn full_node(actors: Actors, engine: StartedEngine, history: &Addr<History>, reader: Reader) -> FullNode {
-    let Actors { observer, syncer, peer_sync, p2p, peers, heads, hint, .. } = actors;
+    let Actors { observer, syncer, peer_sync, p2p, peers, heads, retriever, hint, .. } = actors;
     FullNode {
         engine: engine.ports,
         next_proposer: engine.actor.as_ref().map(port),
@@ -309,10 +311,15 @@ fn full_node(actors: Actors, engine: StartedEngine, history: &Addr<History>, rea
         waits: port(&observer),
         hint,
         disk: vec![port(&observer), port(history)],
-        shutdown: [Some(port(&syncer)), p2p.as_ref().map(port), engine.actor.as_ref().map(port)]
-            .into_iter()
-            .flatten()
-            .collect(),
+        shutdown: [
+            retriever.as_ref().map(port),
+            Some(port(&syncer)),
+            p2p.as_ref().map(port),
+            engine.actor.as_ref().map(port),
+        ]
+        .into_iter()
+        .flatten()
+        .collect(),
         reader,
     }
 }
