@@ -115,7 +115,7 @@ pub trait App: Send + Sync + 'static {
     /// Returns whether [`App::open`] changes nothing but [`Site::store`], and works beside a running node. Checks such
     /// as `baton config check` then call it, on a store that keeps its writes in memory.
     fn opens_without_effects(&self) -> bool {
-        self.keeps_state_in_store()
+        false
     }
 
     /// Checks or describes the app's files for `baton config check`, without changing anything. An app that

@@ -45,6 +45,10 @@ impl App for EvmApp {
         "evm"
     }
 
+    fn opens_without_effects(&self) -> bool {
+        true
+    }
+
     fn chain_file(&self) -> Option<&dyn ChainFile> {
         Some(&chain_file::EthereumGenesis)
     }
