@@ -3,6 +3,7 @@
 pub mod backup;
 pub mod chain_tool;
 pub mod check;
+mod da_probe;
 pub mod doctor;
 pub mod import;
 pub mod init;

@@ -41,7 +41,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Age up to which an interrupted drill continues. The archive may lose objects that an older one has read.
 const RESUME_WITHIN: Duration = Duration::from_secs(3_600);
-/// Chain time that the archive may lack, beyond `archive.interval`.
+/// Chain time that the archive may lack, beyond the interval of its uploads.
 const MAX_LAG: Duration = Duration::from_secs(600);
 /// The drill leaves this multiple of `disk.min_free` to the live node.
 const ROOM_FACTOR: u64 = 8;
@@ -172,7 +172,8 @@ async fn rehearse(
     check_branch(&source.settings, rpc, newest.height).await?;
     let expected = header(rpc, head.last.0.min(newest.height)).await?;
     let lag = Duration::from_nanos(newest.time.saturating_sub(expected.time));
-    if lag > MAX_LAG + given.value(table::ARCHIVE_INTERVAL) && newest.height > expected.height + 1 {
+    let interval = given.value(table::ARCHIVE_INTERVAL).max(given.value(table::ARCHIVE_IDLE_INTERVAL));
+    if lag > MAX_LAG + interval && newest.height > expected.height + 1 {
         return Err(ExitError::integrity(format!(
             "the archive ends at block {}, and the chain at {}: see `baton cluster status`",
             head.last, newest.height

@@ -12,7 +12,7 @@ use crate::config::celestia::celestia_config;
 use crate::config::{Config, Env, Flags, table};
 use crate::exit::ExitError;
 use crate::place::NodeArgs;
-use crate::{check, this_thread};
+use crate::{check, da_probe, this_thread};
 
 const DA_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -20,7 +20,7 @@ const DA_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 ///
-/// Returns the error with which the restore or the start would fail, or an error if the DA node does not reply.
+/// Returns the error with which the restore or the start would fail, or an error if the DA node serves no block.
 pub(super) fn restore(url: &str, planned: &Path, scratch: &Path, flags: &Flags) -> Result<(), ExitError> {
     if !transfer::names(scratch)?.is_empty() {
         return Err(ExitError::usage(format!("{} is not empty: name a new directory", scratch.display())));
@@ -41,8 +41,9 @@ fn check_start(home: &Path, flags: &Flags) -> Result<(), ExitError> {
     let (config, _) = Config::load(home, flags, &Env::of_process())?;
     check::check(&config)?;
     let da = Celestia::new(celestia_config(&config)?).map_err(ExitError::config)?;
-    let reason = match this_thread()?.block_on(async { tokio::time::timeout(DA_TIMEOUT, da.head()).await }) {
-        Ok(Ok(_)) => return Ok(()),
+    let read = async { da_probe::read_blobs(&config, &da, da.head().await?.height).await };
+    let reason = match this_thread()?.block_on(async { tokio::time::timeout(DA_TIMEOUT, read).await }) {
+        Ok(Ok(())) => return Ok(()),
         Ok(Err(error)) => error.to_string(),
         Err(_) => "no reply".to_owned(),
     };

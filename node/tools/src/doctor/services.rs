@@ -5,10 +5,7 @@ use std::time::Duration;
 
 use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
-use baton_actors::availability::da_reader::DaReader;
-use baton_messages::da::{DaError, Namespace};
-use baton_messages::types::DaHeight;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use super::finding::Finding;
 use super::{clock, posting};
@@ -16,13 +13,11 @@ use crate::app;
 use crate::config::celestia::celestia_config;
 use crate::config::text::quoted;
 use crate::config::{Config, table};
+use crate::da_probe::read_blobs;
 use crate::profile::Role;
 
 /// Timeout of one check.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Number of DA block times within which a DA node must serve a block that it has announced.
-const MAX_DA_LAG_BLOCKS: u32 = 4;
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 async fn in_time<T>(check: impl Future<Output = Result<T, String>>) -> Result<T, String> {
     timeout(TIMEOUT, check).await.unwrap_or_else(|_| Err(format!("no reply within {TIMEOUT:?}")))
@@ -70,22 +65,6 @@ pub(super) async fn da(config: &Config) -> Vec<Finding> {
         Err(error) => {
             let remedy = "start the DA node, or correct da.address; a token belongs in BATON_DA_AUTH_TOKEN";
             vec![Finding::failure("da", format!("{address}: {}", quoted(&error)), remedy)]
-        }
-    }
-}
-
-/// Reads a block with the node's reader. A DA node announces a block shortly before it can serve it.
-async fn read_blobs(config: &Config, client: &Celestia, height: DaHeight) -> Result<(), DaError> {
-    // A new server for development has no block yet.
-    if height == DaHeight(0) {
-        return Ok(());
-    }
-    let reader = DaReader::direct(client, &[Namespace::of(&config.da.namespace)], config.da.request_timeout);
-    let deadline = Instant::now() + config.da.block_time.saturating_mul(MAX_DA_LAG_BLOCKS).min(TIMEOUT);
-    loop {
-        match reader.block(height).await {
-            Err(_) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
-            read => return read.map(drop),
         }
     }
 }
