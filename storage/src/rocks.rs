@@ -111,6 +111,15 @@ impl Rocks {
         path.join("CURRENT").exists() && !path.join(UNFINISHED).exists()
     }
 
+    /// Refuses a database that has lost the file `CURRENT`. RocksDB would create a new one over its tables.
+    pub(crate) fn expect_no_remains(path: &Path) -> Result<(), StoreError> {
+        let has = |name: &str| path.join(name).exists();
+        if has("IDENTITY") && !has("CURRENT") && !has(UNFINISHED) {
+            return Err(StoreError::Corrupt(format!("{} is missing", path.join("CURRENT").display())));
+        }
+        Ok(())
+    }
+
     /// Reads one value in read-only mode. The database may be in use by another process.
     ///
     /// # Errors

@@ -270,6 +270,7 @@ impl Store {
         if Rocks::exists(path) {
             return Err(OpenError::AlreadyInitialised(path.clone()));
         }
+        Rocks::expect_no_remains(path)?;
         Rocks::begin(path).map_err(failed)?;
         let backend = open_rocks(path)?;
         write_identity(&backend, &options, storage)?;
@@ -684,6 +685,7 @@ const REOPEN_MASK: u64 = u32::MAX as u64;
 
 /// Refuses a directory without a store, or with a backup's.
 pub(crate) fn expect_startable(path: &Path) -> Result<(), OpenError> {
+    Rocks::expect_no_remains(path)?;
     if !Rocks::exists(path) {
         return Err(OpenError::NotInitialised(path.to_owned()));
     }

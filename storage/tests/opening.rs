@@ -53,6 +53,19 @@ fn a_partly_created_store_cannot_be_opened_but_can_be_recreated() {
 }
 
 #[test]
+fn a_store_without_its_current_file_is_not_created_anew() {
+    let directory = tempfile::tempdir().unwrap();
+    let options = on_disk(&directory);
+    Store::create(options.clone(), STORAGE).unwrap().close();
+    let aside = directory.path().join("CURRENT");
+    std::fs::rename(options.path.join("CURRENT"), &aside).unwrap();
+    assert!(matches!(Store::open(options.clone()), Err(OpenError::Damaged(_))));
+    assert!(matches!(Store::create(options.clone(), Uuid::nil()), Err(OpenError::Damaged(_))));
+    std::fs::rename(&aside, options.path.join("CURRENT")).unwrap();
+    assert_eq!(Store::open(options).unwrap().identity().storage, STORAGE);
+}
+
+#[test]
 fn the_boot_counter_rises_with_every_opening_and_the_rest_stays() {
     let disk = Disk::new();
     let first = create(&disk).identity();
