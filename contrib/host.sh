@@ -68,7 +68,10 @@ remote() { # script, arguments
 # Functions for the scripts that run the program.
 node_functions=$(sed '/^ *#/d' "$out/environment.sh")'
     cd /; home=/var/lib/baton; baton=$(command -v baton || echo baton)
-    node() { with_environment setpriv --reuid baton --regid baton --init-groups /usr/bin/env BATON_HOME=$home "$@"; }
+    node() {
+        id baton >/dev/null 2>&1 || { echo "no node is installed on this host: run launch.sh or replace.sh" >&2; return 1; }
+        with_environment setpriv --reuid baton --regid baton --init-groups /usr/bin/env BATON_HOME=$home "$@"
+    }
     has_no_log() { node "$baton" store inspect | tr -d " \n" | grep -q "\"tip\":{\"height\":0,.*\"applied\":null,"; }
     is_unused() {
         [ -e $home/data/member ] && [ ! -e $home/data/restored ] && grep -q "^  join: ..[^]]" $home/config/evnode.yaml &&

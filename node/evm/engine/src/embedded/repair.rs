@@ -31,7 +31,8 @@ pub enum WrongRules {
     #[error(
         "blocks were executed under other rules than the Ethereum genesis has. If the file is the chain's, run \
          `baton rollback --height N` with a block from before the first fork time or activation height that \
-         has changed; otherwise restore the file"
+         has changed; otherwise restore the file. A rule that you add needs an activation height of its own, above \
+         the chain's height"
     )]
     Unknown,
 }
