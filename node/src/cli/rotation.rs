@@ -93,6 +93,12 @@ pub(super) async fn run(command: RotationCommand) -> Result<(), ExitError> {
             if json {
                 print(&(serde_json::to_string_pretty(&status).map_err(ExitError::other)? + "\n"))
             } else {
+                #[cfg(feature = "evm")]
+                if locate(&member).client()?.is_none()
+                    && let Some(signed) = &status.signing.signed
+                {
+                    ethereum::warn_of_pending(member.home.as_deref(), signed).await;
+                }
                 print(&status.to_string())
             }
         }

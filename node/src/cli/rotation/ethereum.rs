@@ -3,6 +3,7 @@
 //!
 //! The command stores nothing. A repeated run derives the remaining steps from the chain.
 
+use std::path::Path;
 use std::time::Duration;
 
 use baton_messages::key_proof::{KeyProof, ProveKey};
@@ -20,6 +21,9 @@ use crate::logging::{note, print};
 
 /// The pause between two requests for the last signed block.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The longest delay of `keys status` by the Ethereum JSON-RPC, which may lack a quorum.
+const PENDING_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The progress of a rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +54,15 @@ pub(super) async fn rotate(node: &RunningNodeArgs, args: &RotateArgs) -> Result<
         signed.ok_or_else(|| ExitError::retry_later("the member has no signed block yet: try again"))?;
     let mut precompile = Precompile::read(args.rpc_url.as_deref(), node.home.as_deref(), signed).await?;
     let prove = async |challenge| request_proof(node, ProveKey { address: new, challenge }).await;
-    match (stage(new, precompile.next_proposer, &signed.proposer.0), key) {
+    let stage = match precompile.pending_proposer {
+        // That key could take over at any time, so even the current proposer needs a call.
+        Some(pending) if pending != new => {
+            note(&format!("this call withdraws the pending rotation to {pending}"));
+            Stage::NotNamed
+        }
+        _ => stage(new, precompile.next_proposer, &signed.proposer.0),
+    };
+    match (stage, key) {
         (Stage::NotNamed, None) => {
             check_members(&status, new)?;
             precompile.add_proof(prove).await?;
@@ -87,6 +99,18 @@ pub(super) async fn rotate(node: &RunningNodeArgs, args: &RotateArgs) -> Result<
         ));
     }
     Ok(())
+}
+
+/// Warns of a pending key, if the Ethereum JSON-RPC of the node in `home` shows one.
+pub(super) async fn warn_of_pending(home: Option<&Path>, signed: &SignedBlock) {
+    if let Ok(Ok(precompile)) = timeout(PENDING_TIMEOUT, Precompile::read(None, home, signed)).await
+        && let Some(pending) = precompile.pending_proposer
+    {
+        note(&format!(
+            "warning: a rotation to {pending} is pending until a majority can sign with that key; to withdraw it, \
+             run `baton keys rotate` with the current key"
+        ));
+    }
 }
 
 /// Lets a member sign the challenge. The command itself needs no access to the key.

@@ -41,6 +41,8 @@ pub struct Precompile {
     pub admin: Address,
     /// The result of `nextProposer()`, unless it is zero.
     pub next_proposer: Option<Hash>,
+    /// The key that awaits its confirmation, on a chain with `pendingRotations`.
+    pub pending_proposer: Option<Hash>,
 }
 
 /// The private key of an admin account.
@@ -109,12 +111,8 @@ impl Precompile {
         let admin = Address::from_word(view(&node, proposer::admin(), height).await?);
         let next = view(&node, proposer::next_proposer(), height).await?;
         let next_proposer = (!next.is_zero()).then_some(Hash(next.0));
-        let call = json!({ "to": PRECOMPILE, "data": proposer::rotation_challenge() });
-        let challenge = match node.call::<B256>("eth_call", (call, U64::from(height))).await {
-            // Without the rule, the precompile refuses the call.
-            Err(error @ CallError::Rpc { .. }) if !is_temporary(&error) => None,
-            challenge => Some(Hash(challenge.map_err(failed)?.0)),
-        };
+        let challenge = view_of_rule(&node, proposer::rotation_challenge(), height).await?;
+        let pending = view_of_rule(&node, proposer::pending_proposer(), height).await?;
         Ok(Self {
             node,
             base_fee: latest.base_fee_per_gas.to(),
@@ -123,6 +121,7 @@ impl Precompile {
             height,
             admin,
             next_proposer,
+            pending_proposer: pending.filter(|key| key.0 != [0; 32]),
         })
     }
 
@@ -205,6 +204,15 @@ async fn check_chain(node: &Client, signed: &SignedBlock) -> Result<(), ExitErro
         None => Err(ExitError::retry_later(format!(
             "the Ethereum JSON-RPC lacks the cluster's block {parent}: set --rpc-url to a member that has caught up"
         ))),
+    }
+}
+
+/// Calls a function that an optional rule adds. Returns `None` without the rule, because the precompile refuses the call.
+async fn view_of_rule(node: &Client, data: Bytes, height: u64) -> Result<Option<Hash>, ExitError> {
+    let call = json!({ "to": PRECOMPILE, "data": data });
+    match node.call::<B256>("eth_call", (call, U64::from(height))).await {
+        Err(error @ CallError::Rpc { .. }) if !is_temporary(&error) => Ok(None),
+        output => Ok(Some(Hash(output.map_err(failed)?.0))),
     }
 }
 

@@ -5,8 +5,9 @@ use alloy_primitives::{B256, Bytes, U64, keccak256};
 use baton_evm_engine::dev::{FIRST_KEY, Key};
 use baton_evm_engine::rules::proposer::{PRECOMPILE, set_next_proposer};
 use serde_json::json;
-use sim::process::{EthCluster, Follower, Wish};
+use sim::process::{EthCluster, Follower, Wish, baton};
 
+use super::rotation::rotate;
 use super::{block, run, signer_at, wish};
 
 const FORCED: &str = "--da.forced_inclusion_namespace=forced";
@@ -52,7 +53,16 @@ async fn a_plain_call_rotates_after_a_forced_mistake() {
         json!({ "to": PRECOMPILE, "data": Bytes::copy_from_slice(&keccak256("pendingProposer()")[..4]) });
     assert_eq!(eth.get("eth_call", json!([read])).await, json!(mistyped));
 
-    let queued = naming(1, new.parse().unwrap());
+    let mut status = tokio::process::Command::new(baton());
+    status.args(["keys", "status", "--home"]).arg(members.home(0).root());
+    status.env("BATON_ETH_ADDRESS", eth.server().to_string()).env("BATON_ENGINE_KIND", "evm");
+    let warnings = String::from_utf8(status.output().await.unwrap().stderr).unwrap();
+    assert!(warnings.contains(&format!("{mistyped:x} is pending")), "{warnings}");
+
+    rotate(&cluster, &signer_at(&members.rpc_url(0), 1).await).await.expect("the current key withdraws it");
+    assert_eq!(eth.get("eth_call", json!([read])).await, json!(B256::ZERO));
+
+    let queued = naming(2, new.parse().unwrap());
     eth.get("eth_sendRawTransaction", json!([queued])).await;
     let first = mined(&cluster, &queued).await + 1;
     assert_eq!(eth.get("eth_call", json!([read])).await, json!(B256::ZERO));

@@ -111,6 +111,13 @@ pub fn rotation_challenge() -> Bytes {
     proven::IProven::rotationChallengeCall {}.abi_encode().into()
 }
 
+/// Returns the calldata of `pendingProposer()`.
+#[doc(hidden)]
+#[must_use]
+pub fn pending_proposer() -> Bytes {
+    pending::pendingProposerCall {}.abi_encode().into()
+}
+
 /// Like [`set_next_proposer`], for a chain with `provenRotations`.
 #[doc(hidden)]
 #[must_use]
