@@ -245,12 +245,12 @@ impl Store {
     fn da_cursor(&self) -> Result<DaHeight, StoreError> {
         let reader = self.reader();
         let progress = reader.da_progress();
-        let mut lowest = progress.da_height;
+        let mut lowest = reader.last_da_height()?;
         for lane in [Lane::Header, Lane::Data] {
             for height in [progress.included, progress.included.next()] {
                 lowest = reader.da_height(lane, height)?.map_or(lowest, |at| at.min(lowest));
             }
         }
-        Ok(DaHeight(lowest.0.saturating_sub(DA_OVERLAP_BLOCKS)).max(self.inner.genesis.da_start_height))
+        Ok(DaHeight(lowest.0.saturating_sub(DA_OVERLAP_BLOCKS)).max(reader.first_da_height()?))
     }
 }

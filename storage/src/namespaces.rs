@@ -85,7 +85,7 @@ impl Store {
             let (first, done) =
                 (inner.genesis.initial_height, if lane == Lane::Header { da.headers } else { da.data });
             match record.as_mut() {
-                Some(record) => record.cursor = inner.genesis.da_start_height,
+                Some(record) => record.cursor = self.reader().first_da_height()?,
                 None if done >= first => notes.note(&Submitted::noting(lane, (first, done), DaNote::Lost)),
                 None => {}
             }

@@ -105,6 +105,9 @@ pub(crate) mod meta {
     /// The ids of the chain's DA network, and of the one that `baton da move` allows. Older versions ignore these keys.
     pub(crate) const DA_NETWORK: &[u8] = b"da_network";
     pub(crate) const DA_DESTINATION: &[u8] = b"da_destination";
+    /// Present once the chain has changed its DA network: the last block whose recorded DA heights remain those of a
+    /// former network. Older versions ignore this key.
+    pub(crate) const DA_MOVED: &[u8] = b"da_moved";
 }
 
 /// Decodes a stored value. A decoding failure is reported as corruption of the record named `what`.

@@ -53,6 +53,27 @@ fn follow(plan: FollowPlan, height: Height) {
 }
 
 #[test]
+fn a_full_node_finalizes_after_a_move_to_lower_heights() {
+    let machine = produced(2, 12);
+    let goal = included(&machine);
+    // The former network has greater heights, and only the start of the chain.
+    let mut follower = machine.another(1);
+    follower.ledger = sim::Ledger::default();
+    (0..500).for_each(|_| follower.ledger.make_block());
+    for namespace in ["headers", "data"].map(Namespace::of) {
+        let blobs = machine.ledger.places_of(namespace).into_iter().take(3);
+        follower.ledger.append(blobs.map(|(data, _)| Blob { namespace, data }).collect());
+    }
+    follow(FollowPlan::on(follower.clone(), Power::default()), Height(1));
+    assert!(included(&follower) < goal);
+
+    futures::executor::block_on(follower.open().allow_da_move("mocha-5")).unwrap();
+    follower.ledger = machine.ledger.clone();
+    follow(FollowPlan::on(follower.clone(), Power::default()), goal);
+    assert!(follower.open().reader().last_da_height().unwrap() <= machine.ledger.head());
+}
+
+#[test]
 fn a_full_node_follows_a_node_while_it_produces() {
     let machine = Machine::new(2);
     let second = machine.another(1);

@@ -10,7 +10,6 @@ use std::time::Duration;
 use actix::Recipient;
 use async_trait::async_trait;
 use baton_messages::chain::{DaHeaderEnvelope, Header, SignedHeader};
-use baton_messages::command::Lane;
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
 use baton_messages::da_network::{DaNetworkSeen, MAX_NETWORK_ID_BYTES, Standing};
 use baton_messages::reason::{Kind, ReasonsFound};
@@ -124,8 +123,7 @@ fn refusal(DaNetworkSeen { id, standing }: &DaNetworkSeen, reader: &Reader) -> O
 /// Returns the last final header with its recorded DA height.
 fn final_header(reader: &Reader) -> Result<Option<(DaHeight, Header)>, StoreError> {
     let height = reader.da_progress().included;
-    let is_lost = reader.da_notes(Lane::Header).lost.iter().any(|(from, to)| (*from..=*to).contains(&height));
-    let place = reader.da_height(Lane::Header, height)?.filter(|place| place.0 > 0 && !is_lost);
+    let place = reader.present_header_place(height)?;
     Ok(place.zip(reader.header(height)?))
 }
 

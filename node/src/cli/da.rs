@@ -123,9 +123,16 @@ fn look(place: &StoppedNode, reader: &Reader, headers: &str) -> Result<Option<Da
     let looked: Result<_, DaError> = this_thread()?.block_on(async {
         Ok((da.head().await?.height, da_network::judge(&da, reader, Namespace::of(headers)).await?))
     });
-    let (head, seen) = looked.map_err(ExitError::retry_later)?;
+    let (head, mut seen) = looked.map_err(ExitError::retry_later)?;
+    // A full node that never used the former network still has that network's height in its genesis.
+    if reader.follow().is_some()
+        && head.0.saturating_add(1) < reader.first_da_height()?.0
+        && let Some(seen) = &mut seen
+    {
+        seen.standing = Standing::Foreign;
+    }
     for (readers, from) in [
-        ("full nodes read", reader.genesis().da_start_height),
+        ("until this command has run on them, full nodes read", reader.genesis().da_start_height),
         ("forced inclusion continues", reader.forced().da_height),
     ] {
         if head.0.saturating_add(1) < from.0 {

@@ -360,14 +360,14 @@ async fn scan_da(
         Ok(newest) => newest.0,
         Err(why) => return Ok(Shown::nothing(why)),
     };
-    let known = reader.da_progress().da_height.0;
+    let known = reader.last_da_height()?.0;
     if newest < known {
         return Ok(Shown::nothing(Gap::Behind { head: DaHeight(newest), known: DaHeight(known) }));
     }
     if let Err(error) = da_network::check(&da, reader, Namespace::of(&config.da.namespace)).await {
         return Ok(Shown::nothing(Gap::NoHead(error.to_string())));
     }
-    let from = known.saturating_sub(DA_OVERLAP_BLOCKS).max(genesis.da_start_height.0).max(1);
+    let from = known.saturating_sub(DA_OVERLAP_BLOCKS).max(reader.first_da_height()?.0).max(1);
     let count = newest.saturating_sub(from);
     if count > SLOW_SCAN_BLOCKS {
         note(&format!("reading {count} DA blocks, from {from} to {newest}: this takes a while"));

@@ -56,8 +56,8 @@ pub struct ReadArchive {
 pub struct Settings {
     pub engine: engine::Config,
     pub da: da::Config,
-    /// The DA retriever's configuration. Reading starts at `retriever.from` or at the stored DA position,
-    /// whichever is higher.
+    /// The DA retriever's configuration. Reading starts at the highest of `retriever.from`, the chain's first
+    /// DA height and the stored DA position.
     pub retriever: da_retriever::Config,
     pub syncer: syncer::Config,
     /// The syncer's additional settings for a node that follows a chain. If `headers_only` is set,

@@ -205,7 +205,7 @@ impl Posting {
         let began = tokio::time::Instant::now();
         let mut sent = None;
         let da_height = if blobs.is_empty() {
-            self.reader.da_progress().da_height
+            self.reader.last_da_height()?
         } else {
             let since = self.record_start(self.head).await?;
             sent = Some(Sent { since, first, last: to, blobs: count, bytes });

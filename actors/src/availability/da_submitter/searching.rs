@@ -91,7 +91,7 @@ impl Posting {
             Some(began) => Some(began),
             None => self.reader.da_height(self.lane, self.posted_height())?,
         };
-        Ok(known.unwrap_or(self.reader.genesis().da_start_height).max(DaHeight(1)))
+        Ok(known.unwrap_or(self.reader.first_da_height()?).max(DaHeight(1)))
     }
 
     fn da(&self) -> DaReader<'static> {

@@ -50,7 +50,7 @@ impl<L: DaLayer> Branch<L> {
         // A header that was posted again lies above its child, so a further pass finds it.
         while hashes.len() <= count {
             let known = hashes.len();
-            let first = reader.genesis().da_start_height;
+            let first = reader.first_da_height()?;
             let Scan { is_pruned, lowest } =
                 add_parents(&layer, namespace, first, top, &mut hashes, count).await.map_err(|error| {
                     ExitError::retry_later(format!("cannot look for node.trusted_block on DA: {error}"))

@@ -177,7 +177,7 @@ fn settings(config: &Config, genesis: &Genesis) -> following::Settings {
             } else {
                 Namespace::of(&config.da.data_namespace)
             },
-            from: DaHeight(config.da.start_height).max(genesis.da_start_height),
+            from: DaHeight(config.da.start_height),
             max_blob: config.da.max_blob_bytes.max(8 << 20),
             in_flight: 16,
             together: 64,

@@ -16,7 +16,6 @@ use baton_actors::following::p2p::{self, P2p};
 use baton_actors::following::peer_sync::{self, PeerSync};
 use baton_actors::retention::history::{self, History};
 use baton_messages::chain::Signer;
-use baton_messages::command::Lane;
 use baton_messages::follow::DaHint;
 use baton_messages::p2p::FetchHead;
 use baton_messages::types::DaHeight;
@@ -253,7 +252,7 @@ impl Following {
 
     /// Creates the DA retriever, which resumes at the stored position `cursor`.
     fn retriever(&self, actors: &Actors, da: &Addr<Da>, cursor: DaHeight) -> Result<DaRetriever, StoreError> {
-        let first = self.settings.retriever.from;
+        let first = self.settings.retriever.from.max(self.parts.store.reader().first_da_height()?);
         let held = newest_on_da(&self.parts.store.reader())?;
         let config = da_retriever::Config { from: first.max(cursor), ..self.settings.retriever.clone() };
         let links = da_retriever::Links {
@@ -292,7 +291,7 @@ fn forced_links(actors: &Actors, da: &Addr<Da>, engine: &EnginePorts) -> forced:
 /// Returns the DA height and the hash of the newest header that is included on DA.
 fn newest_on_da(reader: &Reader) -> Result<Option<da_retriever::Held>, StoreError> {
     let included = reader.da_progress().included;
-    Ok(reader.da_height(Lane::Header, included)?.filter(|place| place.0 > 0).zip(reader.hash(included)?))
+    Ok(reader.present_header_place(included)?.zip(reader.hash(included)?))
 }
 
 fn full_node(actors: Actors, engine: StartedEngine, history: &Addr<History>, reader: Reader) -> FullNode {

@@ -71,7 +71,7 @@ pub(super) async fn adopt_inclusion(config: &Config, store: &Store) -> Result<()
     };
     let da = Celestia::new(celestia_config(config)?).map_err(ExitError::config)?;
     // The cursor alone does not tell, because `da.start_height` moves it past the pruned blocks.
-    let unread = record.cursor.min(progress.da_height.max(reader.genesis().da_start_height));
+    let unread = record.cursor.min(reader.last_da_height()?.max(reader.first_da_height()?));
     if matches!(da.header(unread.max(DaHeight(1))).await, Err(DaError::Pruned(_)))
         && da.head().await.is_ok()
         && da_network::check(&da, &reader, Namespace::of(&config.da.namespace)).await.is_ok()
