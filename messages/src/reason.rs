@@ -142,6 +142,7 @@ table! {
     HeldBack "held_back", [], Shared, OnRecovery, "The leader waits for DA or the genesis time, or its next block is overdue";
     Unknown "unknown" as Unknown, [Produces Serves], Own, OnRecovery, "A reason without a known name";
     DaRead "da_read", [], Own, OnRecovery, "The member's DA node serves no blobs";
+    DaMove "da_move", [], Own, ByItself, "The member has moved to another DA network, and the chain has not yet";
 }
 
 impl Kind {
@@ -208,6 +209,12 @@ impl Kind {
     #[must_use]
     pub const fn is_normal_for_witness(self) -> bool {
         matches!(self, Self::Witness | Self::Execution)
+    }
+
+    /// Returns whether a healthy member with [`Self::DaMove`] has this reason, because it cannot use DA yet.
+    #[must_use]
+    pub const fn is_normal_in_da_move(self) -> bool {
+        matches!(self, Self::Da | Self::DaNode | Self::DaNetwork)
     }
 
     /// Creates a reason of this kind.

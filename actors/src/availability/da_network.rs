@@ -235,6 +235,11 @@ impl Gate {
         if (notifies || waits)
             && let Some(member) = &self.member
         {
+            let is_moved = seen.standing == Standing::Destination
+                && reader.da_destination().map_err(unreadable)?.as_ref() == Some(&seen.id);
+            let pending =
+                is_moved.then(|| format!("waiting for the leader and most voters to move to {:?}", seen.id));
+            member.reasons.do_send(Kind::DaMove.found(pending));
             member.reasons.do_send(Kind::DaNetwork.found(refusal.clone()));
             member.seen.do_send(seen);
         }

@@ -283,7 +283,12 @@ fn the_chain_moves_once_most_voters_are_moved() {
     cluster_run(1, |_| {
         let (mut cluster, networks) = start(3, Some(PUBLIC), ClusterPlan::default());
         finalize_on(&mut cluster, PUBLIC[0]);
+        cluster.elect(2);
+        cluster.pass(SECOND);
         for index in 0..3 {
+            let stop = baton_messages::cluster::PrepareStop { force: false };
+            let verdict = cluster.ask(index, async move |node| node.ports().prepare_stop.send(stop).await);
+            assert_eq!(verdict, Some(Ok(Ok(()))), "n{index} can stop");
             cluster.kill(index);
             // Like `baton da move`, allow nothing on a member whose log already has the move.
             let store = cluster.machine(index).open();

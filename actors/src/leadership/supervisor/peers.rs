@@ -381,7 +381,14 @@ impl Peers {
             return Err(StopRefused::NoQuorum { left, voters, quorum });
         }
         let mut others = self.voters.keys().filter_map(|id| self.but_for_settings(*id, now, within));
-        let has_successor = others.any(|report| !report.kinds().any(Kind::is_obstacle));
+        let has_successor = others.any(|report| {
+            // The chain changes its DA network only under a leader that has moved.
+            let is_moved = report.kinds().any(|kind| kind == Kind::DaMove);
+            report
+                .kinds()
+                .filter(|kind| kind.is_obstacle())
+                .all(|kind| is_moved && kind.is_normal_in_da_move())
+        });
         let stands_alone = |id| {
             let mut reasons = self.reports.get(&id).into_iter().flat_map(|report| &report.condition.reasons);
             reasons

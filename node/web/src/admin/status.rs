@@ -348,6 +348,10 @@ pub fn behind(status: &Status) -> Option<Behind> {
     if !own.witness && executed + MAX_CAUGHT_UP_LAG < height {
         return Some(Behind::Execution { executed, height });
     }
+    let is_moved = Kind::all_of(&own.notes).any(|kind| kind == Kind::DaMove);
+    if is_moved && Kind::all_of(&own.reasons).all(Kind::is_normal_in_da_move) {
+        return None;
+    }
     own.obstacles().map(Behind::Ineligible)
 }
 
@@ -694,5 +698,16 @@ pub(crate) mod tests {
     fn a_node_without_a_cluster_reports_no_leader_and_no_members() {
         let status = status("n9", &NodeStatus::default());
         assert_eq!((status.cluster, status.leader, status.members.len()), (None, None, 0));
+    }
+
+    #[test]
+    fn a_moved_member_is_caught_up_before_the_chain_moves() {
+        let mut status = status("n1", &node_status());
+        status.members[0].reasons = vec!["da_network: another".to_owned()];
+        assert!(behind(&status).is_some());
+        status.members[0].notes = vec!["da_move: waiting".to_owned()];
+        assert_eq!(behind(&status), None);
+        status.members[0].reasons.push("disk: full".to_owned());
+        assert!(behind(&status).is_some());
     }
 }
