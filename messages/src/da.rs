@@ -246,6 +246,13 @@ pub struct DaStateChanged {
     pub max_block_bytes: Option<usize>,
 }
 
+/// The DA submitter has begun or ended a wait for a submission that DA's mempool may hold. Sent to the supervisor,
+/// which does not count that time as a refusal. A repeat is harmless.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct MempoolWaitChanged(pub bool);
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -24,6 +24,7 @@ pub mod posting;
 mod searching;
 mod spans;
 mod unconfirmed;
+mod waiting;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,7 +32,9 @@ use std::time::Duration;
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Recipient, WrapFuture};
 use baton_messages::chain::Signer;
 use baton_messages::command::Lane;
-use baton_messages::da::{DaError, DaStateChanged, GetBlobs, GetDaHead, HasMempool, Namespace, SubmitBlobs};
+use baton_messages::da::{
+    DaError, DaStateChanged, GetBlobs, GetDaHead, HasMempool, MempoolWaitChanged, Namespace, SubmitBlobs,
+};
 use baton_messages::da_limit::{DaLimit, GetDaLimit};
 use baton_messages::engine::GetPosition;
 use baton_messages::raft::{Applied, Record};
@@ -183,6 +186,9 @@ pub struct DaSubmitter {
     patience: Patience,
     mempool: Option<Recipient<HasMempool>>,
     has_mempool: bool,
+    wait_changed: Option<Recipient<MempoolWaitChanged>>,
+    /// The value that was last sent to `wait_changed`.
+    awaits_mempool: bool,
     da_limit: Option<Recipient<GetDaLimit>>,
     /// The limit while DA does not keep up. Data then waits for no batch, which would leave DA's rate unused.
     limit: Option<DaLimit>,
@@ -217,6 +223,8 @@ impl DaSubmitter {
             patience: Patience::default(),
             mempool: None,
             has_mempool: false,
+            wait_changed: None,
+            awaits_mempool: false,
             da_limit: None,
             limit: None,
         }
@@ -392,7 +400,9 @@ impl DaSubmitter {
         };
         ctx.spawn(posted.into_actor(self).map(move |(posted, has_mempool), this, ctx| {
             this.has_mempool = has_mempool.unwrap_or(this.has_mempool);
+            this.lane(lane).awaits_mempool = false;
             this.end_posting(lane, target, posted, ctx);
+            this.publish_wait();
         }));
     }
 
@@ -422,6 +432,7 @@ impl DaSubmitter {
                 if found > 0 {
                     info!(%lane, found, "found unconfirmed blobs on DA");
                     self.metrics.found.inc_by(found);
+                    self.lane(lane).unknown_outcomes = 0;
                 }
                 self.head = Some((head, Instant::now()));
                 let block_time = self.config.da_block_time;
@@ -436,6 +447,7 @@ impl DaSubmitter {
                         unconfirmed.in_mempool(head);
                     }
                     if !unconfirmed.has_expired(head, to, stall_timeout, block_time) {
+                        state.awaits_mempool = unconfirmed.can_be_included(head);
                         if is_new {
                             info!(%lane, da_height = head.0,
                                 "a submission may still be in DA's mempool: waiting up to da.mempool_ttl DA blocks before repeating it");
@@ -484,6 +496,7 @@ impl DaSubmitter {
                 let state = self.lane(lane);
                 state.busy = false;
                 state.failures = 0;
+                state.unknown_outcomes = 0;
                 state.batch_due = full;
                 state.last_posted_at = Some(Instant::now());
                 state.max_blobs = (state.max_blobs * 2).min(max_blobs);
@@ -558,6 +571,7 @@ impl DaSubmitter {
                 if let Error::Da(DaError::AlreadyInMempool(_) | DaError::NotIncluded(_)) = error {
                     pause = max_backoff;
                 }
+                state.unknown_outcomes = state.unknown_outcomes.saturating_add(1);
                 Some(Unconfirmed::new(target, sent.since, pool_blocks))
             }
         };

@@ -130,7 +130,7 @@ impl DaCluster {
     }
 
     /// Makes a DA block, and returns whether a submission has expired. A congested block includes none.
-    pub(crate) fn seal(&self, is_congested: bool) -> bool {
+    pub fn seal(&self, is_congested: bool) -> bool {
         let ledger = self.cluster.ledger();
         let waiting = ledger.waiting();
         ledger.seal_block(is_congested);

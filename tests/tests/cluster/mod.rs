@@ -12,6 +12,7 @@ mod corner_cases;
 mod da;
 mod da_budget;
 mod da_calls;
+mod da_hiccups;
 mod da_network;
 mod da_nodes;
 mod damage;

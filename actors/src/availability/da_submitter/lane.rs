@@ -38,6 +38,10 @@ pub(super) struct LaneState {
 
     /// A submission with an unknown outcome. The lane searches for it before posting anything else.
     pub(super) unconfirmed: Option<Unconfirmed>,
+    /// Whether the last step was a search, after which DA can still include that submission.
+    pub(super) awaits_mempool: bool,
+    /// Number of this submitter's submissions with an unknown outcome since one reached DA.
+    pub(super) unknown_outcomes: u32,
     /// The last DA height that was searched for the unconfirmed submission.
     pub(super) searched_to: DaHeight,
     /// The submissions that were repeated while DA was stalled.
@@ -79,6 +83,8 @@ impl LaneState {
             max_blobs: config.max_blobs,
             max_bytes: config.max_bytes,
             unconfirmed,
+            awaits_mempool: false,
+            unknown_outcomes: 0,
             searched_to: DaHeight(0),
             resubmissions: Resubmissions::default(),
             loss_monitor: LossMonitor::restore(reader, lane),

@@ -44,6 +44,11 @@ impl Unconfirmed {
         }
     }
 
+    /// Returns whether a DA block above `head` can include the submission.
+    pub(super) fn can_be_included(&self, head: DaHeight) -> bool {
+        self.expires_at.is_some_and(|expires_at| head < expires_at)
+    }
+
     /// Returns whether no search has missed the blobs yet.
     pub(super) const fn is_new(&self) -> bool {
         self.head.is_none()

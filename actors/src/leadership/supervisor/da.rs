@@ -18,9 +18,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, WrapFuture};
 use baton_messages::cluster::CollectDaHeads;
-use baton_messages::da::{CollectDaReadings, DaReading};
+use baton_messages::da::{CollectDaReadings, DaReading, MempoolWaitChanged};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::Kind;
 use baton_messages::types::{DaHeight, Height, MemberId};
@@ -49,6 +49,7 @@ const WORSE_READINGS: u32 = 3;
 #[derive(Debug, Default)]
 struct Stall {
     included: Height,
+    /// The start of the stall, or the end of its last wait for the mempool.
     since: Moment,
     /// This node's DA height at the last poll.
     head: Option<DaHeight>,
@@ -76,6 +77,8 @@ pub(super) struct DaHealth {
     collect_readings: Option<Recipient<CollectDaReadings>>,
     /// The DA submitter's current error.
     submit_error: Option<String>,
+    /// Whether the DA submitter only waits for the outcome of a submission.
+    awaits_mempool: bool,
 }
 
 impl DaHealth {
@@ -85,6 +88,7 @@ impl DaHealth {
             posting: Posting::default(),
             collect_readings: None,
             submit_error: None,
+            awaits_mempool: false,
         }
     }
 
@@ -94,6 +98,11 @@ impl DaHealth {
 
     pub(super) fn set_submit_error(&mut self, error: Option<String>) {
         self.submit_error = error;
+    }
+
+    pub(super) fn forget_submitter(&mut self) {
+        self.submit_error = None;
+        self.awaits_mempool = false;
     }
 
     pub(super) fn forget_observations(&mut self) {
@@ -236,6 +245,9 @@ impl Supervisor {
 
     pub(super) fn review_da(&mut self, ctx: &mut Context<Self>) {
         self.review_refusal(ctx);
+        if self.da.awaits_mempool {
+            self.da.posting.stall.since = self.now();
+        }
         if !self.has(Kind::DaNode) && !self.has(Kind::Refused) {
             self.da.posting.better = None;
         }
@@ -331,6 +343,14 @@ impl Supervisor {
             Some(DaReading::Fails | DaReading::Behind) => working,
             _ => BTreeSet::new(),
         }
+    }
+}
+
+impl Handler<MempoolWaitChanged> for Supervisor {
+    type Result = ();
+
+    fn handle(&mut self, MempoolWaitChanged(waits): MempoolWaitChanged, _: &mut Context<Self>) {
+        self.da.awaits_mempool = waits && !self.producers.running().is_empty();
     }
 }
 

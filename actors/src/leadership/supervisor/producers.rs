@@ -115,7 +115,7 @@ impl Supervisor {
     fn end_stop(&mut self, ctx: &mut Context<Self>) {
         debug!(target: log_target::SUPERVISOR, "the producers have stopped");
         // The DA submitter has stopped, so its last report is stale.
-        self.da.set_submit_error(None);
+        self.da.forget_submitter();
         let actions = self.plan.producers_ended();
         self.act(actions, ctx);
         self.end_close(ctx);

@@ -125,7 +125,7 @@ impl Wiring {
         actors.meter = (!self.settings.supervisor.witness).then(|| {
             self.start_meter(&actors, &sequencer_ctx.address(), &supervisor_ctx.address(), da_meter)
         });
-        let producers = self.producers(&actors);
+        let producers = self.producers(&actors, &supervisor_ctx.address());
         let audit = verifier.as_ref().and_then(|(setup, _)| setup.audit.clone());
         let supervisor = self.supervisor(&actors, &producers).repairing(port(&actors.raft), audit);
         let supervisor =
@@ -501,8 +501,9 @@ impl Wiring {
         .start();
     }
 
-    fn producers(&mut self, actors: &Actors) -> Producers {
+    fn producers(&mut self, actors: &Actors, supervisor: &Addr<Supervisor>) -> Producers {
         Producers {
+            mempool_wait: port(supervisor),
             da_limit: actors.meter.as_ref().map(port),
             check_backlog: actors.pool.as_ref().and_then(|pool| pool.check_backlog.clone()),
             world: self.parts.world.clone(),

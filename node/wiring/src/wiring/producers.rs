@@ -10,7 +10,7 @@ use baton_actors::support::patience::Patience;
 use baton_actors::world::World;
 use baton_messages::chain;
 use baton_messages::clock::CheckClock;
-use baton_messages::da::HasMempool;
+use baton_messages::da::{HasMempool, MempoolWaitChanged};
 use baton_messages::da_limit::GetDaLimit;
 use baton_messages::engine::{BuildBlock, GetExecutionInfo, GetNextProposer};
 use baton_messages::report::DaReport;
@@ -44,6 +44,7 @@ pub(super) struct Producers {
     pub(super) key_limits: executor::KeyLimits,
     pub(super) da: DaPorts,
     pub(super) mempool: Option<Recipient<HasMempool>>,
+    pub(super) mempool_wait: Recipient<MempoolWaitChanged>,
     pub(super) supervisor: SupervisorPorts,
     pub(super) p2p: Option<P2pPorts>,
     pub(super) inbox: Option<executor::Inbox>,
@@ -161,11 +162,13 @@ impl Producers {
         let (metrics, world, reader) =
             (metrics.da_submitter.clone(), self.world.clone(), self.reader.clone());
         let da_limit = self.da_limit.clone();
+        let mempool_wait = self.mempool_wait.clone();
         producer("da submitter", move |grant| {
             let (config, links, metrics) = (config.clone(), links.clone(), metrics.clone());
             DaSubmitter::new(config, links, metrics, world.clone(), reader.clone(), grant)
                 .with_patience(patience.clone())
                 .with_mempool(mempool.clone())
+                .with_wait_reports(mempool_wait.clone())
                 .with_da_limit(da_limit.clone())
         })
     }

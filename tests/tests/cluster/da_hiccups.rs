@@ -1,0 +1,77 @@
+//! A hiccup of DA costs at most one wait for its mempool, and moves no leader.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use baton_wiring::wiring::Wiring;
+use sim::DaState::{Current, Fails};
+use sim::{ClusterPlan, DaCall, DaCluster, cluster_run};
+
+use super::da_calls::observe;
+
+const DA_BLOCK: Duration = Duration::from_millis(250);
+/// The wait for the mempool, in DA blocks. As on Celestia, it outlasts the DA limit.
+const WAIT: u64 = 39;
+
+/// Starts three members, of which the first leads.
+fn started(seed: u64) -> DaCluster {
+    let adjust = |_, wiring: &mut Wiring| {
+        wiring.settings.da_submitter.pool_blocks = WAIT;
+        wiring.settings.supervisor.da_limit = DA_BLOCK * 16;
+    };
+    let plan = ClusterPlan { adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() };
+    let mut sim = DaCluster::start_with(3, seed, true, plan);
+    sim.make_blocks(WAIT * 2);
+    sim.cluster.elect(0);
+    sim.finalize();
+    sim
+}
+
+fn lose_submission(sim: &mut DaCluster) {
+    sim.set(0, Fails(DaCall::Submit), sim.head());
+    sim.pass(4);
+    sim.set(0, Current, sim.head());
+}
+
+/// Requires that the tip reaches DA within this number of DA blocks, and that no blob was paid twice.
+fn assert_posted_within(sim: &mut DaCluster, blocks: u64) {
+    let goal = sim.tip();
+    sim.pass(blocks);
+    let ledger = sim.cluster.machine(0).ledger;
+    assert!(ledger.tip() >= goal, "{}", sim.cluster.describe());
+    assert_eq!(ledger.posted_since(0).len(), ledger.headers().len());
+}
+
+#[test]
+fn a_lost_submission_moves_no_leader() {
+    cluster_run(1, |seed| {
+        let mut sim = started(seed);
+        lose_submission(&mut sim);
+        assert_posted_within(&mut sim, WAIT + 4);
+        assert_eq!(observe(&mut sim, 20).0, [0]);
+    });
+}
+
+#[test]
+fn a_leader_that_loses_every_submission_hands_over() {
+    cluster_run(2, |seed| {
+        let mut sim = started(seed);
+        sim.set(0, Fails(DaCall::Submit), sim.head());
+        assert_eq!(observe(&mut sim, WAIT * 2).0.len(), 2);
+        sim.finalize();
+    });
+}
+
+#[test]
+fn congestion_after_a_halt_moves_no_leader() {
+    cluster_run(3, |seed| {
+        let mut sim = started(seed);
+        sim.cluster.pass(DA_BLOCK * 40);
+        for _ in 0..5 {
+            sim.seal(true);
+            sim.cluster.pass(DA_BLOCK * 2);
+        }
+        assert_eq!(observe(&mut sim, 10).0, [0]);
+        sim.finalize();
+    });
+}
