@@ -384,7 +384,12 @@ impl DaSubmitter {
         self.lane(lane).step_started_at = Instant::now();
         let mempool = self.mempool.clone();
         let reply_timeout = self.config.reply_within;
+        let unconfirmed = self.lane(lane).unconfirmed.as_mut();
+        let deadline = unconfirmed.and_then(|unconfirmed| unconfirmed.deadline_to_share(searched_to));
         let posted = async move {
+            if let Some(deadline) = deadline {
+                posting.record_deadline(deadline).await;
+            }
             let posted = match step {
                 Step::Search(began) => posting.search(began, searched_to).await,
                 Step::Verify(check) => posting.verify(check).await,

@@ -160,7 +160,8 @@ impl DaMeter {
         }
         self.rule.posted(done.0);
         if let Submitting::Since(since) = self.reader.da_notes(Lane::Data).submitting {
-            if self.announced.replace(since) != Some(since) {
+            // A start that is dated back only records a deadline.
+            if self.announced.replace(since) < Some(since) {
                 self.rule.resubmitting();
             }
             self.rule.submitting();

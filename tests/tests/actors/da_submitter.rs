@@ -644,23 +644,25 @@ fn a_submission_that_a_pool_has_lost_is_sent_again() {
 
 #[test]
 fn a_new_leader_does_not_wait_for_a_refused_submission() {
-    sim_run(1, || async {
-        let (mut rig, is_poor) = (Rig::new(5, 5, 5), Rc::new(Cell::new(false)));
-        let fails = is_poor.clone();
-        rig.pool_blocks = 200;
-        rig.on_da.borrow_mut().resize(500, vec![]);
-        rig.refuse(move |_| fails.get().then(|| DaError::Rejected("insufficient funds".to_owned())));
-        let submitter = rig.start();
-        pass(30_000).await;
-        is_poor.set(true);
-        rig.grow(3);
-        pass(1_050).await;
-        submitter.stop().await;
-        is_poor.set(false);
-        let _submitter = rig.start();
-        pass(200).await;
-        assert_eq!(rig.header_blobs(), 8);
-    });
+    for refusal in [DaError::Rejected, DaError::NotSent] {
+        sim_run(1, move || async move {
+            let (mut rig, is_poor) = (Rig::new(5, 5, 5), Rc::new(Cell::new(false)));
+            let fails = is_poor.clone();
+            rig.pool_blocks = 200;
+            rig.on_da.borrow_mut().resize(500, vec![]);
+            rig.refuse(move |_| fails.get().then(|| refusal("scripted".to_owned())));
+            let submitter = rig.start();
+            pass(30_000).await;
+            is_poor.set(true);
+            rig.grow(3);
+            pass(1_050).await;
+            submitter.stop().await;
+            is_poor.set(false);
+            let _submitter = rig.start();
+            pass(200).await;
+            assert_eq!(rig.header_blobs(), 8);
+        });
+    }
 }
 
 #[test]

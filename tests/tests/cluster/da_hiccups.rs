@@ -75,3 +75,18 @@ fn congestion_after_a_halt_moves_no_leader() {
         sim.finalize();
     });
 }
+
+#[test]
+fn a_successor_inherits_the_deadline() {
+    cluster_run(4, |seed| {
+        let mut sim = started(seed);
+        lose_submission(&mut sim);
+        let ledger = sim.cluster.machine(0).ledger;
+        let posted = ledger.tip();
+        sim.pass(20);
+        sim.cluster.elect(1);
+        sim.pass(10);
+        assert_eq!(ledger.tip(), posted, "the mempool may still have it");
+        assert_posted_within(&mut sim, WAIT - 30 + 8);
+    });
+}

@@ -214,10 +214,11 @@ impl Posting {
             fail::fail_point!("da.before_submit");
             let reply = self.links.submit.send(submit).timeout(self.config.submit_within).await;
             let reply = reply.map_err(|source| failed(Error::NoReply { callee: Error::DA_LAYER, source }))?;
-            if let (Err(DaError::Rejected(_)), Some(since)) = (&reply, since) {
-                // Dated back beyond the mempool's reach, the next leader searches for it without waiting.
-                let expired = since.0.saturating_sub(self.config.pool_blocks.saturating_mul(2));
-                self.record_start(Some(DaHeight(expired))).await.map_err(failed)?;
+            if let Err(DaError::Rejected(_) | DaError::NotSent(_) | DaError::TooBig(_)) = &reply
+                && let Some(since) = since
+            {
+                // No mempool has the submission, so the next leader searches for it without waiting.
+                self.record_deadline(since).await;
             }
             reply.map_err(|error| failed(Error::Da(error)))?
         };
@@ -261,6 +262,16 @@ impl Posting {
         };
         self.record(Command::Submitted(Submitted::noting(self.lane, heights, note))).await?;
         Ok(Some(since))
+    }
+
+    /// Records that no DA block above `deadline` can include the open submission.
+    ///
+    /// A leader waits at most two mempool periods from a submission's start, so this dates the start back.
+    pub(super) async fn record_deadline(&self, deadline: DaHeight) {
+        let since = deadline.0.saturating_sub(self.config.pool_blocks.saturating_mul(2));
+        if let Err(error) = self.record_start(Some(DaHeight(since))).await {
+            tracing::debug!(%error, "the deadline of a submission is not recorded: a successor waits longer");
+        }
     }
 
     pub(super) async fn head(&self) -> Result<DaHead, Error> {

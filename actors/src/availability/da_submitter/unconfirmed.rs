@@ -25,12 +25,21 @@ pub(super) struct Unconfirmed {
     /// The latest DA head, and the time when it was first observed.
     head: Option<(DaHeight, Instant)>,
     expires_by_height: bool,
+    is_deadline_shared: bool,
 }
 
 impl Unconfirmed {
     pub(super) fn new(target: Target, began: Option<DaHeight>, pool_blocks: u64) -> Self {
         let expires_at = began.map(|began| DaHeight(began.0.saturating_add(pool_blocks)));
-        Self { target, began, pool_blocks, expires_at, head: None, expires_by_height: false }
+        Self {
+            target,
+            began,
+            pool_blocks,
+            expires_at,
+            head: None,
+            expires_by_height: false,
+            is_deadline_shared: false,
+        }
     }
 
     /// Records that the layer has a mempool, which keeps the submission through a halt of any length.
@@ -42,6 +51,20 @@ impl Unconfirmed {
             let latest = expires_at.0.saturating_add(self.pool_blocks);
             expires_at.0 = head.0.saturating_add(self.pool_blocks).clamp(expires_at.0, latest);
         }
+    }
+
+    /// Returns the deadline for the log, once, when a quarter of the wait has been searched in vain.
+    ///
+    /// Most submissions appear before that. The delay also protects a successor whose DA node lags, because it counts
+    /// one mempool period from its own head.
+    pub(super) fn deadline_to_share(&mut self, searched: DaHeight) -> Option<DaHeight> {
+        let deadline = self.began.and(self.expires_at)?;
+        let is_due = deadline.0.saturating_sub(searched.0) <= self.pool_blocks - self.pool_blocks / 4;
+        if !self.expires_by_height || !is_due || self.is_deadline_shared {
+            return None;
+        }
+        self.is_deadline_shared = true;
+        Some(deadline)
     }
 
     /// Returns whether a DA block above `head` can include the submission.
