@@ -26,6 +26,14 @@ pub struct StopProducing {
     pub reason: String,
 }
 
+/// Make a producer complete the requests that the end of the process would cut off, and begin no others.
+///
+/// Sent by the supervisor before a shutdown, while blocks are still produced. After a timeout the shutdown continues.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct Drain;
+
 /// Make a paused producer recheck immediately whether it can continue.
 ///
 /// The supervisor sends this to the running producers when the block size limit changes. While a producer is

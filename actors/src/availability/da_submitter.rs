@@ -16,6 +16,7 @@
 
 pub mod batching;
 mod blobs;
+mod draining;
 mod lane;
 mod last_blob;
 mod loss_monitor;
@@ -184,6 +185,7 @@ pub struct DaSubmitter {
     last_blob: last_blob::LastBlob,
     signatures: blobs::SignatureCache,
     patience: Patience,
+    drain: draining::DrainState,
     mempool: Option<Recipient<HasMempool>>,
     has_mempool: bool,
     wait_changed: Option<Recipient<MempoolWaitChanged>>,
@@ -221,6 +223,7 @@ impl DaSubmitter {
             last_blob: last_blob::LastBlob::default(),
             signatures: blobs::SignatureCache::default(),
             patience: Patience::default(),
+            drain: draining::DrainState::default(),
             mempool: None,
             has_mempool: false,
             wait_changed: None,
@@ -337,7 +340,7 @@ impl DaSubmitter {
     }
 
     fn begin_posting(&mut self, lane: Lane, ctx: &mut Context<Self>) {
-        if self.lane(lane).busy {
+        if self.lane(lane).busy || self.drain.has_begun() {
             return;
         }
         let pruned_to = if lane == Lane::Data { self.reader.pruned() } else { Height(0) };
@@ -364,6 +367,9 @@ impl DaSubmitter {
             Some(_) | None => max_bytes,
         };
         self.lane(lane).busy = true;
+        if step == Step::Post {
+            self.drain.post_began(lane);
+        }
         // Reuse a recent DA head, so that back-to-back submissions need no extra request.
         let head = self.head.filter(|(_, at)| at.elapsed() < self.config.da_block_time);
         let posting = Posting {
@@ -404,6 +410,7 @@ impl DaSubmitter {
             }
         };
         ctx.spawn(posted.into_actor(self).map(move |(posted, has_mempool), this, ctx| {
+            this.drain.step_ended(lane);
             this.has_mempool = has_mempool.unwrap_or(this.has_mempool);
             this.lane(lane).awaits_mempool = false;
             this.end_posting(lane, target, posted, ctx);

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext, Context, Recipient};
-use baton_messages::supervisor::{CheckAgain, FollowerLagged, StopProducing};
+use baton_messages::supervisor::{CheckAgain, Drain, FollowerLagged, StopProducing};
 use tokio::sync::oneshot;
 
 /// A running actor that can be stopped and awaited.
@@ -16,6 +16,7 @@ pub struct Child {
     stop: Option<oneshot::Sender<()>>,
     done: oneshot::Receiver<()>,
     finish: Option<Recipient<StopProducing>>,
+    drain: Option<Recipient<Drain>>,
     check: Option<Recipient<CheckAgain>>,
     lag: Option<Recipient<FollowerLagged>>,
 }
@@ -24,7 +25,7 @@ impl Child {
     /// Wraps a task that ends when it receives `stop` and then signals `done`. For an actor, use [`spawn`].
     #[must_use]
     pub const fn new(name: &'static str, stop: oneshot::Sender<()>, done: oneshot::Receiver<()>) -> Self {
-        Self { name, stop: Some(stop), done, finish: None, check: None, lag: None }
+        Self { name, stop: Some(stop), done, finish: None, drain: None, check: None, lag: None }
     }
 
     /// Sets the recipient of `StopProducing`. That message lets the child finish its current work before the
@@ -33,6 +34,18 @@ impl Child {
     pub fn finishing_by(mut self, finish: Recipient<StopProducing>) -> Self {
         self.finish = Some(finish);
         self
+    }
+
+    /// Sets the recipient of `Drain`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_drain(mut self, drain: Recipient<Drain>) -> Self {
+        self.drain = Some(drain);
+        self
+    }
+
+    pub(crate) const fn drain(&self) -> Option<&Recipient<Drain>> {
+        self.drain.as_ref()
     }
 
     /// Sets the recipient of `CheckAgain`, so that the child can be woken from a pause.

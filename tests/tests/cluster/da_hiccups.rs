@@ -3,8 +3,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use baton_messages::command::Lane;
+use baton_messages::supervisor::Shutdown;
+use baton_storage::Submitting;
 use baton_wiring::wiring::Wiring;
-use sim::DaState::{Current, Fails};
+use sim::DaState::{Current, Fails, Slow};
 use sim::{ClusterPlan, DaCall, DaCluster, cluster_run};
 
 use super::da_calls::observe;
@@ -88,5 +91,25 @@ fn a_successor_inherits_the_deadline() {
         sim.pass(10);
         assert_eq!(ledger.tip(), posted, "the mempool may still have it");
         assert_posted_within(&mut sim, WAIT - 30 + 8);
+    });
+}
+
+#[test]
+fn a_clean_stop_sends_the_announced_submission() {
+    cluster_run(5, |seed| {
+        let mut sim = started(seed);
+        sim.set(0, Slow, sim.head());
+        sim.cluster.pass(DA_BLOCK * 4);
+        let reader = sim.cluster.reader(0);
+        let before = reader.da_progress().headers;
+        sim.seal(false);
+        sim.cluster.until("the next announcement", |_| {
+            reader.da_progress().headers > before
+                && reader.da_notes(Lane::Header).submitting != Submitting::No
+        });
+        let stopped = sim.cluster.ask(0, async |node| node.ports().shutdown[0].send(Shutdown).await);
+        assert_eq!(stopped, Some(Ok(())));
+        sim.cluster.kill(0);
+        assert_posted_within(&mut sim, 8);
     });
 }

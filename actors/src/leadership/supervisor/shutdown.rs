@@ -2,12 +2,14 @@
 
 use actix::{ActorFutureExt, Context, Handler, ResponseActFuture, WrapFuture};
 use baton_messages::cluster::{PrepareStop, StopRefused};
-use baton_messages::supervisor::Shutdown;
+use baton_messages::supervisor::{Drain, Shutdown};
+use futures::future::join_all;
 use tokio::sync::oneshot;
 use tracing::{debug, info};
 
 use super::handoff::HandOffCause;
 use super::{Supervisor, log_target};
+use crate::leadership::child::Child;
 
 /// The progress of a shutdown.
 #[derive(Debug, Default)]
@@ -33,6 +35,36 @@ impl Supervisor {
         let within = self.config.times.election_max * 2;
         let eligible = self.plan.parts().next().is_none();
         self.peers.can_spare_own(&self.position(), self.settings(), eligible, now, within)
+    }
+
+    /// Hands off leadership first if this node leads and another member can take over.
+    fn begin_shutdown(&mut self, ctx: &mut Context<Self>) -> ResponseActFuture<Self, ()> {
+        if !self.shutdown.has_begun
+            && !self.peers.is_sole_voter()
+            && let Err(needed) = self.can_be_spared()
+        {
+            info!(
+                target: log_target::HANDLERS,
+                "stopping although this node is needed, restart it soon: {needed}"
+            );
+        }
+        let may_hand_off = !self.shutdown.has_begun && !self.hand_offs.is_active() && self.leads().is_some();
+        if may_hand_off && let Err(error) = self.begin_hand_off(None, HandOffCause::Shutdown, ctx) {
+            info!(target: log_target::HANDLERS, "stopping without a hand-off: {error}");
+        }
+        self.shutdown.has_begun = true;
+        let (ended, end) = oneshot::channel();
+        self.shutdown.replies.push(ended);
+        self.review(ctx);
+        self.end_shutdown(ctx);
+        let ended = async move {
+            let _ = end.await;
+        };
+        Box::pin(
+            ended
+                .into_actor(self)
+                .map(|(), _, _| debug!(target: log_target::HANDLERS, "the supervisor has stopped")),
+        )
     }
 
     /// Continues a shutdown, and replies to the shutdown requests once the hand-off and all producers have
@@ -70,33 +102,13 @@ impl Handler<PrepareStop> for Supervisor {
 impl Handler<Shutdown> for Supervisor {
     type Result = ResponseActFuture<Self, ()>;
 
-    /// Hands off leadership first if this node leads and another member can take over.
+    /// Drains the producers before the hand-off, so that the chain does not pause for that.
     fn handle(&mut self, _: Shutdown, ctx: &mut Context<Self>) -> Self::Result {
-        if !self.shutdown.has_begun
-            && !self.peers.is_sole_voter()
-            && let Err(needed) = self.can_be_spared()
-        {
-            info!(
-                target: log_target::HANDLERS,
-                "stopping although this node is needed, restart it soon: {needed}"
-            );
+        let links = self.producers.running().iter().filter_map(Child::drain);
+        let drains: Vec<_> = links.map(|link| link.send(Drain).timeout(self.config.stop_within)).collect();
+        if drains.is_empty() {
+            return self.begin_shutdown(ctx);
         }
-        let may_hand_off = !self.shutdown.has_begun && !self.hand_offs.is_active() && self.leads().is_some();
-        if may_hand_off && let Err(error) = self.begin_hand_off(None, HandOffCause::Shutdown, ctx) {
-            info!(target: log_target::HANDLERS, "stopping without a hand-off: {error}");
-        }
-        self.shutdown.has_begun = true;
-        let (ended, end) = oneshot::channel();
-        self.shutdown.replies.push(ended);
-        self.review(ctx);
-        self.end_shutdown(ctx);
-        let ended = async move {
-            let _ = end.await;
-        };
-        Box::pin(
-            ended
-                .into_actor(self)
-                .map(|(), _, _| debug!(target: log_target::HANDLERS, "the supervisor has stopped")),
-        )
+        Box::pin(join_all(drains).into_actor(self).then(|_, this, ctx| this.begin_shutdown(ctx)))
     }
 }

@@ -163,13 +163,15 @@ impl Producers {
             (metrics.da_submitter.clone(), self.world.clone(), self.reader.clone());
         let da_limit = self.da_limit.clone();
         let mempool_wait = self.mempool_wait.clone();
-        producer("da submitter", move |grant| {
+        Producer::new("da submitter", move |StartProducing { grant }| {
             let (config, links, metrics) = (config.clone(), links.clone(), metrics.clone());
-            DaSubmitter::new(config, links, metrics, world.clone(), reader.clone(), grant)
+            let submitter = DaSubmitter::new(config, links, metrics, world.clone(), reader.clone(), grant)
                 .with_patience(patience.clone())
                 .with_mempool(mempool.clone())
                 .with_wait_reports(mempool_wait.clone())
-                .with_da_limit(da_limit.clone())
+                .with_da_limit(da_limit.clone());
+            let (actor, child) = child::spawn("da submitter", |_| submitter);
+            child.with_drain(actor.recipient())
         })
     }
 }
