@@ -115,6 +115,8 @@ pub struct TipVerifier {
     running_at: Option<Instant>,
     resuming: resuming::State,
     survey: Option<TipSurvey>,
+    /// Whether the log had no block when the last survey began.
+    was_log_empty: bool,
     inquiry: Inquiry,
     told: Option<TipDoubted>,
     /// The last selection that Raft has received.
@@ -146,6 +148,7 @@ impl TipVerifier {
             running_at: None,
             resuming: resuming::State::default(),
             survey: None,
+            was_log_empty: false,
             inquiry: Inquiry::default(),
             told: None,
             supported: SupportWitnesses::Only(vec![]),
@@ -196,6 +199,7 @@ impl TipVerifier {
         self.review();
         let survey = self.survey(self.reader.tip().height);
         let sources = self.links.sources.clone();
+        let is_log_empty = log_end(&self.store) == Height(0);
         let known = self.inquiry.shared.header.clone();
         let examined = async move {
             let survey = survey.await;
@@ -209,7 +213,7 @@ impl TipVerifier {
             };
             (survey, shared)
         };
-        ctx.spawn(examined.into_actor(self).map(|(survey, shared), this, ctx| {
+        ctx.spawn(examined.into_actor(self).map(move |(survey, shared), this, ctx| {
             survey.iter().flat_map(|survey| &survey.members).for_each(|member| this.compare(member, ctx));
             this.expire();
             if survey.as_ref().is_some_and(|survey| survey.leads || survey.follows) {
@@ -219,6 +223,7 @@ impl TipVerifier {
             this.inquiry.voters_since =
                 has_voters.then(|| this.inquiry.voters_since.unwrap_or_else(Instant::now));
             this.survey = survey;
+            this.was_log_empty = is_log_empty;
             this.inquiry.shared = shared;
             this.follow_pause(ctx);
             this.suspect(None, ctx);
@@ -312,9 +317,12 @@ impl TipVerifier {
     }
 
     fn facts(&self) -> Facts<'_> {
+        let end = log_end(&self.store);
+        // A new chain's first block shows its leader, up to a second before the next survey does.
+        let has_leader = is_recent(self.led_at) || (self.was_log_empty && end > Height(0));
         Facts {
             tip: self.reader.tip().height,
-            end: log_end(&self.store),
+            end,
             survey: self.survey.as_ref(),
             da: &self.inquiry.da,
             peers: &self.inquiry.peers,
@@ -322,7 +330,7 @@ impl TipVerifier {
             is_searching: self.inquiry.is_searching(),
             has_read_all: self.inquiry.is_highest,
             with_voters: self.inquiry.voters_since.map(|since| since.elapsed()),
-            is_trying: is_recent(self.led_at) && self.told == Some(TipDoubted::default()),
+            is_trying: has_leader && self.told == Some(TipDoubted::default()),
             diverged_at: forks::diverged_at(&self.reader),
             waits_for_da: self.setup.waits_for_da,
             waited: self.doubted_since.elapsed(),

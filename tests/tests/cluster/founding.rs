@@ -68,3 +68,21 @@ fn a_majority_acknowledges_by_quorum_without_a_founder() {
         });
     }
 }
+
+/// A second grant could not know whether the first submission was sent, and would wait for DA's mempool.
+#[test]
+fn a_late_founder_does_not_interrupt_the_first_grant() {
+    for seed in 0..4 {
+        cluster_run(seed, |seed| {
+            let mut cluster = Cluster::of(3, seed, ClusterPlan::default());
+            cluster.machine(0).confirm_tips(true, "");
+            cluster.machine(0).ledger.set_slow(Duration::from_millis(200));
+            (0..2).for_each(|index| cluster.restart(index));
+            cluster.pass(Duration::from_millis(5_000 + seed * 250));
+            cluster.restart(2);
+            cluster.reach_everywhere(20);
+            let stops: u64 = (0..3).map(|index| cluster.metrics(index).supervisor.stops.get()).sum();
+            assert_eq!(stops, 0);
+        });
+    }
+}
