@@ -15,6 +15,7 @@ node.trust_tip: text
 node.trusted_block: text
 node.archive: bool
 node.keep_blocks: number
+node.prune_headers: bool
 node.readiness_window_seconds: number
 node.readiness_max_blocks_behind: number
 da.address: text

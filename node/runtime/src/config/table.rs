@@ -132,7 +132,10 @@ settings! {
     NODE_ARCHIVE = own("node.archive", Bool, "false")
         .doc("Execute every block, and keep all blocks, receipts and states. Sets `node.keep_blocks`, `eth.keep_states` and `snapshot.join_blocks` to 0.");
     NODE_KEEP_BLOCKS = own("node.keep_blocks", Count, "0")
-        .doc("Number of recent blocks to keep; 0: all. An older block loses its body, receipts and undo records once it is on DA and below a complete snapshot. Headers stay."),
+        .doc("Number of recent blocks to keep; 0: all. An older block loses its body, receipts and undo records once it is on DA and below a complete snapshot. Its header stays, unless `node.prune_headers` is set."),
+        scope(Retention, BLOCK_HOLDERS);
+    NODE_PRUNE_HEADERS = own("node.prune_headers", Bool, "false")
+        .doc("Also delete the headers, signatures and indexes of the blocks that `node.keep_blocks` removes, except around key rotations. Members with an external engine remove blocks only with this setting."),
         scope(Retention, BLOCK_HOLDERS);
     NODE_READINESS_WINDOW_SECONDS = translated("node.readiness_window_seconds", Count, "15", ONLY_FULL_NODES)
         .doc("A full node is not ready if its last block is older than this; 0: no limit.");
