@@ -77,6 +77,80 @@ pub struct SubmitBlobs {
     pub blobs: Vec<Blob>,
 }
 
+/// What a DA layer reports about an included submission.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DaReceipt {
+    /// The DA block that includes the blobs.
+    pub height: DaHeight,
+    /// The fee that was paid, in utia. `None` if the layer does not know it.
+    pub fee: Option<u64>,
+}
+
+impl DaReceipt {
+    /// Creates a receipt without a fee.
+    #[must_use]
+    pub const fn at(height: DaHeight) -> Self {
+        Self { height, fee: None }
+    }
+
+    /// Adds the fee that was paid, in utia.
+    #[must_use]
+    pub const fn with_fee(self, utia: u64) -> Self {
+        Self { fee: Some(utia), ..self }
+    }
+}
+
+/// A failed submission, and whether DA may have its blobs anyway.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{error}")]
+#[non_exhaustive]
+pub struct SubmitFailure {
+    pub error: DaError,
+    /// Whether a DA block may include the blobs, now or later.
+    pub is_open: bool,
+    /// The fee in utia that an open submission pays if it is included. `None` if the layer does not know it.
+    pub fee: Option<u64>,
+}
+
+impl SubmitFailure {
+    /// Creates the failure of a submission that no DA block has or will have. The caller may repeat it at once.
+    #[must_use]
+    pub const fn settled(error: DaError) -> Self {
+        Self { error, is_open: false, fee: None }
+    }
+
+    /// Creates the failure of a submission whose outcome is unknown.
+    #[must_use]
+    pub const fn open(error: DaError) -> Self {
+        Self { error, is_open: true, fee: None }
+    }
+
+    /// Adds the fee that the submission offers, in utia.
+    #[must_use]
+    pub fn with_fee(self, utia: u64) -> Self {
+        Self { fee: Some(utia), ..self }
+    }
+}
+
+impl From<DaError> for SubmitFailure {
+    /// Judges the outcome by the kind of error.
+    fn from(error: DaError) -> Self {
+        match error {
+            DaError::TooBig(_) | DaError::NotSent(_) | DaError::Rejected(_) | DaError::StaleGrant(_) => {
+                Self::settled(error)
+            }
+            DaError::AlreadyInMempool(_)
+            | DaError::NotIncluded(_)
+            | DaError::AccountSequence(_)
+            | DaError::FromTheFuture(_)
+            | DaError::Pruned(_)
+            | DaError::Unavailable(_)
+            | DaError::Other(_) => Self::open(error),
+        }
+    }
+}
+
 /// Get all blobs of the given namespaces at a DA height, in DA order. The reply is empty if there are none.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Vec<Blob>, DaError>")]

@@ -4,7 +4,7 @@ pub mod credentials;
 pub mod json;
 
 use async_trait::async_trait;
-use baton_messages::da::{Blob, DaError, DaHead, Namespace};
+use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash};
 
 /// The operations that a sequencer needs from a data availability layer. The node passes an implementation to
@@ -15,6 +15,27 @@ use baton_messages::types::{DaHeight, Hash};
 pub trait DaLayer {
     /// Submits blobs atomically. Returns the height of the DA block that includes them.
     async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError>;
+
+    /// Returns whether the network enforces the timeout height of [`DaLayer::submit_until`]. The answer must not
+    /// change while the node runs. A layer that wraps another forwards both methods.
+    fn enforces_timeout(&self) -> bool {
+        false
+    }
+
+    /// Like [`DaLayer::submit`], but no DA block above `timeout_height` may include the blobs.
+    ///
+    /// The caller posts the blobs again once it has searched up to that height. An implementation must therefore never
+    /// raise the height, and must get the blobs included at most once per call. Calls may overlap, and may be dropped.
+    ///
+    /// The default refuses, for a layer that cannot enforce a timeout.
+    async fn submit_until(
+        &self,
+        _blobs: &[Blob],
+        timeout_height: DaHeight,
+    ) -> Result<DaReceipt, SubmitFailure> {
+        let text = format!("this DA layer cannot end a submission at height {timeout_height}");
+        Err(SubmitFailure::settled(DaError::NotSent(text)))
+    }
 
     /// Returns all blobs of the given namespaces at a height, in order. The list may be empty. A height that
     /// does not exist yet is an error, and so is a pruned one.

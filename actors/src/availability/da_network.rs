@@ -10,7 +10,7 @@ use std::time::Duration;
 use actix::Recipient;
 use async_trait::async_trait;
 use baton_messages::chain::{DaHeaderEnvelope, Header, SignedHeader};
-use baton_messages::da::{Blob, DaError, DaHead, Namespace};
+use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::da_network::{DaNetworkSeen, MAX_NETWORK_ID_BYTES, Standing};
 use baton_messages::reason::{Kind, ReasonsFound};
 use baton_messages::types::{DaHeight, Hash};
@@ -257,12 +257,28 @@ impl Gate {
         self.review(is_stale).await
     }
 
+    /// Like `admit`, but also waits for the first record.
+    async fn admit_submission(&self, blobs: &[Blob]) -> Result<(), DaError> {
+        let began = Instant::now();
+        // The first election, and so the record, may depend on a marker.
+        let is_marker = blobs.iter().all(|blob| blob.namespace == Namespace::of(MARKERS));
+        while self.admit(Duration::ZERO).await? && !is_marker {
+            if began.elapsed() >= RECORD_WITHIN {
+                return Err(DaError::NotSent(
+                    "the voters have not agreed on its network: compare their da.address".to_owned(),
+                ));
+            }
+            sleep(RECORD_POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
     /// Sends an admitted request. Its reply is void if the network has changed meanwhile.
-    async fn pass<T>(&self, request: impl Future<Output = Result<T, DaError>>) -> Result<T, DaError> {
+    async fn pass<T, E: From<DaError>>(&self, request: impl Future<Output = Result<T, E>>) -> Result<T, E> {
         let before = self.layer.network();
         let reply = request.await;
         if self.layer.network() != before {
-            return Err(DaError::Unavailable("its network changed during the request".to_owned()));
+            return Err(DaError::Unavailable("its network changed during the request".to_owned()).into());
         }
         reply.inspect(|_| self.replied_at.set(Some(Instant::now())))
     }
@@ -282,18 +298,21 @@ impl DaLayer for Gate {
     }
 
     async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
-        let began = Instant::now();
-        // The first election, and so the record, may depend on a marker.
-        let is_marker = blobs.iter().all(|blob| blob.namespace == Namespace::of(MARKERS));
-        while self.admit(Duration::ZERO).await? && !is_marker {
-            if began.elapsed() >= RECORD_WITHIN {
-                return Err(DaError::NotSent(
-                    "the voters have not agreed on its network: compare their da.address".to_owned(),
-                ));
-            }
-            sleep(RECORD_POLL_INTERVAL).await;
-        }
+        self.admit_submission(blobs).await?;
         self.pass(self.layer.submit(blobs)).await
+    }
+
+    fn enforces_timeout(&self) -> bool {
+        self.layer.enforces_timeout()
+    }
+
+    async fn submit_until(
+        &self,
+        blobs: &[Blob],
+        timeout_height: DaHeight,
+    ) -> Result<DaReceipt, SubmitFailure> {
+        self.admit_submission(blobs).await.map_err(SubmitFailure::settled)?;
+        self.pass(self.layer.submit_until(blobs, timeout_height)).await
     }
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use baton_actors::availability::da::{DaLayer, Proof};
 use baton_actors::availability::da_reader::DaReader;
 use baton_messages::chain::{DaHeaderEnvelope, Header};
-use baton_messages::da::{Blob, DaError, DaHead, Namespace};
+use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash, Height};
 use baton_storage::Reader;
 use futures::StreamExt;
@@ -156,6 +156,18 @@ impl<L: DaLayer> DaLayer for Branch<L> {
         self.layer.submit(blobs).await
     }
 
+    fn enforces_timeout(&self) -> bool {
+        self.layer.enforces_timeout()
+    }
+
+    async fn submit_until(
+        &self,
+        blobs: &[Blob],
+        timeout_height: DaHeight,
+    ) -> Result<DaReceipt, SubmitFailure> {
+        self.layer.submit_until(blobs, timeout_height).await
+    }
+
     async fn get(&self, at: DaHeight, namespace: Namespace, blob: Hash) -> Result<Option<Blob>, DaError> {
         self.layer.get(at, namespace, blob).await
     }
@@ -176,6 +188,10 @@ impl<L: DaLayer> DaLayer for Branch<L> {
 
     async fn head(&self) -> Result<DaHead, DaError> {
         self.layer.head().await
+    }
+
+    fn has_mempool(&self) -> bool {
+        self.layer.has_mempool()
     }
 
     fn network(&self) -> Option<String> {
