@@ -5,6 +5,7 @@
 //! simulated network.
 
 pub mod progress;
+pub mod silence;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -146,6 +147,16 @@ pub trait Transport: Send + Sync + 'static {
     /// Sets the callback for nodes whose process ended. The callback is not invoked if a machine vanishes and
     /// leaves its connections open.
     fn watch(&self, _: Option<Gone>) {}
+
+    /// Sends beacons to these members until the next call, [several](silence::BEACONS_PER_LIMIT) within `limit`.
+    ///
+    /// Beacons must not wait for calls, handlers or the disk.
+    fn send_beacons(&self, _to: Vec<Member>, _limit: Duration) {}
+
+    /// Returns the current silence of the node with this storage UUID, or `None` if that node sends no beacons.
+    fn silence(&self, _: Uuid) -> Option<silence::Silence> {
+        None
+    }
 
     /// Returns the names and fingerprints of this node's certificate and of those on open connections, each with its
     /// node's storage UUID.

@@ -12,6 +12,7 @@
 //! from the injected clock (`World`), so a simulation only has to replace the [`Net`].
 
 mod backoff;
+mod beacons;
 pub mod boots;
 pub mod certificates;
 mod connection;
@@ -48,6 +49,7 @@ use std::time::Duration;
 
 use baton_messages::sync::{Mutex, RwLock};
 use baton_messages::types::{Hash, Member};
+use baton_ports::transport::silence::Silence;
 use baton_ports::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
 use baton_ports::world::World;
 use bytes::Bytes;
@@ -58,6 +60,7 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use crate::cluster::beacons::Beacons;
 use crate::cluster::boots::BootStore;
 use crate::cluster::contacts::Contacts;
 use crate::cluster::gate::Gate;
@@ -224,6 +227,7 @@ type LinkKey = (String, Uuid, String, Class);
 pub struct Cluster<N: Net> {
     shared: Arc<TransportState<N>>,
     links: Arc<Mutex<BTreeMap<LinkKey, Link>>>,
+    beacons: Beacons,
     address: SocketAddr,
 }
 
@@ -289,7 +293,7 @@ impl<N: Net> Cluster<N> {
         if shared.gate.tls.is_some() {
             tokio::spawn(watch_certificates(shared.gate.clone()));
         }
-        Ok(Arc::new(Self { shared, links: Arc::default(), address }))
+        Ok(Arc::new(Self { shared, links: Arc::default(), beacons: Beacons::default(), address }))
     }
 
     /// Returns the bound address.
@@ -310,6 +314,11 @@ impl<N: Net> Cluster<N> {
         let _ = self.shared.gate.is_revoked.set(Box::new(is_revoked));
     }
 
+    /// Moves beacons to a runtime that has no other work. Only the first call has an effect.
+    pub fn send_beacons_on(&self, runtime: Handle) {
+        let _ = self.beacons.runtime.set(runtime);
+    }
+
     /// Closes all connections and stops accepting new ones. Later calls fail.
     pub fn close(&self) {
         self.shared.gate.closing.cancel();
@@ -325,7 +334,7 @@ impl<N: Net> Cluster<N> {
             Some(link) if !link.is_over() => Ok(link.clone()),
             Some(_) | None => {
                 links.retain(|_, link| !link.is_over());
-                let link = Link::start(&self.shared, to, class);
+                let link = Link::start(&self.shared, &self.shared.runtime, to, class);
                 links.insert(target, link.clone());
                 Ok(link)
             }
@@ -395,6 +404,14 @@ impl<N: Net> Transport for Cluster<N> {
 
     fn watch(&self, gone: Option<Gone>) {
         self.shared.gate.watch(gone);
+    }
+
+    fn send_beacons(&self, to: Vec<Member>, limit: Duration) {
+        self.beacons.send(&self.shared, to, limit);
+    }
+
+    fn silence(&self, of: Uuid) -> Option<Silence> {
+        self.shared.gate.silence(of)
     }
 
     fn certificates(&self) -> Vec<(Uuid, String)> {

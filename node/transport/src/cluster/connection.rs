@@ -116,6 +116,8 @@ pub(super) struct Liveness(Mutex<Activity>);
 struct Activity {
     /// The time of the last received byte.
     last_received: Instant,
+    /// The arrival of the last beacon, and its silence limit.
+    last_beacon: Option<(Instant, Duration)>,
     /// The time of the last written byte.
     last_sent: Instant,
     /// The time at which this node began to wait for a reply, or `None` if it is not waiting. Sending a call
@@ -132,6 +134,7 @@ impl Liveness {
     pub(super) fn new() -> Arc<Self> {
         Arc::new(Self(Mutex::new(Activity {
             last_received: Instant::now(),
+            last_beacon: None,
             last_sent: Instant::now(),
             awaiting_since: None,
             large: false,
@@ -168,6 +171,18 @@ impl Liveness {
         let mut activity = self.activity();
         activity.large = bytes > LARGE_BODY_BYTES;
         activity.awaits_earlier = activity.awaiting_since.is_some();
+    }
+
+    pub(super) fn record_beacon(&self, limit: Duration) {
+        self.activity().last_beacon = Some((Instant::now(), limit));
+    }
+
+    pub(super) fn last_beacon(&self) -> Option<(Instant, Duration)> {
+        self.activity().last_beacon
+    }
+
+    pub(super) fn last_received(&self) -> Instant {
+        self.activity().last_received
     }
 
     pub(super) fn last_sent(&self) -> Instant {

@@ -19,6 +19,8 @@ use uuid::Uuid;
 pub(super) const OVERHEAD: usize = 1 + 8 + 4;
 /// Maximum size of a frame's body during the handshake, in bytes.
 pub(super) const HELLO: usize = 4096;
+/// The body of a call that is a beacon. No request has this encoding.
+pub(super) const BEACON: &[u8] = b"\xffbeacon";
 /// Maximum length of the reason in a `Refused` or `Denied` frame, in bytes. Longer text is truncated.
 const MAX_REASON_BYTES: usize = 1024;
 /// Maximum size of a body that is sent in the same write as its header, in bytes.

@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
 
 use baton_messages::sync::{Mutex, MutexGuard};
+use baton_ports::transport::silence::Silence;
 use baton_ports::transport::{Class, Gone, Names};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -228,6 +229,15 @@ impl Gate {
             all.extend(open.iter().flat_map(|it| &it.labels).map(|label| (*storage, label.clone())));
         }
         all
+    }
+
+    /// See `Transport::silence`.
+    pub(super) fn silence(&self, of: Uuid) -> Option<Silence> {
+        let table = self.peer_table();
+        let connections = table.open.get(&of)?;
+        let last_byte = connections.iter().map(|open| open.liveness.last_received()).max()?;
+        let last_beacon = connections.iter().filter_map(|open| open.liveness.last_beacon()).max()?;
+        Silence::after(last_byte, last_beacon)
     }
 
     fn notify_gone(&self, storage: Uuid) {

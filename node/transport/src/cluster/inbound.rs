@@ -15,7 +15,7 @@ use tracing::{debug, warn};
 
 use crate::cluster::TransportState;
 use crate::cluster::connection::{AbortOnDrop, Connection, Item, write_all};
-use crate::cluster::frame::Frame;
+use crate::cluster::frame::{BEACON, Frame};
 use crate::cluster::handshake::{Accepted, Failure, Handshake, plaintext_refusal};
 use crate::cluster::hello::{Cause, Refusal};
 use crate::cluster::inquiry;
@@ -180,6 +180,13 @@ async fn answer_all<N: Net>(shared: Arc<TransportState<N>>, connection: Connecti
             }
         };
         match frame {
+            Some(Ok(Frame::Call { within, body, .. })) if body == BEACON => {
+                liveness.record_beacon(Duration::from_millis(within.into()));
+                // The sender closes a connection on which it receives nothing.
+                if liveness.last_sent().elapsed() >= limits.urgent.silence / 4 {
+                    let _ = out.try_send(Item::bare(Frame::Pong));
+                }
+            }
             Some(Ok(Frame::Call { id, within, body })) => {
                 // Backpressure: stop reading while the peer is at its in-flight limit.
                 let weight = u32::try_from(Limits::weight(body.len(), in_flight)).unwrap_or(1);

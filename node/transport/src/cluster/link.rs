@@ -11,6 +11,7 @@ use baton_messages::types::Member;
 use baton_ports::transport::progress::unless_stalled;
 use baton_ports::transport::{CallError, Caller, Class};
 use bytes::Bytes;
+use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::cluster::TransportState;
@@ -104,8 +105,13 @@ pub(super) struct Link {
 baton_ports::debug_with!(Request { id });
 
 impl Link {
-    /// Creates a link and spawns its `Dialler` task.
-    pub(super) fn start<N: Net>(shared: &Arc<TransportState<N>>, member: Member, class: Class) -> Self {
+    /// Creates a link and spawns its `Dialler` task on `runtime`.
+    pub(super) fn start<N: Net>(
+        shared: &Arc<TransportState<N>>,
+        runtime: &Handle,
+        member: Member,
+        class: Class,
+    ) -> Self {
         let limits = shared.limits.of(class);
         let (requests, received) = mpsc::channel(limits.in_flight.max(1));
         let pending = Pending::default();
@@ -129,7 +135,7 @@ impl Link {
             pending,
             progress: link.progress.clone(),
         };
-        shared.runtime.spawn(dialler.run(received));
+        runtime.spawn(dialler.run(received));
         link
     }
 

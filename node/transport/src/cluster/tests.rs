@@ -1,5 +1,6 @@
 //! Fixtures for testing complete transports, over in-memory pipes in virtual time or over TCP.
 
+mod beacons;
 mod calls;
 mod certificates;
 mod handshakes;
