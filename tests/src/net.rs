@@ -7,6 +7,7 @@
 //! rules (`baton_transport::cluster`). A request runs in a task of the receiving member, so it ends when that member
 //! crashes.
 
+mod beacons;
 mod wires;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,7 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use baton_actors::consensus::raft::transport::progress::unless_stalled;
+use baton_actors::consensus::raft::transport::silence::Silence;
 use baton_actors::consensus::raft::transport::{CallError, Caller, Class, Gone, Serve, Transport};
 use baton_actors::consensus::raft::wire::{self, Request};
 use baton_messages::types::{Hash, Member};
@@ -29,6 +31,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use beacons::{Beacon, Beacons};
 use wires::{Connection, Direction, Frame, Wires};
 
 /// The latest boot of each peer that one member has seen, by the peer's storage UUID.
@@ -75,6 +78,7 @@ type Watcher = Arc<Mutex<Option<Gone>>>;
 /// An item in a member's inbox.
 enum Arrival {
     Call(InFlight),
+    Beacon(Beacon),
     /// All connections to the member with this storage UUID close after the given delay.
     Closed(Uuid, Duration),
 }
@@ -84,12 +88,13 @@ type InFlight = (Envelope, Option<oneshot::Sender<Answer>>);
 /// The responder's identity and its response.
 type Answer = Result<(Arc<Hello>, Bytes), CallError>;
 
-/// The random stream from which a call draws its fate. Reads have their own, so that they do not change the delays
-/// and losses of the other calls.
+/// The random stream from which a call draws its fate. Reads and beacons have their own, so that they do not change
+/// the delays and losses of the other calls.
 #[derive(Clone, Copy)]
 enum Stream {
     Usual,
     Reads,
+    Beacons,
 }
 
 impl Stream {
@@ -101,7 +106,7 @@ impl Stream {
 
 struct Inner {
     /// One generator per `Stream`.
-    random: [StdRng; 2],
+    random: [StdRng; 3],
     weather: Weather,
     /// Maximum additional delay before a member notices closed connections, in milliseconds.
     max_notice_ms: u64,
@@ -141,7 +146,7 @@ impl Net {
     #[must_use]
     pub fn new(seed: u64, weather: Weather) -> Self {
         let inner = Inner {
-            random: [0x6e65_7400, 0x7265_6164].map(|salt| StdRng::seed_from_u64(seed ^ salt)),
+            random: [0x6e65_7400, 0x7265_6164, 0x6265_6163].map(|salt| StdRng::seed_from_u64(seed ^ salt)),
             weather,
             max_notice_ms: 0,
             inboxes: BTreeMap::new(),
@@ -328,6 +333,7 @@ impl Net {
             seen,
             serve: Arc::default(),
             gone: Arc::default(),
+            beacons: Arc::default(),
         };
         tokio::task::spawn_local(endpoint.clone().listen(receiver));
         Arc::new(endpoint)
@@ -400,6 +406,7 @@ struct Endpoint {
     seen: SeenLives,
     serve: Arc<Mutex<Option<Serve>>>,
     gone: Watcher,
+    beacons: Arc<Mutex<Beacons>>,
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -430,6 +437,9 @@ impl Endpoint {
         while let Some(arrival) = inbox.recv().await {
             match arrival {
                 Arrival::Call(sent) => drop(tokio::task::spawn_local(self.clone().serve_request(sent))),
+                Arrival::Beacon(beacon) => {
+                    drop(tokio::task::spawn_local(self.clone().receive_beacon(beacon)))
+                }
                 Arrival::Closed(storage, after) => {
                     drop(tokio::task::spawn_local(self.clone().closed(storage, after)))
                 }
@@ -439,6 +449,7 @@ impl Endpoint {
 
     async fn closed(self, storage: Uuid, after: Duration) {
         tokio::time::sleep(after).await;
+        locked(&self.beacons).forget(storage);
         let gone = locked(&self.gone).clone();
         if let Some(gone) = gone {
             gone(storage);
@@ -467,6 +478,7 @@ impl Endpoint {
             }
             Err(refusal) | Ok(Err(refusal)) => Err(self.refused(refusal)),
             Ok(Ok(())) => {
+                locked(&self.beacons).record_data(caller.storage);
                 let serve = locked(&self.serve).clone();
                 match serve {
                     None => Err(CallError::Unreachable("nobody serves there".to_owned())),
@@ -563,7 +575,9 @@ impl Endpoint {
             Some(delay) => tokio::time::sleep(delay).await,
             None => std::future::pending().await,
         }
-        answer.map(|(peer, answer)| (peer.caller(), answer))
+        let (peer, answer) = answer?;
+        locked(&self.beacons).record_data(peer.storage);
+        Ok((peer.caller(), answer))
     }
 }
 
@@ -588,6 +602,14 @@ impl Transport for Endpoint {
 
     fn serve(&self, serve: Option<Serve>) {
         *locked(&self.serve) = serve;
+    }
+
+    fn send_beacons(&self, to: Vec<Member>, limit: Duration) {
+        self.set_beacons(to, limit);
+    }
+
+    fn silence(&self, of: Uuid) -> Option<Silence> {
+        locked(&self.beacons).silence(of)
     }
 
     fn watch(&self, gone: Option<Gone>) {

@@ -80,6 +80,7 @@ pub struct Machine {
     key: SimKey,
     /// Shared by all machines of the chain.
     lookout: Arc<Mutex<Option<tip_verifier::Setup>>>,
+    detects_silence: Arc<Mutex<bool>>,
     archiver: Arc<Mutex<Option<archiver::Setup>>>,
 }
 
@@ -113,6 +114,7 @@ impl Machine {
             seed,
             key,
             lookout: Arc::new(Mutex::new(settings::unset().extras().lookout)),
+            detects_silence: Arc::default(),
             archiver: Arc::default(),
         }
     }
@@ -128,6 +130,11 @@ impl Machine {
         let mut setup = tip_verifier::Setup::default();
         (setup.waits_for_da, setup.trusted_tip) = (waits_for_da, trusted_tip.to_owned());
         *self.lookout.lock().unwrap_or_else(PoisonError::into_inner) = Some(setup);
+    }
+
+    /// Sets `raft.detect_silence` for the nodes of this chain, from their next start on.
+    pub fn detect_silence(&self, is_enabled: bool) {
+        *self.detects_silence.lock().unwrap_or_else(PoisonError::into_inner) = is_enabled;
     }
 
     /// Changes the lookout's set-up for the nodes of this chain, from their next start on.
@@ -462,6 +469,7 @@ impl Node {
         let announced = std::cell::RefCell::default();
         let mut extras = options.extras();
         extras.lookout = machine.lookout.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        extras.detects_silence = *machine.detects_silence.lock().unwrap_or_else(PoisonError::into_inner);
         extras.archiver = machine.archiver().filter(|_| wiring.parts.execution.is_some());
         let (wired, _) = wiring.start_with_extras(extras);
         Self { wired, machine, power: plan.power.clone(), alarms, announced, clock, store }

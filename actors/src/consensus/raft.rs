@@ -32,6 +32,7 @@ mod roster;
 mod round_trips;
 mod serve;
 mod settings_record;
+mod silence;
 mod state_watch;
 mod succession;
 mod third_vote;
@@ -74,6 +75,8 @@ use uuid::Uuid;
 pub use crate::consensus::members::{admit, metrics, removal, transport, validate, wire};
 pub use bootstrap::{Bootstrap, Peer};
 pub use metrics::Metrics;
+#[doc(hidden)]
+pub use silence::silence_limit;
 
 use crate::consensus::members::process_voter::Calls;
 use crate::consensus::members::record::link::RecordLink;
@@ -203,8 +206,10 @@ pub struct Raft {
     pulse: Arc<Pulse>,
     lease_held: bool,
     quorum_log: quorum_log::QuorumLog,
-    /// The task that runs an early election after the leader's process has ended.
+    /// The task that runs an early election after the loss of the leader.
     succession: Option<actix::SpawnHandle>,
+    /// `None` if only the election timeouts detect a vanished leader.
+    silence: Option<silence::SilenceWatch>,
     /// The term that this node leads, and the time when it first observed its leadership.
     leads_since: Option<(Term, tokio::time::Instant)>,
     maintenance: maintenance::Maintenance,
@@ -300,6 +305,7 @@ impl Raft {
             lease_held: false,
             quorum_log: quorum_log::QuorumLog::default(),
             succession: None,
+            silence: None,
             leads_since: None,
             maintenance: maintenance::Maintenance::default(),
             reports_in_flight: BTreeSet::new(),
@@ -478,6 +484,7 @@ impl Actor for Raft {
             this.log_quorum();
             this.adjust_election_timeouts(ctx);
             this.run_maintenance(ctx);
+            this.maintain_silence_watch(ctx);
         });
     }
 }

@@ -31,6 +31,7 @@ const LOG_BYTES: u64 = 256 << 20;
 #[derive(Clone, Debug)]
 pub struct Options {
     pub times: Times,
+    pub detects_silence: bool,
     pub snapshot_threshold: u64,
     pub trailing_logs: u64,
 
@@ -220,7 +221,12 @@ impl Options {
         let mut lookout = tip_verifier::Setup::default();
         lookout.waits_for_da = self.waits_for_da;
         lookout.trusted_tip.clone_from(&self.trusted_tip);
-        Extras { lookout: Some(lookout), da_start: self.da_start_height, ..Extras::default() }
+        Extras {
+            lookout: Some(lookout),
+            da_start: self.da_start_height,
+            detects_silence: self.detects_silence,
+            ..Extras::default()
+        }
     }
 
     /// Returns the read barrier's configuration, or `None` if the node reads locally.

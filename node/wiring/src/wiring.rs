@@ -240,6 +240,8 @@ pub struct Extras {
     pub archiver: Option<archiver::Setup>,
     /// Forced transactions below this DA height are given up if the DA node has pruned them.
     pub da_start: DaHeight,
+    /// Whether a silent leader is replaced before the election timeouts expire.
+    pub detects_silence: bool,
     #[doc(hidden)]
     pub da_meter: baton_actors::production::da_meter::Metrics,
 }

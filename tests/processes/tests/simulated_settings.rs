@@ -29,6 +29,7 @@ fn simulated_members_have_the_guarantees_that_init_writes() {
     let is_written = |key, value| RECOMMENDED.iter().any(|line| line.key == key && line.value == value);
     let options = sim::recommended_options();
     assert_eq!(options.waits_for_da, is_written("node.confirm_tip", "wait"));
+    assert_eq!(options.detects_silence, is_written("raft.detect_silence", "true"));
     assert_eq!(options.has_consistent_reads, is_written("rpc.reads", "consistent"));
     assert_eq!(options.acknowledge == Acknowledge::Quorum, is_written("sequencer.acknowledge", "quorum"));
 }

@@ -23,6 +23,7 @@ pub fn recommended() -> Options {
         acknowledge: Acknowledge::Quorum,
         has_consistent_reads: true,
         waits_for_da: true,
+        detects_silence: true,
         trusted_tip: String::new(),
         times: Times::default(),
         snapshot_threshold: 50,
@@ -62,6 +63,7 @@ pub(super) fn unset() -> Options {
         acknowledge: Acknowledge::Local,
         has_consistent_reads: false,
         waits_for_da: false,
+        detects_silence: false,
         ..recommended()
     }
 }

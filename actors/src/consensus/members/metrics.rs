@@ -70,6 +70,10 @@ crate::metrics! {
             pub patience: Gauge => "election_timeout_factor",
                 "Factor on the configured election time-outs, raised after repeated failed elections";
             pub elections: Counter => "elections", "Elections that this node started as a candidate";
+            pub leader_silences: Counter
+                => "leader_silences", "Times the leader sent this voter no data for the silence limit";
+            pub silence_limit: Gauge<f64, AtomicU64> => "silence_limit" in Seconds,
+                "Silence of the leader after which this voter supports an election; 0 if it observes no beacons";
             pub leader_changes: Counter => "leader_changes", "Changes of leader that this node observed";
             pub snapshots_sent: Counter => "snapshots_sent", "Snapshots sent to members";
             pub snapshots_installed: Counter => "snapshots_installed", "Snapshots installed from a leader";

@@ -75,6 +75,16 @@ pub struct Times {
     pub request_timeout: Duration,
 }
 
+/// The state of the link from a leader that sends beacons.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum LeaderLink {
+    #[default]
+    Unobserved,
+    Live(MemberId),
+    /// No data has arrived for the silence limit.
+    Silent(MemberId),
+}
+
 #[derive(Default)]
 struct State {
     raft: Option<Openraft>,
@@ -88,6 +98,7 @@ struct State {
     da_error: Option<(MemberId, u64, String)>,
     /// Members whose process ended. An entry is removed when the member contacts this node as leader.
     gone: BTreeSet<MemberId>,
+    leader_link: LeaderLink,
     /// The member that was the leader when this node stopped. Waiting clients are redirected to that member.
     last_leader: Option<LeaderHint>,
     /// The reason why this node has no membership yet.
@@ -249,6 +260,9 @@ impl ClusterState {
         let mut state = self.state();
         state.led_by = Some((leader, Instant::now()));
         state.gone.remove(&leader);
+        if state.leader_link == LeaderLink::Silent(leader) {
+            state.leader_link = LeaderLink::Live(leader);
+        }
     }
 
     /// Records that a node's process ended. Non-members are ignored.
@@ -258,9 +272,21 @@ impl ClusterState {
         }
     }
 
-    /// Returns whether a member's process ended and it has not contacted this node as leader since.
+    /// Returns whether a member's process ended or it became silent, and it has not contacted this node as leader since.
     pub(crate) fn is_gone(&self, member: MemberId) -> bool {
-        self.state().gone.contains(&member)
+        let state = self.state();
+        state.gone.contains(&member) || state.leader_link == LeaderLink::Silent(member)
+    }
+
+    /// Records the state of the leader's link, and returns whether it has changed.
+    pub(crate) fn set_leader_link(&self, link: LeaderLink) -> bool {
+        std::mem::replace(&mut self.state().leader_link, link) != link
+    }
+
+    /// Returns whether this node observes a leader's link, and has no sign of that leader's loss.
+    pub(crate) fn has_live_link(&self, leader: MemberId) -> bool {
+        let state = self.state();
+        state.leader_link == LeaderLink::Live(leader) && !state.gone.contains(&leader)
     }
 
     /// Returns the last leader that contacted this node, and the time of that contact.

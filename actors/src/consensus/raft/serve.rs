@@ -337,7 +337,7 @@ async fn raft(shared: &ClusterState, call: RaftCall, known: &Known) -> Result<An
                 shared.hands_over(Term(ballot.vote.term), ballot.vote.voted_for);
             }
             let mut request = VoteRequest::from(ballot);
-            // If the leader's process has ended, treat the request as a leadership transfer. openraft then
+            // If the leader has ended or is silent, treat the request as a leadership transfer. openraft then
             // votes without waiting for that leader's lease to expire.
             let is_released = |view: &View| {
                 ballot.transfer || view.current_leader.is_some_and(|leader| shared.is_gone(leader))
@@ -347,7 +347,11 @@ async fn raft(shared: &ClusterState, call: RaftCall, known: &Known) -> Result<An
         }
         Call::PreVote(ballot) => {
             let mut answer = raft.pre_vote(ballot.into()).await?;
-            let is_valid = succession::grants(&ballot, &answer, |leader| shared.is_gone(leader));
+            // An expired lease may only mean late heartbeats, so it does not justify an early election.
+            let is_premature =
+                ballot.transfer && shared.has_live_link(VoteRecord::from(answer.vote).voted_for);
+            let is_valid =
+                !is_premature && succession::grants(&ballot, &answer, |leader| shared.is_gone(leader));
             answer.vote_granted = shared.pledges.on_pre_vote(&ballot, is_valid);
             Ok(answer.into())
         }

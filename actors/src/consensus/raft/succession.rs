@@ -1,4 +1,4 @@
-//! Starts an election immediately after the leader's process ends.
+//! Starts an election immediately after the leader's process ends, or its machine becomes silent.
 //!
 //! When a process ends, the operating system closes its connections, so the other members notice at once.
 //! Once all of a voter's connections to the leader are closed, that voter grants votes without waiting for
@@ -11,8 +11,8 @@
 //! The vote record has no connection to the leader. In its place, the candidate waits whether the leader connects
 //! again.
 //!
-//! A machine that vanishes closes no connections. In that case, or if the early election fails, the normal
-//! election timeouts apply.
+//! A machine that vanishes closes no connections. `silence` detects that case, and starts the same election. If the
+//! early election fails, the normal election timeouts apply.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -48,6 +48,13 @@ const RECORD_DELAY_BEATS: u32 = 2;
 #[rtype(result = "()")]
 pub(crate) struct MemberGone(MemberId);
 
+/// The evidence that the leader is lost.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Loss {
+    Ended,
+    Silent,
+}
+
 /// Returns the callback that the transport invokes when a member's process ends.
 pub(crate) fn watch(shared: &Arc<ClusterState>, ctx: &Context<Raft>) -> Gone {
     let shared = Arc::downgrade(shared);
@@ -65,7 +72,7 @@ pub(crate) fn watch(shared: &Arc<ClusterState>, ctx: &Context<Raft>) -> Gone {
 /// Returns whether Raft's rules allow a pre-vote. `answer` is openraft's reply to the pre-vote.
 ///
 /// openraft refuses pre-votes while the leader's lease lasts. This function overrides such a refusal if the
-/// leader's process has ended. The candidate still needs an up-to-date log and a higher term.
+/// leader is lost. The candidate still needs an up-to-date log and a higher term.
 pub(crate) fn grants(
     ballot: &Ballot,
     answer: &VoteResponse<TypeConfig>,
@@ -84,6 +91,13 @@ impl Handler<MemberGone> for Raft {
         let condition = Condition { member: gone, has_ended: true, ..Condition::default() };
         // If the mailbox is full, the member's last report ages out instead.
         let _ = self.links.told.try_send(ConditionReceived { condition, leads: false });
+        self.begin_succession(gone, Loss::Ended, ctx);
+    }
+}
+
+impl Raft {
+    /// Starts an early election, if `gone` is the leader and this node can be a candidate.
+    pub(super) fn begin_succession(&mut self, gone: MemberId, loss: Loss, ctx: &mut Context<Self>) {
         let (Some(raft), Some(view)) = (self.raft.clone(), self.shared.view()) else { return };
         let own = self.shared.id();
         let leader = view.current_leader;
@@ -101,6 +115,7 @@ impl Handler<MemberGone> for Raft {
             shared: self.shared.clone(),
             raft,
             gone,
+            loss,
             view,
             until: Instant::now() + self.config.election_timeout_min + self.config.heartbeat_interval * beats,
         };
@@ -112,12 +127,13 @@ impl Handler<MemberGone> for Raft {
     }
 }
 
-/// An early election to replace a leader whose process ended.
+/// An early election to replace a lost leader.
 struct Succession {
     shared: Arc<ClusterState>,
     raft: Openraft,
     gone: MemberId,
-    /// Raft's state when the leader's process ended.
+    loss: Loss,
+    /// Raft's state when the leader was lost.
     view: View,
     /// Deadline after which the normal election timeouts apply.
     until: Instant,
@@ -213,7 +229,11 @@ impl Succession {
 
     async fn elect(&self) {
         let leader = self.view.membership_config.membership().get_node(&self.gone).map(|member| &member.name);
-        info!(leader, lost_term = self.view.current_term, "the leader's process ended: starting an election");
+        let lost_term = self.view.current_term;
+        match self.loss {
+            Loss::Ended => info!(leader, lost_term, "the leader's process ended: starting an election"),
+            Loss::Silent => info!(leader, lost_term, "the leader is silent: starting an election"),
+        }
         if let Err(fatal) = self.raft.trigger().elect(false).await {
             debug!(%fatal, "cannot start an election");
         }

@@ -196,6 +196,7 @@ raft.trailing_logs: number
 raft.heartbeat_interval: duration
 raft.election_timeout_min: duration
 raft.election_timeout_max: duration
+raft.detect_silence: bool
 raft.tls.ca: text
 raft.tls.cert: text
 raft.tls.key: text

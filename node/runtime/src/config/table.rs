@@ -478,6 +478,8 @@ settings! {
         scope(Shared, VOTERS);
     RAFT_ELECTION_TIMEOUT_MAX = own("raft.election_timeout_max", Duration, "0s").doc("Maximum election time-out, and the leader's lease; 0: `raft.heartbeat_timeout`."),
         scope(Shared, VOTERS);
+    RAFT_DETECT_SILENCE = own("raft.detect_silence", Bool, "false").doc("Replace a leader whose machine has vanished without waiting for the election time-outs. The leader and a majority of the voters need it. `baton init` sets it."),
+        recommended("true", Nodes::Members, "a leader whose machine vanishes is replaced sooner");
     // raft.tls
     RAFT_TLS_CA = own("raft.tls.ca", Text, "").doc("PEM file with the cluster's certificate authorities. Changed `raft.tls` files are reloaded.");
     RAFT_TLS_CERT = own("raft.tls.cert", Text, "").doc("This node's certificate, with `raft.node_id` as a DNS name.");

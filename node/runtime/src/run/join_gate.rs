@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use baton_actors::consensus::raft::transport::silence::Silence;
 use baton_actors::consensus::raft::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::Member;
@@ -157,6 +158,14 @@ impl Transport for Gated {
 
     fn know(&self, names: Option<Names>) {
         self.transport.know(names);
+    }
+
+    fn send_beacons(&self, to: Vec<Member>, limit: Duration) {
+        self.transport.send_beacons(to, limit);
+    }
+
+    fn silence(&self, of: Uuid) -> Option<Silence> {
+        self.transport.silence(of)
     }
 
     fn watch(&self, gone: Option<Gone>) {

@@ -5,6 +5,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use actix::Recipient;
+use baton_actors::consensus::raft::transport::silence::Silence;
 use baton_actors::consensus::raft::transport::{
     CallError, Caller, Class, Gone, Names, NoTransport, Serve, Transport,
 };
@@ -18,11 +19,12 @@ use baton_storage::Store;
 use baton_transport::inquiry::Responder;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use tokio::runtime::{Builder, Handle};
 use tracing::{info, warn};
 use uuid::Uuid;
 
 use crate::cluster::{self, Audit, FileBootStore, Refused};
-use crate::config::{BootstrapMode, Config};
+use crate::config::{BootstrapMode, Config, table};
 use crate::exit::ExitError;
 
 /// Returns this node's entry for the Raft membership.
@@ -105,6 +107,9 @@ pub(super) async fn listen(
             .is_some_and(|it| it.revokes(label) && (it.revision == 0 || reader.member(own).is_some()))
     });
     transport.answer_inquiries(responder);
+    if config.settings.value(table::RAFT_DETECT_SILENCE) {
+        transport.send_beacons_on(beacon_thread()?);
+    }
     info!(address = %transport.local_address(), advertised = settings.advertise, "listening for cluster members");
     let peers: BTreeMap<String, String> = match &settings.first {
         BootstrapMode::Peers(peers) => {
@@ -121,6 +126,15 @@ pub(super) async fn listen(
         peers,
         preferences: AddressPreferences::default(),
     }))
+}
+
+/// Starts the thread for beacons, which runs until the process exits.
+///
+/// Raft's threads can wait for the disk or behind other tasks. This one has no other work, so the scheduler also runs it
+/// promptly on busy cores.
+fn beacon_thread() -> Result<Handle, ExitError> {
+    let runtime = Builder::new_multi_thread().worker_threads(1).thread_name("beacons").enable_all().build();
+    Ok(std::mem::ManuallyDrop::new(runtime.map_err(ExitError::retry_later)?).handle().clone())
 }
 
 /// The order in which to try a member's two addresses: one from the Raft membership, and one from
@@ -261,6 +275,21 @@ impl Transport for Redialled {
 
     fn know(&self, names: Option<Names>) {
         self.transport.know(names);
+    }
+
+    fn send_beacons(&self, mut to: Vec<Member>, limit: Duration) {
+        for member in &mut to {
+            let by_settings = self.preferences.with(&member.name, |preference| preference.by_settings);
+            let preferred = if by_settings { self.peers.get(&member.name) } else { None };
+            if let Some(address) = self.dial.get(&member.name).or(preferred) {
+                member.address.clone_from(address);
+            }
+        }
+        self.transport.send_beacons(to, limit);
+    }
+
+    fn silence(&self, of: Uuid) -> Option<Silence> {
+        self.transport.silence(of)
     }
 
     fn watch(&self, gone: Option<Gone>) {

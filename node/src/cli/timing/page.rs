@@ -58,6 +58,7 @@ pub(super) fn json(members: &[MemberTiming], proposal: &Proposal) -> String {
             "sync_p99_us": proposal.slowest.sync.as_micros(),
             "shortest_block_time_ms": proposal.shortest_block_time.as_millis(),
             "failover_ms": proposal.failover().map(|time| time.as_millis()),
+            "silence_limit_ms": proposal.silence_limit().as_millis(),
             "notes": notes(members, proposal),
         },
     });
@@ -151,6 +152,7 @@ fn summary(members: &[MemberTiming], proposal: &Proposal) -> Vec<String> {
         format!(
             "With the settings below, an election starts {earliest} to {latest} after the leader's machine fails."
         ),
+        format!("With raft.detect_silence, it starts after {}.", setting(proposal.silence_limit())),
         if proposal.complete {
             "Set them on every member, and restart one member at a time."
         } else {

@@ -101,6 +101,12 @@ impl Proposal {
         [max + min, max * 2]
     }
 
+    /// Returns that time with `raft.detect_silence`.
+    pub(super) fn silence_limit(&self) -> Duration {
+        let [_, max] = self.election_timeouts();
+        baton_actors::consensus::raft::silence_limit(max)
+    }
+
     /// Returns the values to set, grouped by section. Block settings are included only if they are too short.
     pub(super) fn settings(&self) -> Vec<(&'static str, Duration)> {
         let [min, max] = self.election_timeouts();

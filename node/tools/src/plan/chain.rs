@@ -39,7 +39,8 @@ pub(super) const KEEP_BLOCKS: &str = "keep_blocks";
 /// The file with the `node.trusted_block` of the last theft or restore.
 pub(super) const TRUSTED_BLOCK: &str = "trusted_block";
 /// The recommendations that a chain without that file never had.
-const LATER_ADVICE: [&str; 4] = [
+const LATER_ADVICE: [&str; 5] = [
+    table::RAFT_DETECT_SILENCE.name,
     table::RAFT_ROSTER.name,
     table::NODE_CONFIRM_TIP.name,
     table::DA_FORCED_OMISSION.name,

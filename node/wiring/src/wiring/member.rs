@@ -91,7 +91,7 @@ impl Wiring {
     #[must_use]
     pub fn start_with_extras(
         mut self,
-        Extras { lookout: verifier, archiver, da_start, da_meter }: Extras,
+        Extras { lookout: verifier, archiver, da_start, detects_silence, da_meter }: Extras,
     ) -> (Node, ExtraPorts) {
         let verifier = verifier.map(|setup| (setup, context::<TipVerifier>()));
         let verifier_address = verifier.as_ref().map(|(_, ctx)| ctx.address());
@@ -172,6 +172,7 @@ impl Wiring {
         let (keys, prove_key) = (actors.keys.clone(), actors.prove_key.clone());
         let raft = self
             .into_raft(actors, reads_da)
+            .with_silence_detection(detects_silence)
             .serving_history(served)
             .serving_keys(keys)
             .serving_times(port(&supervisor), port(&supervisor));

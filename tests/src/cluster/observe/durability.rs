@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use actix::Recipient;
 use baton_actors::consensus::members::wire::{self, Answer, Appended, Call, RaftCall, Request};
+use baton_actors::consensus::raft::transport::silence::Silence;
 use baton_actors::consensus::raft::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
 use baton_messages::codec;
 use baton_messages::raft::RaftHealthChanged;
@@ -100,6 +101,14 @@ impl Transport for CheckedTransport {
 
     fn know(&self, names: Option<Names>) {
         self.inner.know(names);
+    }
+
+    fn send_beacons(&self, to: Vec<Member>, limit: Duration) {
+        self.inner.send_beacons(to, limit);
+    }
+
+    fn silence(&self, of: Uuid) -> Option<Silence> {
+        self.inner.silence(of)
     }
 
     fn watch(&self, gone: Option<Gone>) {

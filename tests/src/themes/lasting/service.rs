@@ -179,6 +179,7 @@ impl Service {
     /// Gives one member after the other a new file, and a clean restart.
     pub(super) fn roll_out(&mut self, file: &File) {
         self.sim.cluster.machine(0).confirm_tips(file.options.waits_for_da, "");
+        self.sim.cluster.machine(0).detect_silence(file.options.detects_silence);
         for index in 0..self.sim.cluster.len() {
             self.files.borrow_mut()[index] = file.clone();
             let stopped = self.sim.cluster.begin_shutdown(index);

@@ -63,6 +63,7 @@ pub const VARIED: &[Change] = &[
     ("signer.max_unsigned_blocks", |file| file.options.max_unsigned = 1),
     ("raft.snapshot_threshold", |file| file.options.snapshot_threshold = 10),
     ("raft.trailing_logs", |file| file.options.trailing_logs = 2),
+    ("raft.detect_silence", |file| file.options.detects_silence = false),
     ("raft.heartbeat_interval", |file| file.options.times.heartbeat = ms(50)),
     ("raft.election_timeout_min", |file| file.options.times.election_min = ms(400)),
     ("raft.election_timeout_max", |file| file.options.times.election_max = ms(1_000)),

@@ -1,0 +1,121 @@
+//! Detects a leader whose machine has vanished, sooner than the election timeouts do.
+//!
+//! The leader's transport sends beacons to the other voters. A voter that receives no byte from the leader for the
+//! silence limit treats it like a leader whose process ended (see `succession`). A leader that runs but does not lead
+//! is not silent, and the election timeouts replace it.
+
+mod detector;
+
+use std::time::Duration;
+
+use actix::{AsyncContext, Context};
+use baton_messages::command::ROSTER_VERSION;
+use baton_messages::types::{Member, MemberId, Role};
+use tokio::time::Instant;
+use tracing::info;
+
+use super::Raft;
+use super::succession::Loss;
+use crate::consensus::members::shared::LeaderLink;
+use detector::Detector;
+
+/// A limit that outlasts one TCP retransmission, which takes at least 200 ms on Linux.
+const SHORTEST_LIMIT: Duration = Duration::from_millis(250);
+
+/// Returns the silence after which a voter supports an election, for this maximum election timeout.
+#[doc(hidden)]
+#[must_use]
+pub fn silence_limit(election_max: Duration) -> Duration {
+    (election_max / 2).max(election_max.min(SHORTEST_LIMIT))
+}
+
+/// This node's observation of the leader's link.
+#[derive(Debug)]
+pub(super) struct SilenceWatch {
+    detector: Detector,
+    /// The observed member. A timer runs while there is one.
+    leader: Option<Member>,
+}
+
+impl Raft {
+    /// Sets whether this node sends beacons as leader, and supports an early election if its leader is silent.
+    #[must_use]
+    pub fn with_silence_detection(mut self, is_enabled: bool) -> Self {
+        let limit = silence_limit(self.config.election_timeout_max);
+        let timeouts = self.config.election_timeout_min + self.config.election_timeout_max;
+        self.silence =
+            is_enabled.then(|| SilenceWatch { detector: Detector::new(limit, timeouts), leader: None });
+        self
+    }
+
+    /// Updates the receivers of beacons, and starts to observe a new leader. Called once per heartbeat interval.
+    pub(super) fn maintain_silence_watch(&mut self, ctx: &mut Context<Self>) {
+        if self.silence.is_none() {
+            return;
+        }
+        self.shared
+            .transport
+            .send_beacons(self.beacon_receivers(), silence_limit(self.shared.times.election_max));
+        let leader = self.followed_leader();
+        if let Some(watch) = &mut self.silence
+            && watch.leader.is_none()
+        {
+            watch.leader = leader;
+            self.check_silence(ctx);
+        }
+    }
+
+    /// Returns the other voters if this node has `role`.
+    fn other_voters_as(&self, role: Role) -> impl Iterator<Item = &(MemberId, Member)> {
+        let has_role = self.notified_leadership.as_ref().is_some_and(|leadership| leadership.role == role);
+        let members = if has_role && !self.closing { self.notified_members.as_ref() } else { None };
+        let own = self.shared.id();
+        members.into_iter().flat_map(|members| &members.voters).filter(move |(id, _)| *id != own)
+    }
+
+    fn beacon_receivers(&self) -> Vec<Member> {
+        let shared = &self.shared;
+        // An earlier release counts a beacon as a malformed call, and a member that stops may return as one.
+        let reads_beacons =
+            |id| shared.reported_version(id) > Some(ROSTER_VERSION) && !shared.is_stopping(id);
+        self.other_voters_as(Role::Leader)
+            .filter(|(id, member)| !member.is_record() && reads_beacons(*id))
+            .map(|(_, member)| shared.moved.find(member.clone()))
+            .collect()
+    }
+
+    fn followed_leader(&self) -> Option<Member> {
+        let leader = self.notified_leadership.as_ref()?.leader?;
+        self.other_voters_as(Role::Follower).find(|(id, _)| *id == leader).map(|(_, member)| member.clone())
+    }
+
+    fn check_silence(&mut self, ctx: &mut Context<Self>) {
+        let followed = self.followed_leader();
+        let Some(SilenceWatch { detector, leader: observed }) = &mut self.silence else { return };
+        let Some(leader) = observed.clone() else { return };
+        let id = MemberId::of(leader.storage);
+        let is_followed = followed.as_ref() == Some(&leader);
+        let check = self
+            .shared
+            .transport
+            .silence(leader.storage)
+            .map(|silence| detector.check(Instant::now(), silence));
+        // A replaced leader stays under observation for a moment. If it returns, the limit was too short.
+        let Some(check) = check.filter(|check| is_followed || check.may_be_delay) else {
+            detector.pause();
+            *observed = None;
+            self.shared.set_leader_link(LeaderLink::Unobserved);
+            self.metrics.silence_limit.set(0.0);
+            return;
+        };
+        self.metrics.silence_limit.set(check.limit.as_secs_f64());
+        let link = if check.is_silent { LeaderLink::Silent(id) } else { LeaderLink::Live(id) };
+        let has_changed = self.shared.set_leader_link(link);
+        if has_changed && check.is_silent && is_followed {
+            info!(leader = leader.name, limit = ?check.limit, "no data from the leader: supporting an early election");
+            self.metrics.leader_silences.inc();
+            self.begin_succession(id, Loss::Silent, ctx);
+        }
+        ctx.run_later(check.next_in, Self::check_silence);
+    }
+}
