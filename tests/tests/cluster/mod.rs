@@ -48,6 +48,7 @@ mod rules;
 mod settings;
 mod shared_queue;
 mod sick;
+mod silence;
 mod snapshots;
 mod stale_majority;
 mod status;

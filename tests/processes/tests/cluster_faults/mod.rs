@@ -12,6 +12,7 @@ mod namespaces;
 mod networks;
 mod planned_restarts;
 mod recovery;
+mod silence;
 mod status;
 mod status_latency;
 
