@@ -91,9 +91,11 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// Returns an error if `to` exists or cannot be written. The store is not marked as failed.
+    /// Returns an error if `to` exists or cannot be written, which does not mark the store as failed. Also fails if
+    /// the store does.
     pub fn checkpoint(&self, to: &Path) -> Result<(), StoreError> {
-        self.trouble().map_or_else(|| write_checkpoint(&*self.inner.backend, to), Err)
+        self.inner.flush_held()?;
+        write_checkpoint(&*self.inner.backend, to)
     }
 
     /// Like [`Store::checkpoint`], for the closed store in `from`. This does not count as a boot.
@@ -192,6 +194,8 @@ impl Store {
         signatures: Vec<HeaderSignature>,
     ) -> Result<(), StoreError> {
         let (inner, reader) = (&*self.inner, self.reader());
+        // Otherwise closing would write held additions over the converted state.
+        inner.flush_held()?;
         let mut batch = Batch::default();
         for key in CLUSTER_RECORDS {
             batch.delete(Family::Meta, *key);

@@ -8,6 +8,7 @@ mod cluster;
 mod common;
 mod crash;
 mod headers;
+mod held;
 mod log;
 mod opening;
 mod openraft_suite;
