@@ -35,3 +35,54 @@ impl Acks {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use baton_messages::command::SHARED_VERSION;
+    use baton_storage::Store;
+    use baton_storage::memory::Keep;
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::history::Tuning;
+    use crate::{Cluster, ClusterPlan, cluster_run};
+
+    /// Returns whether a member would find the transaction after a power loss, among the accepted ones or in a block.
+    fn is_on_disk(cluster: &Cluster, index: usize, tx: &Tx) -> bool {
+        let machine = cluster.machine(index);
+        let disk = machine.disk.after_crash(Keep::None);
+        let store = Store::in_memory_knowing(&disk, machine.options(), u8::MAX).unwrap();
+        let mut mined = TxIndex::default();
+        mined.extend(&store.reader());
+        mined.heights.contains_key(&tx.hash())
+            || store.accepted().unwrap().txs.iter().any(|(_, held)| held == tx)
+    }
+
+    /// Only the leader has applied the entry at that moment, so the checks must have seen it before the crash.
+    #[test]
+    fn a_crash_right_after_an_acknowledgement_keeps_p3() {
+        cluster_run(1, |seed| {
+            let tuning = Tuning { quorum_nodes: Tuning::ALL_NODES, ..Tuning::default() };
+            let mut cluster = Cluster::start_with(3, seed, ClusterPlan { tuning, ..ClusterPlan::default() });
+            cluster.reach_everywhere(3);
+            cluster.until("the shared queue", |cluster| {
+                cluster.up().all(|index| cluster.reader(index).command_version() >= SHARED_VERSION)
+            });
+            for round in 0..5 {
+                cluster.pass(Duration::from_millis(2_000 + 7 * round));
+                let leader = cluster.wait_for_leader();
+                let tx = Tx(Bytes::from(format!("round{round}=1")));
+                let accepted = cluster.post_tracked(leader, tx.clone(), None, None);
+                cluster.until("the acknowledgement", |_| *accepted.borrow() == Some(true));
+                let disks = (0..3).filter(|index| is_on_disk(&cluster, *index, &tx)).count();
+                assert!(disks >= 2, "{disks} disks hold the transaction of round {round}");
+                cluster.crash(leader, Keep::None);
+                cluster.pass(Duration::from_secs(1));
+                cluster.restart(leader);
+            }
+            cluster.come_to_rest();
+        });
+    }
+}
