@@ -1,5 +1,6 @@
 //! The RocksDB backend. All column families share one write-ahead log, which is never disabled (P4).
 
+mod sizes;
 mod synced;
 
 use std::collections::BTreeSet;

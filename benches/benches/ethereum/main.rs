@@ -6,6 +6,7 @@
 #![allow(clippy::disallowed_methods, reason = "a client of real processes, outside of the simulation")]
 
 mod accounts;
+mod bandwidth;
 #[allow(dead_code, reason = "only `peers` uses the key-value app")]
 #[path = "../peers/client.rs"]
 mod client;
@@ -30,6 +31,7 @@ mod single;
 mod site;
 #[path = "../../../tests/src/process/stacks.rs"]
 mod stacks;
+mod stored;
 mod stores;
 mod table;
 mod threads;
@@ -48,10 +50,12 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 type Part = fn(&Options, &Genesis);
 
-const PARTS: [(&str, Part); 11] = [
+const PARTS: &[(&str, Part)] = &[
     ("workloads", workloads::print),
     ("single", single::print_saturated),
     ("paced", single::print_paced),
+    ("stored", stored::print),
+    ("bandwidth", bandwidth::print),
     ("hour", hour::print),
     ("overload", overload::print),
     ("latency", latency::print),
@@ -63,7 +67,7 @@ const PARTS: [(&str, Part); 11] = [
 ];
 
 fn run() -> Result<(), String> {
-    let parts = options::choices("PARTS", "workloads single paced overload latency idle", &PARTS)?;
+    let parts = options::choices("PARTS", "workloads single paced overload latency idle", PARTS)?;
     let options = Options::read()?;
     let genesis = Genesis::deploy(&options.uniswap);
     for part in parts {

@@ -154,7 +154,7 @@ impl Site<'_> {
         Network::new((0..self.nodes()).map(start).collect(), Some(server), self.log())
     }
 
-    fn start_geth(&self, flags: &str) -> Network {
+    pub fn start_geth(&self, flags: &str) -> Network {
         let eth = free_address();
         let (host, port) = eth.split_once(':').expect("an address has a port");
         let process = self.spawn(&format!(

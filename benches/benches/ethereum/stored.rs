@@ -1,0 +1,104 @@
+//! Measures the disk space of a transaction on one node, after a full compaction.
+
+use std::path::Path;
+use std::{fs, io};
+
+use baton_benches::place;
+use baton_storage::Family;
+use baton_storage::rocks::Rocks;
+
+use crate::genesis::Genesis;
+use crate::load;
+use crate::network::BLOCKS_OF_100_MS;
+use crate::options::{Kind, Options};
+use crate::process::until;
+use crate::site::Site;
+use crate::table::Table;
+use crate::txs::{self, ALL_SENDERS, SENDERS, Workload};
+
+/// Number of recent blocks whose state geth keeps in memory, and in a journal while it is stopped.
+const GETH_UNWRITTEN_BLOCKS: usize = 128;
+
+pub fn print(options: &Options, genesis: &Genesis) {
+    let mut table = Table::default();
+    for workload in &options.workloads {
+        let senders = workload.sign(genesis, options.txs_per_sender);
+        for system in (0..options.rounds).flat_map(|_| &options.systems) {
+            let directory = place::directory();
+            let site = Site { options, system, directory: directory.path() };
+            site.init(&genesis.file(), BLOCKS_OF_100_MS);
+            let network = site.start("");
+            let run = load::run(&network, &senders, options.window, options.connections);
+            workload.check(genesis, &mut network.client(0), &senders);
+            network.await_da();
+            network.stop();
+            let bytes = if system.kind == Kind::Geth {
+                write_geth_state(&site, genesis, *workload);
+                geth_bytes(&site)
+            } else {
+                baton_bytes(&site)
+            };
+            let name = workload.name();
+            table.add(&format!("{name}: bytes"), &system.name, bytes as f64 / run.txs);
+            let blocks = run.blocks.count() as f64;
+            table.add(&format!("{name}: transactions per block"), &system.name, run.txs / blocks);
+        }
+    }
+    table.with_ratios(&options.comparisons()).print("Stored per transaction on one node, after compaction");
+}
+
+/// Returns the size of a store without Raft's log, which keeps a bounded number of entries.
+fn baton_bytes(site: &Site<'_>) -> u64 {
+    let path = site.home(0).join("data/baton");
+    assert!(Rocks::exists(&path), "{} holds no store", path.display());
+    let rocks = Rocks::open(&path).expect("the node has stopped");
+    let mut total = 0;
+    for family in Family::ALL {
+        let bytes = rocks.compacted_bytes(family).expect("the disk has room");
+        eprintln!("    {}: {bytes} bytes", family.name());
+        if family != Family::Log {
+            total += bytes;
+        }
+    }
+    total
+}
+
+/// Moves the workload's state into geth's database: runs geth without a write buffer, and adds small blocks.
+fn write_geth_state(site: &Site<'_>, genesis: &Genesis, workload: Workload) {
+    let unused = (workload as usize + 1) * SENDERS % ALL_SENDERS;
+    let to_self = |sender: usize, _| txs::transfer(genesis.senders[sender].1);
+    let senders = txs::sign(genesis, unused..unused + 1, GETH_UNWRITTEN_BLOCKS, to_self);
+    let network = site.start_geth("--dev.period 0 --cache.gc 0 --verbosity 2");
+    let mut rpc = network.client(0);
+    for nonce in 0..GETH_UNWRITTEN_BLOCKS {
+        until("geth's pool", || rpc.submit(&senders[0].requests, &[nonce]).is_empty());
+        until("geth's block", || txs::nonces(&mut rpc, &senders)[0] > nonce);
+    }
+    network.stop();
+}
+
+/// Returns the size of geth's table files, and of its flat files with old blocks and states.
+fn geth_bytes(site: &Site<'_>) -> u64 {
+    site.run("db compact --datadir ./node0");
+    let data = site.home(0).join("geth");
+    let size = |directory, suffix| file_bytes(&data.join(directory), suffix).expect("geth has stopped");
+    let tables = size("chaindata", ".sst");
+    let ancient = size("chaindata/ancient", "");
+    eprintln!("    tables: {tables}, ancient: {ancient}, journal: {} bytes", size("triedb", ""));
+    tables + ancient
+}
+
+/// Adds up the files below `directory` whose names end with `suffix`.
+fn file_bytes(directory: &Path, suffix: &str) -> io::Result<u64> {
+    let mut bytes = 0;
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        let metadata = entry.metadata()?;
+        if metadata.is_dir() {
+            bytes += file_bytes(&entry.path(), suffix)?;
+        } else if entry.file_name().to_string_lossy().ends_with(suffix) {
+            bytes += metadata.len();
+        }
+    }
+    Ok(bytes)
+}
