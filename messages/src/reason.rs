@@ -108,7 +108,7 @@ macro_rules! table {
     (@fallback $kind:ident) => { Some(Kind::$kind) };
 }
 
-// A fallback must be a kind of release fef9ebf8, which are those that are their own fallback.
+// A fallback must be a kind of version 0.2.0, which are those that are their own fallback.
 table! {
     Raft "raft" as Raft, [Stops Produces Votes Serves], Own, ByItself, "Raft is restarting";
     Engine "engine" as Engine, [Stops Produces Serves], Own, OnRepair, "The engine fails or does not reply";

@@ -15,7 +15,7 @@ pub const CAUGHT_UP_DA_LAG: u64 = 3;
 /// its disk was rolled back.
 pub const NOT_A_VOTER: &str = "this node has no vote in the cluster";
 
-/// Begins the text of [`Kind::Majority`]. Release fef9ebf8 recognises that reason by these words.
+/// Begins the text of [`Kind::Majority`]. Version 0.2.0 recognises that reason by these words.
 #[doc(hidden)]
 pub const NEEDS_LEADER: &str = "if the leader fails, ";
 

@@ -1,6 +1,6 @@
 //! Carries reasons between members whose releases know different kinds.
 //!
-//! A status report whose kinds are all as old as fef9ebf8 has that release's form. Any other is a [`TypedStatus`]. A
+//! A status report whose kinds are all as old as version 0.2.0 has that release's form. Any other is a [`TypedStatus`]. A
 //! member that denies it gets the old form, with each reason's fallback.
 
 use baton_messages::cluster::{Condition, DiskSpace};
@@ -52,7 +52,7 @@ pub(crate) fn needs_types(condition: &Condition) -> bool {
     condition.kinds().any(|kind| kind.row().fallback != Some(kind))
 }
 
-/// Converts a report for fef9ebf8, which takes every reason for an obstacle and must therefore get no warning.
+/// Converts a report for version 0.2.0, which takes every reason for an obstacle and must therefore get no warning.
 pub(crate) fn to_old_form(condition: Condition) -> Condition {
     let old = |reason: &String| {
         let Reason { kind, text, .. } = Reason::decode(reason);
@@ -61,7 +61,7 @@ pub(crate) fn to_old_form(condition: Condition) -> Condition {
     Condition { reasons: condition.reasons.iter().filter_map(old).collect(), ..condition }
 }
 
-/// Recovers the one kind that fef9ebf8 expresses in the text of a reason.
+/// Recovers the one kind that version 0.2.0 expresses in the text of a reason.
 pub(crate) fn from_old_form(mut condition: Condition) -> Condition {
     for reason in &mut condition.reasons {
         let Reason { kind, text, .. } = Reason::decode(reason);
