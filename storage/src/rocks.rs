@@ -1,5 +1,6 @@
 //! The RocksDB backend. All column families share one write-ahead log, which is never disabled (P4).
 
+mod reclaim;
 mod sizes;
 mod synced;
 
@@ -22,6 +23,7 @@ use rocksdb::{
     ReadOptions, Snapshot, SstFileWriter, WriteBatch, WriteOptions,
 };
 
+use self::reclaim::Reclaimer;
 use self::synced::SyncCounter;
 use crate::backend::{
     Backend, Batch, Direction, Family, Operation, ReadMeta, ReadView, StoreError, View, Visit,
@@ -84,26 +86,26 @@ impl Rocks {
         let mut create = options();
         create.create_if_missing(true);
         let (db, access) = open(path, &create)?;
-        Ok(Self::of(db, path, access))
+        Self::of(db, path, access)
     }
 
     /// Opens an existing database without its lock, and changes no file.
     pub(crate) fn open_read_only(path: &Path) -> Result<Self, StoreError> {
         synced::verify(path)?;
         let db = DB::open_cf_descriptors_read_only(&options(), path, families(), false);
-        Ok(Self::of(db.map_err(|error| store_error(&error))?, path, Access::ReadOnly))
+        Self::of(db.map_err(|error| store_error(&error))?, path, Access::ReadOnly)
     }
 
-    fn of(db: DB, path: &Path, access: Access) -> Self {
+    fn of(db: DB, path: &Path, access: Access) -> Result<Self, StoreError> {
         let (user, users) = mpsc::channel();
-        Self {
-            db: RwLock::new(Some(InUse { db: Arc::new(db), access, user })),
+        Ok(Self {
+            db: RwLock::new(Some(InUse::new(db, access, user)?)),
             lifecycle_lock: Mutex::new(users),
             incoming_lock: Mutex::default(),
             closed: AtomicBool::default(),
             path: path.to_owned(),
             generation: AtomicU64::default(),
-        }
+        })
     }
 
     /// Returns `true` if the directory holds a fully created database.
@@ -169,9 +171,10 @@ impl Rocks {
     /// return.
     fn close_db(&self, users: &Receiver<()>) {
         let before = self.db.write().unwrap_or_else(PoisonError::into_inner).take();
-        if let Some(InUse { db, user, .. }) = before {
+        if let Some(InUse { db, reclaimer, user, .. }) = before {
             drop(user);
             users.recv().expect_err("nothing is sent");
+            drop(reclaimer);
             db.cancel_all_background_work(true);
         }
     }
@@ -183,7 +186,20 @@ struct InUse {
     // This field is dropped first, so `close_db` holds the last reference once the channel has disconnected.
     db: Arc<DB>,
     access: Access,
+    /// `None` if the database is read-only.
+    reclaimer: Option<Arc<Reclaimer>>,
     user: Sender<()>,
+}
+
+impl InUse {
+    fn new(db: DB, access: Access, user: Sender<()>) -> Result<Self, StoreError> {
+        let db = Arc::new(db);
+        let reclaimer =
+            matches!(access, Access::ReadWrite(_)).then(|| Reclaimer::start(db.clone())).transpose();
+        let reclaimer =
+            reclaimer.map_err(|error| StoreError::Io(format!("cannot start a thread: {error}")))?;
+        Ok(Self { db, access, reclaimer: reclaimer.map(Arc::new), user })
+    }
 }
 
 impl Deref for InUse {
@@ -234,7 +250,9 @@ fn options() -> Options {
     options.set_max_total_wal_size(128 * MIB as u64);
     options.set_db_write_buffer_size(48 * MIB);
     options.set_max_open_files(512);
-    options.set_max_background_jobs(2);
+    // One flush and one compaction. RocksDB starts a second compaction when it falls behind, as during a long one of
+    // `reclaim`.
+    options.set_max_background_jobs(3);
     options.set_keep_log_file_num(4);
     options.set_max_log_file_size(4 * MIB);
     options
@@ -265,7 +283,9 @@ fn family_options(family: Family, cache: &Cache) -> Options {
             options.set_enable_blob_files(true);
             options.set_min_blob_size(MIN_BLOB_BYTES);
             options.set_blob_compression_type(DBCompressionType::Lz4);
-            options.set_enable_blob_gc(true);
+            // Bodies are deleted in the order of their writing, so whole files become free. Garbage collection would
+            // copy the oldest live ones, which are the next to go.
+            options.set_enable_blob_gc(false);
         }
         Family::KvState | Family::KvTree => {
             options.set_write_buffer_size(16 * MIB);
@@ -371,17 +391,27 @@ impl Backend for Rocks {
         let mut write = WriteBatch::with_capacity_bytes(batch.operations.iter().map(bytes_of).sum());
         let mut handles = [None; Family::ALL.len()];
         let mut handle = |family| *handles[family as usize].get_or_insert_with(|| family_handle(&db, family));
+        let mut deleted = vec![];
         for operation in batch.operations {
             match operation {
                 Operation::Put(family, key, value) => write.put_cf(handle(family), key, value),
                 Operation::Delete(family, key) => write.delete_cf(handle(family), key),
-                Operation::DeleteRange(family, from, to) => write.delete_range_cf(handle(family), from, to),
+                Operation::DeleteRange(family, from, to) => {
+                    write.delete_range_cf(handle(family), &from, &to);
+                    deleted.push((family, from, to));
+                }
             }
         }
         let mut options = WriteOptions::default();
         options.set_sync(false);
         options.disable_wal(false);
-        db.write_opt(write, &options).map_err(|error| store_error(&error))
+        db.write_opt(write, &options).map_err(|error| store_error(&error))?;
+        if let Some(reclaimer) = &db.reclaimer {
+            for (family, from, to) in deleted {
+                reclaimer.record_deleted(family, &from, to);
+            }
+        }
+        Ok(())
     }
 
     /// Adds the value as a table file. In the write-ahead log, it would hold up Raft's appends for seconds.
@@ -447,9 +477,10 @@ impl Backend for Rocks {
         }
         let (opened, access) = open(&self.path, &options())?;
         is_ours(&|key| get(&opened, Family::Meta, key))?;
-        let mut db = self.db.write().unwrap_or_else(PoisonError::into_inner);
         let (user, next_users) = mpsc::channel();
-        *db = Some(InUse { db: Arc::new(opened), access, user });
+        let opened = InUse::new(opened, access, user)?;
+        let mut db = self.db.write().unwrap_or_else(PoisonError::into_inner);
+        *db = Some(opened);
         *users = next_users;
         self.generation.fetch_add(1, Ordering::Relaxed);
         Ok(())

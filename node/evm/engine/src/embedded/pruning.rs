@@ -56,6 +56,12 @@ impl Evm {
             Ok(())
         };
         add(&mut head)?;
+        // The store returns the space of a deleted range, however few keys it has. Many ranges would slow reads down.
+        if last / BLOCKS_PER_BATCH > (first - 1) / BLOCKS_PER_BATCH {
+            for key in [Key::Block, Key::Receipts] {
+                batch.delete_range(Family::KvState, key(first).bytes(), key(last + 1).bytes());
+            }
+        }
         batch.put(Family::KvMeta, FIRST_BLOCK, Bytes::copy_from_slice(&(last + 1).to_be_bytes()));
         self.commit(batch, head, None)
     }
