@@ -184,6 +184,8 @@ pub struct Rollback {
 }
 
 /// Discard the data that is needed only to roll back below a given height.
+///
+/// The engine actor may reply first, and delete a long history in the background.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<(), EngineError>")]
 pub struct Prune {

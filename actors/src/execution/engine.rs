@@ -39,6 +39,7 @@ mod health;
 mod hints;
 mod history;
 mod importing;
+mod pruning;
 mod result_cache;
 #[cfg(test)]
 mod tests;
@@ -121,6 +122,8 @@ pub struct Engine {
     completing: Option<Height>,
     /// The snapshot import in progress, if any.
     importing: Importing,
+    /// `Some` while the history is being pruned.
+    pruning: Option<pruning::Pruning>,
     /// Set by `Shutdown`. The node closes the store next.
     is_stopped: bool,
 }
@@ -204,6 +207,7 @@ impl Engine {
             snapshots: None,
             completing: None,
             importing: Importing::default(),
+            pruning: None,
             is_stopped: false,
         }
     }

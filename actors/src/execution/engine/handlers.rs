@@ -3,7 +3,7 @@
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, ExecutionInfo, FilterStatus, FilterTxs, GetExecutionInfo,
-    GetNextProposer, GetPosition, InitChain, PendingTxs, Prune, Rollback, SetFinal,
+    GetNextProposer, GetPosition, InitChain, PendingTxs, Rollback, SetFinal,
 };
 use baton_messages::sequencer::{Receipt, SubmitError, SubmitTxs};
 use baton_messages::supervisor::Shutdown;
@@ -173,18 +173,6 @@ impl Handler<Rollback> for Engine {
             (engine, answer)
         };
         self.queue_call(ctx, "rollback", no_lookup, call, |this, _, answer| this.end_rollback(answer))
-    }
-}
-
-impl Handler<Prune> for Engine {
-    type Result = ResponseFuture<Answer<()>>;
-
-    fn handle(&mut self, message: Prune, ctx: &mut Self::Context) -> Self::Result {
-        let call = move |mut engine: Box<dyn Execution>| async move {
-            let answer = engine.prune(message.height).await;
-            (engine, answer)
-        };
-        self.queue_call(ctx, "prune", no_lookup, call, unchanged)
     }
 }
 
