@@ -160,6 +160,8 @@ pub struct Remote {
     config: Config,
     driver: Driver,
     records: Records,
+    /// Whether the records of pruned blocks are deleted.
+    prunes_records: bool,
     senders: Senders,
     pool: PoolLink,
     head: Arc<watch::Sender<u64>>,

@@ -218,6 +218,7 @@ impl App for EngineApi {
             (address, serve(&config, rpc, submissions, metrics.clone(), shared.clone(), queued.clone()))
         });
         let engine = Remote::new(config, Arc::clone(store), shared).map_err(ExitError::retry_later)?;
+        let engine = engine.with_record_pruning(settings.value(table::NODE_PRUNE_HEADERS));
         let opened = pool::add(Opened::engine(engine), pool, ledger, metrics);
         Ok(Opened { server, agreement, rules, rising_seconds, has_pool: true, shares_builds: true, ..opened })
     }

@@ -95,6 +95,7 @@ impl App for GrpcEngine {
 
     fn open_with_reader(&self, site: &Site<'_>, reader: Option<Reader>) -> Result<Opened, ExitError> {
         let mut engine = Remote::new(config(site.settings, site.genesis)?, Arc::clone(&site.store));
+        engine.prunes_records = site.settings.value(table::NODE_PRUNE_HEADERS);
         if let Some(reader) = reader {
             engine.blocks = Box::new(move |height| reader.block(height));
         }

@@ -47,6 +47,7 @@ impl Remote {
             config,
             driver,
             records,
+            prunes_records: false,
             senders,
             pool,
             head,
@@ -56,6 +57,13 @@ impl Remote {
             rotations: Default::default(),
             activity: Activity::default(),
         })
+    }
+
+    /// Sets whether the records of pruned blocks are deleted. By default they stay, to verify an engine that was
+    /// restored from a backup of any age.
+    #[must_use]
+    pub fn with_record_pruning(self, prunes_records: bool) -> Self {
+        Self { prunes_records, ..self }
     }
 
     pub(super) fn head(&self) -> Result<Head, EngineError> {
@@ -258,6 +266,10 @@ impl Execution for Remote {
         if height.0 > position.number() {
             return Err(EngineError::NotNext { asked: height, at: Height(position.number()) });
         }
+        let oldest = Height(self.records.oldest()?);
+        if height < oldest {
+            return Err(EngineError::CannotRollBack { asked: height, oldest });
+        }
         let hash = self.hash_of(&head, height.0)?;
         let finalized = self.finalized(&head, height.0)?;
         if position.latest.hash != hash && !self.config.follows {
@@ -279,9 +291,10 @@ impl Execution for Remote {
         Ok(Self::position_of(&head, &self.locate(&head).await?))
     }
 
-    async fn prune(&mut self, _: Height) -> Result<(), EngineError> {
-        // Keep all records. The client may be restored from a backup of any age, and the engine then needs
-        // the old records to find the client's position.
+    async fn prune(&mut self, height: Height) -> Result<(), EngineError> {
+        if self.prunes_records {
+            self.records.delete_below(height.0)?;
+        }
         Ok(())
     }
 }

@@ -71,8 +71,9 @@ impl Remote {
         }
         // The client's chain has diverged from the recorded chain. Find their last common block. A binary
         // search works, because chains that share a block also share all its ancestors.
-        let (mut common, mut other) = (0, top);
-        while other - common > 1 {
+        let oldest = self.records.oldest()?;
+        let (mut common, mut other) = (oldest, top);
+        while other > common + 1 {
             let middle = u64::midpoint(common, other);
             match self.common(head, middle, &latest).await? {
                 Some(_) => common = middle,
@@ -80,6 +81,12 @@ impl Remote {
             }
         }
         let Some((at, record)) = self.common(head, common, &latest).await? else {
+            if oldest > 0 {
+                return Err(unavailable(format!(
+                    "the engine lacks block {oldest}, and this node has pruned the blocks up to it: restore the \
+                     engine from a newer copy, such as another member's"
+                )));
+            }
             return Err(unavailable(format!(
                 "the engine's chain does not begin with block {}",
                 head.genesis

@@ -16,6 +16,12 @@ use crate::state::tables;
 /// Key of the engine's position in `Family::KvMeta`.
 const HEAD: &[u8] = b"engine-api";
 
+/// Key in `Family::KvMeta` of the lowest block that has a record, once records were deleted.
+const OLDEST: &[u8] = b"engine-api-oldest";
+
+/// Records are deleted in multiples of this number, because many deleted ranges would slow reads down.
+const DELETION_STEP_BLOCKS: u64 = 256;
+
 /// Key prefix of records.
 const RECORD: u8 = b'e';
 
@@ -81,6 +87,25 @@ impl Records {
         bytes.map(|bytes| tables::decode("the record of a block", &bytes)).transpose()
     }
 
+    /// Returns the lowest block at which the client can be located.
+    pub(super) fn oldest(&self) -> Result<u64, StoreError> {
+        self.0.get(Family::KvMeta, OLDEST)?.map_or(Ok(0), |bytes| tables::decode("the oldest record", &bytes))
+    }
+
+    /// Deletes records below block `number`. That of the last final block stays, because fork choice updates name it.
+    pub(super) fn delete_below(&self, number: u64) -> Result<(), StoreError> {
+        let mut batch = Batch { only_in: Some(self.generation()), ..Batch::default() };
+        let number = number.min(self.head()?.map_or(0, |head| head.finalized));
+        let from = self.oldest()?;
+        let to = number - number % DELETION_STEP_BLOCKS;
+        if to <= from {
+            return Ok(());
+        }
+        batch.delete_range(Family::KvState, key(from), key(to));
+        batch.put(Family::KvMeta, OLDEST, tables::encode(&to));
+        self.0.write(batch)
+    }
+
     /// Returns the store generation, a number that changes whenever the store is reopened. Reopening can lose
     /// recent writes, so values that were read in an earlier generation may no longer be in the store.
     #[must_use]
@@ -125,6 +150,28 @@ mod tests {
             Record { chain: B256::repeat_byte(3), engine: B256::repeat_byte(4), root: B256::repeat_byte(5) };
         records.put(records.generation(), &head, Some(&record)).unwrap();
         assert_eq!((records.head(), records.get(7)), (Ok(Some(head)), Ok(Some(record))));
+    }
+
+    #[test]
+    fn pruning_keeps_the_record_of_the_last_final_block() {
+        let disk = Disk::new();
+        let records = Records::new(Arc::new(disk.attach()));
+        let record = Record { chain: B256::ZERO, engine: B256::ZERO, root: B256::ZERO };
+        for number in 1..=800 {
+            let head = Head {
+                chain_id: String::new(),
+                genesis: B256::ZERO,
+                root: B256::ZERO,
+                number,
+                finalized: number.min(512),
+            };
+            records.put(records.generation(), &head, Some(&record)).unwrap();
+        }
+        for (below, oldest) in [(300, 256), (100, 256), (790, 512)] {
+            records.delete_below(below).unwrap();
+            assert_eq!(records.oldest(), Ok(oldest));
+            assert_eq!((records.get(oldest - 1), records.get(oldest)), (Ok(None), Ok(Some(record))));
+        }
     }
 
     /// The encoding must stay stable, because later versions read existing stores.

@@ -63,6 +63,9 @@ pub(super) struct Session {
 pub struct Remote {
     pub(super) config: Config,
     pub(super) records: Records,
+    /// Whether the records of pruned blocks are deleted. Otherwise they verify an engine that was restored from a
+    /// backup of any age.
+    pub(super) prunes_records: bool,
     pub(super) session: Option<Session>,
     pub(super) blocks: ReadBlock,
     pub(super) activity: Activity,
@@ -109,6 +112,7 @@ impl Remote {
         Self {
             config,
             records: Records::new(store),
+            prunes_records: false,
             session: None,
             blocks: Box::new(|_| Ok(None)),
             activity: Activity::default(),
@@ -456,9 +460,10 @@ impl Execution for Remote {
         self.roll_back_to(height).await
     }
 
-    async fn prune(&mut self, _: Height) -> Result<(), EngineError> {
-        // Keep all records. The engine may be restored from a backup of any age, and the record at that
-        // height is needed to verify its state.
+    async fn prune(&mut self, height: Height) -> Result<(), EngineError> {
+        if self.prunes_records {
+            self.records.delete_below(height)?;
+        }
         Ok(())
     }
 }

@@ -18,6 +18,9 @@ const EXECUTED: u8 = b'g';
 /// Key prefix of a recorded request.
 const SENT: u8 = b's';
 
+/// Records are deleted in multiples of this number, because many deleted ranges would slow reads down.
+const DELETION_STEP_BLOCKS: u64 = 256;
+
 /// The last recorded position of the engine.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Head {
@@ -156,6 +159,18 @@ impl Records {
         self.0.write(batch)
     }
 
+    /// Deletes records of executed blocks below `height`. That of the engine's position stays.
+    pub(super) fn delete_below(&self, height: Height) -> Result<(), StoreError> {
+        let mut batch = Batch { only_in: Some(self.generation()), ..Batch::default() };
+        let height = height.0.min(self.head()?.map_or(0, |head| head.height));
+        let to = Height(height - height % DELETION_STEP_BLOCKS);
+        if self.executed(to.previous())?.is_none() {
+            return Ok(());
+        }
+        batch.delete_range(Family::KvState, executed_key(Height(0)), executed_key(to));
+        self.0.write(batch)
+    }
+
     /// Records a request before it is sent. Only two requests are kept: the last executed request and the one
     /// awaiting a response.
     ///
@@ -208,6 +223,21 @@ mod tests {
         records.put_sent(records.generation(), Height(9), &sent).unwrap();
         assert_eq!(records.sent(at), Ok(None), "two are kept");
         assert!(executed.has_root(&root) && !executed.has_root(&StateRoot::default()));
+    }
+
+    #[test]
+    fn pruning_keeps_the_record_of_the_engines_position() {
+        let disk = Disk::new();
+        let records = Records::new(Arc::new(disk.attach()));
+        let executed = Executed::of(Hash([1; 32]), &StateRoot::default(), None);
+        for height in 1..=512 {
+            records.put(records.generation(), &Head { height, ..Head::default() }, Some(executed)).unwrap();
+        }
+        for (below, oldest) in [(100, 1), (300, 256), (900, 512)] {
+            records.delete_below(Height(below)).unwrap();
+            assert_eq!(records.executed(Height(oldest - 1)), Ok(None));
+            assert_eq!(records.executed(Height(oldest)), Ok(Some(executed)));
+        }
     }
 
     /// Later versions must be able to read the stored records.
