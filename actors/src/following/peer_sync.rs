@@ -29,6 +29,9 @@ use tracing::{debug, info};
 use crate::support::rules::is_empty;
 use crate::support::timer::Timer;
 
+/// After a range of at least this many blocks without a transaction, the next range is expected to need no data.
+const IDLE_RANGE_BLOCKS: usize = 256;
+
 /// Peer sync settings.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -117,6 +120,8 @@ struct Plan {
     tip: Height,
     /// Whether the last range request returned nothing. If so, the next request is for a single block.
     last_range_empty: bool,
+    /// Whether the last range was long, and had no transactions.
+    is_idle: bool,
 }
 
 impl Plan {
@@ -169,8 +174,8 @@ enum Round {
     Heads { highest: Height, seen: Height },
     /// The reply to a range request. `headers` is the number of headers received, and `whole` is the number
     /// of complete blocks at the start of the range. `seen` is the height of the highest header that the
-    /// syncer has received from any source.
-    Received { from: Height, headers: u64, whole: u64, data: u64, wrong: u64, seen: Height },
+    /// syncer has received from any source. `is_idle` marks a long range without transactions.
+    Received { from: Height, headers: u64, whole: u64, data: u64, wrong: u64, seen: Height, is_idle: bool },
 }
 
 #[derive(Debug)]
@@ -200,10 +205,12 @@ impl PeerSync {
         }
         let tip = self.reader.tip().height;
         let first = self.reader.next_height();
+        // A snapshot's block needs its data even if it is empty, for the hash of the previous data.
+        let expects_empty = self.plan.is_idle && self.reader.expected_base().is_none();
         let task = RoundTask { config: self.config.clone(), links: self.links.clone() };
         let round: futures::future::LocalBoxFuture<'static, Result<Round, Error>> =
             match self.plan.next(tip, first, self.config.count, after_pause) {
-                Next::Range(from, count) => Box::pin(task.range(from, count)),
+                Next::Range(from, count) => Box::pin(task.range(from, count, expects_empty)),
                 Next::Head => Box::pin(task.heads()),
                 Next::Nothing => return self.start_pause(ctx),
             };
@@ -226,7 +233,8 @@ impl PeerSync {
                     return self.begin_round(false, ctx);
                 }
             }
-            Ok(Round::Received { from, headers, whole, data, wrong, seen }) => {
+            Ok(Round::Received { from, headers, whole, data, wrong, seen, is_idle }) => {
+                self.plan.is_idle = is_idle;
                 self.metrics.headers.inc_by(headers);
                 self.metrics.data.inc_by(data);
                 self.metrics.wrong.inc_by(wrong);
@@ -295,35 +303,55 @@ impl RoundTask {
         Ok(Round::Heads { highest: highest.unwrap_or_default().max(seen), seen })
     }
 
-    async fn range(self, from: Height, count: u64) -> Result<Round, Error> {
+    async fn fetch_headers(&self, from: Height, count: u64) -> Result<Fetched<P2pSignedHeader>, Error> {
         let within = self.config.reply_within + LONGEST_REPLY;
-        let headers = self.links.headers.send(FetchHeaders { from, count }).timeout(within);
-        let data = async {
-            let data = self.links.data.as_ref()?;
-            Some(data.send(FetchData { from, count }).timeout(within).await)
+        let headers = self.links.headers.send(FetchHeaders { from, count }).timeout(within).await;
+        match headers.map_err(|source| Error::NoReply { callee: "peer-to-peer actor", source })? {
+            Err(FetchError::NotFound { .. }) => Ok(vec![]),
+            headers => Ok(headers?),
+        }
+    }
+
+    async fn fetch_data(&self, request: Option<FetchData>) -> Result<Fetched<P2pData>, Error> {
+        let (Some(link), Some(request)) = (&self.links.data, request) else { return Ok(vec![]) };
+        let data = link.send(request).timeout(self.config.reply_within + LONGEST_REPLY).await;
+        // Continue even if the request failed, because empty blocks need only their header.
+        Ok(data
+            .map_err(|source| Error::NoReply { callee: "peer-to-peer actor", source })?
+            .unwrap_or_default())
+    }
+
+    /// Fetches a range and offers it. If `expects_empty`, the headers decide which data is requested.
+    async fn range(self, from: Height, count: u64, expects_empty: bool) -> Result<Round, Error> {
+        let checked = async {
+            let headers = self.fetch_headers(from, count).await?;
+            self.check(&headers).await.map(|checked| (headers, checked))
         };
-        let (headers, data) = futures::future::join(headers, data).await;
-        let callee = "peer-to-peer actor";
-        let headers = match headers.map_err(|source| Error::NoReply { callee, source })? {
-            Ok(headers) => headers,
-            Err(FetchError::NotFound { .. }) => vec![],
-            Err(error) => return Err(error.into()),
-        };
-        // Continue even if the data request failed, because empty blocks need only their header.
-        let data = data.transpose().map_err(|source| Error::NoReply { callee, source })?;
-        let data = data.and_then(Result::ok).unwrap_or_default();
+        let early = self.fetch_data((!expects_empty).then_some(FetchData { from, count }));
+        let (checked, early) = futures::future::join(checked, early).await;
+        let (headers, (accepted, forged)) = checked?;
+        let needed = needed_data(&headers);
+        let is_idle = needed.is_none() && headers.len() >= IDLE_RANGE_BLOCKS;
+        let data = if expects_empty { self.fetch_data(needed).await? } else { early? };
         let of_headers = headers.len() as u64;
         let of_data = data.len() as u64;
         let whole = if self.links.data.is_some() { count_complete(&headers, &data) } else { of_headers };
         self.hint(&headers, &data);
-        let (headers, forged) = self.check(&headers).await?;
-        let offered = in_order(headers, &data);
+        let offered = in_order(accepted, &data);
         let heights: Vec<Option<Height>> =
             offered.iter().map(|candidate| height_of(&candidate.piece)).collect();
         let (judged, seen) = self.offer(offered).await?;
         let whole = whole.min(count_accepted(from, &heights, &judged));
         let wrong = judged.iter().filter(|judged| is_wrong(judged)).count() as u64;
-        Ok(Round::Received { from, headers: of_headers, whole, data: of_data, wrong: wrong + forged, seen })
+        Ok(Round::Received {
+            from,
+            headers: of_headers,
+            whole,
+            data: of_data,
+            wrong: wrong + forged,
+            seen,
+            is_idle,
+        })
     }
 
     /// Verifies header signatures and reports the senders of invalid headers. Returns the accepted headers
@@ -391,6 +419,15 @@ impl RoundTask {
 
 const fn is_wrong(judged: &PieceStatus) -> bool {
     matches!(judged, PieceStatus::Invalid(_))
+}
+
+/// Returns the request that covers the blocks with transactions, if there are any.
+fn needed_data(headers: &Fetched<P2pSignedHeader>) -> Option<FetchData> {
+    let headers = headers.iter().map(|fetched| &fetched.item.signed.header);
+    let mut heights = headers.filter(|header| !is_empty(&header.data_hash)).map(|header| header.height);
+    let from = heights.next()?;
+    let last = heights.next_back().unwrap_or(from);
+    Some(FetchData { from, count: last.0.saturating_sub(from.0).saturating_add(1) })
 }
 
 /// Counts the complete blocks at the start of `headers`. A block is complete if its data was received or if
@@ -502,6 +539,9 @@ mod tests {
         let headers = vec![header(1, b"x"), header(2, b""), header(3, b"x"), header(4, b"x"), header(5, b"")];
         assert_eq!(count_complete(&headers, &vec![data(1), data(3)]), 3);
         assert_eq!(count_complete(&headers, &vec![data(3)]), 0);
+        let needed =
+            |first: usize| needed_data(&headers[first..].to_vec()).map(|data| (data.from.0, data.count));
+        assert_eq!([0, 1, 3, 4].map(needed), [Some((1, 4)), Some((3, 2)), Some((4, 1)), None]);
         let mut plan = Plan { highest: Height(900), ..Plan::default() };
         assert_eq!(plan.next(Height(0), FIRST, 512, false), Next::Range(Height(1), 512));
         plan.on_range_reply(Height(1), 512, 3);

@@ -10,6 +10,7 @@ use baton_messages::wire::exchange::{
 };
 use baton_ports::p2p::network::MAX_ANSWER;
 use bytes::BytesMut;
+use futures::io::BufWriter;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::StreamProtocol;
 use libp2p::request_response;
@@ -23,7 +24,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 const PARTIAL_AFTER: Duration = Duration::from_secs(4);
 /// Maximum size of a request, in bytes. A request holds only a hash or two numbers.
 const MAX_REQUEST: usize = 1024;
-/// Size of the read buffer, in bytes.
+/// Size of the read and write buffers, in bytes.
 const CHUNK: usize = 64 << 10;
 
 /// The codec for both the header and the data service.
@@ -37,23 +38,24 @@ fn malformed(reason: impl ToString) -> io::Error {
 /// A reader of length-prefixed frames with a size limit.
 struct Frames<'a, T> {
     stream: Moving<'a, T>,
+    chunk: Vec<u8>,
     received: BytesMut,
     limit: usize,
 }
 
 impl<'a, T: AsyncRead + Unpin> Frames<'a, T> {
     fn new(stream: &'a mut T, limit: usize) -> Self {
-        Self { stream: Moving::new(stream, STALL_TIMEOUT), received: BytesMut::new(), limit }
+        let chunk = vec![0; CHUNK.min(limit + 10)];
+        Self { stream: Moving::new(stream, STALL_TIMEOUT), chunk, received: BytesMut::new(), limit }
     }
 
     /// Reads the next message. Returns `None` if the stream ends at a frame boundary.
     async fn next(&mut self) -> io::Result<Option<BytesMut>> {
-        let mut chunk = vec![0; CHUNK.min(self.limit + 10)];
         loop {
             if let Some(message) = self.split()? {
                 return Ok(Some(message));
             }
-            let count = self.stream.read(&mut chunk).await?;
+            let count = self.stream.read(&mut self.chunk).await?;
             if count == 0 {
                 return if self.received.is_empty() {
                     Ok(None)
@@ -61,7 +63,7 @@ impl<'a, T: AsyncRead + Unpin> Frames<'a, T> {
                     Err(io::ErrorKind::UnexpectedEof.into())
                 };
             }
-            self.received.extend_from_slice(&chunk[..count]);
+            self.received.extend_from_slice(&self.chunk[..count]);
         }
     }
 
@@ -156,7 +158,8 @@ impl request_response::Codec for Codec {
         if responses.is_empty() {
             return Err(io::Error::other("the question is not answered"));
         }
-        let mut io = Moving::new(io, STALL_TIMEOUT);
+        // Each write to the stream becomes a packet of its own.
+        let mut io = BufWriter::with_capacity(CHUNK, Moving::new(io, STALL_TIMEOUT));
         for response in responses {
             io.write_all(&response.to_frame()).await?;
         }
