@@ -13,6 +13,8 @@ pub mod journal;
 pub mod log_throttle;
 #[doc(hidden)]
 pub mod patience;
+#[doc(hidden)]
+pub mod progress;
 pub mod record_file;
 pub mod rules;
 pub mod snapshot_plan;

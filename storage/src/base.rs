@@ -185,7 +185,7 @@ impl Writer {
         batch.put(Family::Bodies, body_key(height, hash), encode(block.data()));
         put_signature(&mut batch, height, hash, signature);
         batch.put(Family::Meta, meta::PRUNED_BODIES, number_key(below.0));
-        follow::write(inner.backend.as_ref(), batch, &applied, record)?;
+        follow::write(inner.backend.as_ref(), batch, &applied, Some(record))?;
         let mut chain = self.chain();
         chain.applied = applied;
         chain.pruned = below;

@@ -8,7 +8,7 @@ use std::sync::PoisonError;
 
 use baton_messages::chain::{SignedHeader, Signer};
 use baton_messages::codec::encode;
-use baton_messages::command::{Command, Verdict};
+use baton_messages::command::{BlockEntry, Command, Verdict};
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
 use bytes::Bytes;
 use fail::fail_point;
@@ -138,15 +138,17 @@ pub(crate) fn load(backend: &dyn Backend) -> Result<Option<FollowRecord>, StoreE
     Ok(Some(record))
 }
 
-/// Writes `batch` atomically with the applied state and the follow record.
+/// Writes `batch` atomically with the applied state and, if given, the follow record.
 pub(crate) fn write(
     backend: &dyn Backend,
     mut batch: Batch,
     applied: &Applied,
-    record: &FollowRecord,
+    record: Option<&FollowRecord>,
 ) -> Result<(), StoreError> {
     batch.put(Family::Meta, meta::APPLIED, encode(applied));
-    put(&mut batch, record);
+    if let Some(record) = record {
+        put(&mut batch, record);
+    }
     fail_point!("storage.before_follow");
     backend.write(batch)?;
     fail_point!("storage.after_follow");
@@ -223,7 +225,18 @@ impl Writer {
     ///
     /// Returns an error if the device fails. No command is applied in that case.
     pub fn follow(&self, commands: &[Command], record: &FollowRecord) -> Result<Vec<Verdict>, StoreError> {
-        self.apply_followed(commands, record)
+        self.apply_followed(commands, Some(record))
+    }
+
+    /// Like [`Writer::follow`] for one block, but leaves the follow record unchanged.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails. The block is not stored in that case.
+    #[doc(hidden)]
+    pub fn follow_block(&self, entry: BlockEntry) -> Result<Verdict, StoreError> {
+        let mut verdicts = self.apply_followed(&[Command::Block(entry)], None)?;
+        Ok(verdicts.pop().expect("each command has a verdict"))
     }
 
     /// Durably stores a pair of conflicting headers. Does nothing if the pair is already stored or

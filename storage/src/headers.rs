@@ -78,7 +78,7 @@ impl Writer {
             applied.tip = tip;
             tips.push(tip);
         }
-        follow::write(inner.backend.as_ref(), batch, &applied, record)?;
+        follow::write(inner.backend.as_ref(), batch, &applied, Some(record))?;
         let mut chain = self.chain();
         chain.applied = applied;
         chain.follow = Some(record.clone());

@@ -297,7 +297,7 @@ impl Writer {
     pub(crate) fn apply_followed(
         &self,
         commands: &[Command],
-        record: &FollowRecord,
+        record: Option<&FollowRecord>,
     ) -> Result<Vec<Verdict>, StoreError> {
         let inner = &*self.inner;
         let chain_lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
@@ -320,7 +320,7 @@ impl Writer {
     fn draft_followed(
         &self,
         commands: &[Command],
-        record: &FollowRecord,
+        record: Option<&FollowRecord>,
     ) -> Result<(Vec<Verdict>, Tip), StoreError> {
         let inner = &*self.inner;
         if let Some(trouble) = inner.jobs.trouble() {
@@ -358,7 +358,9 @@ impl Writer {
         follow::write(inner.backend.as_ref(), batch, &applied, record)?;
         let mut chain = self.chain();
         chain.applied = applied;
-        chain.follow = Some(record.clone());
+        if record.is_some() {
+            chain.follow = record.cloned();
+        }
         for block in blocks {
             chain.recent.insert(block);
         }

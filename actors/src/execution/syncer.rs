@@ -53,6 +53,7 @@ use tracing::{debug, error, info, trace, warn};
 
 use crate::support::log_throttle::LogThrottle;
 use crate::support::patience::Patience;
+use crate::support::progress::Progress;
 pub use crate::support::rules;
 use crate::support::timer::Timer;
 
@@ -263,6 +264,8 @@ pub struct Syncer {
     /// Whether the engine's position must be rechecked before the next block.
     recheck: bool,
     busy: bool,
+    /// `Some` while the engine is behind the tip.
+    replay: Option<Progress>,
     /// Whether a reported error is still in effect.
     has_error: bool,
     /// Suppresses repeated log lines for the same error.
@@ -306,6 +309,7 @@ impl Syncer {
             idle: false,
             recheck: false,
             busy: false,
+            replay: None,
             has_error: false,
             throttle: LogThrottle::default(),
             backfill: backfill::State::default(),
@@ -386,6 +390,9 @@ impl Syncer {
         ctx.spawn(step.into_actor(self).map(|outcome, this, ctx| {
             if let Ok((step, proposer)) = &outcome {
                 this.record_next_proposer(step, *proposer);
+                if this.begin_run(step, *proposer, ctx) {
+                    return;
+                }
             }
             this.end_step(outcome.map(|(step, _)| step), ctx);
         }));
@@ -503,10 +510,20 @@ impl Syncer {
         }
     }
 
-    fn log_replay(&self, height: Height) {
+    fn log_replay(&mut self, height: Height) {
         let left = self.reader.tip().height.0.saturating_sub(height.0);
-        if left > 0 && height.0.is_multiple_of(self.config.log_every) {
-            info!(height = height.0, left, "replaying blocks");
+        if left == 0 {
+            self.replay = None;
+            return;
+        }
+        let replay = self.replay.get_or_insert_with(|| Progress::begin(height));
+        if height.0.is_multiple_of(self.config.log_every) {
+            info!(
+                height = height.0,
+                left,
+                seconds_left = replay.seconds_left(height, left),
+                "replaying blocks"
+            );
         }
     }
 

@@ -12,6 +12,7 @@
 //! - `offers` and `gossip` receive pieces, and `validation` checks them.
 //! - `candidates` buffers them. `standby` buffers those that cannot be authenticated yet.
 //! - `storing` stores blocks. On a light node, `headers` stores headers instead.
+//! - `runs` and `runner` store and execute many blocks in one step.
 //! - `cursor` tracks the DA height from which a restarted node reads again. This is needed because a restart
 //!   loses the buffer.
 //! - `inclusion` tracks the stored blocks that are on DA, and `forced` checks them for forced transactions.
@@ -36,6 +37,9 @@ mod offers;
 mod progress;
 mod proofs;
 mod proposer;
+#[doc(hidden)]
+pub mod runner;
+mod runs;
 mod skipped;
 mod standby;
 mod storing;
@@ -146,6 +150,8 @@ pub struct Following {
     last_data: Option<(Height, Bytes)>,
     /// The next block, checked as far as possible while the engine executes its parent.
     prepared: Option<Prepared>,
+    runner: Option<Recipient<runner::ExecuteRun>>,
+    run: Option<runs::Run>,
     /// DA height from which to read again, because pieces at or above it were lost, did not fit, or arrived
     /// too early.
     reread_from: Option<DaHeight>,
@@ -225,6 +231,8 @@ impl Following {
             forked_at,
             last_data: None,
             prepared: None,
+            runner: None,
+            run: None,
             reread_from: None,
             waiting: vec![],
             notified_height: reader.tip().height,
@@ -303,8 +311,9 @@ impl Following {
         self.links.hint.as_ref()
     }
 
+    /// Returns the last stored block, not counting those of a run in progress.
     fn tip(&self) -> Tip {
-        self.store.reader().tip()
+        self.run.as_ref().map_or_else(|| self.store.reader().tip(), |run| run.after)
     }
 
     /// Returns the height just below the next expected block. This is normally the tip.
@@ -313,7 +322,7 @@ impl Following {
     }
 
     fn next_height(&self) -> Height {
-        self.store.reader().next_height()
+        self.run.as_ref().map_or_else(|| self.store.reader().next_height(), |run| run.after.height.next())
     }
 
     /// Clears all buffered state and schedules a DA reread from the stored cursor.
@@ -349,7 +358,8 @@ impl Syncer {
     /// Reopens the store and resumes from the state that survived.
     fn begin_reopen(&mut self, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
-        if std::mem::replace(&mut follow.reopening, true) {
+        // A run still writes. Its end finds the failure again.
+        if follow.run.is_some() || std::mem::replace(&mut follow.reopening, true) {
             return;
         }
         let store = follow.store.clone();

@@ -12,6 +12,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use baton_actors::signing::signer::files;
+use baton_actors::support::progress::Progress;
 use baton_messages::types::{Hash, Height};
 use baton_runtime::backup::{DRILL_MARK, failed};
 use clap::Args;
@@ -313,6 +314,7 @@ impl ScratchNode {
 
     async fn reach(&mut self, goal: Height, watch: &Stopwatch, patience: Duration) -> Result<(), ExitError> {
         let (mut executed, mut advanced, mut reported) = (0, Instant::now(), Instant::now());
+        let mut progress = Progress::begin(Height(0));
         while executed < goal.0 {
             sleep(POLL_INTERVAL).await;
             watch.save()?;
@@ -327,7 +329,11 @@ impl ScratchNode {
                 )));
             }
             if reported.elapsed() > REPORT_INTERVAL {
-                note(&format!("executed block {executed} of {goal}"));
+                let left = progress.seconds_left(Height(executed), goal.0.saturating_sub(executed));
+                let left = left.map(|seconds| format!(", about {seconds} s left")).unwrap_or_default();
+                note(&format!("executed block {executed} of {goal}{left}"));
+                // Only the last interval counts, because a snapshot skips blocks.
+                progress = Progress::begin(Height(executed));
                 reported = Instant::now();
             }
         }

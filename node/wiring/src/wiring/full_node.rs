@@ -107,6 +107,7 @@ impl Following {
         let (cursor, strict_from) = (following.cursor(), following.strict_from());
         let engine = self.start_engine(&builder, &actors);
         following = following.with_next_proposer(engine.actor.as_ref().map(port));
+        following = following.with_runner(engine.start_runner().as_ref().map(port));
         following = following.reporting_gaps(port(&actors.observer)).with_archive(actors.archive.is_some());
         let reader = builder.store.reader();
         let mut left_out = None;
@@ -192,7 +193,7 @@ impl Following {
     fn start_engine(&mut self, builder: &Builder, actors: &Actors) -> StartedEngine {
         let pool = self.pool.take().map(|pool| pool.start_alone(builder.threads).executed);
         let links = engine::Links {
-            executed: std::iter::once(port(&actors.observer)).chain(pool).collect(),
+            executed: pool.into_iter().collect(),
             health: port(&actors.observer),
             // A hint is a block that the leader's engine has just built. A full node receives each block long
             // after it was built, so it has no use for hints.

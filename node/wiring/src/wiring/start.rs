@@ -4,10 +4,11 @@
 use std::rc::Rc;
 
 use actix::{Actor, Addr, Context, Recipient};
-use actix_rt::Arbiter;
+use actix_rt::{Arbiter, ArbiterHandle};
 use baton_actors::availability::da::{self, Da, DaLayer};
 use baton_actors::execution::engine::{self, Activity, Engine, Execution, SnapshotPlan};
 use baton_actors::execution::slow_block_monitor::SlowBlockMonitor;
+use baton_actors::execution::syncer::follow::runner::Runner;
 use baton_actors::execution::syncer::{self, pruning, snapshots};
 use baton_actors::following::p2p::{self, P2p};
 use baton_actors::retention::history::{self, History};
@@ -58,7 +59,8 @@ impl Builder {
         let patience =
             Patience::new(port(&SlowBlockMonitor::new(activity.clone(), self.worked.clone()).start()));
         let (own_patience, timed) = (patience.clone(), self.timed.clone());
-        let engine = start_blocking(self.threads, move || {
+        let thread = new_thread(self.threads);
+        let engine = start_on(thread.as_ref(), move || {
             let mut execution = execution();
             execution.report_activity(activity);
             let engine =
@@ -72,6 +74,7 @@ impl Builder {
             ports: EnginePorts::of(&engine),
             state: StatePorts::of(&engine),
             actor: Some(engine),
+            thread,
             patience,
         }
     }
@@ -137,6 +140,8 @@ impl Builder {
 
 /// Handles to the engine actor or its substitute.
 pub(super) struct StartedEngine {
+    /// The engine actor's thread, if it has its own.
+    thread: Option<ArbiterHandle>,
     pub(super) ports: EnginePorts,
     pub(super) state: StatePorts,
     /// The built-in engine actor; `None` if the node has no engine or a test replaces it.
@@ -145,9 +150,19 @@ pub(super) struct StartedEngine {
 }
 
 impl StartedEngine {
+    /// Starts the runner of a full node's syncer on the engine's thread.
+    pub(super) fn start_runner(&self) -> Option<Addr<Runner>> {
+        let engine = self.actor.clone()?;
+        let make = move || Runner::new(port(&engine), port(&engine));
+        Some(match &self.thread {
+            Some(thread) => Runner::start_in_arbiter(thread, |_| make()),
+            None => make().start(),
+        })
+    }
+
     /// Wraps the ports of an actor that runs instead of the engine actor.
     pub(super) fn substitute(ports: EnginePorts) -> Self {
-        Self { ports, state: StatePorts::default(), actor: None, patience: Patience::default() }
+        Self { ports, state: StatePorts::default(), actor: None, thread: None, patience: Patience::default() }
     }
 
     /// Returns the history actor's links to the built-in engine actor.
@@ -193,13 +208,28 @@ pub(super) fn start_blocking<A>(threads: Threads, make: impl FnOnce() -> A + Sen
 where
     A: Actor<Context = Context<A>>,
 {
+    start_on(new_thread(threads).as_ref(), make)
+}
+
+fn new_thread(threads: Threads) -> Option<ArbiterHandle> {
     match threads {
-        Threads::Dedicated => A::start_in_arbiter(&Arbiter::new().handle(), |ctx| {
+        Threads::Dedicated => Some(Arbiter::new().handle()),
+        Threads::Shared => None,
+    }
+}
+
+/// Starts the first actor of a thread, or an actor on the current thread.
+fn start_on<A>(thread: Option<&ArbiterHandle>, make: impl FnOnce() -> A + Send + 'static) -> Addr<A>
+where
+    A: Actor<Context = Context<A>>,
+{
+    match thread {
+        Some(thread) => A::start_in_arbiter(thread, |ctx| {
             name_thread::<A>();
             ctx.set_mailbox_capacity(MAILBOX);
             make()
         }),
-        Threads::Shared => make().start(),
+        None => make().start(),
     }
 }
 

@@ -175,6 +175,12 @@ impl Candidates {
         Some((header.signed.clone(), header.hash, header.from.clone()))
     }
 
+    /// Returns the DA heights at which the buffered header and data of a block were seen.
+    pub(super) fn da_heights(&self, height: Height) -> (Option<DaHeight>, Option<DaHeight>) {
+        let header = self.headers.get(&height).and_then(|header| header.da);
+        (header, self.data.get(&height).into_iter().flatten().find_map(|data| data.da))
+    }
+
     /// Returns the number of buffered pieces.
     #[must_use]
     pub fn len(&self) -> usize {

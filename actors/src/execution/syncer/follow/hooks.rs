@@ -5,7 +5,7 @@
 //! | at startup | `start_progress_timer` |
 //! | before a step | `store_before_step`, or `store_headers` (in `headers`) without an engine |
 //! | during a step | `with_proposer_lookup`, `begin_preparing` (in `storing`) |
-//! | after a step | `record_next_proposer`, `release_offers` (in `offers`) |
+//! | after a step | `record_next_proposer`, `begin_run` (in `runs`), `release_offers` (in `offers`) |
 //! | after a snapshot import | `relocate_after_import` |
 //! | before pruning | `cap_pruning_for_forced_check` |
 //!

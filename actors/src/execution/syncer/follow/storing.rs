@@ -29,12 +29,12 @@ const FINALITY_BATCH: u64 = 64;
 pub(super) struct Prepared {
     signed: Arc<SignedHeader>,
     data: Arc<Data>,
-    block: Arc<Block>,
-    last_data: Bytes,
+    pub(super) block: Arc<Block>,
+    pub(super) last_data: Bytes,
 }
 
 impl Prepared {
-    fn of(ready: &Ready) -> Result<Self, Invalid> {
+    pub(super) fn of(ready: &Ready) -> Result<Self, Invalid> {
         let signed = ready.signed.clone();
         let data = ready.data.clone();
         signed.header.validate_data(&data)?;
@@ -47,6 +47,16 @@ impl Prepared {
         // Compare the data by value, because an empty block's data is rebuilt on every call.
         Arc::ptr_eq(&self.signed, &ready.signed) && self.data == ready.data
     }
+}
+
+/// Returns the entry that stores a block with its signature.
+pub(super) fn entry_of(ready: &Ready, block: Arc<Block>) -> BlockEntry {
+    let signature = HeaderSignature {
+        height: block.height(),
+        hash: ready.hash,
+        signature: ready.signed.signature.clone(),
+    };
+    BlockEntry { term: Term(0), block, tail: Some(signature), forced: ForcedPosition::default() }
 }
 
 /// The reason why no further block can be stored.
@@ -153,10 +163,7 @@ impl Following {
                 return Ok(None);
             }
         };
-        let signature =
-            HeaderSignature { height, hash: ready.hash, signature: ready.signed.signature.clone() };
-        let entry =
-            BlockEntry { term: Term(0), block, tail: Some(signature), forced: ForcedPosition::default() };
+        let entry = entry_of(&ready, block);
         self.note_signer(&ready.signed.signer)?;
         self.record_da_heights(&ready);
         self.candidates.passed(height);
@@ -166,12 +173,7 @@ impl Following {
         let verdicts = self.writer.follow(&commands, &record)?;
         match verdicts.first() {
             Some(Verdict::Committed(tip)) => {
-                self.drop_unlinked(height.next(), &last_data);
-                self.last_data = Some((height, last_data));
-                let source = if ready.from.da().is_some() { "da" } else { "p2p" };
-                self.metrics.blocks.get_or_create(&Source { source }).inc();
-                // Use trace level, because the engine already logs every block.
-                trace!(height = height.0, hash = %ready.hash, txs = ready.data.txs.len(), from = %ready.from, "followed");
+                self.record_stored(&ready, last_data);
                 Ok(Some(*tip))
             }
             Some(verdict) => {
@@ -179,6 +181,17 @@ impl Following {
             }
             None => Err(StoreFailure::Store(StoreError::Corrupt("no result for a block".to_owned()))),
         }
+    }
+
+    /// Counts a block that was just stored, and expects the next one to reference `last_data`.
+    pub(super) fn record_stored(&mut self, ready: &Ready, last_data: Bytes) {
+        let height = ready.signed.header.height;
+        self.drop_unlinked(height.next(), &last_data);
+        self.last_data = Some((height, last_data));
+        let source = if ready.from.da().is_some() { "da" } else { "p2p" };
+        self.metrics.blocks.get_or_create(&Source { source }).inc();
+        // Use trace level, because the engine already logs every block.
+        trace!(height = height.0, hash = %ready.hash, txs = ready.data.txs.len(), from = %ready.from, "followed");
     }
 
     /// Stores the base block, which is the last block covered by an imported snapshot. The chain continues
@@ -210,7 +223,7 @@ impl Following {
     }
 
     /// Records the public key of a block that is being stored.
-    fn note_signer(&mut self, signer: &Signer) -> Result<(), StoreError> {
+    pub(super) fn note_signer(&mut self, signer: &Signer) -> Result<(), StoreError> {
         if self.record.signer.pub_key.is_empty() {
             self.record.signer = signer.clone();
         }
@@ -218,7 +231,7 @@ impl Following {
     }
 
     /// Records the DA heights of the header and data of a block that is being stored.
-    fn record_da_heights(&mut self, ready: &Ready) {
+    pub(super) fn record_da_heights(&mut self, ready: &Ready) {
         let height = ready.signed.header.height;
         let empty = ready.data.txs.is_empty();
         for (lane, at) in [(Lane::Header, ready.header_da), (Lane::Data, ready.data_da)] {

@@ -51,7 +51,7 @@ impl Following {
         let height = signed.header.height;
         let hash = signed.header.hash();
         let reader = self.store.reader();
-        let tip = reader.tip().height;
+        let tip = self.tip().height;
         let stored_hash = if height <= tip { reader.hash(height)? } else { None };
         if stored_hash.is_none() && height >= reader.initial_height() && height <= self.floor() {
             // This node's chain starts at a snapshot, and the header is older than that snapshot.
@@ -255,7 +255,7 @@ impl Following {
                     // A block is already stored at this height, and its timestamp has passed the clock check
                     // before. Skip that check here. The code below still compares the data with the stored
                     // header.
-                    Some((height, _)) if height <= reader.tip().height => height,
+                    Some((height, _)) if height <= self.tip().height => height,
                     early => {
                         self.metrics.refuse("future");
                         if let Some((height, time)) = early {
