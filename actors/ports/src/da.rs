@@ -2,6 +2,8 @@
 
 pub mod credentials;
 pub mod json;
+#[doc(hidden)]
+pub mod signer;
 
 use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};

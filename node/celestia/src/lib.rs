@@ -1,0 +1,15 @@
+//! Celestia's blob transactions: `blobs -> signed transaction -> consensus node -> DA height` (ADR 80).
+//!
+//! Only Baton's own packages use this one, so its items may change in any release.
+
+#![doc(hidden)]
+
+pub mod address;
+pub mod endpoint;
+pub mod fee;
+pub mod funds;
+pub mod key;
+pub mod poster;
+pub mod proto;
+pub mod tx;
+mod verdict;

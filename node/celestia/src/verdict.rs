@@ -1,0 +1,87 @@
+//! Interprets the reply to one broadcast.
+
+use baton_messages::da::DaError;
+use tonic::{Code, Status};
+
+use crate::endpoint::{Endpoint, printable};
+use crate::proto::{BroadcastResponse, code};
+
+/// celestia-app's codes for blobs or a transaction above a limit. They are unique across its codespaces.
+const TOO_LARGE: [u32; 3] = [11_138, 11_139, 11_142];
+/// The texts of a request above the size limit of a gRPC server, and of an HTTP proxy.
+const REQUEST_TOO_LARGE: [&str; 3] = ["received message larger than max", "status code 413", "status: 413"];
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// The node's mempool has the transaction.
+    Accepted,
+    /// This broadcast has reached no mempool.
+    Refused(DaError),
+    Unknown(DaError),
+}
+
+pub(crate) fn of_failure(node: &Endpoint, status: &Status) -> Verdict {
+    let message = status.message();
+    if message.contains("tx already exists in mempool") {
+        Verdict::Accepted
+    } else if REQUEST_TOO_LARGE.iter().any(|text| message.contains(text)) {
+        Verdict::Refused(DaError::TooBig(printable(message.as_bytes())))
+    } else if matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied | Code::Unimplemented) {
+        Verdict::Refused(node.error(status))
+    } else {
+        Verdict::Unknown(node.error(status))
+    }
+}
+
+pub(crate) fn of_reply(reply: BroadcastResponse) -> Verdict {
+    let Some(reply) = reply.tx_response else {
+        return Verdict::Unknown(DaError::Unavailable("the reply to a broadcast is empty".to_owned()));
+    };
+    let text = format!("{} (code {})", printable(&reply.raw_log), reply.code);
+    Verdict::Refused(match (reply.codespace.as_str(), reply.code) {
+        (_, 0) | ("sdk", code::IN_MEMPOOL) => return Verdict::Accepted,
+        ("sdk", code::WRONG_SEQUENCE) => DaError::AccountSequence(text),
+        ("sdk", code::MEMPOOL_FULL) => DaError::NotSent("the consensus node's mempool is full".to_owned()),
+        ("sdk", code::TIMEOUT_HEIGHT) => DaError::NotSent(text),
+        ("sdk", code::TX_TOO_LARGE) => {
+            DaError::TooBig("the transaction exceeds the mempool's limit".to_owned())
+        }
+        (_, code) if TOO_LARGE.contains(&code) => DaError::TooBig(text),
+        ("feegrant", _) | ("sdk", code::NOT_FOUND) => {
+            DaError::Rejected(format!("insufficient funds: renew this account's fee grant: {text}"))
+        }
+        _ => DaError::Rejected(text),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+    use crate::endpoint::Target;
+    use crate::proto::TxResponse;
+
+    #[test]
+    fn a_failed_call_is_no_refusal_without_proof() {
+        let node = Endpoint::new(Target::list("node:1", "", false).unwrap().remove(0));
+        for code in [Code::Unavailable, Code::Unknown, Code::DeadlineExceeded, Code::ResourceExhausted] {
+            assert!(matches!(of_failure(&node, &Status::new(code, "")), Verdict::Unknown(_)));
+        }
+        assert!(matches!(of_reply(BroadcastResponse::default()), Verdict::Unknown(_)));
+        let large = Status::resource_exhausted("grpc: received message larger than max (9 vs. 4)");
+        assert!(matches!(of_failure(&node, &large), Verdict::Refused(error) if error.limit() == Some(4)));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn a_refusal_with_raw_bytes_becomes_one_line(raw_log: Vec<u8>) {
+            let tx_response = Some(TxResponse { codespace: "sdk".to_owned(), code: code::NOT_FOUND, raw_log });
+            let bytes = BroadcastResponse { tx_response }.encode_to_vec();
+            let verdict = of_reply(BroadcastResponse::decode(bytes.as_slice()).unwrap());
+            let Verdict::Refused(error) = verdict else { panic!("{verdict:?}") };
+            assert_eq!(error.reason(), "insufficient_funds");
+            assert!(!error.to_string().contains(char::is_control));
+        }
+    }
+}
