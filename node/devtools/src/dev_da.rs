@@ -17,10 +17,10 @@ use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::extract::ws::{WebSocketUpgrade, rejection::WebSocketUpgradeRejection};
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
-use hyper::server::conn::http1;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto;
 use hyper_util::service::TowerToHyperService;
 use serde_json::Value;
 use tokio::net::{TcpListener, TcpStream};
@@ -336,10 +336,19 @@ async fn make_block(shared: &Arc<ServerState>) {
 async fn serve_connection(stream: TcpStream, app: Router, shared: Arc<ServerState>) {
     // Replies are small and clients wait for them, so disable Nagle's algorithm.
     let _ = stream.set_nodelay(true);
-    let mut server = http1::Builder::new();
-    server.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT);
+    // The detection of the HTTP version has no timeout of its own.
+    let mut first = [0];
+    tokio::select! {
+        biased;
+        () = shared.stopped() => return,
+        () = sleep(READ_TIMEOUT) => return,
+        _ = stream.peek(&mut first) => {}
+    }
+    let mut server = auto::Builder::new(TokioExecutor::new());
+    server.http2().timer(TokioTimer::new()).keep_alive_interval(READ_TIMEOUT);
+    server.http1().timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT);
     let service = TowerToHyperService::new(app);
-    let mut connection = pin!(server.serve_connection(TokioIo::new(stream), service).with_upgrades());
+    let mut connection = pin!(server.serve_connection_with_upgrades(TokioIo::new(stream), service));
     let ended = tokio::select! {
         biased;
         () = shared.stopped() => {
@@ -353,13 +362,19 @@ async fn serve_connection(stream: TcpStream, app: Router, shared: Arc<ServerStat
     }
 }
 
-/// Handles every path and HTTP method: upgrades to a WebSocket, or reads a JSON-RPC request from the body.
+/// Handles every path and HTTP method: serves gRPC, upgrades to a WebSocket, or reads a JSON-RPC request from the body.
 async fn entry(
     State(shared): State<Arc<ServerState>>,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
     headers: HeaderMap,
+    uri: Uri,
     body: Body,
 ) -> Response {
+    if let Some(strict) = &shared.strict
+        && strict::grpc::is_call(&headers)
+    {
+        return strict::grpc::serve(&shared, strict, uri.path(), &headers, body).await;
+    }
     let permission =
         shared.strict.as_ref().map_or(Some(Permission::Write), |strict| strict.permission(&headers));
     let Some(permission) = permission else { return StatusCode::UNAUTHORIZED.into_response() };

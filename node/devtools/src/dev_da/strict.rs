@@ -1,9 +1,10 @@
 //! The strict mode: the rules and replies of celestia-node 0.31 on celestia-app 9.
 //!
 //! token -> permission -> admission to the mempool -> the next block -> reply. The methods `dev.*` cause what an
-//! operator of Celestia meets: halts, full blocks and pruning. Only the blocks survive a restart.
+//! operator of Celestia meets: halts, full blocks, evictions, lost replies and pruning. Only the blocks survive a restart.
 
 mod address;
+pub(super) mod grpc;
 mod mempool;
 mod reads;
 
@@ -24,6 +25,7 @@ use super::rpc::{self, Request, RpcError};
 use super::store::Store;
 use super::{ServerState, methods, now};
 
+const CHAIN_ID: &str = "private";
 const MAX_REQUEST_BYTES: usize = 16 << 20;
 
 /// The settings of the strict mode. Without any token, every request is allowed.
@@ -41,6 +43,10 @@ pub struct StrictConfig {
     /// A token that allows only reading.
     #[arg(long, value_name = "TOKEN", requires = "write_token")]
     pub read_token: Option<String>,
+
+    /// The `x-token` of gRPC calls, which the listen address serves too [default: no token is needed].
+    #[arg(long, value_name = "TOKEN", requires = "strict")]
+    pub grpc_token: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -106,6 +112,7 @@ impl Strict {
         if self.is_halted.load(Ordering::SeqCst) {
             return Ok(());
         }
+        mempool.recheck(store.height() + 1);
         mempool.make_block(|blobs| store.append(now(), blobs))
     }
 
@@ -139,6 +146,9 @@ impl Strict {
                 })?;
                 balance(&address)
             }
+            "dev.Transactions" => {
+                request.no_params().map(|()| rpc::json(&self.mempool().ledger.committed()))?
+            }
             method if method.starts_with("dev.") => {
                 self.control(&shared.store, request).map(|()| rpc::json(&()))?
             }
@@ -155,6 +165,16 @@ impl Strict {
             "dev.Prune" => {
                 let (tail,): (u64,) = request.params(1)?;
                 self.tail.store(tail.min(store.height()).max(1), Ordering::SeqCst);
+            }
+            "dev.Evict" => mempool.ledger.evictions = request.params::<(u64,)>(1)?.0,
+            "dev.LoseReplies" => mempool.ledger.lost_replies = request.params::<(u64,)>(1)?.0,
+            "dev.SetBalance" => {
+                let (address, utia): (String, u64) = request.params(2)?;
+                mempool.set_balance(&address, utia).map_err(RpcError::application)?;
+            }
+            "dev.SetGrant" => {
+                let (granter, grantee, utia) = request.params(3)?;
+                mempool.set_grant(granter, grantee, utia).map_err(RpcError::application)?;
             }
             "dev.Fund" => {
                 let (address, utia): (String, u64) = request.params(2)?;

@@ -1,8 +1,11 @@
 //! Accounts and pending submissions. A fee is reserved at admission, and paid at inclusion.
 
+pub mod signed;
+
 use std::collections::BTreeMap;
 use std::io;
 
+use baton_celestia::tx::MAX_TX_BYTES;
 use baton_messages::types::Hash;
 use baton_ports::da::json::SubmitOptions;
 use baton_ports::da_cost::{DEFAULT_GAS_PRICE, Pricing};
@@ -13,7 +16,6 @@ use crate::dev_da::frame::StoredBlob;
 
 const DEFAULT_KEY: &str = "my_celes_key";
 const TTL_BLOCKS: u64 = 36;
-const MAX_TX_BYTES: usize = 8 << 20;
 const MAX_BLOCK_BYTES: usize = 32 << 20;
 const MAX_BLOCK_TXS: usize = 200;
 const MAX_PENDING_BYTES: usize = 256 << 20;
@@ -30,12 +32,20 @@ struct Pending {
     payer: String,
     fee: u64,
     age_blocks: u64,
-    included: oneshot::Sender<u64>,
+    origin: Origin,
+}
+
+/// The signer of a transaction.
+enum Origin {
+    /// The DA node, for a request that waits for the height.
+    Node(oneshot::Sender<u64>),
+    Client(signed::Record),
 }
 
 pub struct Mempool {
     /// Whether other users fill all blocks.
     pub is_congested: bool,
+    pub ledger: signed::Ledger,
     initial_utia: u64,
     balances: BTreeMap<String, u64>,
     pending: Vec<Pending>,
@@ -49,8 +59,15 @@ pub fn shares(blob: &StoredBlob) -> u64 {
 
 impl Mempool {
     /// With an initial balance of zero, an account does not exist until it is funded.
-    pub const fn new(initial_utia: u64) -> Self {
-        Self { is_congested: false, initial_utia, balances: BTreeMap::new(), pending: vec![], broadcasts: 0 }
+    pub fn new(initial_utia: u64) -> Self {
+        Self {
+            is_congested: false,
+            ledger: signed::Ledger::default(),
+            initial_utia,
+            balances: BTreeMap::new(),
+            pending: vec![],
+            broadcasts: 0,
+        }
     }
 
     pub fn balance(&self, address: &str) -> u64 {
@@ -58,11 +75,15 @@ impl Mempool {
     }
 
     pub fn fund(&mut self, address: &str, utia: u64) -> Result<(), String> {
+        self.set_balance(address, self.balance(address).saturating_add(utia))
+    }
+
+    pub fn set_balance(&mut self, address: &str, utia: u64) -> Result<(), String> {
         address::check(address)?;
         if self.balances.len() >= MAX_ACCOUNTS && !self.balances.contains_key(address) {
             return Err(format!("the limit is {MAX_ACCOUNTS} accounts"));
         }
-        self.balances.insert(address.to_owned(), self.balance(address).saturating_add(utia));
+        self.balances.insert(address.to_owned(), utia);
         Ok(())
     }
 
@@ -93,23 +114,33 @@ impl Mempool {
         }
         self.broadcasts += 1;
         let bytes = blobs.iter().map(|blob| BLOB_BYTES + blob.data.len()).sum::<usize>() + TX_BYTES;
-        let fee = self.check_tx(&blobs, bytes, payer, options.pricing()).map_err(|(code, log)| {
+        let fee = options.pricing().fee(blobs.iter().map(|blob| blob.data.len()));
+        self.check_tx(&blobs, bytes, payer, options.pricing(), fee, 0).map_err(|(code, log)| {
             let hash = hex::encode_upper(Hash::of(&self.broadcasts.to_be_bytes()).0);
             format!("broadcast tx error: hash {hash} error: {log} code: {code}")
         })?;
         let (included, receiver) = oneshot::channel();
-        self.pending.push(Pending { blobs, bytes, payer: payer.to_owned(), fee, age_blocks: 0, included });
+        self.pending.push(Pending {
+            blobs,
+            bytes,
+            payer: payer.to_owned(),
+            fee,
+            age_blocks: 0,
+            origin: Origin::Node(included),
+        });
         Ok(receiver)
     }
 
-    /// Runs a validator's checks, and returns the fee. The error has the Cosmos SDK's code.
+    /// Runs a validator's checks. `extra_gas` is needed beyond the formula. The error has the Cosmos SDK's code.
     fn check_tx(
         &self,
         blobs: &[StoredBlob],
         bytes: usize,
         payer: &str,
         pricing: Pricing,
-    ) -> Result<u64, (u8, String)> {
+        fee: u64,
+        extra_gas: u64,
+    ) -> Result<(), (u8, String)> {
         if bytes > MAX_TX_BYTES {
             return Err((21, String::new()));
         }
@@ -118,7 +149,7 @@ impl Mempool {
             return Err((20, String::new()));
         }
         let sizes = || blobs.iter().map(|blob| blob.data.len());
-        let (fee, required) = (pricing.fee(sizes()), Pricing { gas_price: None, ..pricing }.fee(sizes()));
+        let required = Pricing { gas_price: None, ..pricing }.fee(sizes());
         if fee < required {
             let amounts = format!(
                 "got: {fee}utia, required: {required}utia (min gas price: {DEFAULT_GAS_PRICE} utia/gas)"
@@ -128,17 +159,12 @@ impl Mempool {
                 format!("insufficient minimum gas price for this node; {amounts}: insufficient fee"),
             ));
         }
-        let reserved: u64 = self.pending.iter().filter(|tx| tx.payer == payer).map(|tx| tx.fee).sum();
-        let spendable = self.balance(payer) - reserved;
-        if spendable < fee {
-            let amounts = format!("spendable balance {spendable}utia is smaller than {fee}utia");
-            return Err((5, format!("{amounts}: insufficient funds: insufficient funds")));
-        }
+        self.check_funds(payer, fee).map_err(|log| (5, log))?;
         // A transaction needs celestia-node's whole estimate here. On Celestia it uses a little less.
         let usual = Pricing::default();
         let estimate = usual.submission_gas() + sizes().map(|size| usual.blob_gas(size)).sum::<u64>();
         let minimum = GAS_PER_SHARE * blobs.iter().map(shares).sum::<u64>();
-        let (gas, used) = (pricing.gas_limit.unwrap_or(estimate), estimate - minimum);
+        let (gas, used) = (pricing.gas_limit.unwrap_or(estimate), estimate + extra_gas - minimum);
         match gas.checked_sub(used) {
             None => Err((
                 11,
@@ -150,8 +176,18 @@ impl Mempool {
                     "not enough gas to pay for blobs (minimum: {minimum}, got: {left}): insufficient fee"
                 ),
             )),
-            Some(_) => Ok(fee),
+            Some(_) => Ok(()),
         }
+    }
+
+    fn check_funds(&self, payer: &str, fee: u64) -> Result<(), String> {
+        let reserved: u64 = self.pending.iter().filter(|tx| tx.payer == payer).map(|tx| tx.fee).sum();
+        let spendable = self.balance(payer).saturating_sub(reserved);
+        if spendable < fee {
+            let amounts = format!("spendable balance {spendable}utia is smaller than {fee}utia");
+            return Err(format!("{amounts}: insufficient funds: insufficient funds"));
+        }
+        Ok(())
     }
 
     /// Passes the blobs of the next block to `store`, which returns its height.
@@ -167,14 +203,20 @@ impl Mempool {
         blobs.sort_by_key(|blob| blob.namespace);
         let height = store(&blobs)?;
         for tx in self.pending.drain(..count) {
-            self.balances.entry(tx.payer).and_modify(|balance| *balance -= tx.fee);
-            // A client that has given up pays all the same.
-            let _ = tx.included.send(height);
+            self.balances.entry(tx.payer).and_modify(|balance| *balance = balance.saturating_sub(tx.fee));
+            match tx.origin {
+                Origin::Node(included) => {
+                    // A client that has given up pays all the same.
+                    let _ = included.send(height);
+                }
+                Origin::Client(record) => self.ledger.commit(record, height),
+            }
         }
         self.pending.retain_mut(|tx| {
             tx.age_blocks += 1;
             // celestia-node broadcasts an evicted transaction again while its request is open.
-            !tx.age_blocks.is_multiple_of(TTL_BLOCKS) || !tx.included.is_closed()
+            let is_abandoned = matches!(&tx.origin, Origin::Node(included) if included.is_closed());
+            !tx.age_blocks.is_multiple_of(TTL_BLOCKS) || !is_abandoned
         });
         Ok(())
     }

@@ -79,7 +79,7 @@ fn blobs(
 fn header(store: &Store, height: u64) -> Result<Value, RpcError> {
     let time = store.time(height).map_err(|error| failed(&error))?.unwrap_or_default();
     let time = jiff::Timestamp::from_nanosecond(time.into()).unwrap_or_default();
-    Ok(json!({ "chain_id": "private", "height": height.to_string(), "time": time.to_string() }))
+    Ok(json!({ "chain_id": super::CHAIN_ID, "height": height.to_string(), "time": time.to_string() }))
 }
 
 /// Returns the event that announces a block to a subscriber.
