@@ -5,6 +5,7 @@
 pub mod args;
 pub mod cluster;
 pub mod da;
+mod da_account;
 pub mod force;
 mod help;
 pub mod net_info;
@@ -52,6 +53,7 @@ pub fn main() -> ExitCode {
     let ended = matches.and_then(|matches| match roster::args(&matches) {
         Some(args) => Ok(run_client(roster::run(args))),
         None => operations::run(&matches)
+            .or_else(|| da_account::run(&matches).map(Ok))
             .or_else(|| prove::run(&matches).map(Ok))
             .unwrap_or_else(|| Ok(run(Cli::from_arg_matches(&matches)?, &matches))),
     });
@@ -232,7 +234,7 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
             let mut script = vec![];
             clap_complete::generate(
                 shell,
-                &mut operations::add_to(prove::add_to(roster::add_to(Cli::command()))),
+                &mut operations::add_to(prove::add_to(roster::add_to(da_account::add_to(Cli::command())))),
                 "baton",
                 &mut script,
             );

@@ -14,12 +14,13 @@ fn warnings(yaml: &str) -> Result<Vec<String>, ConfigError> {
 }
 
 #[test]
-fn the_da_signer_is_accepted_only_while_it_is_off() {
+fn the_da_signer_needs_an_address_only_while_it_is_on() {
     let yaml = "da:\n  tx_signer: {enabled: false, grpc_address: '', grpc_auth_token: '', grpc_tls: true, \
                 keyring_dir: keys, keyring_backend: file, key_name: '', passphrase_file: ''}";
     assert_eq!(warnings(yaml), Ok(vec![]));
     let refusal = warnings(&yaml.replace("false", "true")).unwrap_err();
-    assert!(matches!(refusal, ConfigError::NotSupported { key: "da.tx_signer.enabled", .. }), "{refusal}");
+    assert!(refusal.to_string().contains("da.tx_signer.grpc_address"), "{refusal}");
+    assert_eq!(warnings("da: {tx_signer: {enabled: true, grpc_address: 'node:9090'}}"), Ok(vec![]));
 }
 
 #[test]

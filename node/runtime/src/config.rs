@@ -27,6 +27,8 @@ pub mod signer;
 pub mod table;
 pub mod template;
 pub mod text;
+#[doc(hidden)]
+pub mod tx_signer;
 pub mod value;
 
 use std::fmt;

@@ -9,6 +9,8 @@ pub mod backup;
 pub mod clock;
 pub mod config;
 #[doc(hidden)]
+pub mod da_account;
+#[doc(hidden)]
 pub mod deadlines;
 #[doc(hidden)]
 pub mod engines;

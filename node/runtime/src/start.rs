@@ -26,7 +26,7 @@ use crate::exit::ExitError;
 use crate::keys::Keyring;
 use crate::place::NodeArgs;
 use crate::place::{home, home_to_write};
-use crate::{failpoints, keys};
+use crate::{da_account, failpoints, keys};
 
 /// The reason why a node must not produce blocks, although it is configured as a sequencer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -127,9 +127,12 @@ fn open_keys(config: &Config, genesis: &Genesis, mode: &Mode) -> Result<Vec<Box<
     let passphrase_file = if ring.needs_passphrase() { config.passphrase_file.as_deref() } else { None };
     // Stdin can be read only once, and a start that follows the check needs it.
     if !mode.is_real() && passphrase_file == Some(Path::new("-")) {
+        da_account::unlock(config.files.root(), &config.settings, None, true)?;
         return ring.external().map(|entry| entry.open(None)).collect();
     }
-    let keys = ring.open_with(passphrase_file.map(read_passphrase).transpose()?.as_ref())?;
+    let passphrase = passphrase_file.map(read_passphrase).transpose()?;
+    let keys = ring.open_with(passphrase.as_ref())?;
+    da_account::unlock(config.files.root(), &config.settings, passphrase.as_ref(), !mode.is_real())?;
     if mode.is_real() {
         ring.remember()?;
     }

@@ -78,7 +78,7 @@ pub enum Command {
     Chain(ChainArgs),
     /// Show the cluster of a running node, and change its membership.
     Cluster(ClusterArgs),
-    /// Run a development DA server with Celestia's JSON-RPC, post blocks to DA again, or move a chain to other namespaces.
+    /// Run a development DA server with Celestia's JSON-RPC, post blocks to DA again, move a chain to other namespaces, or manage the DA account.
     Da(DaArgs),
     /// Start a development DA server and nodes as child processes.
     Devnet(devnet::Args),

@@ -47,6 +47,7 @@ pub async fn run(args: ForceArgs) -> Result<(), ExitError> {
     let namespace = setting(&settings, table::DA_FORCED_INCLUSION_NAMESPACE)?;
     let blobs = blobs(&args, Namespace::of(&namespace))?;
     let layer = Celestia::new(config(&settings)?).map_err(ExitError::config)?;
+    let layer = baton_runtime::da_account::attach(layer, place.files.root(), &settings)?;
     // With the namespace as a flag, the default home may belong to another chain.
     let uses_home = args.node.home.is_some()
         || !args.node.flags.0.contains_key(table::DA_FORCED_INCLUSION_NAMESPACE.name);

@@ -23,7 +23,8 @@ const EXAMPLES: &str = include_str!("examples.txt");
 const SETTINGS: &str = "\n\nEvery setting is also a flag of this command: see `baton start --help`.";
 
 pub(super) fn command() -> Command {
-    let command = super::operations::add_to(super::prove::add_to(super::roster::add_to(Cli::command())));
+    let command = super::da_account::add_to(Cli::command());
+    let command = super::operations::add_to(super::prove::add_to(super::roster::add_to(command)));
     let mut template = "{about}\n\nUsage: {usage}\n".to_owned();
     for (task, names) in TASKS {
         let _ = writeln!(template, "\n{task} commands:");

@@ -16,6 +16,7 @@ mod posting;
 mod roster;
 mod services;
 mod signers;
+mod tx_signer;
 mod verdict;
 
 use std::os::unix::fs::MetadataExt;

@@ -5,6 +5,7 @@
 //! 0005).
 
 mod balance;
+mod signed;
 
 use std::fmt;
 use std::sync::PoisonError;
@@ -12,9 +13,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_messages::da::{Blob, DaError, DaHead, Namespace, blob_commitment};
+use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure, blob_commitment};
 use baton_messages::sync::Mutex;
 use baton_messages::types::{DaHeight, Hash, Timestamp};
+use baton_ports::da::signer::TxSigner;
 pub use baton_ports::http::is_local;
 use baton_ports::http::{self, Proxy};
 use baton_storage::Completion;
@@ -105,6 +107,8 @@ pub struct Celestia {
     request_timeout: Duration,
     submit_options: SubmitOptions,
     payers: Payers,
+    /// The node's own account. With it, the DA node only serves reads.
+    signer: Option<Box<dyn TxSigner>>,
     funds: balance::Funds,
     max_answer: usize,
     last_id: AtomicU64,
@@ -158,6 +162,7 @@ impl Celestia {
                 Accounts::new(&config.signing_addresses, config.submits_per_account),
                 metrics,
             ),
+            signer: None,
             max_answer: config.max_answer,
             last_id: AtomicU64::new(0),
             has_mempool: AtomicBool::new(false),
@@ -358,6 +363,10 @@ fn describe(error: &dyn std::error::Error) -> String {
 #[async_trait(?Send)]
 impl DaLayer for Celestia {
     async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
+        if self.signer.is_some() {
+            let posted = self.post_signed(blobs, None).await;
+            return posted.map(|receipt| receipt.height).map_err(|failure| failure.error);
+        }
         let payer = self.payers.next().await;
         let mut options = self.submit_options.clone();
         if let Some(payer) = &payer {
@@ -387,6 +396,18 @@ impl DaLayer for Celestia {
             payer.end(Outcome::of(&taken));
         }
         taken
+    }
+
+    fn enforces_timeout(&self) -> bool {
+        self.signer.is_some()
+    }
+
+    async fn submit_until(
+        &self,
+        blobs: &[Blob],
+        timeout_height: DaHeight,
+    ) -> Result<DaReceipt, SubmitFailure> {
+        self.post_signed(blobs, Some(timeout_height)).await
     }
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {

@@ -6,6 +6,9 @@
 //! The optional `kdf` field selects weaker Argon2id parameters and is meant for tests. ev-node cannot open a
 //! file that has this field.
 
+#[doc(hidden)]
+pub mod account;
+
 use std::fmt;
 use std::io::Read;
 use std::path::{Path, PathBuf};

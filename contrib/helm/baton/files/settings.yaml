@@ -37,6 +37,14 @@ da.batch_min_items: number
 da.start_height: number
 da.max_blob_bytes: bytes
 da.max_response_bytes: bytes
+da.tx_signer.enabled: bool
+da.tx_signer.grpc_address: text
+da.tx_signer.grpc_auth_token: text
+da.tx_signer.grpc_tls: bool
+da.tx_signer.keyring_dir: text
+da.tx_signer.keyring_backend: text
+da.tx_signer.key_name: text
+da.tx_signer.passphrase_file: text
 archive.url: text
 archive.endpoint: text
 archive.region: text

@@ -85,6 +85,7 @@ const RULES: &str = "
 - `block.max_bytes` + 64 KiB <= `da.max_blob_bytes`: a block must fit into a blob. Members accept blocks up to 48 MiB, whatever their settings.
 - `da.batch_min_items` <= half of `node.max_pending_headers_and_data`, unless `da.batching_strategy` is `immediate`.
 - `da.forced_inclusion_namespace` differs from `da.namespace` and `da.data_namespace`.
+- `da.tx_signer.enabled` needs `da.tx_signer.grpc_address`. It excludes `da.signing_addresses`, and `key_name` and `signer_address` in `da.submit_options`.
 - All listen addresses in use differ.
 - `raft.heartbeat_interval` < `raft.election_timeout_min` < `raft.election_timeout_max`.
 - `raft.election_timeout_max` > 3 x `raft.heartbeat_interval`.

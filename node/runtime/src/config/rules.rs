@@ -37,6 +37,7 @@ pub(crate) const BLOB_OVERHEAD: usize = 64 << 10;
 pub fn build(home: &Path, settings: Settings) -> Result<(Config, Vec<Warning>), ConfigError> {
     let mut warnings = treat(&settings)?;
     warnings.extend(super::signer::check(&settings, home)?);
+    warnings.extend(super::tx_signer::check(&settings)?);
     check_app(&settings)?;
     warnings.extend(super::engine::unused(&settings));
     super::archive::check(&settings)?;

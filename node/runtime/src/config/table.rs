@@ -16,7 +16,8 @@ use crate::config::value::{Kind, Rule};
 
 const NO_GO: &str = "there is no Go runtime";
 const ONLY_FULL_NODES: &str = "for full nodes only";
-const NO_TX_SIGNER: &str = "the DA node signs submissions";
+const OWN_KEYRING: &str =
+    "the key is in a file of Baton, not in a Cosmos keyring: move it with `baton da account import`";
 const NO_PRUNING: &str = "use `node.keep_blocks`";
 
 /// The treatment of a backup's setting in a restored home.
@@ -202,15 +203,22 @@ settings! {
     DA_MAX_RESPONSE_BYTES = own("da.max_response_bytes", Bytes, "201326592")
         .rule(Rule::AtLeast(1_048_576))
         .doc("Maximum size of a DA response. It must hold all blobs of one namespace in one DA block, which base64 makes a third larger.");
-    DA_TX_SIGNER_ENABLED = unsupported("da.tx_signer.enabled", Bool, "false", &["false"], "Baton cannot sign DA transactions yet: set `da.address` to a DA node that holds the funded key")
-        .doc("Sign DA transactions in this process.");
-    DA_TX_SIGNER_GRPC_ADDRESS = ignored("da.tx_signer.grpc_address", Text, "", NO_TX_SIGNER).doc("Address of the consensus node.");
-    DA_TX_SIGNER_GRPC_AUTH_TOKEN = ignored("da.tx_signer.grpc_auth_token", Text, "", NO_TX_SIGNER).secret().doc("Token of the consensus node.");
-    DA_TX_SIGNER_GRPC_TLS = ignored("da.tx_signer.grpc_tls", Bool, "true", NO_TX_SIGNER).doc("Use TLS.");
-    DA_TX_SIGNER_KEYRING_DIR = ignored("da.tx_signer.keyring_dir", Text, "keys", NO_TX_SIGNER).doc("Directory of the keyring.");
-    DA_TX_SIGNER_KEYRING_BACKEND = ignored("da.tx_signer.keyring_backend", Text, "file", NO_TX_SIGNER).doc("Format of the keyring.");
-    DA_TX_SIGNER_KEY_NAME = ignored("da.tx_signer.key_name", Text, "", NO_TX_SIGNER).doc("Key that pays for blobs.");
-    DA_TX_SIGNER_PASSPHRASE_FILE = ignored("da.tx_signer.passphrase_file", Text, "", NO_TX_SIGNER).doc("File with the keyring's passphrase.");
+    DA_TX_SIGNER_ENABLED = same("da.tx_signer.enabled", Bool, "false")
+        .doc("Sign DA transactions with [the node's own account](../operate/celestia.md#sign-transactions-in-baton). `da.address` then serves only reads.");
+    DA_TX_SIGNER_GRPC_ADDRESS = same("da.tx_signer.grpc_address", Text, "")
+        .doc("gRPC address of a Celestia consensus node, as `host:port`. Up to 8, separated by commas, give failover. `http://` or `https://` overrides `da.tx_signer.grpc_tls`.");
+    DA_TX_SIGNER_GRPC_AUTH_TOKEN = same("da.tx_signer.grpc_auth_token", Text, "").secret()
+        .doc("The `x-token` of each address, separated by commas; a token may be empty. Prefer the environment to a flag.");
+    DA_TX_SIGNER_GRPC_TLS = same("da.tx_signer.grpc_tls", Bool, "true")
+        .doc("Use TLS, with the system's root certificates or those in `SSL_CERT_FILE`.");
+    DA_TX_SIGNER_KEYRING_DIR = translated("da.tx_signer.keyring_dir", Text, "keys", OWN_KEYRING)
+        .doc("Directory of the account file.");
+    DA_TX_SIGNER_KEYRING_BACKEND = translated("da.tx_signer.keyring_backend", Text, "file", OWN_KEYRING)
+        .doc("Only `file`.");
+    DA_TX_SIGNER_KEY_NAME = translated("da.tx_signer.key_name", Text, "", OWN_KEYRING)
+        .doc("Name of the account file, without `.json`; empty: `celestia`.");
+    DA_TX_SIGNER_PASSPHRASE_FILE = same("da.tx_signer.passphrase_file", Text, "")
+        .doc("File with the account's passphrase, readable by its owner only; `-`: stdin; empty: `signer.passphrase_file`.");
     // p2p
     P2P_LISTEN_ADDRESS = same("p2p.listen_address", Text, "/ip4/0.0.0.0/tcp/7676").rule(Rule::MultiaddrOrOff).doc("Listen address for peers; empty: no P2P.");
     P2P_PEERS = same("p2p.peers", List, "").doc("Peers to keep connected, as multiaddrs that end in `/p2p/<id>`.");

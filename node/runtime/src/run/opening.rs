@@ -83,14 +83,15 @@ impl Follower {
 pub(super) async fn open(start: Start, mode: &Mode) -> Result<(OpenHome, Newcomer, Role), ExitError> {
     let Start { mut config, genesis, mut keys } = start;
     let accounts = accounts::Metrics::default();
-    let da = start::clients(&config, accounts.clone())?;
+    let mut da = start::clients(&config, accounts.clone())?;
     let store = open_store(&config, &genesis, mode)?;
     let mut newcomer = Newcomer::Settled;
     let (role, signer) = if config.node.aggregator && !catch_up::is_due(&config, &store)? {
         if mode.is_real()
-            && let Some(da) = &da
+            && let Some(client) = da.take()
         {
-            blob_limit::apply(&mut config, da).await;
+            blob_limit::apply(&mut config, &client).await;
+            da = Some(crate::da_account::attach(client, config.files.root(), &config.settings)?);
         }
         let begins_after = check_store(&store, &config).await?;
         store.begin_roster(crate::config::cluster::first_roster(&config.settings)?)?;

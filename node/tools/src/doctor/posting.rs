@@ -32,8 +32,6 @@ fn judge(
     let pricing = options.pricing();
     // Servers for development accept an empty submission, and have limits of their own.
     let level = if refusal.is_some() { Level::Failure } else { Level::Warning };
-    let beyond_limit =
-        |found: &str, remedy: &str| Finding { level, ..Finding::warning(CHECK, found, remedy) };
     let mut findings = vec![match balance {
         Ok(utia) if utia < pricing.fee([1]) => Finding::failure(
             CHECK,
@@ -55,6 +53,16 @@ fn judge(
             "use a token with the write permission",
         ));
     }
+    findings.extend(limits(options, block, level));
+    findings
+}
+
+/// Compares the options and the size of a block with Celestia's limits. `level` is the severity of a violation.
+pub(super) fn limits(options: &SubmitOptions, block: usize, level: Level) -> Vec<Finding> {
+    let pricing = options.pricing();
+    let beyond_limit =
+        |found: &str, remedy: &str| Finding { level, ..Finding::warning(CHECK, found, remedy) };
+    let mut findings = vec![];
     let highest = pricing.gas_price.or((options.max_gas_price > 0.0).then_some(options.max_gas_price));
     if let Some(price) = highest.filter(|price| *price < DEFAULT_GAS_PRICE) {
         let found = format!("the gas price {price} is below Celestia's minimum of {DEFAULT_GAS_PRICE}");

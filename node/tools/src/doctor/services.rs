@@ -50,7 +50,10 @@ pub(super) async fn da(config: &Config) -> Vec<Finding> {
                 )),
             }
             findings.push(clock);
-            if config.node.aggregator {
+            if config.node.aggregator && config.settings.value(table::DA_TX_SIGNER_ENABLED) {
+                let network = client.network().unwrap_or_default();
+                findings.extend(super::tx_signer::check(config, &network, head.height).await);
+            } else if config.node.aggregator {
                 let late = |_| {
                     vec![Finding::failure(posting::CHECK, "no reply", "check the DA node's consensus node")]
                 };

@@ -62,6 +62,9 @@ impl Celestia {
     ///
     /// Returns an error if the balance of any of them is unknown.
     pub async fn balance(&self) -> Result<u64, BalanceError> {
+        if let Some(signer) = &self.signer {
+            return self.balance_of(signer.as_ref()).await.map_err(BalanceError::Failed);
+        }
         match &self.funds {
             Funds::DefaultAccount => utia(self.call("state.Balance", &[(); 0], Repeat::Freely).await),
             Funds::Addresses(addresses) => {

@@ -1,0 +1,68 @@
+//! Posts from the node's own account. The DA node only supplies the network's id and height (ADR 80).
+
+use std::time::Duration;
+
+use baton_messages::da::{Blob, DaError, DaReceipt, SubmitFailure};
+use baton_messages::types::DaHeight;
+use baton_ports::da::DaLayer;
+use baton_ports::da::signer::{TxSigner, Window};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::Celestia;
+
+/// Lifetime of a submission whose caller sets no timeout height. It is below the 36 blocks of Celestia's mempool.
+const DEFAULT_TIMEOUT_BLOCKS: u64 = 20;
+const HEAD_POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+impl Celestia {
+    /// Makes `signer` pay for all submissions, in place of the DA node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_signer(self, signer: Box<dyn TxSigner>) -> Self {
+        Self { signer: Some(signer), ..self }
+    }
+
+    pub(super) async fn post_signed(
+        &self,
+        blobs: &[Blob],
+        timeout_height: Option<DaHeight>,
+    ) -> Result<DaReceipt, SubmitFailure> {
+        let unsent = |text: &str| SubmitFailure::settled(DaError::NotSent(text.to_owned()));
+        let signer =
+            self.signer.as_ref().ok_or_else(|| unsent("a timeout height needs da.tx_signer.enabled"))?;
+        let began = Instant::now();
+        // The caller has checked the network of the last head, so no other network may get a signature.
+        let checked = self.network();
+        let head =
+            self.head().await.map_err(|error| unsent(&format!("cannot read its head: {error}")))?.height;
+        let network = self.network().unwrap_or_default();
+        if checked.is_some_and(|checked| checked != network) {
+            return Err(unsent("its network has changed"));
+        }
+        let timeout_height =
+            timeout_height.unwrap_or(DaHeight(head.0.saturating_add(DEFAULT_TIMEOUT_BLOCKS)));
+        let deadline = async {
+            let left = self.request_timeout.saturating_sub(began.elapsed());
+            // Either event ends the submission.
+            let _ = timeout(left, self.await_block_above(timeout_height)).await;
+        };
+        signer.post(blobs, &Window { network, head, timeout_height }, Box::pin(deadline)).await
+    }
+
+    /// Detects the end of a window also while every consensus node is down or stuck.
+    async fn await_block_above(&self, height: DaHeight) {
+        loop {
+            sleep(HEAD_POLL_INTERVAL).await;
+            if self.head().await.is_ok_and(|head| head.height > height) {
+                return;
+            }
+        }
+    }
+
+    pub(super) async fn balance_of(&self, signer: &dyn TxSigner) -> Result<u64, DaError> {
+        if self.network().is_none() {
+            self.head().await?;
+        }
+        signer.balance(&self.network().unwrap_or_default()).await
+    }
+}

@@ -1,0 +1,142 @@
+//! `baton da account`. It is no `DaCommand`, because other programs match that enum exhaustively.
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use baton_actors::signing::signer::files;
+use baton_actors::signing::signer::key_file::Kdf;
+use baton_runtime::da_account::{self, AccountKey};
+use clap::{ArgMatches, Args, FromArgMatches, Subcommand};
+use zeroize::Zeroizing;
+
+use crate::cli::owner;
+use crate::cli::place::{NodeArgs, StoppedNode};
+use crate::exit::ExitError;
+use crate::keys::read_passphrase;
+use crate::logging::print;
+
+const MAX_INPUT_BYTES: u64 = 4096;
+
+#[derive(Debug, Subcommand)]
+enum AccountCommand {
+    /// Generate a key, store it encrypted, and print the address to fund.
+    Create {
+        /// If the account exists, print its address instead of failing.
+        #[arg(long)]
+        if_missing: bool,
+        #[command(flatten)]
+        new: NewAccount,
+    },
+    /// Encrypt a private key, given in hex, store it, and print its address.
+    Import {
+        /// The file with the key [default: stdin].
+        #[arg(long, value_name = "FILE")]
+        key_file: Option<PathBuf>,
+        #[command(flatten)]
+        new: NewAccount,
+    },
+    /// Print the address to fund. No passphrase is needed.
+    Show(NodeArgs),
+    /// Print the private key in hex, for a wallet that withdraws the funds.
+    Export(NodeArgs),
+}
+
+#[derive(Debug, Args)]
+struct NewAccount {
+    /// Use a fast, insecure key derivation. For tests only.
+    #[arg(long)]
+    insecure_fast_kdf: bool,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+impl NewAccount {
+    const fn kdf(&self) -> Kdf {
+        if self.insecure_fast_kdf { Kdf::INSECURE } else { Kdf::EVNODE }
+    }
+}
+
+/// Adds the command to `baton da`.
+pub(super) fn add_to(baton: clap::Command) -> clap::Command {
+    let account = AccountCommand::augment_subcommands(clap::Command::new("account"))
+        .about("Create, import, show or export the Celestia account with which this node signs")
+        .subcommand_required(true);
+    baton.mut_subcommand("da", |da| da.subcommand(account))
+}
+
+/// Runs the command, if it is this one.
+pub(super) fn run(matches: &ArgMatches) -> Option<Result<(), ExitError>> {
+    let own = matches.subcommand_matches("da")?.subcommand_matches("account")?;
+    let mut command = AccountCommand::from_arg_matches(own).ok()?;
+    let node = match &mut command {
+        AccountCommand::Create { new, .. } | AccountCommand::Import { new, .. } => &mut new.node,
+        AccountCommand::Show(node) | AccountCommand::Export(node) => node,
+    };
+    node.home = node.home.take().or_else(|| matches.get_one("home_before").cloned());
+    Some(match command {
+        AccountCommand::Create { if_missing, new } => create(if_missing, &new),
+        AccountCommand::Import { key_file, new } => import(key_file.as_deref(), &new),
+        AccountCommand::Show(node) => show(&node),
+        AccountCommand::Export(node) => export(&node),
+    })
+}
+
+fn create(if_missing: bool, new: &NewAccount) -> Result<(), ExitError> {
+    owner::switch(&new.node)?;
+    let StoppedNode { files, settings } = StoppedNode::to_write(&new.node)?;
+    let file = da_account::file(files.root(), &settings);
+    if !(if_missing && file.exists()) {
+        let passphrase = read_passphrase(&da_account::passphrase_file(files.root(), &settings)?)?;
+        da_account::create(&file, &passphrase, new.kdf())?;
+    }
+    print_address(&file)
+}
+
+fn import(key_file: Option<&Path>, new: &NewAccount) -> Result<(), ExitError> {
+    let StoppedNode { files, settings } = StoppedNode::to_write(&new.node)?;
+    let source = da_account::passphrase_file(files.root(), &settings)?;
+    if key_file.is_none() && source == Path::new("-") {
+        return Err(ExitError::usage("stdin cannot supply both the key and the passphrase: add --key-file"));
+    }
+    let file = da_account::file(files.root(), &settings);
+    da_account::import(&file, &read_key(key_file)?, &read_passphrase(&source)?, new.kdf())?;
+    print_address(&file)
+}
+
+fn show(node: &NodeArgs) -> Result<(), ExitError> {
+    let StoppedNode { files, settings } = StoppedNode::of(node)?;
+    print_address(&da_account::file(files.root(), &settings))
+}
+
+fn export(node: &NodeArgs) -> Result<(), ExitError> {
+    owner::switch(node)?;
+    let StoppedNode { files, settings } = StoppedNode::of(node)?;
+    let key = da_account::open(files.root(), &settings)?;
+    let digits = Zeroizing::new(hex::encode(key.reveal().as_slice()));
+    print(&digits)?;
+    print("\n")
+}
+
+fn print_address(file: &Path) -> Result<(), ExitError> {
+    print(&format!("{}\n", da_account::address(file)?))
+}
+
+fn read_key(file: Option<&Path>) -> Result<AccountKey, ExitError> {
+    let input = match file {
+        Some(file) => files::read_private(file, MAX_INPUT_BYTES).map_err(ExitError::config)?,
+        None => {
+            let mut input = Zeroizing::new(Vec::with_capacity(MAX_INPUT_BYTES as usize));
+            let read = std::io::stdin().take(MAX_INPUT_BYTES).read_to_end(&mut input);
+            read.map_err(|error| ExitError::other(format!("cannot read stdin: {error}")))?;
+            input
+        }
+    };
+    let input = files::utf8(input);
+    let digits = input.trim_ascii();
+    let bytes = hex::decode(digits.strip_prefix(b"0x").unwrap_or(digits)).map(Zeroizing::new);
+    bytes.ok().and_then(|bytes| AccountKey::from_bytes(&bytes)).ok_or_else(|| {
+        ExitError::config(
+            "the input is not a key of 64 hex digits: print one with `celestia-appd keys export NAME --unarmored-hex --unsafe`",
+        )
+    })
+}

@@ -1,0 +1,73 @@
+//! Checks that a member could post from its own account through each consensus node, with requests that cost nothing.
+
+use baton_celestia::address::Address;
+use baton_celestia::endpoint::Endpoint;
+use baton_celestia::funds::{self, Funds};
+use baton_celestia::{fee, poster};
+use baton_messages::da::{Blob, DaError, Namespace};
+use baton_messages::types::DaHeight;
+use baton_ports::da_cost::UTIA_PER_TIA;
+use baton_runtime::config::tx_signer::poster_config;
+use baton_runtime::da_account;
+use futures::future::join_all;
+
+use super::finding::{Finding, Level};
+use super::posting::{self, CHECK};
+use crate::config::Config;
+
+/// `network` and `head` are those of the DA node.
+pub(super) async fn check(config: &Config, network: &str, head: DaHeight) -> Vec<Finding> {
+    let Ok(Some(signing)) = poster_config(&config.settings) else {
+        return vec![Finding::skipped(CHECK, "depends on the failed check: settings")];
+    };
+    let address = match da_account::address(&da_account::file(config.files.root(), &config.settings)) {
+        Ok(address) => address,
+        Err(error) => return vec![Finding::failure(CHECK, error, "see docs/operate/celestia.md")],
+    };
+    let nodes: Vec<Endpoint> = signing.targets.iter().cloned().map(Endpoint::new).collect();
+    let probes = join_all(nodes.iter().map(|node| probe(node, network, head, &address, &signing))).await;
+    let working = probes.iter().flatten().next();
+    let level = if working.is_some() { Level::Warning } else { Level::Failure };
+    let mut findings = vec![];
+    for (node, probe) in nodes.iter().zip(&probes) {
+        findings.push(match probe {
+            Ok(_) => Finding::ok(CHECK, format!("the consensus node {node} is on the network {network:?}")),
+            Err(error) => {
+                Finding { level, ..Finding::warning(CHECK, error, "check the account and da.tx_signer") }
+            }
+        });
+    }
+    if let Some((funds, fee_utia)) = working {
+        let source = signing.granter.as_ref().map(|granter| format!(" from {granter}")).unwrap_or_default();
+        let found = |amount: String| format!("the DA account {address} can spend {amount}{source}");
+        findings.push(if funds.utia < *fee_utia {
+            let remedy =
+                if source.is_empty() { "fund the account" } else { "renew the grant, or fund the granter" };
+            Finding::failure(CHECK, found(format!("{} utia", funds.utia)), remedy)
+        } else {
+            Finding::ok(CHECK, found(format!("{:.2} TIA", funds.utia as f64 / UTIA_PER_TIA)))
+        });
+        if let Some(end) = funds.expires.and_then(|seconds| jiff::Timestamp::from_second(seconds).ok()) {
+            let remedy = "replace it by a grant with a spend limit and no expiration";
+            findings.push(Finding::warning(CHECK, format!("the fee grant expires at {end}"), remedy));
+        }
+    }
+    findings.extend(posting::limits(&signing.options, config.max_block_bytes, Level::Failure));
+    findings
+}
+
+/// Runs the queries of a submission. Returns the funds, and the fee of the smallest blob in utia.
+async fn probe(
+    node: &Endpoint,
+    network: &str,
+    head: DaHeight,
+    address: &Address,
+    signing: &poster::Config,
+) -> Result<(Funds, u64), DaError> {
+    let account = funds::account(node, network, head, address).await?;
+    let price = poster::gas_price(node, network, &signing.options).await?;
+    let smallest = Blob { namespace: Namespace::of(""), data: vec![0].into() };
+    let gas = fee::gas(&signing.options, &[smallest], account.sequence)?;
+    let funds = funds::read(node, network, address, signing.granter.as_ref()).await?;
+    Ok((funds, (gas as f64 * price).ceil() as u64))
+}
