@@ -8,9 +8,9 @@ cd "$root"
 peers=() ethereum=()
 for part in ${PARTS:-table stages workloads single paced overload latency idle}; do
     case $part in
-        table | stages | kills | cadence | growth) peers+=("$part") ;;
+        table | stages | kills | cadence | growth | age | follow) peers+=("$part") ;;
         workloads | single | paced | stored | bandwidth | hour | overload | latency | idle | accounts | reads | prepare-accounts | prepare-reads) ethereum+=("$part") ;;
-        *) die "PARTS has \"$part\", but the parts are table, stages, kills, cadence, growth, workloads, single, paced, stored, bandwidth, hour, overload, latency, idle, accounts, reads, prepare-accounts and prepare-reads" ;;
+        *) die "PARTS has \"$part\", but the parts are table, stages, kills, cadence, growth, age, follow, workloads, single, paced, stored, bandwidth, hour, overload, latency, idle, accounts, reads, prepare-accounts and prepare-reads" ;;
     esac
 done
 
@@ -24,7 +24,7 @@ bench() { PARTS=${*:2} scripts/cargo.sh "${harness[@]}" --bench "$1"; }
 scripts/setup.sh
 if [ -z "${BATON_BIN:-}" ]; then scripts/cargo.sh build --release --locked --package baton; fi
 export BATON_BIN=${BATON_BIN:-${CARGO_TARGET_DIR:-$root/target}/release/baton}
-if ((${#peers[@]})); then bench peers "${peers[@]}"; fi
+if ((${#peers[@]})); then STORES=${STORES-$cache/bench-stores} bench peers "${peers[@]}"; fi
 ((${#ethereum[@]})) || exit 0
 
 if [ -z "${BATON_UNISWAP:-}" ]; then

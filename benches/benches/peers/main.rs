@@ -7,18 +7,26 @@
 
 #![allow(clippy::disallowed_methods, reason = "a client of real processes, outside of the simulation")]
 
+mod age;
 mod client;
 mod endurance;
 mod ev_node;
+#[allow(dead_code, reason = "only `ethereum` prints quantiles")]
+#[path = "../ethereum/table.rs"]
+mod figures;
 mod fleet;
 mod floor;
+mod follow;
 mod growth;
+mod homes;
 mod load;
 mod numbers;
 mod process;
 #[path = "../../../tests/src/process/stacks.rs"]
 mod stacks;
 mod stages;
+#[path = "../ethereum/stores.rs"]
+mod stores;
 mod table;
 
 use std::env;
@@ -26,6 +34,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use crate::numbers::{number, quantile};
+use crate::stores::Stores;
 
 struct Options {
     rounds: u64,
@@ -35,6 +44,9 @@ struct Options {
     rows: String,
     kills: u64,
     minutes: u64,
+    /// Length of the chain in `follow`, and of the shorter one in `age`.
+    blocks: u64,
+    stores: Stores,
 }
 
 fn part(name: &str) -> Result<fn(&Options), String> {
@@ -44,7 +56,11 @@ fn part(name: &str) -> Result<fn(&Options), String> {
         "kills" => Ok(endurance::kills),
         "cadence" => Ok(endurance::cadence),
         "growth" => Ok(growth::print),
-        _ => Err(format!("PARTS has {name:?}, but the parts are table, stages, kills, cadence and growth")),
+        "age" => Ok(age::print),
+        "follow" => Ok(follow::print),
+        _ => Err(format!(
+            "PARTS has {name:?}, but the parts are table, stages, kills, cadence, growth, age and follow"
+        )),
     }
 }
 
@@ -55,6 +71,8 @@ fn run() -> Result<(), String> {
         rows: env::var("ROWS").unwrap_or_default(),
         kills: number("KILLS", 100)?,
         minutes: number("MINUTES", 10)?,
+        blocks: number("BLOCKS", 20_000)?,
+        stores: Stores::new(env::var_os("STORES").filter(|path| !path.is_empty()).map(Into::into)),
     };
     let parts = env::var("PARTS").unwrap_or_else(|_| "table stages".to_owned());
     for part in parts.split_whitespace().map(part).collect::<Result<Vec<_>, _>>()? {
