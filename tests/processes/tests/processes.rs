@@ -55,6 +55,7 @@ mod one_url;
 mod operator;
 mod page;
 mod production;
+mod pruned_space;
 mod released_guides;
 mod signer_service;
 mod signers;

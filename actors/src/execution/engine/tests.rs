@@ -1,6 +1,7 @@
 //! Tests the engine actor with a scripted adapter: ordering, caching, timeouts, health and hints.
 
 use std::cell::Cell;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use actix::{Addr, Handler};
 use async_trait::async_trait;
@@ -10,6 +11,7 @@ use baton_messages::engine::{
     PendingTxs, Prune, Rollback, SetFinal,
 };
 use baton_messages::hint::{BuildHint, HintShared};
+use baton_messages::history::{HistoryError, HistoryRange, OldBlock, VerifiedHistory};
 use baton_messages::raft::LeadershipChanged;
 use baton_messages::sequencer::{SubmitError, SubmitTxs};
 use baton_messages::supervisor::Shutdown;
@@ -38,6 +40,26 @@ struct ScriptState {
     height: Cell<Height>,
     /// The hint passed with each block.
     hints: RefCell<Vec<Option<Bytes>>>,
+    history: Option<Arc<PrunedUpTo>>,
+}
+
+/// A history of 1 000 blocks, without those up to this height.
+#[derive(Debug, Default)]
+struct PrunedUpTo(AtomicU64);
+
+impl EngineHistory for PrunedUpTo {
+    fn range(&self) -> Result<HistoryRange, EngineError> {
+        let first = Height(self.0.load(Ordering::Relaxed) + 1);
+        Ok(HistoryRange { stored: first, first, last: Height(1_000) })
+    }
+
+    fn record(&self, _: Height) -> Result<Option<Bytes>, EngineError> {
+        unreachable!("pruning reads no record")
+    }
+
+    fn verify(&self, _: &[OldBlock]) -> Result<VerifiedHistory, HistoryError> {
+        unreachable!("pruning verifies no record")
+    }
 }
 
 impl Script {
@@ -115,8 +137,15 @@ impl Execution for Script {
         Ok(EnginePosition { height, ..EnginePosition::default() })
     }
 
-    async fn prune(&mut self, _: Height) -> Result<(), EngineError> {
+    async fn prune(&mut self, height: Height) -> Result<(), EngineError> {
+        if let Some(history) = &self.0.history {
+            history.0.fetch_max(height.0, Ordering::Relaxed);
+        }
         self.enter("prune").await
+    }
+
+    fn history(&self) -> Option<Arc<dyn EngineHistory>> {
+        self.0.history.clone().map(|history| history as Arc<dyn EngineHistory>)
     }
 }
 
@@ -170,7 +199,10 @@ impl Fixture {
 
     /// Starts the actor with hints enabled or disabled.
     fn sharing(hints: bool) -> Self {
-        let script = Script::default();
+        Self::of(Script::default(), hints)
+    }
+
+    fn of(script: Script, hints: bool) -> Self {
         let recorder = Recorder::default();
         let metrics = Metrics::default();
         let recorder_addr = recorder.clone().start();
@@ -540,4 +572,20 @@ async fn a_block_waits_for_its_hint_and_never_for_long() {
         assert!(fixture.recorder.shared.take().is_empty(), "only the leader shares");
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_pruning_lets_blocks_pass_and_ends_by_itself() {
+    let test = async {
+        let pruned = Arc::new(PrunedUpTo::default());
+        let state = ScriptState { history: Some(pruned.clone()), ..ScriptState::default() };
+        let fixture = Fixture::of(Script(Rc::new(state)), false);
+        assert_eq!(fixture.engine.send(Prune { height: Height(100) }).await.unwrap(), Ok(()));
+        fixture.execute(&block(1, "a")).await.unwrap();
+        assert_eq!(pruned.0.load(Ordering::Relaxed), 1, "the block has waited for one slice");
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        assert_eq!(pruned.0.load(Ordering::Relaxed), 100);
+        assert_eq!(fixture.calls().len(), 101, "slow slices stay small, and none follows the last");
+    };
+    LocalSet::new().run_until(test).await;
 }

@@ -3,6 +3,7 @@
 mod data_key;
 mod member;
 mod rotation;
+mod runs;
 mod skipped;
 
 use std::ops::RangeInclusive;
