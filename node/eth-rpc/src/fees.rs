@@ -1,16 +1,14 @@
 //! `eth_feeHistory`: the base fees and tips of recent blocks.
 
-use alloy_consensus::Header;
-use alloy_consensus::transaction::Transaction;
+use std::sync::Arc;
+
 use alloy_eips::BlockNumberOrTag;
 use alloy_rpc_types_eth::FeeHistory;
-use baton_evm_engine::Chain;
-use baton_evm_engine::rules::envelope::Sent;
-use baton_evm_engine::state::tables::BlockRecord;
 
 use super::Api;
 use super::budget::Work;
 use super::error::RpcError;
+use super::fee_summary::{FeeSummary, Tips};
 
 /// Maximum number of blocks per request.
 const MAX_BLOCKS: u64 = 1024;
@@ -52,76 +50,30 @@ impl Api {
         if count == 0 {
             return Ok(history);
         }
-        let (mut all_rewards, mut next) = (Vec::new(), 0);
-        for number in history.oldest_block..=stored {
-            budget.proceed()?;
-            let block = self.stored_block(number)?;
-            next = add(&self.shared.chain, &mut history, &block.header);
-            if !percentiles.is_empty() {
-                all_rewards.push(self.stored_rewards(&block, percentiles)?);
-            }
-        }
+        let needs_tips = !percentiles.is_empty();
+        let mut blocks = self.fee_summaries(history.oldest_block..=stored, needs_tips, &budget)?;
         if let Some(block) = pending {
-            let header = &self.pending_record(&block)?.header;
-            next = add(&self.shared.chain, &mut history, header);
+            let record = self.pending_record(&block)?;
             let txs = block.txs.iter().map(|tx| &**tx);
-            all_rewards.push(rewards(header, txs.zip(block.cumulative_gas()), percentiles));
+            let tips = Tips::of(&record.header, txs.zip(block.cumulative_gas()));
+            blocks.push(Arc::new(FeeSummary::new(&self.shared.chain, record, Some(tips))));
         }
-        history.base_fee_per_gas.push(next.into());
-        history.base_fee_per_blob_gas.push(1);
+        let next_base_fee = blocks.last().map(|block| block.next_base_fee);
+        let base_fees = blocks.iter().map(|block| block.base_fee).chain(next_base_fee);
+        history.base_fee_per_gas = base_fees.map(u128::from).collect();
+        history.gas_used_ratio = blocks.iter().map(|block| block.gas_used_ratio).collect();
+        history.base_fee_per_blob_gas = vec![1; blocks.len() + 1];
+        history.blob_gas_used_ratio = vec![0.0; blocks.len()];
         let backlog_tip = if newest.is_latest() || newest.is_pending() { self.backlog_tip() } else { 0 };
         let min_tip = self.shared.pool.min_tip().max(backlog_tip);
-        all_rewards.iter_mut().flatten().for_each(|tip| *tip = min_tip.max(*tip));
-        history.reward = (!percentiles.is_empty()).then_some(all_rewards);
+        if needs_tips {
+            let rewards = history.reward.insert(Vec::new());
+            for tips in blocks.iter().filter_map(|block| block.tips.as_ref()) {
+                budget.proceed()?;
+                rewards
+                    .push(percentiles.iter().map(|percentile| tips.at(*percentile).max(min_tip)).collect());
+            }
+        }
         Ok(history)
     }
-
-    /// Returns the `rewards` of a stored block.
-    pub(super) fn stored_rewards(
-        &self,
-        block: &BlockRecord,
-        percentiles: &[f64],
-    ) -> Result<Vec<u128>, RpcError> {
-        let txs = self.bodies(block)?;
-        let receipts = if txs.is_empty() { Vec::new() } else { self.records(block)? };
-        let gas = receipts.iter().map(|receipt| receipt.cumulative_gas_used);
-        Ok(rewards(&block.header, txs.iter().zip(gas), percentiles))
-    }
-}
-
-/// Adds a block to the history, and returns the base fee of the next block.
-fn add(chain: &Chain, history: &mut FeeHistory, header: &Header) -> u64 {
-    history.base_fee_per_gas.push(header.base_fee_per_gas.unwrap_or_default().into());
-    history.gas_used_ratio.push(header.gas_used as f64 / header.gas_limit.max(1) as f64);
-    history.base_fee_per_blob_gas.push(1);
-    history.blob_gas_used_ratio.push(0.0);
-    chain.next_base_fee(header)
-}
-
-/// Returns a block's priority fees at the given percentiles, weighted by gas used. `txs` pairs each transaction with
-/// the cumulative gas of its receipt.
-fn rewards<'a>(
-    header: &Header,
-    txs: impl Iterator<Item = (&'a Sent, u64)>,
-    percentiles: &[f64],
-) -> Vec<u128> {
-    let base = header.base_fee_per_gas.unwrap_or_default();
-    let mut before = 0;
-    let paid = txs.map(|(tx, after)| {
-        (tx.effective_tip_per_gas(base).unwrap_or_default(), after - std::mem::replace(&mut before, after))
-    });
-    let mut paid: Vec<(u128, u64)> = paid.collect();
-    paid.sort_unstable();
-    let (mut tips, mut sum) = (paid.iter().peekable(), 0);
-    let mut tip = 0;
-    percentiles
-        .iter()
-        .map(|percentile| {
-            let threshold = header.gas_used as f64 * percentile / 100.0;
-            while let Some((next, gas)) = tips.next_if(|_| sum == 0 || (sum as f64) < threshold) {
-                (tip, sum) = (*next, sum + gas);
-            }
-            tip
-        })
-        .collect()
 }

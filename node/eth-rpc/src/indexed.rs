@@ -4,18 +4,17 @@
 //! decoding any, and a cache shares that index. A later request decodes only the items that it returns.
 
 use std::ops::Range;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use alloy_primitives::{Address, B256, Log};
 use alloy_rlp::{Decodable, Header};
 use baton_evm_engine::state::tables::{BlockRecord, Key, ReceiptRecord, damaged};
 use baton_messages::chain::Block;
-use baton_messages::sync::{Mutex, MutexGuard};
 use baton_storage::{Family, StoreError};
 use bytes::Bytes;
-use lru::LruCache;
 
 use super::Api;
+use super::cache::{Cache, Cached};
 use super::error::RpcError;
 use super::log_query::LogQuery;
 
@@ -108,6 +107,11 @@ impl IndexedBlock {
         previous.map_or((0, 0), |previous| (previous.cumulative_gas_used, previous.logs.end))
     }
 
+    /// Returns the cumulative gas of each receipt.
+    pub(super) fn cumulative_gas(&self) -> impl Iterator<Item = u64> {
+        self.receipts.iter().map(|receipt| receipt.cumulative_gas_used)
+    }
+
     /// Decodes the receipt at `index`.
     pub(super) fn receipt(&self, index: usize) -> Result<ReceiptRecord, StoreError> {
         let missing = || damaged("receipts", &format!("number {index} is missing"));
@@ -119,13 +123,15 @@ impl IndexedBlock {
 }
 
 #[derive(Clone, Debug)]
-struct Entry {
+pub(super) struct Entry {
     block: Arc<IndexedBlock>,
     /// The block's body, once a request has needed it. Log queries do not.
     body: Option<Arc<Block>>,
 }
 
-impl Entry {
+impl Cached for Entry {
+    const BUDGET_BYTES: usize = CACHE_BYTES;
+
     fn bytes(&self) -> usize {
         let IndexedBlock { encoded, receipts, logs, .. } = &*self.block;
         let body = self.body.as_ref().map_or(0, |body| body.tx_bytes() + body.txs().len() * TX_BYTES);
@@ -134,43 +140,7 @@ impl Entry {
 }
 
 /// Recently read blocks, by number.
-#[derive(Debug, Default)]
-pub(super) struct BlockCache(Mutex<Entries>);
-
-#[derive(Debug)]
-struct Entries {
-    by_number: LruCache<u64, Entry>,
-    bytes: usize,
-}
-
-impl Default for Entries {
-    fn default() -> Self {
-        Self { by_number: LruCache::unbounded(), bytes: 0 }
-    }
-}
-
-impl BlockCache {
-    fn lock(&self) -> MutexGuard<'_, Entries> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn get(&self, number: u64) -> Option<Entry> {
-        self.lock().by_number.get(&number).cloned()
-    }
-
-    fn insert(&self, entry: Entry) {
-        let mut entries = self.lock();
-        entries.bytes += entry.bytes();
-        if let Some(replaced) = entries.by_number.put(entry.block.record.header.number, entry) {
-            entries.bytes -= replaced.bytes();
-        }
-        while entries.bytes > CACHE_BYTES
-            && let Some((_, evicted)) = entries.by_number.pop_lru()
-        {
-            entries.bytes -= evicted.bytes();
-        }
-    }
-}
+pub(super) type BlockCache = Cache<u64, Entry>;
 
 impl Api {
     /// Returns an executed block with its receipts.
@@ -185,13 +155,13 @@ impl Api {
             return Ok((block, body));
         }
         let body = self.body(&block.record)?;
-        self.block_cache.insert(Entry { block: Arc::clone(&block), body: Some(Arc::clone(&body)) });
+        self.block_cache.insert(number, Entry { block: Arc::clone(&block), body: Some(Arc::clone(&body)) });
         Ok((block, body))
     }
 
     fn cache_entry(&self, number: u64) -> Result<Entry, RpcError> {
         // The engine does not notify the cache, so check that the block was neither pruned nor rolled back.
-        if let Some(entry) = self.block_cache.get(number)
+        if let Some(entry) = self.block_cache.get(&number)
             && self.is_canonical(&entry.block.record.hash)?
         {
             return Ok(entry);
@@ -204,7 +174,7 @@ impl Api {
         };
         let block = IndexedBlock::new(record, encoded).map_err(|error| damaged("receipts", &error))?;
         let entry = Entry { block: Arc::new(block), body: None };
-        self.block_cache.insert(entry.clone());
+        self.block_cache.insert(number, entry.clone());
         Ok(entry)
     }
 }
@@ -254,8 +224,8 @@ mod tests {
         let cache = BlockCache::default();
         for number in [1, 2, 2, 3, 4] {
             let block = block(number, vec![receipt(1, &[CACHE_BYTES / 4])]);
-            cache.insert(Entry { block: Arc::new(block), body: None });
+            cache.insert(number, Entry { block: Arc::new(block), body: None });
         }
-        assert_eq!([1, 2, 3, 4].map(|number| cache.get(number).is_some()), [false, true, true, true]);
+        assert_eq!([1, 2, 3, 4].map(|number| cache.get(&number).is_some()), [false, true, true, true]);
     }
 }

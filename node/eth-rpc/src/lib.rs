@@ -16,6 +16,7 @@ mod blocks;
 mod blooms;
 mod body;
 mod budget;
+mod cache;
 mod calls;
 mod capabilities;
 mod capacity;
@@ -25,6 +26,7 @@ mod elections;
 pub mod error;
 mod estimate;
 mod faults;
+mod fee_summary;
 mod feed;
 mod fees;
 mod fill;
@@ -202,6 +204,7 @@ pub struct Api {
     filters: Arc<filters::Filters>,
     front: front::Front,
     block_cache: Arc<indexed::BlockCache>,
+    fee_cache: Arc<fee_summary::FeeCache>,
     open_section: blooms::OpenSection,
     horizon: tokio::sync::watch::Sender<syncing::Horizon>,
     /// Number of blocks below the final one that have proofs.
@@ -240,6 +243,7 @@ impl Api {
             filters,
             front: front::Front::default(),
             block_cache: Arc::default(),
+            fee_cache: Arc::default(),
             open_section: Default::default(),
             horizon: Default::default(),
             proof_blocks: proof::DEFAULT_BLOCKS,

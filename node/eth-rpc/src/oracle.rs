@@ -156,9 +156,9 @@ impl Api {
         if block.header.gas_used <= block.header.gas_limit / 2 {
             return Ok(0);
         }
-        match self.stored_rewards(block, &[LOW_TIP_PERCENTILE]) {
+        match self.stored_tips(block) {
             // An equal tip would wait behind all earlier transactions.
-            Ok(low) => Ok(low.first().map_or(0, |tip| tip.saturating_add(1))),
+            Ok(tips) => Ok(tips.at(LOW_TIP_PERCENTILE).saturating_add(1)),
             // A node that started from a snapshot lacks the transactions of earlier blocks.
             Err(error) if matches!(error.code, PRUNED | RpcError::UNAVAILABLE) => Ok(0),
             Err(error) => Err(error),

@@ -26,6 +26,7 @@ mod parity;
 mod proofs;
 mod receipts;
 mod relaying;
+mod repeats;
 mod sockets;
 mod spelling;
 mod stalls;
