@@ -100,15 +100,17 @@ impl Api {
     pub(super) fn header_with_state(
         &self,
         id: Option<BlockId>,
-    ) -> Result<Arc<alloy_consensus::Header>, RpcError> {
-        let is_latest = id.is_none_or(|id| id.is_latest());
-        let Some(header) = self.shared.newest().filter(|newest| is_latest && newest.number == self.head())
-        else {
-            return Ok(Arc::new(self.block_with_state(id)?.header));
-        };
-        self.expect_verified(header.number)?;
-        self.open_state(&header, header.hash_slow())?;
-        Ok(header)
+    ) -> Result<(Arc<alloy_consensus::Header>, B256), RpcError> {
+        if let Some((header, hash)) = self.shared.newest_with_hash()
+            && header.number == self.head()
+            && id.is_none_or(|id| id.is_latest() || id.as_u64() == Some(header.number))
+        {
+            self.expect_verified(header.number)?;
+            self.open_state(&header, hash)?;
+            return Ok((header, hash));
+        }
+        let block = self.block_with_state(id)?;
+        Ok((Arc::new(block.header), block.hash))
     }
 
     /// Returns the Baton block from which `block` was executed.

@@ -90,11 +90,11 @@ impl Api {
     /// Returns a cursor at the next block that this node will execute.
     pub(super) fn cursor_after_head(&self) -> Cursor {
         let head = self.head();
-        match self.shared.newest().filter(|newest| newest.number == head) {
-            Some(newest) => {
-                Cursor { block: head + 1, progress: Progress::After { parent: newest.hash_slow() } }
+        match self.shared.newest_with_hash() {
+            Some((newest, parent)) if newest.number == head => {
+                Cursor { block: head + 1, progress: Progress::After { parent } }
             }
-            None => Cursor::at(head + 1),
+            _ => Cursor::at(head + 1),
         }
     }
 

@@ -53,13 +53,14 @@ impl Api {
 
     /// Returns a sandbox with the latest state and the environment of the next block.
     fn empty_next_block(&self) -> Result<Sandbox<'_>, RpcError> {
-        let (head, chain) = (self.block_with_state(None)?, &self.shared.chain);
-        let mut env = chain.next(&head.header, self.next_time(&head.header));
+        let (head, hash) = self.header_with_state(None)?;
+        let chain = &self.shared.chain;
+        let mut env = chain.next(&head, self.next_time(&head));
         // Clients derive their fees from either block.
-        env.block_env.basefee = env.block_env.basefee.min(head.header.base_fee_per_gas.unwrap_or_default());
-        let view = View::after(self, head.header.number, &self.budget(Work::Call));
+        env.block_env.basefee = env.block_env.basefee.min(head.base_fee_per_gas.unwrap_or_default());
+        let view = View::after(self, head.number, &self.budget(Work::Call));
         let mut sandbox = Sandbox::new(chain, view, env);
-        sandbox.begin_block(head.hash)?;
+        sandbox.begin_block(hash)?;
         Ok(sandbox)
     }
 }

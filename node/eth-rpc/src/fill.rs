@@ -83,7 +83,7 @@ impl Api {
         }
         let input_bytes = request.input.input().map_or(0, |input| input.len());
         let tip = tip.map_or_else(|| self.suggested_tip_for(input_bytes), Ok)?;
-        let head = self.block_with_state(None)?.header;
+        let (head, _) = self.header_with_state(None)?;
         let base_fee =
             head.base_fee_per_gas.unwrap_or_default().max(self.shared.chain.next_min_base_fee(&head));
         let most = most.unwrap_or(tip.saturating_add(2 * u128::from(base_fee)));

@@ -46,7 +46,7 @@ methods! {
     Read eth_gasPrice() -> U256 = local(api) { U256::from(api.gas_price()?) }
     Read eth_maxPriorityFeePerGas() -> U256 = local(api) { U256::from(api.suggested_tip()?) }
     Read eth_baseFee() -> U64 = local(api) {
-        U64::from(api.shared.chain.next_base_fee(&api.block_with_state(None)?.header))
+        U64::from(api.shared.chain.next_base_fee(&api.header_with_state(None)?.0))
     }
     Memory eth_blobBaseFee() -> U64 = local(_) { U64::from(1) }
     Scan eth_feeHistory(count: Number, newest: BlockNumberOrTag, percentiles: Option<Vec<f64>>)

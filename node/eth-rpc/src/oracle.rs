@@ -124,7 +124,7 @@ impl Api {
 
     /// Handles `eth_gasPrice`. The price is valid in the latest block, where calls run, and in the next one.
     pub(super) fn gas_price(&self) -> Result<u128, RpcError> {
-        let head = self.block_with_state(None)?.header;
+        let (head, _) = self.header_with_state(None)?;
         let base_fee = head.base_fee_per_gas.unwrap_or_default().max(self.shared.chain.next_base_fee(&head));
         let price = self.suggested_tip()?.saturating_add(base_fee.into());
         self.shared.pool.record_suggested_price(price);
@@ -134,9 +134,9 @@ impl Api {
     /// Returns the tip that each recent block needed, newest first. Each block is read only once.
     fn needed_tips(&self) -> Result<Vec<u128>, RpcError> {
         let mut known = self.tips.blocks.lock().unwrap_or_else(PoisonError::into_inner);
-        let head = self.block_with_state(None)?;
-        let (mut hash, mut samples) = (head.hash, Vec::new());
-        for number in (1..=head.header.number).rev().take(SAMPLED_BLOCKS) {
+        let (head, mut hash) = self.header_with_state(None)?;
+        let mut samples = Vec::new();
+        for number in (1..=head.number).rev().take(SAMPLED_BLOCKS) {
             let sample = match known.iter().find(|sample| sample.hash == hash) {
                 Some(sample) => *sample,
                 None => {

@@ -141,7 +141,7 @@ impl Api {
             let env = block.env.clone();
             return Ok((View::pending(self, block, budget), env));
         }
-        let header = self.header_with_state(id)?;
+        let (header, _) = self.header_with_state(id)?;
         Ok((View::after(self, header.number, budget), self.shared.chain.env_of(&header)))
     }
 }

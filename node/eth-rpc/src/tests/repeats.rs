@@ -4,6 +4,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use baton_evm_engine::state::tables::Key;
 use baton_messages::types::Height;
 use baton_ports::engine::Execution;
 use baton_storage::{Backend, Batch, Direction, Family, StoreError};
@@ -12,6 +13,7 @@ use serde_json::json;
 
 use super::Node;
 use super::events::emit;
+use super::history::interrupted;
 use crate::Api;
 
 /// A store that counts its reads.
@@ -110,4 +112,14 @@ async fn the_fee_history_forgets_pruned_blocks() {
     node.engine.set_final(Height(259)).await.unwrap();
     node.engine.prune(Height(3)).await.unwrap();
     assert_eq!(code(&[]).await, Some(4444));
+}
+
+#[tokio::test]
+async fn prices_and_estimates_do_not_read_the_newest_block() {
+    let api = Node::at(1).reads();
+    api.answer("eth_gasPrice", json!([])).await.unwrap();
+    let api = interrupted(&api, Key::Block(1), || Err(StoreError::Io("unexpected read".to_owned())));
+    for method in ["eth_gasPrice", "eth_maxPriorityFeePerGas", "eth_baseFee", "eth_estimateGas"] {
+        api.answer(method, json!([{}])).await.expect(method);
+    }
 }

@@ -175,7 +175,7 @@ impl Evm {
                     "block 0 in this store has other forks than the Ethereum genesis",
                 ));
             }
-            shared.set_head(&at.block.header);
+            shared.set_head(&at.block);
         }
         let importing = Import::default();
         Ok(Self {
@@ -210,7 +210,7 @@ impl Evm {
             self.candidate = None;
             self.at = LoadedState::load(self.backend.as_ref())?;
             if let Some(at) = &self.at {
-                self.shared.set_head(&at.block.header);
+                self.shared.set_head(&at.block);
             }
             self.needs_reload = false;
             self.generation = generation;
@@ -244,7 +244,7 @@ impl Evm {
             at.block = block;
         }
         self.needs_reload = false;
-        self.shared.set_head(&at.block.header);
+        self.shared.set_head(&at.block);
         Ok(())
     }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError};
 
 use alloy_consensus::Header;
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
 use baton_messages::sync::Mutex;
 use tokio::sync::watch;
 
@@ -14,6 +14,10 @@ use crate::pool::Pool;
 use crate::rules::chain::Chain;
 use crate::rules::senders::Senders;
 use crate::state::database::CodeCache;
+use crate::state::tables::BlockRecord;
+
+/// The header and the hash of the last executed block.
+type Newest = (Arc<Header>, B256);
 
 /// A source of the time in seconds since the Unix epoch. The default always returns zero.
 #[derive(Clone, Default)]
@@ -48,7 +52,7 @@ pub struct EvmHandle {
     #[doc(hidden)]
     pub code: CodeCache,
     /// Header of the last executed block. Set only if the engine runs in this process.
-    newest: Arc<Mutex<Option<Arc<Header>>>>,
+    newest: Arc<Mutex<Option<Newest>>>,
     rollbacks: Arc<AtomicU64>,
 }
 
@@ -71,6 +75,12 @@ impl EvmHandle {
     /// Returns the header of the last executed block, or `None` before the chain is initialised.
     #[must_use]
     pub fn newest(&self) -> Option<Arc<Header>> {
+        self.newest_with_hash().map(|(header, _)| header)
+    }
+
+    /// Like [`EvmHandle::newest`], with the block's hash.
+    #[doc(hidden)]
+    pub fn newest_with_hash(&self) -> Option<(Arc<Header>, B256)> {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -101,7 +111,7 @@ pub(crate) struct EngineSide {
     pub(crate) senders: Senders,
     pub(crate) pool: PoolLink,
     head: Arc<watch::Sender<u64>>,
-    newest: Arc<Mutex<Option<Arc<Header>>>>,
+    newest: Arc<Mutex<Option<Newest>>>,
     rollbacks: Arc<AtomicU64>,
 }
 
@@ -112,11 +122,11 @@ impl EngineSide {
         Self { chain, senders, pool: pool.link(), head, newest, rollbacks }
     }
 
-    pub(crate) fn set_head(&self, header: &Header) {
+    pub(crate) fn set_head(&self, BlockRecord { header, hash, .. }: &BlockRecord) {
         if header.number < *self.head.borrow() {
             self.rollbacks.fetch_add(1, Ordering::SeqCst);
         }
-        let newest = Some(Arc::new(header.clone()));
+        let newest = Some((Arc::new(header.clone()), *hash));
         *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = newest;
         self.head.send_replace(header.number);
     }
