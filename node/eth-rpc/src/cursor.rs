@@ -22,14 +22,14 @@ pub(super) const HEADER_BYTES: usize = 2_000;
 pub(super) const REPLACED: i64 = -32000;
 
 /// A position in the chain.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Cursor {
     /// The next block to read.
     pub(super) block: u64,
     progress: Progress,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Progress {
     /// Nothing has been read.
     Start,
@@ -96,6 +96,14 @@ impl Api {
             }
             _ => Cursor::at(head + 1),
         }
+    }
+
+    /// Moves a cursor past the newest block if it is next, and its bloom rules out a match. Does not read the store.
+    pub(super) fn skip_newest(&self, query: &LogQuery, cursor: Cursor) -> Option<Cursor> {
+        let (header, hash) = self.shared.newest_with_hash()?;
+        let is_next = cursor.progress == Progress::After { parent: header.parent_hash };
+        (is_next && !query.filter.matches_bloom(header.logs_bloom))
+            .then_some(Cursor { block: header.number + 1, progress: Progress::After { parent: hash } })
     }
 
     /// Reads the header at the cursor, and checks that it continues the blocks that were read before.

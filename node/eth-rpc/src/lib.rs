@@ -205,6 +205,7 @@ pub struct Api {
     front: front::Front,
     block_cache: Arc<indexed::BlockCache>,
     fee_cache: Arc<fee_summary::FeeCache>,
+    chunk_cache: Arc<subscriptions::ChunkCache>,
     open_section: blooms::OpenSection,
     horizon: tokio::sync::watch::Sender<syncing::Horizon>,
     /// Number of blocks below the final one that have proofs.
@@ -244,6 +245,7 @@ impl Api {
             front: front::Front::default(),
             block_cache: Arc::default(),
             fee_cache: Arc::default(),
+            chunk_cache: Arc::default(),
             open_section: Default::default(),
             horizon: Default::default(),
             proof_blocks: proof::DEFAULT_BLOCKS,

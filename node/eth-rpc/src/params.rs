@@ -3,6 +3,7 @@
 mod spelling;
 
 use alloy_eips::BlockId;
+use alloy_primitives::{B256, keccak256};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -138,6 +139,11 @@ impl Params {
             None | Some(Value::Null) => Ok(None),
             Some(value) => serde_json::from_value(value).map(Some).map_err(|error| invalid(index, &error)),
         }
+    }
+
+    /// Returns a hash of the remaining parameters.
+    pub(super) fn fingerprint(&self) -> B256 {
+        keccak256(serde_json::to_vec(self.left.as_slice()).expect("the values were parsed from JSON"))
     }
 
     /// Checks that all parameters have been consumed.

@@ -3,10 +3,13 @@
 //! A [`Feed`] buffers no events. It holds a position in the chain and reads the next chunk on request, so a
 //! connection sets its own pace, and a block of any size takes bounded memory. Only the receipts of a block are
 //! never split, because geth reports them in one notification.
+//!
+//! Feeds with the same parameters and position share their chunks, so a block is read and encoded once for them all.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use alloy_primitives::B256;
 use alloy_rpc_types_eth::{FilterChanges, Header};
 use serde::Serialize;
 use serde_json::json;
@@ -15,6 +18,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::Api;
+use super::cache::{Cache, Cached};
 use super::capacity::{Capacity, Cost};
 use super::cursor::{Budget, Cursor, HEADER_BYTES, Stop};
 use super::error::RpcError;
@@ -36,7 +40,34 @@ const TIME_SLICE: Duration = Duration::from_millis(50);
 pub(super) const PENDING_PAUSE: Duration = Duration::from_millis(50);
 
 /// The `result` values of consecutive notifications.
-type Chunk = Vec<Box<RawValue>>;
+type Chunk = Arc<[Box<RawValue>]>;
+
+/// Approximate memory of a cached chunk without results, in bytes.
+const ENTRY_BYTES: usize = 320;
+
+/// The inputs that determine a chunk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct ChunkKey {
+    params: B256,
+    from: Cursor,
+    head: u64,
+    /// Changes with each rollback.
+    epoch: (u64, u64),
+}
+
+/// A chunk, the position after it, and the reason why it ends there.
+type ChunkStep = (Chunk, Cursor, Stop);
+
+impl Cached for ChunkStep {
+    const BUDGET_BYTES: usize = 16 << 20;
+
+    fn bytes(&self) -> usize {
+        ENTRY_BYTES + self.0.iter().map(|result| result.get().len()).sum::<usize>()
+    }
+}
+
+/// The chunks that feeds have read recently.
+pub(super) type ChunkCache = Cache<ChunkKey, ChunkStep>;
 
 /// The notifications of one subscription.
 #[derive(Debug)]
@@ -44,6 +75,8 @@ pub(super) struct Feed {
     api: Api,
     heads: watch::Receiver<u64>,
     source: Source,
+    /// The hash of the parameters of `eth_subscribe`.
+    fingerprint: B256,
 }
 
 /// The part of each new block that a subscription reports.
@@ -74,6 +107,7 @@ enum Source {
 impl Api {
     /// Creates the feed for the parameters of `eth_subscribe`. It reports all events after this call.
     pub(super) fn subscription(&self, mut params: Params) -> Result<Feed, RpcError> {
+        let fingerprint = params.fingerprint();
         let source = match params.next::<String>()?.as_str() {
             "newHeads" => {
                 Source::Chain { subject: Subject::Header, next: self.cursor_after_head(), is_idle: false }
@@ -96,11 +130,49 @@ impl Api {
             "syncing" => Source::Syncing(false),
             other => return Err(RpcError::no_subscription(other)),
         };
-        Ok(Feed { api: self.clone(), heads: self.shared.head.subscribe(), source })
+        Ok(Feed { api: self.clone(), heads: self.shared.head.subscribe(), source, fingerprint })
+    }
+
+    /// Takes the next chunk from memory if possible, and otherwise reads it in a slot.
+    ///
+    /// A feed never waits for another one, whose client may have a long queue for slots.
+    async fn next_chunk(&self, subject: &Subject, params: B256, from: Cursor) -> Result<ChunkStep, RpcError> {
+        let mut is_shared = true;
+        if let Subject::Logs(watch) = subject {
+            // Finality advances without a new head.
+            is_shared = !watch.query.bounds().1.is_finalized();
+            if is_shared
+                && watch.is_small()
+                && let Some(next) = self.skip_newest(&watch.query, from)
+            {
+                return Ok((Chunk::default(), next, Stop::End));
+            }
+        }
+        let key = ChunkKey { params, from, head: self.head(), epoch: self.epoch() };
+        if let Some(step) = self.chunk_cache.get(&key) {
+            return Ok(step);
+        }
+        // Receipts take as long as `eth_getBlockReceipts`, and must not delay other notifications.
+        let cost = if matches!(subject, Subject::Receipts(_)) { Cost::Scan } else { Cost::Notify };
+        let slot = slot(&self.capacity, cost).await;
+        // A new block wakes all feeds at once, so most find their chunk only now.
+        if let Some(step) = self.chunk_cache.get(&key) {
+            return Ok(step);
+        }
+        let api = self.clone();
+        let subject = subject.clone();
+        let read = move || -> Result<ChunkStep, RpcError> {
+            let step = api.read_chunk(&subject, from)?;
+            if is_shared {
+                api.chunk_cache.insert(key, step.clone());
+            }
+            Ok(step)
+        };
+        Capacity::run_in(slot, cost, read).await?
     }
 
     /// Reads the next headers, logs or receipts, and returns them with the new position.
-    fn read_chunk(&self, subject: &Subject, next: Cursor) -> Result<(Chunk, Cursor, Stop), RpcError> {
+    fn read_chunk(&self, subject: &Subject, next: Cursor) -> Result<ChunkStep, RpcError> {
         let budget = Budget { items: usize::MAX, bytes: CHUNK_BYTES, deadline: Instant::now() + TIME_SLICE };
         match subject {
             Subject::Header => {
@@ -117,8 +189,11 @@ impl Api {
                     .read_headers(next, self.head(), Budget { items: 1, ..budget }, |header| header.hash())?;
                 let mut lists = Vec::new();
                 for hash in step.items {
-                    let block = self.block(hash.into())?.ok_or_else(chain_changed)?;
-                    lists.push(self.selected_receipts(&block, |tx| query.matches(tx))?);
+                    let block = self.indexed(next.block)?;
+                    if block.record.hash != hash {
+                        return Err(chain_changed());
+                    }
+                    lists.push(self.selected_receipts(&block.record, |tx| query.matches(tx))?);
                 }
                 lists.retain(|receipts| !receipts.is_empty());
                 Ok((encode(&lists)?, step.next, step.stop))
@@ -139,7 +214,7 @@ impl Feed {
     ///
     /// Returns an error if the node is stopping.
     pub(super) async fn ready(&mut self) -> Result<(), RpcError> {
-        let Self { api, heads, source } = self;
+        let Self { api, heads, source, .. } = self;
         match source {
             Source::Chain { next, is_idle, .. } => {
                 // After a rollback, this waits until the chain has passed the reported blocks again.
@@ -176,16 +251,12 @@ impl Feed {
     /// Returns an error if the next notification is unavailable, for example because its block was pruned.
     /// The subscription must then end, so that the client notices the gap.
     pub(super) async fn read(&mut self) -> Result<Chunk, RpcError> {
-        let Self { api, source, .. } = self;
+        let Self { api, source, fingerprint, .. } = self;
         match source {
             Source::Chain { subject, next, is_idle } => {
-                // Receipts take as long as `eth_getBlockReceipts`, and must not delay other notifications.
-                let cost = if matches!(subject, Subject::Receipts(_)) { Cost::Scan } else { Cost::Notify };
-                let (reader, subject, from) = (api.clone(), subject.clone(), *next);
-                let read = move || reader.read_chunk(&subject, from);
-                let (chunk, to, stop) =
-                    Capacity::run_in(slot(&api.capacity, cost).await, cost, read).await??;
-                (*next, *is_idle) = (to, chunk.is_empty() && stop == Stop::End);
+                let (chunk, to, stop) = api.next_chunk(subject, *fingerprint, *next).await?;
+                *next = to;
+                *is_idle = chunk.is_empty() && stop == Stop::End;
                 Ok(chunk)
             }
             Source::Pending { watch, not_before } => {
@@ -206,7 +277,7 @@ impl Feed {
             Source::Syncing(reported) => {
                 let progress = api.sync_progress();
                 if std::mem::replace(reported, progress.is_some()) == progress.is_some() {
-                    return Ok(vec![]);
+                    return Ok(Chunk::default());
                 }
                 encode(
                     &[progress.map_or(json!(false), |status| json!({ "syncing": true, "status": status }))],
@@ -217,12 +288,12 @@ impl Feed {
 
     /// Waits for the next notifications, and returns at least one.
     #[cfg(test)]
-    pub(super) async fn next(&mut self) -> Result<Chunk, RpcError> {
+    pub(super) async fn next(&mut self) -> Result<Vec<Box<RawValue>>, RpcError> {
         loop {
             self.ready().await?;
             let chunk = self.read().await?;
             if !chunk.is_empty() {
-                return Ok(chunk);
+                return Ok(chunk.to_vec());
             }
         }
     }

@@ -48,6 +48,13 @@ pub(super) struct LogWatch {
     _terms: OwnedSemaphorePermit,
 }
 
+impl LogWatch {
+    /// Returns whether the criteria are few enough to be compared with a bloom on an asynchronous thread.
+    pub(super) fn is_small(&self) -> bool {
+        self.query.term_counts().sum::<usize>() <= FREE_TERMS
+    }
+}
+
 impl Api {
     /// Validates the criteria of a filter or subscription, and returns them with the position of the first
     /// log to report. As in geth, blocks that have already been executed are not reported.

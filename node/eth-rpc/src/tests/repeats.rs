@@ -4,6 +4,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use alloy_primitives::Address;
 use baton_evm_engine::state::tables::Key;
 use baton_messages::types::Height;
 use baton_ports::engine::Execution;
@@ -12,7 +13,7 @@ use bytes::Bytes;
 use serde_json::json;
 
 use super::Node;
-use super::events::emit;
+use super::events::{emit, next_numbers, subscribe};
 use super::history::interrupted;
 use crate::Api;
 
@@ -122,4 +123,45 @@ async fn prices_and_estimates_do_not_read_the_newest_block() {
     for method in ["eth_gasPrice", "eth_maxPriorityFeePerGas", "eth_baseFee", "eth_estimateGas"] {
         api.answer(method, json!([{}])).await.expect(method);
     }
+}
+
+#[tokio::test]
+async fn equal_subscriptions_read_a_block_once() {
+    let mut node = Node::at(0);
+    let (api, store) = counted(&node);
+    let pairs = [("newHeads", "stateRoot"), ("logs", "logIndex"), ("transactionReceipts", "status")]
+        .map(|(kind, field)| (field, [(); 2].map(|()| subscribe(&api, json!([kind])).unwrap())));
+    node.execute(vec![emit(0, 2, 0)]);
+    for (field, [mut first, mut second]) in pairs {
+        let expected = json!(first.next().await.unwrap());
+        assert!(expected.to_string().contains(field) && store.take_reads() > 0);
+        assert_eq!(json!(second.next().await.unwrap()), expected);
+        assert_eq!(store.take_reads(), 0, "{field}");
+    }
+}
+
+#[tokio::test]
+async fn a_subscription_skips_a_block_by_its_bloom() {
+    let mut node = Node::at(0);
+    let (api, store) = counted(&node);
+    let second_emitter: Address = baton_evm_engine::dev::Key::of(0).address().create(1);
+    let mut feed = subscribe(&api, json!(["logs", { "address": second_emitter }])).unwrap();
+    node.execute(vec![emit(0, 1, 0)]);
+    assert!(feed.read().await.unwrap().is_empty());
+    assert_eq!(store.take_reads(), 0);
+    node.execute(vec![emit(1, 1, 0)]);
+    node.execute(vec![]);
+    assert_eq!(next_numbers(&mut feed, "blockNumber").await, [2]);
+}
+
+#[tokio::test]
+async fn subscriptions_share_no_chunk_of_a_replaced_block() {
+    let [mut node, mut other] = [Node::at(0), Node::at(0)];
+    let api = node.reads();
+    let [mut early, mut late] = [(); 2].map(|()| subscribe(&api, json!(["logs"])).unwrap());
+    node.execute(vec![emit(0, 1, 0)]);
+    other.execute(vec![emit(0, 2, 0)]);
+    assert_eq!(next_numbers(&mut early, "logIndex").await, [0]);
+    replace_chain(&mut node, &other).await;
+    assert_eq!(next_numbers(&mut late, "logIndex").await, [0, 1]);
 }
