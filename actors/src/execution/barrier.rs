@@ -2,10 +2,11 @@
 //!
 //! `AwaitFresh -> a round (GetReadIndex) -> the index is applied -> its block is executed -> reply`
 //!
-//! A read uses only a round that began after the read arrived. It starts a round at once if few are running, and
-//! otherwise shares the next one. Failed rounds are repeated until the read times out. The node is then not ready,
+//! A read uses only a round that began after the read arrived. A lone read starts a round at once, and concurrent
+//! reads share one (`pacing`). Failed rounds are repeated until the read times out. The node is then not ready,
 //! and the barrier probes until the node has caught up.
 
+mod pacing;
 mod waiters;
 
 use std::collections::BTreeSet;
@@ -13,7 +14,7 @@ use std::time::Duration;
 
 use actix::{
     Actor, ActorFutureExt, AsyncContext, Context, Handler, MessageResult, Recipient, ResponseActFuture,
-    ResponseFuture, WrapFuture,
+    ResponseFuture, SpawnHandle, WrapFuture,
 };
 use baton_messages::engine::{BlockExecuted, GetPosition};
 use baton_messages::raft::{Applied, LeadershipChanged};
@@ -31,6 +32,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
+use pacing::Pacing;
 use waiters::{Progress, Waiters};
 
 /// Maximum number of concurrent rounds.
@@ -116,6 +118,9 @@ pub struct Barrier {
     next_round: u64,
     /// The running rounds that began under the current leader.
     rounds: BTreeSet<u64>,
+    pacing: Pacing,
+    /// The timer of a delayed round, with its deadline.
+    delayed: Option<(SpawnHandle, Instant)>,
     /// The error of the last round, which is reported to reads that time out without an index.
     round_error: ReadError,
     execution: Execution,
@@ -138,6 +143,8 @@ impl Barrier {
             waiters: Waiters::default(),
             next_round: 0,
             rounds: BTreeSet::new(),
+            pacing: Pacing::default(),
+            delayed: None,
             round_error: ReadError::NoLeader,
             execution: Execution { generation: gate.generation(), ..Execution::default() },
             gate,
@@ -161,6 +168,13 @@ impl Barrier {
         if self.waiters.needed_round() <= self.rounds.last().copied() || self.rounds.len() >= MAX_ROUNDS {
             return;
         }
+        let now = Instant::now();
+        let delay = self.pacing.delay(now, self.rounds.len(), self.waiters.without_index());
+        if !delay.is_zero() {
+            return self.delay_round(now, delay, ctx);
+        }
+        self.cancel_delay(ctx);
+        self.pacing.on_begin(now);
         let round = self.next_round;
         self.next_round += 1;
         self.rounds.insert(round);
@@ -171,11 +185,30 @@ impl Barrier {
         }));
     }
 
+    fn delay_round(&mut self, now: Instant, delay: Duration, ctx: &mut Context<Self>) {
+        if self.delayed.is_some_and(|(_, deadline)| deadline <= now + delay) {
+            return;
+        }
+        self.cancel_delay(ctx);
+        let timer = ctx.run_later(delay, |this, ctx| {
+            this.delayed = None;
+            this.begin_round(ctx);
+        });
+        self.delayed = Some((timer, now + delay));
+    }
+
+    fn cancel_delay(&mut self, ctx: &mut Context<Self>) {
+        if let Some((timer, _)) = self.delayed.take() {
+            ctx.cancel_future(timer);
+        }
+    }
+
     fn end_round(&mut self, round: u64, index: Result<LogIndex, ReadError>, ctx: &mut Context<Self>) {
         self.rounds.remove(&round);
         match if self.is_doubted { Err(ReadError::NoQuorum) } else { index } {
             Ok(index) => {
                 self.round_error = ReadError::NoLeader;
+                self.pacing.on_success(Instant::now(), self.waiters.without_index());
                 self.waiters.on_round(round, index);
                 self.release(ctx);
                 self.begin_round(ctx);

@@ -103,8 +103,8 @@ fn concurrent_reads_share_their_rounds() {
         assert!(readings.iter().all(|reading| finish(&mut cluster, reading).0.is_ok()));
         assert_eq!(
             cluster.metrics(follower).reads.rounds.get(),
-            5,
-            "four start at once, and one serves the rest"
+            2,
+            "one starts at once, and one serves the rest"
         );
     });
 }

@@ -103,6 +103,11 @@ impl<C> Waiters<C> {
         }
     }
 
+    /// Returns the number of reads that have no index yet. They are the newest ones.
+    pub(super) fn without_index(&self) -> usize {
+        self.0.len() - self.0.partition_point(|waiter| !matches!(waiter.step, Step::Round(_)))
+    }
+
     /// Gives a round's index to the reads that arrived before the round began.
     pub(super) fn on_round(&mut self, round: u64, index: LogIndex) {
         for waiter in &mut self.0 {
