@@ -211,7 +211,8 @@ impl StoreError {
     }
 
     /// Creates the error for calls made after a clean shutdown.
-    pub(crate) fn closed() -> Self {
+    #[doc(hidden)]
+    pub fn closed() -> Self {
         Downtime::Closed.error()
     }
 
@@ -283,6 +284,13 @@ pub trait Backend: Send + Sync + 'static {
     ///
     /// Returns an error if the device fails or the data is corrupt.
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
+
+    /// Like `get`, but never waits for the device. Returns `None` if the result is not known from memory, if the
+    /// value exceeds `max_bytes`, or after an error. The default implementation always returns `None`.
+    fn get_from_memory(&self, family: Family, key: &[u8], max_bytes: usize) -> Option<Option<Bytes>> {
+        let _ = (family, key, max_bytes);
+        None
+    }
 
     /// Returns the values of several keys, in the order of `keys`. Cheaper than one `get` per key.
     ///

@@ -20,7 +20,7 @@ use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB,
     DBCompressionType, DBRecoveryMode, Error, ErrorKind, IngestExternalFileOptions, IteratorMode, Options,
-    ReadOptions, Snapshot, SstFileWriter, WriteBatch, WriteOptions,
+    ReadOptions, ReadTier, Snapshot, SstFileWriter, WriteBatch, WriteOptions,
 };
 
 use self::reclaim::Reclaimer;
@@ -344,6 +344,25 @@ impl Backend for Rocks {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let db = self.db()?;
         get(&db, family, key)
+    }
+
+    fn get_from_memory(&self, family: Family, key: &[u8], max_bytes: usize) -> Option<Option<Bytes>> {
+        thread_local! {
+            static FROM_MEMORY: ReadOptions = {
+                let mut options = ReadOptions::default();
+                options.set_read_tier(ReadTier::BlockCache);
+                options
+            };
+        }
+        let db = self.db().ok()?;
+        // RocksDB fails with `Incomplete` where it would have to read a file.
+        let value = FROM_MEMORY
+            .with(|options| db.get_pinned_cf_opt(family_handle(&db, family), key, options))
+            .ok()?;
+        match value.as_deref() {
+            Some(bytes) if bytes.len() > max_bytes => None,
+            bytes => Some(bytes.map(Bytes::copy_from_slice)),
+        }
     }
 
     fn get_many(&self, family: Family, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, StoreError> {

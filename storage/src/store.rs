@@ -645,6 +645,10 @@ impl Store {
 struct ReportingBackend(Arc<Inner>);
 
 impl Backend for ReportingBackend {
+    fn get_from_memory(&self, family: Family, key: &[u8], max_bytes: usize) -> Option<Option<Bytes>> {
+        self.0.backend.get_from_memory(family, key, max_bytes)
+    }
+
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.0.report_err(self.0.backend.get(family, key))
     }

@@ -7,6 +7,7 @@ mod checkpoint;
 mod cluster;
 mod common;
 mod crash;
+mod from_memory;
 mod headers;
 mod held;
 mod log;

@@ -115,6 +115,7 @@ impl Api {
 
     /// Returns the Baton block from which `block` was executed.
     pub(super) fn body(&self, block: &BlockRecord) -> Result<Arc<Body>, RpcError> {
+        self.expect_slot()?;
         let number = block.header.number;
         let body = self.reader.block(Height(number))?.ok_or_else(|| self.missing_body(number))?;
         if body.hash().0 == block.chain_hash.0 { Ok(body) } else { Err(chain_changed()) }
@@ -227,6 +228,7 @@ impl Api {
         let Some((number, index)) = self.tx_location(hash)? else { return Ok(None) };
         let (block, body) = self.indexed_with_body(number)?;
         expect_tx(&block.record, index, hash)?;
+        self.expect_slot_for(block.log_bytes(index))?;
         Ok(Some(receipt(&block, &body, index, &mut BloomHashes::default())?))
     }
 

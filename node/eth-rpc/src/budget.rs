@@ -18,6 +18,13 @@ pub(super) use self::meter::Metered;
 use super::error::RpcError;
 use super::faults::Instruction;
 
+/// Gas that a precompile may use even just before the deadline.
+const MIN_PRECOMPILE_GAS: u64 = 1_000_000;
+
+/// The limits of an attempt on an asynchronous thread. The gas suffices to recover a signature.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1);
+const ATTEMPT_PRECOMPILE_GAS: u64 = 5_000;
+
 /// Limits of one request that executes code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -82,6 +89,7 @@ impl Work {
 pub(super) struct Budget {
     limits: Limits,
     work: Work,
+    min_precompile_gas: u64,
     began: Instant,
     /// The start and length of a shorter timeout that the client requested.
     requested: Cell<Option<(Instant, Duration)>>,
@@ -99,9 +107,23 @@ pub(super) struct Budget {
 impl Budget {
     /// Starts the clock of a request.
     pub(super) fn start(limits: Limits, work: Work) -> Rc<Self> {
+        Self::new(limits, work, MIN_PRECOMPILE_GAS)
+    }
+
+    /// Starts the clock of an attempt, which is repeated with the whole budget if it fails.
+    pub(super) fn start_attempt(limits: Limits, work: Work) -> Rc<Self> {
+        Self::new(
+            Limits { timeout: limits.timeout.min(ATTEMPT_TIMEOUT), ..limits },
+            work,
+            ATTEMPT_PRECOMPILE_GAS,
+        )
+    }
+
+    fn new(limits: Limits, work: Work, min_precompile_gas: u64) -> Rc<Self> {
         Rc::new(Self {
             limits,
             work,
+            min_precompile_gas,
             began: Instant::now(),
             requested: Cell::new(None),
             held: Cell::new(0),

@@ -122,6 +122,7 @@ struct Resources {
     turns: Arc<Turns>,
     grouping: Grouping<PendingTx>,
     inline: InlineShare,
+    attempts: InlineShare,
     requests: Arc<Counts>,
     sockets: Arc<Counts>,
     subscriptions: Arc<Counts>,
@@ -155,6 +156,7 @@ impl Capacity {
             turns: Turns::new(),
             grouping: Grouping::new(),
             inline: InlineShare::new(),
+            attempts: InlineShare::new(),
             requests: Arc::default(),
             sockets: Arc::default(),
             subscriptions: Arc::default(),
@@ -210,6 +212,11 @@ impl Capacity {
     /// Returns the time that checks of transactions may take outside the slots.
     pub(super) fn inline_share(&self) -> &InlineShare {
         &self.resources.inline
+    }
+
+    /// Returns the time that slow and failed attempts at reads may take outside the slots.
+    pub(super) fn attempt_share(&self) -> &InlineShare {
+        &self.resources.attempts
     }
 
     /// Runs blocking work in a slot that the caller holds.
@@ -340,6 +347,11 @@ impl Capacity {
 
 fn overloaded() -> RpcError {
     RpcError::limit("the node is overloaded: the transaction was not accepted, send it again later")
+}
+
+/// Returns whether a request's parameters are short, and cannot name the pending block.
+pub(super) fn is_plain(params: &str) -> bool {
+    params.len() <= MAX_READ_PARAMS_BYTES && !may_be_named_in(params)
 }
 
 /// Returns whether a request's parameters may name the pending block. JSON escapes could hide the tag.

@@ -107,6 +107,12 @@ impl IndexedBlock {
         previous.map_or((0, 0), |previous| (previous.cumulative_gas_used, previous.logs.end))
     }
 
+    /// Returns an upper bound for the encoded size of the logs of the receipt at `index`.
+    pub(super) fn log_bytes(&self, index: usize) -> usize {
+        let offset = |position: usize| self.logs.get(position).copied().unwrap_or(self.encoded.len());
+        self.receipts.get(index).map_or(0, |receipt| offset(receipt.logs.end) - offset(receipt.logs.start))
+    }
+
     /// Returns the cumulative gas of each receipt.
     pub(super) fn cumulative_gas(&self) -> impl Iterator<Item = u64> {
         self.receipts.iter().map(|receipt| receipt.cumulative_gas_used)

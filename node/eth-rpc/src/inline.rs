@@ -1,4 +1,4 @@
-//! Limits the time that the server's own threads spend on checking transactions.
+//! Limits the time that the server's own threads spend on checking transactions, or on attempts at reads.
 //!
 //! Passing one transaction to another thread and back costs as much as checking it. But a flood must not
 //! delay the other connections, or take the cores from the blocks (P11). Checks beyond the limit therefore run in a slot.

@@ -11,6 +11,7 @@
 mod accounts;
 pub mod address_index;
 mod addresses;
+mod attempt;
 mod backlog;
 mod blocks;
 mod blooms;
@@ -206,6 +207,8 @@ pub struct Api {
     block_cache: Arc<indexed::BlockCache>,
     fee_cache: Arc<fee_summary::FeeCache>,
     chunk_cache: Arc<subscriptions::ChunkCache>,
+    /// Whether the request runs on an asynchronous thread, where it must be brief (`attempt`).
+    is_attempt: bool,
     open_section: blooms::OpenSection,
     horizon: tokio::sync::watch::Sender<syncing::Horizon>,
     /// Number of blocks below the final one that have proofs.
@@ -246,6 +249,7 @@ impl Api {
             block_cache: Arc::default(),
             fee_cache: Arc::default(),
             chunk_cache: Arc::default(),
+            is_attempt: false,
             open_section: Default::default(),
             horizon: Default::default(),
             proof_blocks: proof::DEFAULT_BLOCKS,

@@ -172,6 +172,20 @@ impl Outgoing {
         }
     }
 
+    /// Like `add_with`, but adds nothing if `write` fails. Returns whether the response was added.
+    pub(super) fn try_add_with(
+        &mut self,
+        id: &RawValue,
+        write: impl FnOnce(&mut Buffer, usize) -> Result<(), RpcError>,
+    ) -> bool {
+        let limit = self.result_bytes;
+        let is_added = self.append(id, "result", |out| write(out, limit)).is_ok();
+        if is_added && let Some(unanswered) = &mut self.unanswered {
+            unanswered.answered(None);
+        }
+        is_added
+    }
+
     /// Returns the parts of the next response that precede the value of `field`.
     fn head<'a>(&self, id: &'a RawValue, field: &'a str) -> [&'a str; 6] {
         let separator = match (self.is_batch, self.len()) {

@@ -117,7 +117,21 @@ impl Server {
                 (_, "eth_subscribe", Some(subscriptions)) => out.add(id, subscriptions.begin(self, params)),
                 (_, "eth_unsubscribe", Some(subscriptions)) => out.add(id, subscriptions.end(params)),
                 (_, "eth_sendRawTransaction", _) => self.respond_to_sends(request, &mut left, &mut out).await,
-                (_, method, _) => match self.route(method, params) {
+                (_, method, socket) => match self.route(method, params) {
+                    Ok((Cost::Memory, Route::Local(api, handler)))
+                        if Cost::of_parsing(request.params_bytes()) == Cost::Memory =>
+                    {
+                        out.add_with(id, |out, limit| handler(api, Params::parse(params)?, out, limit));
+                    }
+                    // The requests of a batch share one change of threads.
+                    Ok((_, Route::Local(api, handler)))
+                        if !is_batch && api.attempt(&request, handler, &mut out) =>
+                    {
+                        // A socket may have many further requests ready.
+                        if socket.is_some() {
+                            tokio::task::yield_now().await;
+                        }
+                    }
                     Ok((cost, Route::Local(api, handler))) if cost != Cost::Memory => {
                         match api.capacity.enter(cost).await {
                             Ok(slot) => {

@@ -2,6 +2,7 @@
 
 mod accountant;
 mod addresses;
+mod attempts;
 mod blooms;
 mod budgets;
 mod calls;

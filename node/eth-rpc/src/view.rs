@@ -127,7 +127,8 @@ impl DatabaseRef for View<'_> {
 impl Api {
     /// Starts the budget of a request.
     pub(super) fn budget(&self, work: Work) -> Rc<Budget> {
-        Budget::start(self.config.execution, work)
+        let start = if self.is_attempt { Budget::start_attempt } else { Budget::start };
+        start(self.config.execution, work)
     }
 
     /// Returns the state after a block, by default the latest, and the environment of that block.

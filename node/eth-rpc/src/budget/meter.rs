@@ -24,9 +24,6 @@ const ENTRY_BYTES: usize = 320;
 /// Speed of the slowest precompile, `modexp` before Osaka.
 const PRECOMPILE_GAS_PER_MILLISECOND: u64 = 10_000;
 
-/// Gas that a precompile may use even just before the deadline.
-const MIN_PRECOMPILE_GAS: u64 = 1_000_000;
-
 /// Stops the EVM when the budget is spent, and passes all events on to another inspector.
 #[derive(Debug)]
 pub(crate) struct Metered<I> {
@@ -60,7 +57,9 @@ impl<I> Metered<I> {
     /// A precompile cannot be interrupted, but it compares its cost with its gas before it starts.
     fn lower_gas(&mut self, inputs: &mut CallInputs) {
         let millis = u64::try_from(self.budget.time_left().as_millis()).unwrap_or(u64::MAX);
-        let most = millis.saturating_mul(PRECOMPILE_GAS_PER_MILLISECOND).saturating_add(MIN_PRECOMPILE_GAS);
+        let most = millis
+            .saturating_mul(PRECOMPILE_GAS_PER_MILLISECOND)
+            .saturating_add(self.budget.min_precompile_gas);
         if inputs.gas_limit > most {
             self.lowered_from = Some(std::mem::replace(&mut inputs.gas_limit, most));
         }
@@ -116,7 +115,7 @@ impl<CTX: ContextTr<Journal: JournalExt>, I: Inspector<CTX>> Inspector<CTX> for 
 
     fn call(&mut self, context: &mut CTX, inputs: &mut CallInputs) -> Option<CallOutcome> {
         let outcome = self.inner.call(context, inputs);
-        if inputs.gas_limit > MIN_PRECOMPILE_GAS
+        if inputs.gas_limit > self.budget.min_precompile_gas
             && context.journal_ref().precompile_addresses().contains(&inputs.bytecode_address)
         {
             self.lower_gas(inputs);

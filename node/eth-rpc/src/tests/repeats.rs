@@ -17,7 +17,7 @@ use super::events::{emit, next_numbers, subscribe};
 use super::history::interrupted;
 use crate::Api;
 
-/// A store that counts its reads.
+/// A store that has all values in memory, and counts the reads that could wait for a disk.
 pub(super) struct Counted {
     inner: Arc<dyn Backend>,
     reads: AtomicUsize,
@@ -34,6 +34,11 @@ impl Backend for Counted {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.reads.fetch_add(1, Ordering::Relaxed);
         self.inner.get(family, key)
+    }
+
+    fn get_from_memory(&self, family: Family, key: &[u8], max_bytes: usize) -> Option<Option<Bytes>> {
+        let value = self.inner.get(family, key).ok()?;
+        value.as_ref().is_none_or(|value| value.len() <= max_bytes).then_some(value)
     }
 
     fn scan(
