@@ -1,16 +1,21 @@
 //! The handle through which servers pass the read barrier.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use actix::Recipient;
 use baton_messages::reads::{AwaitFresh, ReadError, ReadMode, Stage};
+use baton_messages::sync::Mutex;
 use baton_messages::types::Height;
 use baton_storage::{Backend, Reader, Store};
+use tokio::time::Instant;
 
 /// The value of `Gate::open_in` while the gate is closed.
 const CLOSED: u64 = u64::MAX;
+
+/// Maximum age of a confirmation. It makes a member notice that it is cut off, whatever its clients read.
+const CONFIRMED_FOR: Duration = Duration::from_secs(10);
 
 /// The conditions under which a read needs no message to the barrier. Clones share their state.
 ///
@@ -24,6 +29,8 @@ pub struct Gate {
     open_in: Arc<AtomicU64>,
     /// The height of the last executed block. Only the barrier writes it.
     executed: Arc<AtomicU64>,
+    /// The store's generation and the time of the last read that confirmed this node's chain.
+    confirmed: Arc<Mutex<Option<(u64, Instant)>>>,
 }
 
 crate::debug_with!(Gate { open_in });
@@ -37,6 +44,7 @@ impl Gate {
             backend: store.backend(),
             open_in: Arc::new(AtomicU64::new(CLOSED)),
             executed: Arc::default(),
+            confirmed: Arc::default(),
         }
     }
 
@@ -73,6 +81,27 @@ impl Gate {
     #[doc(hidden)]
     pub fn close(&self) {
         self.open_in.store(CLOSED, Ordering::Release);
+    }
+
+    #[doc(hidden)]
+    pub fn confirm_chain(&self, generation: u64) {
+        *self.confirmed.lock().unwrap_or_else(PoisonError::into_inner) = Some((generation, Instant::now()));
+    }
+
+    #[doc(hidden)]
+    pub fn doubt_chain(&self) {
+        *self.confirmed.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+
+    fn settled(&self, executed: Height) -> Option<Height> {
+        let (generation, confirmed_at) = (*self.confirmed.lock().unwrap_or_else(PoisonError::into_inner))?;
+        let tip = self.reader.tip().height;
+        // An engine that is ahead of the store is about to be rolled back.
+        if generation != self.generation() || confirmed_at.elapsed() >= CONFIRMED_FOR || executed > tip {
+            return None;
+        }
+        // An engine that is behind may have stopped because the next header contradicts its last state root.
+        if executed < tip { executed.0.checked_sub(1).map(Height) } else { Some(executed) }
     }
 
     fn is_open(&self) -> bool {
@@ -113,6 +142,13 @@ impl Reads {
     pub fn must_wait(&self) -> bool {
         let is_open = self.0.as_ref().and_then(|link| link.gate.as_ref()).is_some_and(Gate::is_open);
         !is_open && self.mode() == ReadMode::Consistent
+    }
+
+    /// Returns the height up to which blocks and their results can be read without the barrier, given the height of
+    /// the engine. Returns `None` unless a read has confirmed that this node has the cluster's chain.
+    #[must_use]
+    pub fn settled(&self, executed: Height) -> Option<Height> {
+        self.0.as_ref()?.gate.as_ref()?.settled(executed)
     }
 
     /// Waits until this node has reached `stage` for everything that was committed before the call.

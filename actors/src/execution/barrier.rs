@@ -5,6 +5,8 @@
 //! A read uses only a round that began after the read arrived. A lone read starts a round at once, and concurrent
 //! reads share one (`pacing`). Failed rounds are repeated until the read times out. The node is then not ready,
 //! and the barrier probes until the node has caught up.
+//!
+//! A read that passes also confirms this node's chain. Servers then answer for executed blocks without the barrier.
 
 mod pacing;
 mod waiters;
@@ -130,6 +132,8 @@ pub struct Barrier {
     is_stopped: bool,
     /// Whether the store may be outdated, whatever Raft reports.
     is_doubted: bool,
+    /// The time of the last event that withdrew the confirmation. Only a later read restores it.
+    unconfirmed_at: Instant,
 }
 
 impl Barrier {
@@ -152,6 +156,7 @@ impl Barrier {
             is_ticking: false,
             is_stopped: false,
             is_doubted: false,
+            unconfirmed_at: Instant::now(),
         }
     }
 
@@ -218,6 +223,12 @@ impl Barrier {
         }
     }
 
+    /// Makes reads of executed blocks pass the barrier too, until one succeeds.
+    fn withdraw_confirmation(&mut self) {
+        self.unconfirmed_at = Instant::now();
+        self.gate.doubt_chain();
+    }
+
     fn progress(&self) -> Progress {
         let reader = self.gate.reader();
         let is_located = self.execution.generation == self.gate.generation();
@@ -244,6 +255,9 @@ impl Barrier {
             if passed.stage == Stage::Executed {
                 if passed.was_alone && !self.is_doubted {
                     self.gate.open(generation);
+                }
+                if passed.arrived > self.unconfirmed_at {
+                    self.gate.confirm_chain(generation);
                 }
                 if self.read_error.take().is_some() {
                     info!("this node has caught up: serving reads again");
@@ -289,6 +303,7 @@ impl Barrier {
         let progress = self.progress();
         for (caller, obstacle) in self.waiters.take_expired(now, self.config.timeout, progress) {
             let error = obstacle.unwrap_or_else(|| self.round_error.clone());
+            self.withdraw_confirmation();
             if self.read_error.replace(error.clone()).is_none() {
                 warn!(%error, "a read timed out: this node is not ready until it has caught up");
             }
@@ -362,6 +377,7 @@ impl Handler<ExecutionFollowed> for Barrier {
         // which may have lost blocks.
         let is_relocated = self.execution.followed.replace(height) >= Some(height);
         if is_relocated && height < self.execution.executed {
+            self.withdraw_confirmation();
             self.gate.close();
         }
         if is_relocated || height > self.execution.executed {
@@ -377,6 +393,7 @@ impl Handler<LeadershipChanged> for Barrier {
     /// Starts a new round without waiting for the running ones, which may wait for a leader that has vanished.
     fn handle(&mut self, _: LeadershipChanged, ctx: &mut Context<Self>) {
         self.rounds.clear();
+        self.withdraw_confirmation();
         self.begin_round(ctx);
     }
 }
@@ -387,6 +404,7 @@ impl Handler<TipDoubted> for Barrier {
     fn handle(&mut self, doubt: TipDoubted, _: &mut Context<Self>) {
         self.is_doubted = doubt.reason.is_some();
         if self.is_doubted {
+            self.withdraw_confirmation();
             self.gate.close();
         }
     }
@@ -404,6 +422,7 @@ impl Handler<Shutdown> for Barrier {
         }
         Box::pin(tokio::time::timeout(DRAIN_TIMEOUT, passed).into_actor(self).map(|_, this, _| {
             this.is_stopped = true;
+            this.withdraw_confirmation();
             this.read_error = None;
             for (caller, _) in this.waiters.take_expired(Instant::now(), Duration::ZERO, this.progress()) {
                 if let Caller::Server(reply) = caller {

@@ -69,6 +69,7 @@ mod respond;
 mod rules;
 mod sandbox;
 pub mod server;
+mod settled;
 mod shapes;
 mod simulate;
 mod slots;

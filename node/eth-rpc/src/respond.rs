@@ -82,13 +82,7 @@ impl Server {
             (request, cost)
         };
         let mut left: VecDeque<Checked> = requests.into_iter().map(check).collect();
-        for (_, cost) in
-            left.iter_mut().filter(|(request, cost)| cost.is_ok() && reads_state(&request.method))
-        {
-            if let Err(error) = self.pass_barrier(pass).await {
-                *cost = Err(error);
-            }
-        }
+        self.await_fresh(&mut left, pass).await;
         if pass.has_waited() && left.iter().any(|(request, cost)| cost.is_ok() && reads_pool(&request.method))
         {
             self.pool().settled().await;
@@ -160,6 +154,28 @@ impl Server {
             tokio::task::consume_budget().await;
         }
         out.finish()
+    }
+
+    /// Passes the read barrier if a request needs it. If that fails, so do all requests that read state.
+    async fn await_fresh(&self, requests: &mut VecDeque<Checked>, pass: &mut Pass) {
+        let is_read = |(request, cost): &Checked| cost.is_ok() && reads_state(&request.method);
+        let reads: Vec<&Request> =
+            requests.iter().filter(|checked| is_read(checked)).map(|(request, _)| request).collect();
+        if reads.is_empty() {
+            return;
+        }
+        if let Self::Embedded(api) = self
+            && !pass.has_waited()
+            && api.config.reads.must_wait()
+            && api.is_settled(&reads).await
+        {
+            return;
+        }
+        if let Err(error) = self.pass_barrier(pass).await {
+            for (_, cost) in requests.iter_mut().filter(|checked| is_read(checked)) {
+                *cost = Err(error.clone());
+            }
+        }
     }
 
     /// Checks that a method is available and within the client's rate, and returns its cost class.

@@ -299,3 +299,28 @@ fn a_stopping_member_answers_or_refuses_its_waiting_reads() {
         });
     }
 }
+
+#[test]
+fn blocks_are_settled_only_on_a_confirmed_member() {
+    cluster_run(12, |seed| {
+        let (mut cluster, leader) = start(3, seed);
+        let follower = (leader + 1) % 3;
+        let is_confirmed = |cluster: &mut Cluster| {
+            let settled = cluster.ask(follower, |node| async move { node.ports().reads.settled(Height(1)) });
+            settled.expect("it runs").is_some()
+        };
+        assert!(!is_confirmed(&mut cluster), "no read has passed since the start");
+        assert!(read(&mut cluster, follower).0.is_ok() && is_confirmed(&mut cluster));
+
+        cluster.partition(&[follower]);
+        assert!(read(&mut cluster, follower).0.is_err() && !is_confirmed(&mut cluster));
+        cluster.heal();
+        cluster.reach_everywhere(highest_tip(&cluster).0 + 3);
+        assert!(read(&mut cluster, follower).0.is_ok() && is_confirmed(&mut cluster));
+
+        let leader = cluster.wait_for_leader();
+        cluster.kill(leader);
+        cluster.reach(highest_tip(&cluster).0 + 3);
+        assert!(!is_confirmed(&mut cluster), "the leader has changed");
+    });
+}

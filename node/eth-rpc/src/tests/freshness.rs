@@ -5,18 +5,21 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler};
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256, keccak256};
 use baton_evm_engine::remote::RemoteHandle;
 use baton_messages::reads::{AwaitFresh, ReadError};
-use baton_ports::barrier::Reads;
+use baton_messages::types::Height;
+use baton_ports::barrier::{Gate, Reads};
+use baton_ports::engine::Execution;
 use serde_json::json;
 use tokio::task::LocalSet;
 
 use super::Node;
+use super::events::{emit, range};
 use super::external::external;
 use super::limits::{codes, exchange, request, server};
 use super::sockets::{connect, receive, send};
-use crate::Config;
+use crate::{Config, Server};
 
 /// A barrier that counts its passes, and gives each the same result.
 struct FakeBarrier(Result<(), ReadError>, Arc<AtomicUsize>);
@@ -83,4 +86,65 @@ async fn socket_messages_share_a_pass_only_if_they_came_before_it() {
         }
     };
     LocalSet::new().run_until(test).await;
+}
+
+/// Returns the server of a member whose chain is confirmed, and whose every round fails.
+fn confirmed_member(node: &Node) -> (Server, Gate) {
+    let gate = Gate::new(&node.store);
+    gate.confirm_chain(gate.generation());
+    let barrier = FakeBarrier(Err(ReadError::NoQuorum), Arc::default()).start();
+    let reads = Reads::new(barrier.recipient(), Some(gate.clone()), Duration::from_secs(600));
+    (server(node, Config { reads, ..Config::default() }), gate)
+}
+
+#[actix::test]
+async fn only_answers_that_can_change_need_a_round() {
+    tokio::time::pause();
+    let mut node = Node::at(0);
+    let tx = keccak256(&emit(0, 1, 0).0);
+    node.execute(vec![emit(0, 1, 0)]);
+    let block = node.reads().stored_block(1).unwrap().hash;
+    let (server, _) = confirmed_member(&node);
+    let account = Address::ZERO;
+    for (method, settled, open) in [
+        ("eth_getTransactionReceipt", json!([tx]), json!([B256::ZERO])),
+        ("eth_getTransactionByHash", json!([tx]), json!([block])),
+        ("eth_getBlockByHash", json!([block, true]), json!([tx, true])),
+        ("eth_getBlockByNumber", json!(["0x1"]), json!(["0x2"])),
+        ("eth_getBlockReceipts", json!([block]), json!(["finalized"])),
+        ("eth_getBalance", json!([account, { "blockHash": block }]), json!([account])),
+        ("eth_getTransactionCount", json!([account, "0x0"]), json!([account, "pending"])),
+        ("eth_getStorageAt", json!([account, "0x9", "0x1"]), json!([account, "0x1"])),
+        ("eth_call", json!([{}, "0x1"]), json!([{}, "safe"])),
+        ("eth_feeHistory", json!(["0x9", "0x1"]), json!(["0x1", "latest"])),
+        ("eth_getLogs", json!([range(0, 1)]), json!([range(0, 2)])),
+        ("eth_getLogs", json!([{ "blockHash": block }]), json!([{ "fromBlock": "0x1" }])),
+        ("eth_getLogs", json!([range(1, 1)]), json!([{ "toBlock": "0x1" }])),
+    ] {
+        let [settled, open] = [settled, open].map(|params| request(method, params));
+        assert!(!exchange(&server, 1, &settled).await["result"].is_null(), "{settled}");
+        assert_eq!(exchange(&server, 1, &open).await["error"]["code"], -32002, "{open}");
+        assert_eq!(codes(&exchange(&server, 1, json!([settled, open])).await), [-32002; 2]);
+    }
+}
+
+#[actix::test]
+async fn blocks_that_may_differ_from_the_clusters_need_a_round() {
+    tokio::time::pause();
+    let mut node = Node::at(3);
+    let (server, gate) = confirmed_member(&node);
+    let is_served = async |number: &str| {
+        exchange(&server, 1, request("eth_getBlockByNumber", json!([number]))).await.get("result").is_some()
+    };
+    assert!(is_served("0x3").await);
+    assert_eq!(server.config().reads.settled(Height(4)), None, "the engine is ahead of the store");
+    node.engine.rollback(Height(2)).await.unwrap();
+    assert_eq!(
+        [is_served("0x1").await, is_served("0x2").await, is_served("0x3").await],
+        [true, false, false]
+    );
+    tokio::time::advance(Duration::from_secs(10)).await;
+    assert!(!is_served("0x1").await, "the confirmation has expired");
+    gate.confirm_chain(gate.generation() + 1);
+    assert!(!is_served("0x1").await, "the confirmation belongs to another generation of the store");
 }
