@@ -37,6 +37,7 @@ mod freshness;
 pub mod front;
 pub mod gateway;
 mod grouping;
+mod gzip;
 mod hardhat;
 pub mod history;
 mod hosts;

@@ -26,7 +26,7 @@ use super::clients::Client;
 use super::error::RpcError;
 use super::forward::Forward;
 use super::message::REQUEST_OVERHEAD_BYTES;
-use super::{Config, Metrics, Submission, hosts, socket};
+use super::{Config, Metrics, Submission, gzip, hosts, socket};
 
 /// HTTP header that marks a request as forwarded by a full node.
 pub const FORWARDED: &str = "baton-forwarded";
@@ -221,8 +221,11 @@ async fn post(State(server): State<Server>, request: Request) -> Response {
     let (body, mut reservation) = body.into_parts();
     let incoming = server.parse(body, &mut reservation).await;
     let answer = server.respond(incoming, None).await.unwrap_or_default();
-    server
-        .with_cors(headers, (server.status_of(&answer), [(header::CONTENT_TYPE, "application/json")], answer))
+    let status = server.status_of(&answer);
+    let compressed = gzip::compressed(server.capacity(), headers, &answer).await;
+    let encoding = compressed.is_some().then_some([(header::CONTENT_ENCODING, "gzip")]);
+    let content_type = [(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))];
+    server.with_cors(headers, (status, content_type, encoding, Body::from(compressed.unwrap_or(answer))))
 }
 
 /// Returns the `Sec-WebSocket-Accept` value if the request is a WebSocket handshake (RFC 6455).
