@@ -52,7 +52,7 @@ impl Counts {
 }
 
 /// Adds up the last number of each line that has one of `names`.
-fn sum(text: &str, names: &[&str]) -> Option<f64> {
+pub fn sum(text: &str, names: &[&str]) -> Option<f64> {
     let lines =
         text.lines().filter(|line| line.split(['{', ' ']).next().is_some_and(|name| names.contains(&name)));
     lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).reduce(|sum, value| sum + value)

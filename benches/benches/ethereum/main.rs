@@ -26,6 +26,7 @@ mod overload;
 #[path = "../peers/process.rs"]
 mod process;
 mod reads;
+mod requests;
 mod rpc;
 mod single;
 mod site;
@@ -33,6 +34,7 @@ mod site;
 mod stacks;
 mod stored;
 mod stores;
+mod subscribers;
 mod table;
 mod threads;
 mod txs;
@@ -62,6 +64,8 @@ const PARTS: &[(&str, Part)] = &[
     ("idle", idle::print),
     ("accounts", accounts::print),
     ("reads", reads::print),
+    ("requests", requests::print),
+    ("subscribers", subscribers::print),
     ("prepare-accounts", |options, genesis| drop(accounts::prepare(options, genesis))),
     ("prepare-reads", |options, genesis| drop(long_chain::prepare(options, genesis))),
 ];

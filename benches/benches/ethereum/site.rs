@@ -160,6 +160,7 @@ impl Site<'_> {
         let process = self.spawn(&format!(
             "--dev --datadir ./node0 --miner.gaslimit {GAS_LIMIT} --ipcdisable --nodiscover --maxpeers 0 \
              --nat none --http --http.addr {host} --http.port {port} --rpc.txfeecap 0 \
+             --ws --ws.addr {host} --ws.port {port} \
              --txpool.accountslots 1000 --txpool.globalslots 100000 \
              --txpool.accountqueue 1000 --txpool.globalqueue 100000 {flags}"
         ));

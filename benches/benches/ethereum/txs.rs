@@ -106,7 +106,7 @@ impl Workload {
 
 /// An account's signed transactions, in the order of their nonces. A request's id is its index.
 pub struct Sender {
-    index: usize,
+    pub index: usize,
     pub address: Address,
     pub first_nonce: usize,
     pub txs: Vec<TxEnvelope>,
