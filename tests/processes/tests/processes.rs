@@ -35,6 +35,7 @@ mod evm_history;
 mod evm_kill;
 mod evm_long;
 mod evm_proofs;
+mod evm_reads;
 mod evm_tip_cap;
 mod follow;
 mod follow_p2p;

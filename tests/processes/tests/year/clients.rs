@@ -94,6 +94,7 @@ impl Clients {
         for account in 0..ACCOUNTS {
             self.tasks.spawn(Arc::clone(&self.shared).send(account));
             self.tasks.spawn(Arc::clone(&self.shared).read(account));
+            self.tasks.spawn(Arc::clone(&self.shared).read_by_number(account));
         }
     }
 
@@ -176,6 +177,20 @@ impl Shared {
             let call = self.now();
             if let Some(nonce) = nonce(&eth, account, tag).await {
                 self.record(account, tag, nonce, call, Some(host));
+            }
+        }
+    }
+
+    /// Takes the latest block's number from any member, and reads the nonce at that block, which needs no round.
+    async fn read_by_number(self: Arc<Self>, account: usize) {
+        loop {
+            let (host, eth) = self.next_member().await;
+            let (_, other) = self.next_member().await;
+            let call = self.now();
+            if let Ok(Value::String(number)) = other.ask("eth_blockNumber", json!([])).await
+                && let Some(nonce) = nonce(&eth, account, &number).await
+            {
+                self.record(account, "latest", nonce, call, Some(host));
             }
         }
     }
