@@ -14,7 +14,7 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 
 use super::Api;
-use super::capacity::is_plain;
+use super::capacity::{Cost, is_plain};
 use super::error::RpcError;
 use super::message::{Outgoing, Request};
 use super::params::Params;
@@ -107,6 +107,17 @@ impl Api {
             share.charge(began, cpu_time().saturating_sub(cpu_before + free));
         }
         is_answered
+    }
+
+    /// Runs a fixed, small number of lookups: on this thread if their data is in memory, and otherwise in a slot.
+    pub(super) async fn look_up<T: Send + 'static>(
+        &self,
+        read: impl Fn(&Self) -> Result<T, RpcError> + Send + 'static,
+    ) -> Result<T, RpcError> {
+        if let Ok(found) = self.in_memory().consistently(&read) {
+            return Ok(found);
+        }
+        self.run(Cost::Read, read).await
     }
 
     /// Ends an attempt before work of unbounded size.

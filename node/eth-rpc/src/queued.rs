@@ -47,9 +47,7 @@ impl Server {
                 Some(members) => api.nonce_at_member(members, address).await,
                 None => api.run(Cost::Read, move |api| api.pending_nonce(address)).await,
             },
-            Self::Embedded(api) => {
-                api.run(Cost::Read, move |api| Ok(api.account_after(address, id)?.nonce)).await
-            }
+            Self::Embedded(api) => api.look_up(move |api| Ok(api.account_after(address, id)?.nonce)).await,
             Self::External(gateway) => {
                 let params = (address, id.filter(|_| !is_pending).unwrap_or_default());
                 let mined = || gateway.read::<U64>(Cost::Read, "eth_getTransactionCount", params);

@@ -47,6 +47,17 @@ async fn only_small_reads_are_answered_without_a_slot() {
 }
 
 #[tokio::test]
+async fn only_an_earlier_nonce_needs_a_slot() {
+    let mut node = Node::at(0);
+    node.execute(vec![emit(0, 1, 0)]);
+    let (api, store) = counted(&node);
+    for (block, nonce, needs_slot) in [("latest", "0x1", false), ("0x0", "0x0", true)] {
+        let answer = api.answer("eth_getTransactionCount", json!([Key::of(0).address(), block])).await;
+        assert_eq!((answer, store.take_reads() > 0), (Ok(json!(nonce)), needs_slot));
+    }
+}
+
+#[tokio::test]
 async fn a_long_call_moves_to_a_slot() {
     let (api, store) = counted(&Node::at(0));
     let endless = request("eth_call", json!([{ "input": "0x5b5f56", "gas": "0x1000000" }]));
