@@ -20,6 +20,8 @@ pub mod da_network;
 pub mod engine;
 pub mod epoch;
 pub mod executor;
+#[doc(hidden)]
+pub mod floor;
 pub mod follow;
 pub mod forced;
 pub mod genesis;

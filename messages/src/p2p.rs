@@ -263,7 +263,8 @@ pub struct FetchHead;
 /// Fetch an item by hash, trying one peer after another.
 ///
 /// The hash is a header hash or a [`crate::chain::Data::hash`], and the returned item is checked against it.
-/// Peers that run ev-node can look up only their newest blocks by hash.
+/// Peers that run ev-node can look up only their newest blocks by hash. For the address of a retired key, a Baton peer
+/// that has pruned blocks returns a header of that key.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<(PeerId, Item), FetchError>")]
 pub struct FetchByHash {

@@ -39,6 +39,8 @@ pub(crate) struct Chain {
     pub(crate) missing: Vec<(Height, Height)>,
     /// The height up to which bodies are permanently removed.
     pub(crate) pruned: Height,
+    /// The height below which headers are deleted.
+    pub(crate) first_header: Height,
     /// The bases of the state snapshots that this node resumes from, newest last. A base is the last block
     /// that a snapshot includes.
     pub(crate) bases: Vec<Base>,
@@ -160,6 +162,7 @@ impl Chain {
             others_sign,
             missing,
             pruned,
+            first_header: noted_height(backend, meta::FIRST_HEADER)?.unwrap_or_default(),
             bases,
             recent,
             command_version,
@@ -206,6 +209,12 @@ impl Chain {
     pub(crate) fn tip(&self) -> Tip {
         self.applied.tip
     }
+}
+
+/// Reads a height from `Family::Meta`.
+pub(crate) fn noted_height(backend: &dyn Backend, key: &[u8]) -> Result<Option<Height>, StoreError> {
+    let found = backend.get(Family::Meta, key)?;
+    found.map(|bytes| key_number(&String::from_utf8_lossy(key), &bytes).map(Height)).transpose()
 }
 
 /// Returns the missing ranges of a light node, which stores no bodies.

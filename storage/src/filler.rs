@@ -13,7 +13,7 @@ use crate::writer::{Backfill, BackfillError, Writer};
 /// the same locks, but a `Filler` cannot commit entries or install a snapshot.
 #[derive(Clone, Debug)]
 pub struct Filler {
-    writer: Writer,
+    pub(crate) writer: Writer,
 }
 
 impl Filler {

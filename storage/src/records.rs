@@ -88,6 +88,15 @@ pub(crate) mod meta {
     pub(crate) const DA_NOTES: &[u8] = b"da_notes";
     /// A height, as a big-endian `u64`. Bodies up to this height are pruned. Absent if none are.
     pub(crate) const PRUNED_BODIES: &[u8] = b"pruned_bodies";
+    /// A height, as a big-endian `u64`. Lower headers are deleted. Older versions ignore this key.
+    pub(crate) const FIRST_HEADER: &[u8] = b"first_header";
+    /// A height, as a big-endian `u64`. Bodies from there on count as pruned, but are not deleted yet, because they lie
+    /// below an abandoned gap. Older versions ignore this key.
+    pub(crate) const LEFT_BODIES: &[u8] = b"left_bodies";
+    /// The headers that adjoin a key rotation, as a list of `SignedHeader`s. Older versions ignore this key.
+    pub(crate) const ROTATIONS: &[u8] = b"rotations";
+    /// A height, as a big-endian `u64`. `ROTATIONS` covers the headers up to it. Older versions ignore this key.
+    pub(crate) const ROTATIONS_NOTED: &[u8] = b"rotations_noted";
     /// A list of `Base` records, newest last. Absent unless the node resumes from a state snapshot.
     pub(crate) const BASES: &[u8] = b"bases";
     /// An empty marker, present while a verified snapshot is replacing the engine's state.

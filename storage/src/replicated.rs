@@ -67,6 +67,7 @@ impl Replicated {
             // new one.
             da_notes: _,
             pruned: _,
+            first_header: _,
         } = chain;
         Self {
             log: log.map(|log| (LogIndex(log.index), Term(log.term))),

@@ -50,8 +50,14 @@ impl Writer {
         if let Some(trouble) = inner.jobs.trouble() {
             return Err(trouble.into());
         }
+        let first_header = self.chain().first_header.min(pruned.next());
+        if first_header.0 > 0 {
+            batch.put(Family::Meta, meta::FIRST_HEADER, number_key(first_header.0));
+        }
         inner.backend.write(batch).inspect_err(|error| inner.jobs.report(error))?;
-        self.chain().pruned = pruned;
+        let mut chain = self.chain();
+        chain.pruned = pruned;
+        chain.first_header = first_header;
         Ok(true)
     }
 

@@ -600,7 +600,12 @@ impl Writer {
             first <= last
         });
         let mut batch = Batch::default();
-        let (from, to) = (body_key(pruned, Hash::default()), body_key(up_to.next(), Hash::default()));
+        let left = inner.report_err(chain::noted_height(&*inner.backend, meta::LEFT_BODIES))?;
+        if left.is_some() {
+            batch.delete(Family::Meta, meta::LEFT_BODIES);
+        }
+        let from = body_key(left.map_or(pruned, |left| left.min(pruned)), Hash::default());
+        let to = body_key(up_to.next(), Hash::default());
         batch.delete_range(Family::Bodies, from, to);
         batch.put(Family::Meta, meta::PRUNED_BODIES, number_key(up_to.0));
         batch.put(Family::Meta, meta::MISSING, encode(&missing));

@@ -7,6 +7,7 @@ mod checkpoint;
 mod cluster;
 mod common;
 mod crash;
+mod floor;
 mod from_memory;
 mod headers;
 mod held;
