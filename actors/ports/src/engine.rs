@@ -9,7 +9,7 @@ mod sharing;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use baton_messages::chain::Block;
+use baton_messages::chain::{Block, Header};
 use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs,
     InitChain, PendingTxs,
@@ -98,6 +98,23 @@ pub trait Execution: 'static {
 
     /// Deletes the data that is only needed to roll back below `height`.
     async fn prune(&mut self, height: Height) -> Result<(), EngineError>;
+
+    /// Returns the highest final block that an engine outside the node's store reports as stored.
+    ///
+    /// With `node.prune_headers`, members delete blocks below that height, and a new member needs a copy of such an
+    /// engine's data. The default, `None`, makes the cluster keep every block for this engine.
+    async fn durable_height(&mut self) -> Result<Option<Height>, EngineError> {
+        Ok(None)
+    }
+
+    /// Moves the position to the parent of `next`, if the engine's data is a copy that has this block and its root.
+    ///
+    /// Called if the blocks after the position are pruned. The default does nothing, which suits an engine that
+    /// reports its own position.
+    async fn resume_before(&mut self, next: &Header) -> Result<(), EngineError> {
+        let _ = next;
+        Ok(())
+    }
 
     /// Adds transactions to the engine's in-memory pool, which does not survive a crash. The default
     /// implementation refuses them, for engines without a pool.

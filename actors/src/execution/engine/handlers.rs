@@ -5,9 +5,10 @@ use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, ExecutionInfo, FilterStatus, FilterTxs, GetExecutionInfo,
     GetNextProposer, GetPosition, InitChain, PendingTxs, Rollback, SetFinal,
 };
+use baton_messages::floor::{GetDurableHeight, ResumeBefore};
 use baton_messages::sequencer::{Receipt, SubmitError, SubmitTxs};
 use baton_messages::supervisor::Shutdown;
-use baton_messages::types::{Hash, StateRoot, Tx};
+use baton_messages::types::{Hash, Height, StateRoot, Tx};
 use futures::FutureExt;
 
 use super::{Answer, Engine, Execution};
@@ -161,6 +162,30 @@ impl Handler<GetPosition> for Engine {
             (engine, answer)
         };
         self.queue_call(ctx, "position", no_lookup, call, |this, _, answer| this.end_position(answer))
+    }
+}
+
+impl Handler<GetDurableHeight> for Engine {
+    type Result = ResponseFuture<Answer<Option<Height>>>;
+
+    fn handle(&mut self, _: GetDurableHeight, ctx: &mut Self::Context) -> Self::Result {
+        let call = |mut engine: Box<dyn Execution>| async move {
+            let answer = engine.durable_height().await;
+            (engine, answer)
+        };
+        self.queue_call(ctx, "durable_height", no_lookup, call, unchanged)
+    }
+}
+
+impl Handler<ResumeBefore> for Engine {
+    type Result = ResponseFuture<Answer<()>>;
+
+    fn handle(&mut self, message: ResumeBefore, ctx: &mut Self::Context) -> Self::Result {
+        let call = move |mut engine: Box<dyn Execution>| async move {
+            let answer = engine.resume_before(&message.0).await;
+            (engine, answer)
+        };
+        self.queue_call(ctx, "resume_before", no_lookup, call, unchanged)
     }
 }
 

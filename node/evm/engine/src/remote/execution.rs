@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use alloy_primitives::B256;
 use async_trait::async_trait;
-use baton_messages::chain::Block;
+use baton_messages::chain::{Block, Header};
 use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs,
     InitChain, PendingTxs, TxResult,
@@ -258,6 +258,29 @@ impl Execution for Remote {
     async fn position(&mut self) -> Result<EnginePosition, EngineError> {
         let head = self.head()?;
         Ok(Self::position_of(&head, &self.locate(&head).await?))
+    }
+
+    async fn durable_height(&mut self) -> Result<Option<Height>, EngineError> {
+        Ok(Some(self.position().await?.final_height))
+    }
+
+    async fn resume_before(&mut self, next: &Header) -> Result<(), EngineError> {
+        let generation = self.records.generation();
+        let number = next.height.previous().0;
+        let Ok(chain) = B256::try_from(&next.last_header_hash[..]) else { return Ok(()) };
+        let Some(block) = self.driver.block(number).await? else { return Ok(()) };
+        if next.app_hash != block.header.state_root.as_slice() {
+            return Err(unavailable(format!(
+                "the engine's block {number} has another state root than the chain: give it a copy of another member's data"
+            )));
+        }
+        // Only final blocks are pruned.
+        let head = Head { number, finalized: number, ..self.head()? };
+        let record = Record { chain, engine: block.hash, root: block.header.state_root };
+        self.records.put(generation, &head, Some(&record))?;
+        self.head.send_replace(number);
+        info!(height = number, block = %block.hash, "the engine already has the pruned blocks");
+        Ok(())
     }
 
     async fn rollback(&mut self, height: Height) -> Result<EnginePosition, EngineError> {

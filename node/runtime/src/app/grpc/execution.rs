@@ -456,6 +456,12 @@ impl Execution for Remote {
         self.position_of(&session)
     }
 
+    async fn durable_height(&mut self) -> Result<Option<Height>, EngineError> {
+        // An engine that does not report its position can recover only from the first block.
+        let session = self.refresh_session().await?;
+        Ok(session.reports.then_some(session.at.finalized))
+    }
+
     async fn rollback(&mut self, height: Height) -> Result<EnginePosition, EngineError> {
         self.roll_back_to(height).await
     }
