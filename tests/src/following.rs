@@ -191,7 +191,7 @@ impl FollowingNode {
             purpose: Purpose::Follow,
             needs_peer: true,
         });
-        match following.start_reading(on_omission, archive).await {
+        match following.start_pruning(on_omission, archive, machine.prunes_headers()).await {
             Ok(wired) => Some(Self { wired, metrics, power: plan.power.clone(), alarms, store }),
             Err(error) => {
                 assert!(plan.power.is_off(), "{error}");

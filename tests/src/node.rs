@@ -82,6 +82,7 @@ pub struct Machine {
     lookout: Arc<Mutex<Option<tip_verifier::Setup>>>,
     detects_silence: Arc<Mutex<bool>>,
     archiver: Arc<Mutex<Option<archiver::Setup>>>,
+    prunes_headers: Arc<Mutex<bool>>,
 }
 
 impl Machine {
@@ -116,6 +117,7 @@ impl Machine {
             lookout: Arc::new(Mutex::new(settings::unset().extras().lookout)),
             detects_silence: Arc::default(),
             archiver: Arc::default(),
+            prunes_headers: Arc::default(),
         }
     }
 
@@ -145,6 +147,15 @@ impl Machine {
     /// Makes the chain's members write an archive from their next start on, and its full nodes read it.
     pub fn use_archive(&self, setup: archiver::Setup) {
         *self.archiver.lock().unwrap_or_else(PoisonError::into_inner) = Some(setup);
+    }
+
+    /// Sets `node.prune_headers` for the nodes of this chain, from their next start on.
+    pub fn prune_headers(&self) {
+        *self.prunes_headers.lock().unwrap_or_else(PoisonError::into_inner) = true;
+    }
+
+    pub(crate) fn prunes_headers(&self) -> bool {
+        *self.prunes_headers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn archiver(&self) -> Option<archiver::Setup> {

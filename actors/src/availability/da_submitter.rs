@@ -343,8 +343,10 @@ impl DaSubmitter {
         if self.lane(lane).busy || self.drain.has_begun() {
             return;
         }
-        let pruned_to = if lane == Lane::Data { self.reader.pruned() } else { Height(0) };
-        let lost = self.reader.da_notes(lane).lost.into_iter().find(|(_, to)| *to > pruned_to);
+        let lost = match self.reader.first_lost(lane) {
+            Ok(lost) => lost,
+            Err(error) => return self.end_in_failure(lane, Target::Next, &error.into(), ctx),
+        };
         let posted_to = posted_height(&self.reader, lane);
         let state = self.lane(lane);
         let target = state.next_target(lost);

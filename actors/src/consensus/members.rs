@@ -9,6 +9,7 @@ pub(crate) mod awaited;
 pub mod denial;
 pub(crate) mod disk_rollback;
 pub(crate) mod disk_space;
+pub(crate) mod floor;
 pub mod head_parts;
 pub mod history;
 pub(crate) mod legacy;

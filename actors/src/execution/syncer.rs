@@ -22,6 +22,8 @@
 //! that code; `follow/hooks.rs` lists the calls into it.
 
 pub mod backfill;
+#[doc(hidden)]
+pub mod floor;
 pub mod follow;
 pub mod pruning;
 pub mod signatures;
@@ -179,9 +181,9 @@ pub enum Error {
         tip: Height,
     },
     /// The next block's body is missing.
-    #[error("fetching old blocks: {left} left")]
+    #[error("{}", floor::describe_missing(*left))]
     NoBody {
-        /// Number of missing bodies.
+        /// Number of missing bodies. Zero if the block is pruned.
         left: u64,
     },
     /// This node's rules differ from the cluster's at the next block. Executing it could store false results.
@@ -282,6 +284,9 @@ pub struct Syncer {
     pruning: bool,
     /// The highest block that the archive lets pruning remove.
     prune_limit: Option<Height>,
+    /// Whether pruning also deletes headers.
+    prunes_headers: bool,
+    floor: floor::State,
     /// Timer for the next retry after a failure.
     retry: Option<Timer>,
     /// Sync state of a full or light node. `None` on a cluster member.
@@ -318,6 +323,8 @@ impl Syncer {
             proofs: None,
             pruning: false,
             prune_limit: None,
+            prunes_headers: false,
+            floor: floor::State::default(),
             retry: None,
             follow: None,
             closing: None,
@@ -364,6 +371,7 @@ impl Syncer {
             reply_timeout: self.config.reply_within,
             patience: self.patience.clone(),
             tip_is_known: self.tip_is_known,
+            external: self.floor.external().cloned(),
             writer: self.follow.as_ref().map(follow::Following::writer),
         };
         let snapshot = match &self.position {
@@ -468,6 +476,7 @@ impl Syncer {
         // Also look for missing block bodies. Installing a Raft snapshot may leave gaps in the store without
         // notifying the syncer.
         self.begin_backfill(ctx);
+        self.review_retention(ctx);
         if std::mem::replace(&mut self.idle, true) && !self.has_error {
             self.begin_recheck(ctx);
         }
@@ -548,6 +557,10 @@ impl Syncer {
         if !integrity && !matches!(error, Error::NoBody { .. } | Error::OtherRules { .. }) {
             self.position = None;
         }
+        // Only other data takes an external engine past pruned blocks.
+        if self.floor.external().is_some() && matches!(error, Error::NoBody { left: 0 }) {
+            self.position = None;
+        }
         self.has_error = true;
         let trouble = Some(error.to_string());
         self.links.trouble.do_send(ExecutionTrouble { height, trouble, integrity });
@@ -622,6 +635,7 @@ struct EngineCalls {
     reply_timeout: Duration,
     patience: Patience,
     tip_is_known: bool,
+    external: Option<floor::ExternalEngine>,
     /// The store's writer. Only set on a node outside a cluster.
     writer: Option<Writer>,
 }
@@ -644,6 +658,7 @@ impl EngineCalls {
         };
         self.reply(self.links.init_chain.send(init)).await?;
         let mut position = self.reply(self.links.position.send(GetPosition)).await?;
+        position = self.pass_pruned_blocks(position).await?;
         if let Some(writer) = &self.writer {
             // A snapshot import first records the snapshot's block in the store, and then replaces the
             // engine's state. If the import was interrupted between these two steps, clear that record.
@@ -676,6 +691,10 @@ impl EngineCalls {
             }
             let ours = self.reader.hash(position.height)?;
             if position.hash.is_none() || position.hash == ours {
+                break;
+            }
+            if ours.is_none() && position.height <= self.reader.pruned() {
+                // The header will never arrive. The next block checks the root, or a snapshot replaces the state.
                 break;
             }
             if ours.is_none() {

@@ -218,6 +218,8 @@ pub struct Supervisor {
     step_down: step_down::StepDown,
     shutdown: shutdown::ShutdownState,
     roster: roster::RosterState,
+    /// `None` if a leader needs every block.
+    needs: Option<checks::Needs>,
     duty: duty::Duty,
     da: da::DaHealth,
     settings_check: settings::SettingsCheck,
@@ -258,6 +260,7 @@ impl Supervisor {
             step_down: step_down::StepDown::new(config.disk_limit, config.times),
             shutdown: shutdown::ShutdownState::default(),
             roster: roster::RosterState::default(),
+            needs: None,
             duty: duty::Duty::new(&config),
             da: da::DaHealth::new(config.da_limit, config.da_every),
             settings_check: settings::SettingsCheck::default(),

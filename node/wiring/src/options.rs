@@ -43,6 +43,7 @@ pub struct Options {
     pub max_unsigned: usize,
     pub data_key_from: Option<Height>,
     pub keep_blocks: Option<u64>,
+    pub prunes_headers: bool,
     pub call_timeout: Duration,
     /// `None` if the engine has no pool of its own.
     pub scrape_interval: Option<Duration>,
@@ -224,6 +225,7 @@ impl Options {
         Extras {
             lookout: Some(lookout),
             da_start: self.da_start_height,
+            prunes_headers: self.prunes_headers,
             detects_silence: self.detects_silence,
             ..Extras::default()
         }

@@ -240,6 +240,8 @@ pub struct Extras {
     pub archiver: Option<archiver::Setup>,
     /// Forced transactions below this DA height are given up if the DA node has pruned them.
     pub da_start: DaHeight,
+    /// Whether the member deletes headers below the floor (`node.prune_headers`).
+    pub prunes_headers: bool,
     /// Whether a silent leader is replaced before the election timeouts expire.
     pub detects_silence: bool,
     #[doc(hidden)]

@@ -134,14 +134,23 @@ impl Posting {
                 tokio::time::sleep(self.config.da_block_time).await;
             }
         }
+        let gaps = self.reader.gaps();
         let mut last_present = first.previous();
         let mut first_lost = up_to;
+        let mut has_found_blob = false;
         while last_present.next() < first_lost {
             let middle = Height(last_present.0 + (first_lost.0 - last_present.0) / 2);
             match self.is_on_da(middle, last_present.next(), after_rollback).await? {
                 Some(false) => first_lost = middle,
-                Some(true) | None => last_present = middle,
+                found => {
+                    has_found_blob |= found.is_some();
+                    last_present = middle;
+                }
             }
+        }
+        // The loss may extend into the blocks that this member still fetches.
+        if !has_found_blob && let Some((missing, _)) = gaps.first() {
+            first_lost = first_lost.min(*missing);
         }
         Ok(Some((self.reader.range_begins(self.lane, first_lost)?.unwrap_or(first_lost), up_to)))
     }

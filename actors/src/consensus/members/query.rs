@@ -34,6 +34,10 @@ pub(crate) enum Query {
     FreshEvidence(Hash),
     /// Requests the receiver's `DaReading`.
     DaReading,
+    /// Requests the receiver's `Holdings`.
+    Holdings,
+    /// Requests the headers that the receiver has kept for their key rotations.
+    Rotations,
 }
 
 /// Anything that a member can send.
@@ -101,6 +105,8 @@ mod tests {
             (Query::Tip(report), "010e070001"),
             (Query::Evidence, "011a02"),
             (Query::DaReading, "011a07"),
+            (Query::Holdings, "011a08"),
+            (Query::Rotations, "011a09"),
         ] {
             let inquiry = Inquiry::Query(query);
             assert_eq!(hex::encode(inquiry.encode()), golden);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use baton_messages::chain::Signer;
+use baton_messages::chain::{SignedHeader, Signer};
 use baton_messages::clock::ClockReading;
 use baton_messages::cluster::{
     ChangeError, Condition, FetchError, FetchedBlock, ForwardError, MemberSettings,
@@ -25,6 +25,7 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::denial::Denial;
+use super::floor::Holdings;
 use super::query::{Inquiry, Query};
 use super::transport::Class;
 use super::wire::{Answer, Ballot, Call, Identity, JoinRefusal, RaftCall, Request};
@@ -100,6 +101,10 @@ questions! {
         Bulk(Request::Chunk { height, index, hash }), Answer::Chunk(reply) => reply;
     history(wanted: ReadHistory) -> Vec<HistoryItem> =
         Bulk(Request::History(wanted)), Answer::History(reply) => reply;
+    holdings() -> Option<Holdings> =
+        Bulk(Query::Holdings), Answer::App(reply) => codec::decode(&reply).unwrap_or(None);
+    rotations() -> Vec<SignedHeader> =
+        Bulk(Query::Rotations), Answer::App(reply) => codec::decode(&reply).unwrap_or_default();
 
     // DA and peers.
     da_head() -> Option<DaHeight> = Bulk(Request::DaHead), Answer::DaHead(reply) => reply;

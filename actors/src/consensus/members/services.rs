@@ -13,6 +13,7 @@ pub(crate) mod forwarding;
 pub(crate) mod fresh_evidence;
 pub(crate) mod hints;
 pub(crate) mod history;
+pub(crate) mod holdings;
 pub(crate) mod keys;
 pub(crate) mod peer_addresses;
 pub(crate) mod reporting;
@@ -80,6 +81,7 @@ pub(crate) struct Registered {
 #[derive(Default)]
 pub(crate) struct Load {
     da_network: da_networks::Poll,
+    holdings: Mutex<holdings::State>,
     da_queries: Slots<4>,
     da_reads: Slots<4>,
     da_reports: Slots<32>,

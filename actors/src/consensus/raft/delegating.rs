@@ -10,6 +10,7 @@ use baton_messages::cluster::{
 use baton_messages::control::{CallControl, PauseInTerm, ServeControl, WriteKey};
 use baton_messages::da::{CollectDaReadings, GetBlobs, Namespace};
 use baton_messages::da_network::DaNetworkSeen;
+use baton_messages::floor::ReviewFloor;
 use baton_messages::forced::NextForced;
 use baton_messages::hint::ShareHint;
 use baton_messages::history::{CompareHistory, FetchHistory};
@@ -26,7 +27,7 @@ use baton_messages::tips::{
     SupportWitnesses, SurveyTips,
 };
 
-use super::requests::{control, da_network, pausing, relaying, reposting};
+use super::requests::{control, da_network, floor, pausing, relaying, reposting};
 use super::{Raft, change};
 use crate::consensus::members::history::ServedHistory;
 use crate::consensus::members::services::{
@@ -65,7 +66,8 @@ delegate! { async:
         change::carry_out(&shared, &message.change, message.version, message.force, None);
     DaNetworkSeen => |services, message| da_network::review(&services, message);
     PlanChange => |shared, message| change::plan(&shared, &message.0);
-    RepairMembers => |shared, message| change::repair(&shared, message);
+    RepairMembers => |services, message| floor::repair(&services, message);
+    ReviewFloor => |services, message| floor::review(&services, message.0);
     Pause => |shared, message| pausing::send(&shared, Some(message.reason));
     PauseInTerm => |shared, message| pausing::record(&shared, Some(message.term), message.reason);
     Resume => |shared, _| pausing::send(&shared, None);

@@ -2,6 +2,7 @@
 
 pub(super) mod control;
 pub(super) mod da_network;
+pub(super) mod floor;
 pub(super) mod pausing;
 pub(super) mod read_index;
 pub(super) mod relaying;

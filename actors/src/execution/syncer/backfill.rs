@@ -23,6 +23,7 @@ use tracing::{debug, info, warn};
 
 use super::Syncer;
 use super::signatures;
+use crate::support::blocking::blocking;
 use crate::support::log_throttle::LogThrottle;
 
 /// Backfill settings.
@@ -136,6 +137,11 @@ pub(super) struct State {
 const FAILURES_UNTIL_PRUNED: u32 = 5;
 
 impl State {
+    /// Returns whether the last attempt has failed.
+    pub(super) const fn has_failed(&self) -> bool {
+        self.failures > 0
+    }
+
     /// Returns whether the next missing block has repeatedly been unavailable.
     pub(super) const fn lacks_source(&self) -> bool {
         self.failures >= FAILURES_UNTIL_PRUNED
@@ -230,6 +236,7 @@ impl Syncer {
                 if error.is_integrity() {
                     return self.report_corruption(&error);
                 }
+                self.begin_abandoning(ctx);
                 if !self.config.executes && self.backfill.lacks_source() {
                     self.begin_pruning(ctx);
                 }
@@ -253,10 +260,15 @@ impl Syncer {
             }
         }
         if self.reader.bodies_missing() == 0 {
-            self.signature_repair.restart_scan();
-            self.begin_signature_repair(ctx);
-            self.on_backfill_complete(ctx);
+            self.end_gaps(ctx);
         }
+    }
+
+    /// Continues the work that has waited for the last missing block.
+    pub(super) fn end_gaps(&mut self, ctx: &mut Context<Self>) {
+        self.signature_repair.restart_scan();
+        self.begin_signature_repair(ctx);
+        self.on_backfill_complete(ctx);
     }
 
     fn log_backfill_progress(&mut self) {
@@ -274,6 +286,7 @@ impl Syncer {
     }
 
     fn finish_backfill(&mut self) {
+        self.backfill.failures = 0;
         self.metrics.backfill.left.set(0);
         if let Some(progress) = self.backfill.progress.take() {
             let (rate, _) = progress.rate(0, Instant::now());
@@ -302,13 +315,16 @@ async fn fill(
     if blocks.is_empty() {
         return Err(Error::Other(from));
     }
-    let fill = |FetchedBlock { block, signature, da }: FetchedBlock| {
+    let filler = source.filler.clone();
+    let completion = reader.completion();
+    let fill = move |FetchedBlock { block, signature, da }: FetchedBlock| {
         let signature =
             signature.filter(|signature| signatures::is_valid(&source, &reader, block.header(), signature));
         Backfill { block, signature, da }
     };
-    let blocks: Vec<Backfill> = blocks.into_iter().map(fill).collect();
-    source.filler.backfill(&blocks).await?;
+    // This member may already lead, and a thousand signatures would delay its next block.
+    let blocks: Vec<Backfill> = blocking(completion, move || blocks.into_iter().map(fill).collect()).await;
+    filler.backfill(&blocks).await?;
     Ok(blocks.len())
 }
 

@@ -1,14 +1,20 @@
-//! Pruning of old block bodies when `node.keep_blocks` is set.
+//! Pruning of old block bodies with `node.keep_blocks`, and of their headers with `node.prune_headers`.
+
+use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, Recipient, WrapFuture};
 use baton_messages::archive::LimitPruning;
 use baton_messages::command::Lane;
 use baton_messages::engine::Prune;
 use baton_messages::types::Height;
-use baton_storage::{Filler, QueueStore, Snapshots};
-use tracing::{info, warn};
+use baton_storage::{Filler, QueueStore, Snapshots, StoreError};
+use tracing::{debug, info, warn};
 
 use super::Syncer;
+
+/// Number of writes that delete headers in one round, and the pause between them, which leaves the store to blocks.
+const HEADER_STEPS: usize = 64;
+const HEADER_PAUSE: Duration = Duration::from_millis(10);
 
 /// Settings and dependencies for pruning.
 #[derive(Clone, Debug)]
@@ -72,61 +78,112 @@ impl Syncer {
         Self { prune_limit: has_archive.then_some(Height(0)), ..self }
     }
 
-    /// Prunes blocks beyond the retention limit. Called when the final height advances.
-    pub(super) fn begin_pruning(&mut self, ctx: &mut Context<Self>) {
-        if self.pruning {
-            return;
+    /// Makes pruning delete headers too.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_header_pruning(self, prunes_headers: bool) -> Self {
+        Self { prunes_headers, ..self }
+    }
+
+    /// Returns whether this member prunes only below the floor, because it has no snapshot that replaces its blocks.
+    pub(super) fn waits_for_floor(&self) -> bool {
+        let is_witness = !self.config.executes && self.follow.is_none();
+        self.floor.external().is_some() || (is_witness && self.prunes_headers)
+    }
+
+    /// Returns the first block of a lane that must stay, because it will be posted to DA again.
+    fn first_to_repost(&self, lane: Lane) -> Option<Height> {
+        let mut lost = self.reader.lost_ranges().into_iter();
+        lost.find(|range| range.0 == lane && !self.floor.settled.contains(range)).map(|(_, from, _)| from)
+    }
+
+    /// Returns the height up to which this node itself needs no block.
+    pub(super) fn releasable(&self, links: &Links) -> Result<Height, StoreError> {
+        let pruned = self.reader.pruned();
+        let mut tip = self.reader.tip().height;
+        if self.floor.external().is_some() {
+            // The retention is the margin for the blocks that a crash of the engine loses.
+            tip = tip.min(self.floor.durable);
         }
-        let Some(links) = self.links.pruning.clone() else { return };
-        let progress = self.reader.da_progress();
-        let tip = self.reader.tip().height;
         let snapshot = match &links.snapshots {
             Some(snapshots) if links.needs_snapshot => snapshots.newest().unwrap_or_default(),
             Some(snapshots) => snapshots.newest().unwrap_or(tip),
             None => tip,
         };
-        let executed = match self.reader.gaps().last() {
-            // A witness gives up only the blocks that no member can serve.
-            Some((_, last)) if !self.config.executes => last.next(),
-            _ => self.position.as_ref().map_or(Height(0), |(height, _)| *height),
+        let (executed, done) = match self.reader.gaps().last() {
+            _ if self.config.executes => {
+                (self.position.as_ref().map_or(Height(0), |(height, _)| *height), pruned)
+            }
+            _ if self.waits_for_floor() => (tip, pruned),
+            // Members of earlier releases record no floor. A witness then closes a gap, however small, that no member
+            // can fill.
+            Some((_, last)) if self.backfill.lacks_source() => (last.next(), Height(0)),
+            Some(_) | None => return Ok(pruned),
         };
-        let executed = match links.queue.needed() {
-            Ok(needed) => needed.map_or(executed, |read| executed.min(read.next())),
-            Err(error) => return warn!(%error, "failed to prune blocks"),
-        };
-        let pruned = self.reader.pruned();
-        // Keep blocks that DA has lost, because they must be posted again.
-        let lost = self.reader.da_notes(Lane::Data).lost.into_iter().find(|(_, to)| *to > pruned);
-        let included = lost.map_or(progress.included, |(from, _)| progress.included.min(from));
-        // A new member closes its gap by pruning, and cannot keep for the archive what it never had. A gap among the
-        // blocks to keep closes by fetching instead.
+        let executed = links.queue.needed()?.map_or(executed, |read| executed.min(read.next()));
+        let included =
+            self.reader.da_progress().included.min(self.first_to_repost(Lane::Data).unwrap_or(tip));
+        // A new member cannot keep for the archive what it never had. A gap among the blocks to keep closes by
+        // fetching instead.
         let complete_from = self.reader.complete_from();
         let is_gap_old = complete_from.previous().0 <= tip.0.saturating_sub(links.keep);
         let never_had = if is_gap_old { complete_from } else { Height(0) };
         let included = self.prune_limit.map_or(included, |limit| included.min(limit.next().max(never_had)));
-        // A witness must close its gap, however small.
-        let done = if self.config.executes { pruned } else { Height(0) };
         let now = Watermarks { tip, executed, included, snapshot, pruned: done };
-        // Call the engine even if the store has nothing new to prune. The engine prunes in small steps, so it
-        // may have work left from an earlier call.
-        let to = prune_to(links.keep, &now).unwrap_or(pruned);
-        let to = match self.cap_pruning_for_forced_check(to) {
-            Ok(to) => to,
-            Err(error) => return warn!(%error, "failed to prune blocks"),
+        self.cap_pruning_for_forced_check(prune_to(links.keep, &now).unwrap_or(pruned))
+    }
+
+    /// Returns the height up to which headers may be deleted. The store keeps those of its blocks in any case.
+    fn releasable_headers(&self, keep: u64) -> Result<Height, StoreError> {
+        if !self.prunes_headers {
+            return Ok(Height(0));
+        }
+        let mut first = Height(self.reader.tip().height.0.saturating_sub(keep));
+        if self.follow.is_none() {
+            first = first.min(self.reader.floor_record().first_header);
+        }
+        if self.first_to_repost(Lane::Header).is_some()
+            && let Some((from, _)) = self.reader.first_lost(Lane::Header)?
+        {
+            first = first.min(from);
+        }
+        Ok(first.previous())
+    }
+
+    /// Prunes blocks beyond the retention limit. Called when the final height advances, and at intervals.
+    pub(super) fn begin_pruning(&mut self, ctx: &mut Context<Self>) {
+        if self.pruning {
+            return;
+        }
+        let Some(links) = self.links.pruning.clone() else { return };
+        let (mut to, headers_to) = match (self.releasable(&links), self.releasable_headers(links.keep)) {
+            (Ok(to), Ok(headers_to)) => (to, headers_to),
+            (Err(error), _) | (_, Err(error)) => return warn!(%error, "failed to prune blocks"),
         };
-        if to == Height(0) {
+        if self.waits_for_floor() {
+            to = to.min(self.reader.floor().previous());
+        }
+        if to < self.reader.initial_height() {
             return;
         }
         self.pruning = true;
+        let pruned = self.reader.pruned();
+        let deleted = self.reader.first_header().previous();
         let within = self.config.reply_within;
+        let notes_rotations = self.prunes_headers && self.follow.is_none();
         let removed = async move {
+            if notes_rotations {
+                links.filler.note_rotations().await?;
+            }
             let to = if to > pruned { links.filler.prune(to).await? } else { to };
+            // Call the engine even if the store has nothing new to prune, because a restart may have interrupted it.
             if let Some(engine) = links.engine
                 && let Ok(Err(error)) = engine.send(Prune { height: to }).timeout(within).await
             {
                 warn!(%error, "the engine failed to prune its history");
             }
-            Ok::<Height, baton_storage::StoreError>(to)
+            prune_headers(&links.filler, deleted, headers_to).await?;
+            Ok::<Height, StoreError>(to)
         };
         ctx.spawn(removed.into_actor(self).map(move |removed, this, _| {
             this.pruning = false;
@@ -137,6 +194,23 @@ impl Syncer {
             }
         }));
     }
+}
+
+/// Deletes one round of the headers above `deleted`.
+async fn prune_headers(filler: &Filler, mut deleted: Height, up_to: Height) -> Result<(), StoreError> {
+    if up_to <= deleted {
+        return Ok(());
+    }
+    for _ in 0..HEADER_STEPS {
+        let reached = filler.prune_headers(up_to).await?;
+        if reached <= deleted {
+            break;
+        }
+        debug!(up_to = reached.0, "deleted old headers");
+        deleted = reached;
+        tokio::time::sleep(HEADER_PAUSE).await;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

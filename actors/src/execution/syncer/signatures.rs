@@ -148,6 +148,7 @@ impl SignatureRepair {
             return Ok(Some((height, hash, 0)));
         }
         let now = Instant::now();
+        self.retries.retain(|retry| retry.height >= reader.first_header());
         if let Some(due) = self.retries.iter().position(|retry| retry.due <= now) {
             let Retry { height, hash, tries, .. } = self.retries.swap_remove(due);
             return Ok(Some((height, hash, tries)));
@@ -162,14 +163,14 @@ impl SignatureRepair {
 
     /// Scans the next batch of heights and returns the first block without a signature.
     fn scan(&mut self, reader: &Reader) -> Result<Option<(Height, Hash)>, StoreError> {
-        let initial = reader.initial_height();
+        let lowest = reader.first_header();
         let on_da = reader.da_progress().headers;
         let (mut first, mut last) = self.seen.unwrap_or((on_da.next(), on_da));
         for _ in 0..SCAN_BATCH {
             let height = if last < on_da {
                 last = last.next();
                 last
-            } else if first > initial {
+            } else if first > lowest {
                 first = first.previous();
                 first
             } else {

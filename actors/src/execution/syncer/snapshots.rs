@@ -125,6 +125,8 @@ crate::metrics! {
 pub(super) enum Error {
     #[error("no reply: {0}")]
     NoReply(#[from] MailboxError),
+    #[error("the cluster has pruned the blocks after it")]
+    Outdated,
     #[error(transparent)]
     NoChunk(#[from] NoChunk),
     #[error(transparent)]
@@ -372,6 +374,7 @@ impl Step {
             manifest.genesis == genesis
                 && manifest.height.0 >= self.at.0.saturating_add(self.source.config.min_gain)
                 && (manifest.height < tip || self.writer.is_some())
+                && !self.is_outdated(manifest)
                 && manifest.precedes(&offer.next.header)
                 && super::rules::header_of_any_key(self.reader.genesis(), &offer.next, self.now).is_ok()
                 && !self.refused.contains(&manifest.id())
@@ -384,6 +387,11 @@ impl Step {
             (self.trusts(offer), begun.contains(&height), height, same)
         };
         offers.iter().max_by_key(rank).cloned()
+    }
+
+    /// Returns whether this member will never have the block after a snapshot.
+    fn is_outdated(&self, manifest: &Manifest) -> bool {
+        self.writer.is_none() && manifest.height < self.reader.pruned()
     }
 
     fn lacks_header(&self, download: &Download) -> bool {
@@ -402,6 +410,9 @@ impl Step {
     /// Performs the next action: begins the import, imports one chunk, or finishes the import.
     async fn advance(&self, download: &mut Download) -> Result<Option<EnginePosition>, Error> {
         let manifest = &download.offer.manifest;
+        if self.lacks_header(download) && self.is_outdated(manifest) {
+            return Err(Error::Outdated);
+        }
         if !download.begun {
             self.import(ImportState::Begin(Box::new(manifest.clone()))).await?;
             if let Some((proofs, trial)) = self.proofs.as_ref().zip(download.trial.clone()) {
@@ -515,7 +526,7 @@ impl Syncer {
             return None;
         }
         source.config.min_gain = self.snapshot.min_gain(source.config.min_gain, at, tip);
-        let lacks_blocks = writer.is_some() && pruned > at;
+        let lacks_blocks = pruned > at;
         if self.backfill.lacks_source() || lacks_blocks {
             // The blocks that the engine needs next have been pruned and cannot be fetched. Only a snapshot
             // can help, so accept one even if it is just one block ahead.

@@ -389,7 +389,10 @@ impl HashJob {
         Some(match self.service {
             Service::Headers => {
                 let (report, found) = single(peer, self.service, outcome, took, |responses| {
-                    expected.with_hash(hash, responses)
+                    expected.with_hash(hash, responses).or_else(|wrong| match expected.head(responses) {
+                        Ok(Some(header)) if header.signed.header.proposer_address == hash => Ok(Some(header)),
+                        _ => Err(wrong),
+                    })
                 });
                 (report, found.map(|header: P2pSignedHeader| Item::Header(Arc::new(header))))
             }

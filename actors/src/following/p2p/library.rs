@@ -200,10 +200,28 @@ impl ServedBlocks {
                 };
                 match found {
                     Some(height) if height <= newest => self.range(service, height, height).map(Some),
+                    None if service == Service::Headers => Ok(Some(vec![self.of_retired_key(hash)?])),
                     _ => Ok(Some(vec![HeaderResponse::not_found()])),
                 }
             }
         }
+    }
+
+    /// Returns a header of a retired key that is at least as high as that key's deleted headers (P13).
+    fn of_retired_key(&self, address: &[u8]) -> Result<HeaderResponse, StoreError> {
+        if self.reader.pruned() == Height(0) || self.reader.tip_proposer()? == address {
+            return Ok(HeaderResponse::not_found());
+        }
+        let mut kept = self.reader.rotations()?;
+        kept.extend(self.signed(self.reader.first_header())?);
+        kept.extend(self.signed(self.reader.first_height_with_body())?);
+        kept.retain(|signed| signed.header.proposer_address == address && !signed.signer.pub_key.is_empty());
+        Ok(match kept.into_iter().max_by_key(|signed| signed.header.height) {
+            Some(signed) => {
+                HeaderResponse::item(Bytes::from(P2pSignedHeader { signed, da_height_hint: 0 }.encode()))
+            }
+            None => HeaderResponse::not_found(),
+        })
     }
 
     fn range(&self, service: Service, from: Height, last: Height) -> Result<Vec<HeaderResponse>, StoreError> {

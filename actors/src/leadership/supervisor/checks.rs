@@ -4,9 +4,17 @@ use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::Kind;
 use baton_messages::signer::GetSignerView;
+use baton_storage::QueueStore;
 
 use super::plan::Part;
 use super::{NOT_A_VOTER, Supervisor};
+
+/// What determines the oldest block that a leader reads.
+#[derive(Debug)]
+pub(super) struct Needs {
+    replay_window: u64,
+    queue: QueueStore,
+}
 
 impl Supervisor {
     pub(super) fn begin_signer_check(&mut self, ctx: &mut Context<Self>) {
@@ -23,13 +31,34 @@ impl Supervisor {
         }));
     }
 
-    /// Checks that this node is still a voter, and stores all blocks.
-    pub(super) fn check_vote_and_bodies(&mut self, ctx: &mut Context<Self>) {
-        let reader = &self.sources.reader;
-        let lacks_bodies = reader.complete_from() > reader.initial_height();
-        let bodies_error =
-            lacks_bodies.then(|| format!("fetching old blocks: {} left", reader.bodies_missing()));
+    /// Lets this node lead while it still fetches blocks that are final and below the replay window.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_replay_window(mut self, blocks: usize, queue: QueueStore) -> Self {
+        self.needs = Some(Needs { replay_window: blocks as u64, queue });
+        self
+    }
 
+    /// Returns the reason if this node lacks a block that a leader needs.
+    fn bodies_error(&self) -> Option<String> {
+        let reader = &self.sources.reader;
+        let (_, missing) = reader.gaps().pop()?;
+        let fetching = || format!("fetching old blocks: {} left", reader.bodies_missing());
+        let Some(needs) = &self.needs else { return Some(fetching()) };
+        let Ok(checked) = needs.queue.needed() else { return Some(fetching()) };
+        let may_hold_queued = checked.is_some_and(|checked| checked < missing);
+        if may_hold_queued && missing < reader.floor() {
+            let reason = "pruned blocks may contain this node's queued transactions: run `baton queue export`, \
+                          and replace the member";
+            return Some(reason.to_owned());
+        }
+        let is_in_window = missing.0.saturating_add(needs.replay_window) > reader.tip().height.0;
+        (may_hold_queued || is_in_window || missing >= reader.da_progress().included).then(fetching)
+    }
+
+    /// Checks that this node is still a voter, and stores the blocks that a leader needs.
+    pub(super) fn check_vote_and_bodies(&mut self, ctx: &mut Context<Self>) {
+        let bodies_error = self.bodies_error();
         let vote_error = if self.leads().is_some() && self.peers.own().is_some() && !self.peers.is_voter() {
             Some("this leader is no longer a voter".to_owned())
         } else {

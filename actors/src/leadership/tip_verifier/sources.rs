@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_messages::chain::{DaHeaderEnvelope, SignedHeader};
+use baton_messages::chain::{DaHeaderEnvelope, P2pSignedHeader, SignedHeader};
 use baton_messages::command::Lane;
 use baton_messages::da::{Blob, DaError, DaHead, GetBlobs, GetDaHead, HasMempool, Namespace, SubmitBlobs};
 use baton_messages::engine::GetNextProposer;
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::p2p::{FetchHead, FetchHeaders, GetNetInfo};
+use baton_messages::p2p::{FetchByHash, FetchHead, FetchHeaders, FromPeer, GetNetInfo, Item};
 use baton_messages::tips::{DaEvidence, HeaderSeen};
 use baton_messages::types::{DaHeight, Grant, Hash, Height, Timestamp};
+use baton_messages::wire::p2p::Service;
 use baton_storage::Store;
 use futures::StreamExt;
 use futures::future::join_all;
@@ -47,6 +48,7 @@ pub struct Sources {
     pub namespace: Namespace,
     pub da_block_time: Duration,
     pub peers: Option<(Recipient<FetchHead>, Recipient<FetchHeaders>, Recipient<GetNetInfo>)>,
+    pub by_hash: Option<Recipient<FetchByHash>>,
     /// `None` if the key never changes.
     pub next_proposer: Option<Recipient<GetNextProposer>>,
 }
@@ -343,14 +345,36 @@ impl Sources {
         let from = log_end(&self.store).next();
         // After a rotation the newest header has a key that this node cannot judge, but the next header has not.
         if heads.iter().any(|head| head.item.signed.header.height > from) {
-            let next = headers.send(FetchHeaders { from, count: 1 }).timeout(PATIENCE).await;
+            let next = headers.send(FetchHeaders { from, count: 1 }).timeout(PATIENCE);
+            let (next, kept) = futures::join!(next, self.header_of_next_key());
             heads.extend(next.ok().and_then(Result::ok).unwrap_or_default());
+            heads.extend(kept);
         }
         for head in heads {
             let Ok(finding) = self.examine(&head.item.signed).await else { return Search::default() };
             search.add(finding, HeaderSeen::new(head.item.signed.clone(), format!("peer {}", head.peer)));
         }
         search
+    }
+
+    /// Requests the header that peers keep of the next block's key, once they have deleted that block's own header.
+    async fn header_of_next_key(&self) -> Option<FromPeer<P2pSignedHeader>> {
+        let reader = self.store.reader();
+        let named = self.named_proposer(reader.tip().height).await.flatten();
+        let address = named.map(Hash::to_bytes).or_else(|| reader.tip_proposer().ok())?;
+        let request = self.by_hash.as_ref()?.send(FetchByHash { service: Service::Headers, hash: address });
+        let Ok(Ok((peer, Item::Header(item)))) = request.timeout(PATIENCE).await else { return None };
+        Some(FromPeer { peer, item })
+    }
+
+    /// Returns the engine's reply on the proposer after `tip`, or `None` if it has none now.
+    async fn named_proposer(&self, tip: Height) -> Option<Option<Hash>> {
+        match &self.next_proposer {
+            Some(engine) if tip >= self.store.reader().initial_height() => {
+                engine.send(GetNextProposer { after: tip }).timeout(REPLY_WITHIN).await.ok()?.ok()
+            }
+            _ => Some(None),
+        }
     }
 
     /// Compares a header with the chain. Only the key of the next block counts: a retired key can sign anything, and
@@ -370,15 +394,7 @@ impl Sources {
             None if header.height > tip => Finding::Signed(header.height),
             Some(_) | None => return Ok(Finding::Clear),
         };
-        let named = match &self.next_proposer {
-            Some(engine) if tip >= reader.initial_height() => engine
-                .send(GetNextProposer { after: tip })
-                .timeout(REPLY_WITHIN)
-                .await
-                .ok()
-                .and_then(Result::ok),
-            _ => Some(None),
-        };
+        let named = self.named_proposer(tip).await;
         let is_tip_key = reader.tip_proposer().map_err(|error| error.to_string())? == key;
         let counts = match named {
             Some(Some(next)) => next.0[..] == key[..],

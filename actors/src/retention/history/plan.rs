@@ -26,8 +26,8 @@ pub(super) struct Watermarks {
 }
 
 /// Returns the lowest height within the retention limit. Pruning removes only lower blocks.
-pub(super) fn wanted(initial: Height, tip: Height, keep_blocks: Option<u64>) -> Height {
-    keep_blocks.map_or(initial, |keep| Height(tip.0.saturating_sub(keep)).next().max(initial))
+pub(super) fn wanted(floor: Height, tip: Height, keep_blocks: Option<u64>) -> Height {
+    keep_blocks.map_or(floor, |keep| Height(tip.0.saturating_sub(keep)).next().max(floor))
 }
 
 /// Returns the next batch, or `None` if the history is complete or the syncer must store blocks first.

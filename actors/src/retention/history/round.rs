@@ -152,7 +152,7 @@ pub(super) async fn run(
 
 impl Local {
     fn wanted(&self) -> Height {
-        plan::wanted(self.reader.initial_height(), self.reader.tip().height, self.config.keep_blocks)
+        plan::wanted(self.reader.floor(), self.reader.tip().height, self.config.keep_blocks)
     }
 
     /// Returns the extent of the history, or `None` if the engine cannot be read.

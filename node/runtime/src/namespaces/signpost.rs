@@ -95,6 +95,8 @@ async fn post_all(home: &Home, store: &Store, da: &impl DaLayer) -> Result<(), B
         while reader.da_progress().headers.0 < height {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+        // Any later header shows as well that the chain has continued.
+        let height = if height < reader.first_header().0 { reader.da_progress().headers.0 } else { height };
         let (place, hash) = (reader.da_height(Lane::Header, Height(height))?, reader.hash(Height(height))?);
         let (place, namespaces) = place.zip(store.namespaces()?).ok_or("its place on DA is unknown")?;
         let is_header = |blob: &Blob| {

@@ -61,13 +61,13 @@ fn may_agree(own: &Values, chain: &Values) -> bool {
 /// The settings that determine which blocks a new node needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Needs {
-    /// A member fetches the bodies of this many recent blocks, or of all.
+    /// A member that downloads no snapshot fetches the bodies of this many recent blocks, or of all.
     Recent(Option<u64>),
     /// A full node without DA executes every block, because this setting rules out snapshots.
     EveryBlock(&'static str),
     /// A full node without DA can begin with a snapshot.
     Snapshot,
-    /// The node reads DA, or needs no bodies.
+    /// The node reads DA, needs no bodies, or is a member that begins at the cluster's floor.
     Nothing,
 }
 
@@ -75,7 +75,9 @@ impl Needs {
     pub fn of(config: &Config) -> Self {
         let has_snapshots = crate::app::keeps_state_in_store(&config.settings.value(table::ENGINE_KIND));
         match Role::of(config) {
-            Role::Member if config.node.catch_up.is_none() => Self::Recent(config.node.keep_blocks),
+            Role::Member if config.node.catch_up.is_none() && config.snapshot.join_blocks == 0 => {
+                Self::Recent(config.node.keep_blocks)
+            }
             Role::Full if config.da.address.is_empty() => {
                 let obstacles = [
                     (!has_snapshots, table::ENGINE_KIND.name),

@@ -119,8 +119,9 @@ impl Publisher {
             }
             settings = keys::with_recorded(settings, &record.settings.values);
         }
-        // Without the data key, the profile has the same hash as in earlier versions.
+        // Without the data key and header pruning, the profile has the same hash as in earlier versions.
         settings.retain(|name, value| name != table::SIGNER_DATA_KEY_FROM.name || value != "0");
+        settings.retain(|name, value| name != table::NODE_PRUNE_HEADERS.name || value != "false");
         let profile = Profile { genesis: self.genesis.clone(), settings, file: self.digest.clone() };
         Ok(serde_json::to_string(&profile).expect("a profile is valid JSON"))
     }

@@ -88,7 +88,8 @@ pub(super) async fn serve(
         "wait" => following::OnOmission::Wait,
         _ => following::OnOmission::Stop,
     };
-    let node = following.start_reading(on_omission, archive).await.map_err(cannot_follow)?;
+    let prunes_headers = config.settings.value(table::NODE_PRUNE_HEADERS);
+    let node = following.start_pruning(on_omission, archive, prunes_headers).await.map_err(cannot_follow)?;
 
     let board = board::Config {
         reply_within: Duration::from_millis(500),

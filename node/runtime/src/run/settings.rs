@@ -41,6 +41,7 @@ pub(super) fn options(config: &Config, has_external_key: bool, app: Option<&Open
         max_unsigned: max_unsigned(&config.settings, has_external_key),
         data_key_from: data_key_from(&config.settings),
         keep_blocks: config.node.keep_blocks,
+        prunes_headers: config.settings.value(table::NODE_PRUNE_HEADERS),
         call_timeout: config.engine.call_timeout,
         scrape_interval: has_pool.then_some(config.node.scrape_interval),
         queue_txs: config.queue.max_txs,

@@ -128,7 +128,7 @@ impl Source {
                     },
                 ]);
             }
-            let more = (first > reader.initial_height())
+            let more = (first > reader.first_header())
                 .then(|| Cell::text("Older blocks").to(format!("blocks/{first}")));
             Ok((rows, more))
         };
@@ -149,6 +149,12 @@ impl Source {
     }
 
     async fn block(&self, height: Height, from: usize) -> Result<Option<Sheet>, StoreError> {
+        if (self.reader.initial_height()..self.reader.first_header()).contains(&height) {
+            let first = self.reader.first_height_with_body();
+            let reason = Cell::text(format!("This node keeps blocks from {first} on."));
+            let fields = vec![("Pruned".to_owned(), reason)];
+            return Ok(Some(Sheet { title: format!("Block {height}"), fields, ..Sheet::default() }));
+        }
         let Some(found) = self.found(height).await? else { return Ok(None) };
         let Header { time, app_hash, proposer_address, .. } = &found.header;
         let field = |name: &str, cell: Cell| (name.to_owned(), cell);
@@ -168,7 +174,7 @@ impl Source {
                 table.more = Some(Cell::text("Further transactions").to(format!("block/{height}/{next}")));
             }
         }
-        if height > self.reader.initial_height() {
+        if height > self.reader.first_header() {
             let before = height.previous();
             fields.push(field("Block before", Cell::text(before.to_string()).to(format!("block/{before}"))));
         }

@@ -114,6 +114,11 @@ impl Service {
                 "block {height} is pruned: this node keeps blocks from {first} on"
             )));
         }
+        if !is_here && (view.reader.initial_height()..view.reader.complete_from()).contains(&height) {
+            return Err(retrieve(format!(
+                "no block at height {height} yet: this node is fetching old blocks"
+            )));
+        }
         if !is_here {
             return Err(retrieve(format!("no block at height {height}")));
         }
@@ -130,7 +135,14 @@ impl Service {
             hash.try_into().map_err(|_| retrieve(format!("a hash has 32 bytes, not {}", hash.len())))?;
         let mut index = self.index.lock().unwrap_or_else(PoisonError::into_inner);
         let found = view.height_of(Hash(bytes), &mut index)?;
-        found.ok_or_else(|| retrieve(format!("no block with hash {}", hex::encode(hash))))
+        found.ok_or_else(|| {
+            let unknown = format!("no block with hash {}", hex::encode(hash));
+            if view.reader.pruned() == Height(0) {
+                return retrieve(unknown);
+            }
+            let first = view.reader.first_height_with_body();
+            retrieve(format!("{unknown}, or it is pruned: this node keeps blocks from {first} on"))
+        })
     }
 
     /// Handles `GetState`.
@@ -220,7 +232,10 @@ impl Service {
         let view = self.view();
         let store = |label: &str, newest: Option<Height>, entry: &dyn Fn(Height) -> Entry| {
             let (head, tail) = match newest {
-                Some(newest) => (entry(newest)?, entry(self.chain.genesis.initial_height)?),
+                Some(newest) => (
+                    entry(newest)?,
+                    entry(view.reader.first_header())?.or(entry(view.reader.first_height_with_body())?),
+                ),
                 None => (None, None),
             };
             let height = head.as_ref().and(newest).unwrap_or_default().0;

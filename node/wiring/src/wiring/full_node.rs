@@ -65,9 +65,20 @@ impl Following {
     /// Like [`Self::start_with`], with an archive as a further source.
     #[doc(hidden)]
     pub async fn start_reading(
+        self,
+        on_omission: OnOmission,
+        archive: Option<ReadArchive>,
+    ) -> Result<FullNode, FollowError> {
+        self.start_pruning(on_omission, archive, false).await
+    }
+
+    /// Like [`Self::start_reading`], with the value of `node.prune_headers`.
+    #[doc(hidden)]
+    pub async fn start_pruning(
         mut self,
         on_omission: OnOmission,
         archive: Option<ReadArchive>,
+        prunes_headers: bool,
     ) -> Result<FullNode, FollowError> {
         let history_ctx = context::<History>();
         let builder = Builder {
@@ -120,7 +131,9 @@ impl Following {
         }
 
         observer_ctx.run(self.observer(left_out));
-        syncer_ctx.run(self.syncer(&builder, &actors, &engine).following(following));
+        syncer_ctx.run(
+            self.syncer(&builder, &actors, &engine).following(following).with_header_pruning(prunes_headers),
+        );
         if let (Some(ctx), Some(da)) = (retriever_ctx, &actors.da) {
             ctx.run(self.retriever(&actors, da, cursor)?.strict_from(strict_from));
         }

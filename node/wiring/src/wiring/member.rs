@@ -10,7 +10,7 @@ use baton_actors::consensus::members::history::ServedHistory;
 use baton_actors::consensus::raft::{self, Raft};
 use baton_actors::execution::barrier::{Barrier, Reads};
 use baton_actors::execution::engine;
-use baton_actors::execution::syncer::{self, Syncer, backfill};
+use baton_actors::execution::syncer::{self, Syncer, backfill, floor};
 use baton_actors::following::p2p::{self, P2p};
 use baton_actors::leadership::supervisor::{self, Supervisor};
 use baton_actors::leadership::timekeeper::{self, Timekeeper};
@@ -91,7 +91,7 @@ impl Wiring {
     #[must_use]
     pub fn start_with_extras(
         mut self,
-        Extras { lookout: verifier, archiver, da_start, detects_silence, da_meter }: Extras,
+        Extras { lookout: verifier, archiver, da_start, detects_silence, prunes_headers, da_meter }: Extras,
     ) -> (Node, ExtraPorts) {
         let verifier = verifier.map(|setup| (setup, context::<TipVerifier>()));
         let verifier_address = verifier.as_ref().map(|(_, ctx)| ctx.address());
@@ -133,6 +133,7 @@ impl Wiring {
         let executor = &self.settings.executor;
         let supervisor = supervisor
             .with_schedule(executor.block_time, executor.lazy.then_some(executor.lazy_interval))
+            .with_replay_window(self.settings.sequencer.replay_window, builder.store.queue())
             .with_da_readings(port(&actors.raft));
         let verifies_tip = verifier.is_some() && reads_da;
         let supervisor =
@@ -151,7 +152,11 @@ impl Wiring {
         }
         self.start_signature_tracker(&actors);
 
-        let links = self.links(&builder, &actors, &producers);
+        let mut links = self.links(&builder, &actors, &producers);
+        let floor = self.floor_links(&actors);
+        if prunes_headers && floor.external.is_some() {
+            links.syncer.pruning = builder.pruning(self.settings.keep_blocks, &actors.engine, false);
+        }
         for OnStart(connect) in mem::take(&mut self.on_start) {
             connect(&links);
         }
@@ -163,7 +168,9 @@ impl Wiring {
             let (config, metrics) = (self.settings.syncer.clone(), self.metrics.syncer.clone());
             let rules = self.settings.supervisor.settings.rules.clone();
             let syncer = Syncer::new(config, links.syncer, metrics, builder.store.reader())
-                .with_archive(archive.is_some());
+                .with_archive(archive.is_some())
+                .with_floor(floor)
+                .with_header_pruning(prunes_headers);
             syncer_ctx.run(syncer.with_rules(rules).with_patience(actors.engine.patience.clone()));
         }
         let history = history_ctx.run(self.history(&actors));
@@ -421,6 +428,7 @@ impl Wiring {
             namespace: self.settings.da_submitter.header_namespace,
             da_block_time: self.settings.da_submitter.da_block_time,
             peers: actors.p2p.as_ref().map(|p2p| (port(p2p), port(p2p), port(p2p))),
+            by_hash: actors.p2p.as_ref().map(port),
             next_proposer: actors.engine.actor.as_ref().map(port),
         };
         let links = tip_verifier::Links {
@@ -601,6 +609,17 @@ impl Wiring {
             pruning: builder.pruning(self.settings.keep_blocks, engine, !self.settings.supervisor.witness),
             ..engine.syncer_links(followed, supervisor.execution_trouble.clone())
         }
+    }
+
+    fn floor_links(&self, actors: &Actors) -> floor::Links {
+        let external = match (&actors.engine.actor, &self.parts.snapshots) {
+            (Some(engine), None) => {
+                Some(floor::ExternalEngine { durable_height: port(engine), resume_before: port(engine) })
+            }
+            _ => None,
+        };
+        let store = &self.parts.store;
+        floor::Links { review: port(&actors.raft), filler: store.filler(), queue: store.queue(), external }
     }
 
     fn history(&self, actors: &Actors) -> History {

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use baton_messages::reason::Kind;
 use baton_messages::types::{Height, MemberId};
 
 use super::{QueueLength, Refusal, Situation};
@@ -44,7 +45,8 @@ impl Situation {
             return Err(Refusal::NotExecuted { name: name.to_owned(), executed, tip });
         }
         let wanted = self.lowest_body();
-        if condition.first_body > wanted {
+        // The learner reports whether it lacks blocks that a leader needs. It can fetch older ones as a voter.
+        if condition.first_body > wanted && condition.kinds().any(|kind| kind == Kind::Bodies) {
             return Err(Refusal::BodiesMissing {
                 name: name.to_owned(),
                 first: condition.first_body,

@@ -141,6 +141,8 @@ fn a_learner_is_promoted_only_once_it_has_caught_up() {
     assert_eq!(planned(&now, &both), Err(behind));
     let mut now = situation(1, 2);
     now.conditions.get_mut(&id(2)).expect("there").first_body = Height(5);
+    assert!(planned(&now, &both).is_ok(), "it has the blocks that a leader needs");
+    now.conditions.get_mut(&id(2)).expect("there").reasons = vec!["bodies: fetching old blocks".to_owned()];
     let missing = Refusal::BodiesMissing { name: "n2".into(), first: Height(5), wanted: Height(1) };
     assert_eq!(planned(&now, &both), Err(missing));
     assert!(now.plan(&both, true, None).is_ok(), "forced");

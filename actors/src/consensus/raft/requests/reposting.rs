@@ -18,7 +18,7 @@ pub(crate) async fn note(
     let reader = shared.reader();
     let progress = reader.da_progress();
     let on_da = progress.headers.min(progress.data);
-    let range = within(from, to, reader.initial_height(), on_da);
+    let range = within(from, to, reader.first_header(), on_da);
     let range = range.map_err(|error| ChangeError::Refused(error.to_string()))?;
     for lane in [Lane::Header, Lane::Data] {
         // The log records posted blocks in ranges, with one entry per range. If the first lost block is in
@@ -50,7 +50,7 @@ pub(crate) async fn note(
 struct NotPosted {
     from: Height,
     to: Height,
-    /// The chain's first block.
+    /// The first block whose header is kept.
     first: Height,
     /// The last posted block.
     on_da: Height,

@@ -1,0 +1,96 @@
+//! Records the floor in the log, and keeps a repair from removing the last copy of a block (ADR 81).
+
+use baton_messages::cluster::ChangeError;
+use baton_messages::codec;
+use baton_messages::command::{Command, SHARED_VERSION, Verdict};
+use baton_messages::control::KeyEntry;
+use baton_messages::floor::{Claim, FLOOR_KEY, Floor, LostRange};
+use baton_messages::repair::{Repair, RepairMembers};
+use baton_messages::types::{LogIndex, MemberId, Term};
+use tracing::{debug, info};
+
+use crate::consensus::members::floor::{self, Survey};
+use crate::consensus::members::services::{Services, holdings};
+use crate::consensus::raft::change;
+use crate::consensus::raft::proposing::confirmed;
+
+pub(crate) async fn review(services: &Services, claim: Claim) -> Vec<LostRange> {
+    holdings::state(services).claim = Some(claim);
+    if let Err(error) = record(services, claim).await {
+        debug!(%error, "the floor is not recorded");
+    }
+    holdings::learn_rotations(services).await;
+    holdings::settled_ranges(services).await
+}
+
+async fn record(services: &Services, claim: Claim) -> Result<(), ChangeError> {
+    let shared = &services.cluster;
+    let reader = shared.reader();
+    let old = reader.floor_record();
+    let holds_floor = reader.first_height_with_body().max(claim.released.next()) <= old.first_header;
+    let has_windows = claim.window.is_some() || !old.windows.is_empty();
+    if (holds_floor && !has_windows) || reader.command_version() < SHARED_VERSION {
+        return Ok(());
+    }
+    let Ok((raft, view)) = change::leading(shared) else { return Ok(()) };
+    let term = Term(view.current_term);
+    // An earlier leader's record may not be applied yet.
+    if reader.applied().is_none_or(|(_, applied)| applied != term) || holdings::own(services).is_none() {
+        return Ok(());
+    }
+    let tip = reader.tip().height;
+    let survey = holdings::survey(services, &change::reachable(shared, &view)).await;
+    let old = reader.floor_record();
+    let new = floor::next(&old, &survey, tip);
+    if claim.released >= new.height {
+        report_absent(services, &survey, &new);
+    }
+    if new == old {
+        return Ok(());
+    }
+    let is_recorded = reader.idempotency_keys().get(&FLOOR_KEY).is_some();
+    let entry = if is_recorded { KeyEntry::Settle } else { KeyEntry::Claim };
+    let command = Command::Key(entry(FLOOR_KEY, codec::encode(&new).into()));
+    let (_, verdict) = confirmed(shared, &raft, term, command).await?;
+    if verdict == Verdict::Recorded && new.height > old.height {
+        info!(floor = new.height.0, "raised the floor");
+    }
+    Ok(())
+}
+
+/// Logs the absent members that hold the floor.
+fn report_absent(services: &Services, survey: &Survey, floor: &Floor) {
+    let reader = services.cluster.reader();
+    let absent = survey.iter().filter(|(id, report)| report.is_none() && !floor.windows.contains_key(id));
+    let names: Vec<String> = absent.filter_map(|(id, _)| Some(reader.member(*id)?.name)).collect();
+    let members = names.join(", ");
+    if !members.is_empty() && holdings::state(services).throttle.should_log(&members) {
+        info!(floor = floor.height.0, members, "the floor waits for members: start, upgrade or remove them");
+    }
+}
+
+/// Executes a step of a repair, unless it removes a disk that may have the last copy of a block.
+pub(crate) async fn repair(services: &Services, order: RepairMembers) -> Result<LogIndex, ChangeError> {
+    if let Repair::Forget(id) = order.step {
+        check_copies(services, id).await?;
+    }
+    change::repair(&services.cluster, order).await
+}
+
+async fn check_copies(services: &Services, lost: MemberId) -> Result<(), ChangeError> {
+    let shared = &services.cluster;
+    let reader = shared.reader();
+    let record = reader.floor_record();
+    if reader.first_height_with_body() <= record.height {
+        return Ok(());
+    }
+    let (_, view) = change::leading(shared)?;
+    let tip = reader.tip().height;
+    let survey = holdings::survey(services, &change::reachable(shared, &view)).await;
+    match floor::last_copy(&record, &survey, lost, tip) {
+        Some(height) => Err(ChangeError::Refused(format!(
+            "that disk may have the last copy of block {height}: put it back, or give it up with `baton cluster remove`"
+        ))),
+        None => Ok(()),
+    }
+}
