@@ -610,7 +610,7 @@ fn a_resumed_launch_founds_no_second_chain() {
 }
 
 #[test]
-fn members_keep_no_more_blocks_than_a_restore_has() {
+fn a_restore_leaves_the_retention_of_the_plan() {
     let more = "  c: { address: 10.0.0.4, settings: { node.keep_blocks: 2000 } }\n  \
                 d: { address: 10.0.0.5, settings: { node.keep_blocks: 9000 } }\n  \
                 f: { address: 10.0.0.9, role: full }\n";
@@ -623,7 +623,9 @@ fn members_keep_no_more_blocks_than_a_restore_has() {
     assert!(shown.contains("restart a with the plan's settings"), "{shown}");
     let kept = ["a", "b", "c", "d", "f"]
         .map(|host| site.setting(&format!("out/hosts/{host}/home"), "node.keep_blocks"));
-    assert_eq!(kept, ["2500", "2500", "2000", "2500", "0"]);
+    assert_eq!(kept, ["0", "0", "2000", "9000", "0"]);
+    let prunes = ["a", "c"].map(|host| site.setting(&format!("out/hosts/{host}/home"), "node.prune_headers"));
+    assert_eq!(prunes, ["false", "true"]);
 
     // The journal is left over when the next total loss occurs.
     let shown = site.operate("restore", "--others-are-gone");

@@ -34,12 +34,13 @@ const UNFINISHED: &str = "chain.unfinished";
 const FIXED: &str = "fixed.json";
 /// The file that names the settings with a recommended value at the chain's creation, one per line.
 const ADVICE: &str = "recommended.txt";
-/// The file with the members' highest `node.keep_blocks`, after a restore without the chain's first blocks.
+/// The file with the members' highest `node.keep_blocks`, which a restore of version 0.3.0 may have written.
 pub(super) const KEEP_BLOCKS: &str = "keep_blocks";
 /// The file with the `node.trusted_block` of the last theft or restore.
 pub(super) const TRUSTED_BLOCK: &str = "trusted_block";
 /// The recommendations that a chain without that file never had.
-const LATER_ADVICE: [&str; 5] = [
+const LATER_ADVICE: [&str; 6] = [
+    table::NODE_PRUNE_HEADERS.name,
     table::RAFT_DETECT_SILENCE.name,
     table::RAFT_ROSTER.name,
     table::NODE_CONFIRM_TIP.name,
@@ -131,7 +132,7 @@ pub(super) fn exists(out: &Path) -> bool {
 }
 
 fn advised() -> impl Iterator<Item = &'static str> {
-    RECOMMENDED.iter().map(|one| one.key).chain([table::RAFT_ROSTER.name])
+    RECOMMENDED.iter().map(|one| one.key).chain([table::RAFT_ROSTER.name, table::NODE_PRUNE_HEADERS.name])
 }
 
 /// Returns the settings that get their recommended values. A later release adds none to an existing chain.

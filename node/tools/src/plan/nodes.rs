@@ -72,7 +72,7 @@ pub(super) fn configure<'a>(
     all.iter().map(|draft| configure(draft).map_err(|error| named(draft, error))).collect()
 }
 
-/// Lowers the members' `node.keep_blocks` to that of a restore. With more, they would wait for blocks that none has.
+/// Lowers the members' `node.keep_blocks` to the limit that a restore of version 0.3.0 has stored with the plan.
 fn limit_history(all: &mut [Draft<'_>], chain: &Path) -> Result<(), ExitError> {
     let (name, mut limit) = (super::chain::KEEP_BLOCKS, Settings::defaults());
     let Some(text) = super::secrets::list(chain, name)?.pop_first() else { return Ok(()) };
@@ -105,7 +105,7 @@ fn select_branch(all: &mut [Draft<'_>], chain: &Path) -> Result<(), ExitError> {
 }
 
 /// Returns whether a node keeps more than `blocks` blocks. Zero means all.
-pub(super) fn keeps_more(settings: &Settings, blocks: u64) -> bool {
+fn keeps_more(settings: &Settings, blocks: u64) -> bool {
     blocks > 0 && !(1..=blocks).contains(&settings.value(table::NODE_KEEP_BLOCKS))
 }
 
@@ -175,6 +175,13 @@ impl<'a> Draft<'a> {
         draft.or_set(table::ETH_ADDRESS, &eth)?;
         if advice.contains(&table::RAFT_ROSTER.name) {
             draft.or_set(table::NODE_STRICT_ENV, "true")?;
+        }
+        // Only the operator knows whether an external engine keeps its state.
+        if advice.contains(&table::NODE_PRUNE_HEADERS.name)
+            && draft.settings.value(table::NODE_KEEP_BLOCKS) > 0
+            && crate::app::keeps_state_in_store(&plan.settings.value(table::ENGINE_KIND))
+        {
+            draft.or_set(table::NODE_PRUNE_HEADERS, "true")?;
         }
         if draft.is_voter() {
             draft.or_set(table::RAFT_ENABLE, "true")?;

@@ -11,14 +11,14 @@ use super::{Operation, Run, seats};
 use crate::admin::status::Status;
 use crate::backup::drill;
 use crate::config::value::show_duration;
-use crate::config::{Env, Flags, Settings, table};
+use crate::config::{Flags, table};
 use crate::exit::ExitError;
 use crate::keys::{Entry, Source, layout};
 use crate::logging::{note, print};
 use crate::plan::certificates::TLS_DIRECTORY;
 use crate::plan::file::Role;
-use crate::plan::nodes::{Node, keeps_more};
-use crate::plan::{chain, names_in};
+use crate::plan::names_in;
+use crate::plan::nodes::Node;
 use crate::this_thread;
 
 impl Run<'_> {
@@ -331,32 +331,7 @@ impl Run<'_> {
         if let Some(block) = flags.0.get(table::NODE_TRUSTED_BLOCK.name) {
             self.remember_branch(block)?;
         }
-        self.record_history(host, flags)
-    }
-
-    /// Stores the restored node's `node.keep_blocks` with the plan, if a member would need more blocks to join it.
-    fn record_history(&self, host: &str, flags: &Flags) -> Result<(), ExitError> {
-        let (key, shown) = (table::NODE_KEEP_BLOCKS, self.baton(host, &["config", "show"])?);
-        let stored = shown
-            .lines()
-            .find_map(|line| {
-                line.strip_prefix(key.name)?.strip_prefix(": \"")?.split('"').next()?.parse::<u64>().ok()
-            })
-            .ok_or_else(|| ExitError::other(format!("{host}: `baton config show` lacks {key}")))?;
-        // A flag of a repeated run reaches the node only as a variable.
-        let given = Settings::gather(None, flags, &Env::default())?.value(key);
-        let blocks = [stored, given].into_iter().filter(|blocks| *blocks > 0).min().unwrap_or(0);
-        if !self.members().any(|node| keeps_more(&node.config.settings, blocks)) {
-            return Ok(());
-        }
-        let path = chain::root(&self.out).join(chain::KEEP_BLOCKS);
-        layout::write(&path, format!("{blocks}\n").as_bytes())?;
-        note(&format!(
-            "  warning: {host} was restored with {key} {blocks}, so no member keeps more. To raise the limit, \
-             edit or delete {}, and run upgrade.sh",
-            path.display()
-        ));
-        self.write_plan()
+        Ok(())
     }
 
     fn drill(&self, host: &str, scratch: &str, flags: &Flags) -> Result<(), ExitError> {

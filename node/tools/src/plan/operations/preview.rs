@@ -109,6 +109,7 @@ fn deletes_data(name: &str, installed: &Settings, planned: &Settings) -> bool {
     ];
     match retentions.into_iter().find(|key| key.name == name) {
         Some(key) => planned.value(key) > 0 && !(1..=planned.value(key)).contains(&installed.value(key)),
+        None if name == table::NODE_PRUNE_HEADERS.name => planned.value(table::NODE_PRUNE_HEADERS),
         None => name == table::NODE_ARCHIVE.name && installed.value(table::NODE_ARCHIVE),
     }
 }
