@@ -3,6 +3,7 @@
 #[cfg(feature = "evm")]
 #[doc(hidden)]
 pub mod flood;
+mod floor;
 #[cfg(feature = "evm")]
 #[doc(hidden)]
 pub mod lasting;
@@ -52,6 +53,8 @@ pub enum Theme {
     /// Thin links, half-broken DA nodes and changes of settings accumulate.
     #[cfg(feature = "evm")]
     Lasting,
+    /// A pruning cluster replaces members, changes its retention, moves on DA, upgrades, and is restored.
+    Floor,
 }
 
 impl Theme {
@@ -68,6 +71,7 @@ impl Theme {
         Self::Lazy,
         #[cfg(feature = "evm")]
         Self::Lasting,
+        Self::Floor,
     ];
 
     /// Returns the CPU time of one history in the test build, in milliseconds, as `sim run --kind` prints it. A table
@@ -79,6 +83,7 @@ impl Theme {
             Self::Spare => 3_000,
             Self::Overload => 800,
             Self::Archive => 1_000,
+            Self::Floor => 4_000,
             #[cfg(feature = "evm")]
             Self::Flood => 6_000,
             #[cfg(feature = "evm")]
@@ -130,6 +135,7 @@ impl Theme {
             Self::Spare => sick::play(seed, true, faults),
             Self::Overload => sick::play_overload(seed, faults),
             Self::Archive => archive::play(seed, faults),
+            Self::Floor => floor::play(seed, faults),
             #[cfg(feature = "evm")]
             Self::Flood => flood::play(seed, faults),
             #[cfg(feature = "evm")]

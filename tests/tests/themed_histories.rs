@@ -63,6 +63,11 @@ fn a_majority_that_could_serve_does() {
 }
 
 #[test]
+fn the_floor_strands_no_member_and_keeps_rising() {
+    run(Theme::Floor);
+}
+
+#[test]
 fn a_seed_repeats_its_run() {
     for theme in [Theme::Da, Theme::Lasting] {
         for seed in 0..3 {

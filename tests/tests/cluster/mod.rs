@@ -18,6 +18,7 @@ mod da_nodes;
 mod damage;
 mod failover;
 mod floods;
+mod floor;
 mod forced;
 mod forced_switch;
 mod founding;

@@ -2,35 +2,100 @@
 
 use std::fs;
 
+use baton_evm_engine::rules::genesis;
+use sim::process::{FEES, Geth};
+
 use super::{FOUNDER, Homes};
 
 /// Snapshots are kept for long, because a node that loses one during its download waits 30 s before the next attempt.
 const PRUNING: &str = "--node.keep_blocks 8 --sequencer.replay_window 4 --snapshot.interval 10 --snapshot.keep 100 \
                        --raft.snapshot_threshold 10 --raft.trailing_logs 2";
 
+async fn logs(homes: &Homes, node: u16, words: &str) {
+    let has_logged = || async { fs::read_to_string(homes.log(node)).is_ok_and(|log| log.contains(words)) };
+    homes.until(node, words, has_logged).await;
+}
+
 #[tokio::test]
 async fn a_node_joins_a_pruned_chain_or_is_told_why_not() {
     let homes = Homes::new();
     homes.init(0, &format!("{FOUNDER} {PRUNING} {}", homes.member(0))).await;
     let _founder = homes.start(0, "");
-    let has_pruned = || async { fs::read_to_string(homes.log(0)).is_ok_and(|log| log.contains("up_to=")) };
-    homes.until(0, "the removal of old blocks", has_pruned).await;
+    // The cache of recent blocks outlasts the pruning.
+    homes.until(0, "a longer chain", || async { homes.tip(0).await > 70 }).await;
+    logs(&homes, 0, "pruned old blocks").await;
 
     let advice = "set node.keep_blocks to 8";
-    homes.init_refuses(1, &format!("{} --node.keep_blocks 0", homes.joiner(1)), 78, advice).await;
+    homes.init_refuses(1, &format!("{} --node.archive", homes.joiner(1)), 78, advice).await;
     homes.init(1, &homes.joiner(1)).await;
-    homes.start_refuses(1, "--node.keep_blocks 0", advice).await;
-    homes.start_refuses(1, "--node.keep_blocks 100000", advice).await;
+    homes.start_refuses(1, "--node.keep_blocks 0 --snapshot.join_blocks 0", advice).await;
     homes.init(2, &homes.follower()).await;
     homes
         .start_refuses(2, "--snapshot.join_blocks 0", "snapshot.join_blocks this node takes no snapshot")
         .await;
 
     // The chain is shorter than the default of `snapshot.join_blocks`.
-    let _nodes = [1, 2].map(|node| {
+    let _nodes = [(1, "--node.keep_blocks 0"), (2, "")].map(|(node, flags)| {
         fs::remove_file(homes.log(node)).unwrap();
-        homes.start(node, "")
+        homes.start(node, flags)
     });
     homes.is_eligible(1).await;
     homes.follows(2).await;
+    logs(&homes, 1, "the cluster has pruned the remaining old blocks").await;
+}
+
+#[tokio::test]
+async fn a_member_joins_a_pruned_chain_with_a_copy_of_geth() {
+    let Some(program) = Geth::program() else {
+        return sim::skip(
+            "a_member_joins_a_pruned_chain_with_a_copy_of_geth",
+            "geth",
+            "BATON_GETH is not set",
+        );
+    };
+    let homes = Homes::new();
+    let genesis = genesis::new(31_337, &genesis::dev_accounts());
+    let mut first = Geth::new(&program, &homes.path("geth0"), &genesis).await;
+    let mut second = Geth::new(&program, &homes.path("geth1"), &genesis).await;
+    tokio::join!(first.start(), second.start());
+    let hash = first.hash(0).await.expect("block 0");
+    let engine = |geth: &Geth| {
+        format!(
+            "--engine.kind engine-api --evm.dialect testing --evm.genesis-hash {hash} --evm.fee-recipient {FEES} \
+             --evm.jwt-secret-file {} --evm.eth-url {} --evm.engine-url {}",
+            geth.secret(),
+            geth.eth_url(),
+            geth.engine_url()
+        )
+    };
+    let chain = format!("{} {PRUNING} --node.prune_headers", FOUNDER.replace("50ms", "1s"));
+    homes.init(0, &format!("{chain} {} {}", homes.member(0), engine(&first))).await;
+    let founder = homes.start(0, "");
+    logs(&homes, 0, "pruned old blocks").await;
+
+    // The restart also empties the founder's cache of recent blocks.
+    founder.terminate().await;
+    first.terminate().await;
+    let copied = tokio::process::Command::new("cp")
+        .arg("-r")
+        .args([homes.path("geth0/data"), homes.path("copy")])
+        .status()
+        .await;
+    assert!(copied.expect("cp runs").success());
+    first.start().await;
+    // A longer retention keeps the copy above the floor, however slow this machine is.
+    let _founder = homes.start(0, "--node.keep_blocks 1000");
+    homes.is_eligible(0).await;
+
+    homes.init(1, &format!("{} {}", homes.joiner(1), engine(&second))).await;
+    let _joiner = homes.start(1, "");
+    let names_remedy = || async { homes.get(1, "/raft/node").await.contains("needs a copy") };
+    homes.until(1, "the reason for an empty engine", names_remedy).await;
+    second.terminate().await;
+    fs::remove_dir_all(homes.path("geth1/data")).unwrap();
+    fs::rename(homes.path("copy"), homes.path("geth1/data")).unwrap();
+    second.start().await;
+    homes.is_eligible(1).await;
+    let height = first.height().await.min(second.height().await);
+    assert_eq!(first.hash(height).await, second.hash(height).await);
 }

@@ -89,6 +89,7 @@ pub const EXCLUDED: &[(&str, &str)] = &[
     ("no client of a history uses an engine's own pool", "engine.kv_pool node.scrape_interval"),
     ("the oracles of the clock faults depend on one value", "node.max_clock_drift"),
     ("histories of the kind `archive` have an archive, and draw its limits", "archive.*"),
+    ("histories of the kind `floor` draw it", "node.prune_headers"),
     (
         "it limits old states or snapshots, which neither production nor finality reads",
         "eth.keep_states eth.proof_* eth.address_index snapshot.keep",

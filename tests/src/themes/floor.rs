@@ -1,0 +1,315 @@
+//! Histories of a pruning cluster whose key rotates: outages, new members, other retentions, moves on DA, an earlier
+//! release, and a restore.
+//!
+//! - **Always.** The floor passes only final blocks. Headers go only below it, and only with `node.prune_headers`.
+//! - **After each step (L1).** Every member can lead, and waits for no block.
+//! - **In the end.** Every member prunes again, and has the last header of each retired key (P13).
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use baton_messages::cluster::MemberChange;
+use baton_messages::command::{COMMAND_VERSION, Command, SHARED_VERSION};
+use baton_messages::types::{Height, Term};
+use baton_storage::memory::Keep;
+use baton_storage::{Namespaces, Reader};
+use futures::executor::block_on;
+use uuid::Uuid;
+
+use crate::cluster::{member, name};
+use crate::history::SeededRng;
+use crate::history::faults::{Faults, variant_name};
+use crate::{Cluster, ClusterPlan, KeyPlan, Rotation};
+
+const WITHIN: Duration = Duration::from_secs(90);
+/// The retentions that members get. The last two exceed every history.
+const RETENTIONS: [Option<u64>; 4] = [Some(24), Some(60), Some(100_000), None];
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    PowerLoss,
+    /// A member is down for longer than the others keep blocks.
+    LongOutage,
+    /// A new machine replaces a dead one, and leads.
+    Replace,
+    /// A rolling restart sets `node.keep_blocks`.
+    Retention(Option<u64>),
+    /// A rolling restart moves the chain to another namespace.
+    DaMove,
+    /// A member runs an earlier release for a while.
+    EarlierRelease,
+    /// All machines are lost. A backup continues the chain, and two new members join.
+    Restore,
+}
+
+pub(super) fn play(seed: u64, faults: &mut Faults) {
+    let mut history = Driver::start(seed);
+    history.require_pruning();
+    for _ in 0..history.rng.between(3, 5) {
+        let retention = Step::Retention(history.rng.pick(&RETENTIONS));
+        let steps = [
+            Step::PowerLoss,
+            Step::LongOutage,
+            Step::Replace,
+            Step::Replace,
+            retention,
+            retention,
+            Step::DaMove,
+            Step::EarlierRelease,
+            Step::Restore,
+        ];
+        let step = history.rng.pick(&steps);
+        let victim = history.rng.pick(&history.members());
+        if faults.inject(history.cluster.elapsed(), &variant_name(&step), format!("{step:?}, n{victim}")) {
+            history = history.take(step, victim);
+            history.require_eligibility();
+        }
+    }
+    history.finish();
+}
+
+struct Driver {
+    seed: u64,
+    rng: SeededRng,
+    plan: ClusterPlan,
+    cluster: Cluster,
+    /// The retention of the members that start from now on.
+    keep: Rc<RefCell<Option<u64>>>,
+    /// The highest floor that any member has applied.
+    floor: Height,
+}
+
+impl Driver {
+    fn start(seed: u64) -> Self {
+        let mut rng = SeededRng::new(seed ^ 0x0066_6c6f_6f72);
+        let keep = Rc::new(RefCell::new(rng.pick(&RETENTIONS[..2])));
+        let kept = keep.clone();
+        let first = rng.between(5, 40);
+        let rotations =
+            vec![Rotation { from: first, key: 1 }, Rotation { from: first + rng.between(1, 80), key: 2 }];
+        let plan = ClusterPlan {
+            snapshots_every: Some(20),
+            replay_window: 10,
+            snapshot_after: 20,
+            keep_entries: 10,
+            keys: KeyPlan { rotations, ..KeyPlan::default() },
+            adjust: Some(Rc::new(move |_, wiring| wiring.settings.keep_blocks = *kept.borrow())),
+            readers: None,
+            ..ClusterPlan::recommended()
+        };
+        let cluster = Cluster::start_initialised(3, seed, plan.clone());
+        if rng.percent(75) {
+            cluster.machine(0).prune_headers();
+        }
+        Self { seed, rng, plan, cluster, keep, floor: Height(1) }
+    }
+
+    fn members(&self) -> Vec<usize> {
+        self.cluster.up().collect()
+    }
+
+    fn tip(&self) -> Height {
+        self.cluster.heights().into_iter().max().unwrap_or_default()
+    }
+
+    fn take(mut self, step: Step, victim: usize) -> Self {
+        match step {
+            Step::PowerLoss => {
+                self.cluster.crash(victim, Keep::None);
+                self.cluster.restart(victim);
+            }
+            Step::LongOutage => {
+                self.cluster.kill(victim);
+                self.pass(12);
+                self.cluster.restart(victim);
+            }
+            Step::Replace => {
+                self.cluster.kill(victim);
+                let new = self.join();
+                self.cluster.change_at_leader(&MemberChange::Replace { old: name(victim), new: name(new) });
+                self.cluster.elect(new);
+            }
+            Step::Retention(keep) => {
+                self.keep.replace(keep);
+                self.roll(|_, _| {});
+            }
+            Step::DaMove => self.roll(|cluster, index| {
+                let store = cluster.machine(index).open();
+                for text in ["before", "after"] {
+                    let names = Namespaces { header: text.to_owned(), data: text.to_owned(), forced: None };
+                    block_on(store.use_namespaces(&names)).expect("the disk works");
+                }
+            }),
+            Step::EarlierRelease => {
+                for version in [SHARED_VERSION, COMMAND_VERSION] {
+                    self.cluster.kill(victim);
+                    self.cluster.restart_knowing(victim, version);
+                    self.require_eligibility();
+                    self.cluster.elect(victim);
+                    self.pass(4);
+                }
+            }
+            Step::Restore => return self.restore(),
+        }
+        self
+    }
+
+    /// Adds a learner with the cluster's namespaces, and waits until it has executed new blocks.
+    fn join(&mut self) -> usize {
+        let names = self.cluster.node(self.members()[0]).store().namespaces().expect("the disk works");
+        let new = self.cluster.join();
+        self.cluster.until("the new member's log", |cluster| cluster.heights()[new] > Height(0));
+        if let Some(names) = names {
+            self.cluster.kill(new);
+            block_on(self.cluster.machine(new).open().use_namespaces(&names)).expect("the disk works");
+            self.cluster.restart(new);
+        }
+        let goal = self.tip().0.cast_signed();
+        self.until("a new member does not catch up", |cluster, index| {
+            cluster.metrics(index).syncer.height.get() > goal
+        });
+        new
+    }
+
+    /// Restarts one member after the other, and calls `change` while it is stopped.
+    fn roll(&mut self, change: impl Fn(&Cluster, usize)) {
+        for index in self.members() {
+            self.cluster.kill(index);
+            change(&self.cluster, index);
+            self.cluster.restart(index);
+            self.require_eligibility();
+        }
+    }
+
+    fn restore(mut self) -> Self {
+        // The pause makes the backup complete. Catching up from an older one has its own tests.
+        let leader = self.cluster.wait_for_leader();
+        self.cluster.record(leader, Command::Pause(Some("backup".to_owned()))).expect("it leads");
+        self.cluster.advance(Duration::from_secs(5));
+        let term = Term(self.cluster.node(leader).vote().map_or(0, |vote| vote.leader_id.term));
+        for index in self.members() {
+            self.cluster.kill(index);
+        }
+        let old = self.cluster.machine(leader);
+        let elapsed = self.cluster.elapsed();
+        drop(self.cluster);
+
+        let mut machine = old.another(0);
+        machine.disk = old.disk.copy();
+        machine.guard.replace(old.guard.slots());
+        let store = machine.open();
+        let tip = store.reader().tip();
+        block_on(store.leave_cluster(machine.storage, machine.keys.proposer_at(tip.height), vec![]))
+            .expect("a backup");
+        let writer = machine.open().writer(Box::new(|_| {}));
+        block_on(writer.take_over(tip.height, tip.hash, member(0, &machine), Uuid::from_u128(7), term))
+            .expect("a restore");
+        drop(writer);
+
+        self.cluster = Cluster::of(1, self.seed, self.plan.clone());
+        self.cluster.advance(elapsed);
+        self.cluster.remount(0, machine);
+        self.cluster.restart(0);
+        self.require_eligibility();
+        let learners = vec![name(self.join()), name(self.join())];
+        self.cluster.change_at_leader(&MemberChange::Promote(learners));
+        self
+    }
+
+    /// Passes time under load, and checks what the members have deleted.
+    fn pass(&mut self, seconds: u64) {
+        for _ in 0..seconds * 2 {
+            if let Some(leader) = self.cluster.leader() {
+                self.cluster.submit(leader, &format!("key={:?}", self.cluster.elapsed()));
+            }
+            self.cluster.advance(Duration::from_millis(500));
+            let prunes_headers = self.cluster.machine(0).prunes_headers();
+            for index in self.members() {
+                let reader = self.cluster.reader(index);
+                self.floor = self.floor.max(reader.floor());
+                let first_kept = reader.floor().max(reader.pruned().next());
+                assert!(
+                    first_kept <= reader.da_progress().included.next(),
+                    "P7: n{index}: {}",
+                    describe(&reader)
+                );
+                let limit = if prunes_headers { self.floor } else { Height(1) };
+                assert!(
+                    reader.first_header() <= limit,
+                    "P13: n{index} deleted headers: {}",
+                    describe(&reader)
+                );
+            }
+        }
+    }
+
+    /// Waits until a condition holds for every running member.
+    fn until(&mut self, problem: &str, holds: impl Fn(&Cluster, usize) -> bool) {
+        let deadline = self.cluster.elapsed() + WITHIN;
+        loop {
+            self.pass(1);
+            let Some(index) = self.members().into_iter().find(|index| !holds(&self.cluster, *index)) else {
+                return;
+            };
+            if self.cluster.elapsed() > deadline {
+                let stores: Vec<_> =
+                    self.cluster.up().map(|index| describe(&self.cluster.reader(index))).collect();
+                panic!("L1: {problem}: n{index}; {stores:?}; {}", self.cluster.obstacles());
+            }
+        }
+    }
+
+    fn require_eligibility(&mut self) {
+        let goal = self.tip();
+        self.until("a member is stranded", |cluster, index| {
+            let reader = cluster.reader(index);
+            cluster.is_eligible_or_slow_leader(index)
+                && reader.gaps().is_empty()
+                && reader.da_progress().included > goal
+        });
+    }
+
+    fn require_pruning(&mut self) {
+        let goal = self.tip().next();
+        self.until("pruning has ended", |cluster, index| {
+            let reader = cluster.reader(index);
+            reader.pruned() > goal && reader.floor() > goal
+        });
+    }
+
+    fn finish(&mut self) {
+        if !RETENTIONS[..2].contains(&self.keep.replace(RETENTIONS[0])) {
+            self.roll(|_, _| {});
+        }
+        self.require_pruning();
+        if !self.cluster.machine(0).prunes_headers() {
+            return;
+        }
+        let last: Vec<Height> =
+            self.plan.keys.rotations.iter().map(|rotation| Height(rotation.from - 1)).collect();
+        self.until("headers stay, or a rotation is lost", |cluster, index| {
+            let reader = cluster.reader(index);
+            let kept = reader.rotations().expect("the disk works");
+            last.iter().all(|height| {
+                reader.first_header() > *height
+                    && kept
+                        .iter()
+                        .any(|signed| signed.header.height == *height && signed.verify_signer().is_ok())
+            })
+        });
+    }
+}
+
+fn describe(reader: &Reader) -> String {
+    let rotations: Vec<u64> =
+        reader.rotations().iter().flatten().map(|signed| signed.header.height.0).collect();
+    format!(
+        "blocks {:?}, gaps {:?}, headers from {}, rotations {rotations:?}, lost {:?}, {:?}",
+        reader.stored_ranges(),
+        reader.gaps(),
+        reader.first_header(),
+        reader.lost_ranges(),
+        reader.floor_record()
+    )
+}

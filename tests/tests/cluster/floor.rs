@@ -1,0 +1,192 @@
+//! Tests the floor: the height from which a cluster has every block.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use baton_messages::cluster::MemberChange;
+use baton_messages::command::{COMMAND_VERSION, Command, SHARED_VERSION};
+use baton_messages::control::KeyEntry;
+use baton_messages::floor::FLOOR_KEY;
+use baton_messages::types::Height;
+use baton_storage::memory::Keep;
+use baton_storage::{Namespaces, Reader};
+use futures::executor::block_on;
+use sim::{Cluster, ClusterPlan, KeyPlan, P2pNet, Rotation, cluster_run, name};
+
+use super::highest_tip;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn plan() -> ClusterPlan {
+    ClusterPlan {
+        snapshots_every: Some(20),
+        keep_blocks: Some(24),
+        replay_window: 10,
+        snapshot_after: 20,
+        keep_entries: 10,
+        ..ClusterPlan::default()
+    }
+}
+
+fn until_all(cluster: &mut Cluster, what: &str, holds: impl Fn(&Reader) -> bool) {
+    cluster.pass(SECOND);
+    cluster.until(what, |cluster| cluster.up().all(|index| holds(&cluster.reader(index))));
+}
+
+/// Gives the vote of `n2` to a new member, which then produces blocks.
+fn replace_and_lead(cluster: &mut Cluster) -> usize {
+    cluster.kill(2);
+    let new = cluster.join();
+    let tip = highest_tip(cluster).0.cast_signed();
+    cluster.pass(SECOND);
+    cluster.until("the new member to execute", |cluster| cluster.metrics(new).syncer.height.get() > tip);
+    cluster.change_at_leader(&MemberChange::Replace { old: name(2), new: name(new) });
+    cluster.elect(new);
+    let tip = highest_tip(cluster);
+    cluster.until("finality", |cluster| cluster.reader(new).da_progress().included.0 > tip.0 + 5);
+    assert_eq!(cluster.leader(), Some(new));
+    new
+}
+
+#[test]
+fn a_raised_retention_strands_no_new_member() {
+    cluster_run(1, |seed| {
+        let keep = Rc::new(Cell::new(24));
+        let kept = keep.clone();
+        let plan = ClusterPlan {
+            adjust: Some(Rc::new(move |_, wiring| wiring.settings.keep_blocks = Some(kept.get()))),
+            ..plan()
+        };
+        let mut cluster = Cluster::start_with(3, seed, plan);
+        until_all(&mut cluster, "pruning", |reader| reader.pruned() > Height(30));
+        keep.set(100_000);
+        (0..3).for_each(|index| cluster.kill(index));
+        (0..3).for_each(|index| cluster.restart(index));
+        cluster.pass(SECOND * 5);
+        let new = replace_and_lead(&mut cluster);
+        until_all(&mut cluster, "the end of the backfill", |reader| reader.gaps().is_empty());
+        assert_eq!(cluster.reader(new).first_height_with_body(), cluster.reader(0).floor());
+
+        // Newer idempotency keys may displace the record.
+        cluster.record(new, Command::Key(KeyEntry::Release(FLOOR_KEY))).expect("it leads");
+        until_all(&mut cluster, "a new record", |reader| reader.floor() > Height(30));
+    });
+}
+
+#[test]
+fn every_member_prunes_after_a_move_to_another_namespace() {
+    cluster_run(2, |seed| {
+        let mut cluster = Cluster::start_with(3, seed, plan());
+        until_all(&mut cluster, "pruning", |reader| reader.pruned() > Height(0));
+        cluster.elect(2);
+        for index in 0..3 {
+            cluster.kill(index);
+            let store = cluster.machine(index).open();
+            for text in ["first", "second"] {
+                let names = Namespaces { header: text.to_owned(), data: text.to_owned(), forced: None };
+                block_on(store.use_namespaces(&names)).expect("the disk works");
+            }
+            let pruned = store.reader().pruned();
+            drop(store);
+            cluster.restart(index);
+            cluster.pass(SECOND * 4);
+            assert!(index == 2 || cluster.reader(index).pruned() == pruned, "the leader has not moved yet");
+        }
+        let tip = highest_tip(&cluster);
+        until_all(&mut cluster, "further pruning", |reader| reader.pruned() > tip);
+    });
+}
+
+#[test]
+fn a_member_leads_while_it_fetches_older_blocks() {
+    cluster_run(3, |seed| {
+        let plan = ClusterPlan { keep_blocks: None, ..plan() };
+        let mut cluster = Cluster::start_with(3, seed, plan);
+        cluster.reach_everywhere(200);
+        // The members cannot serve the first blocks, as if the chain were too long to fetch.
+        for index in 0..3 {
+            cluster.kill(index);
+            block_on(cluster.machine(index).open().filler().prune(Height(50))).expect("the disk works");
+            cluster.restart_knowing(index, SHARED_VERSION);
+        }
+        cluster.pass(SECOND * 3);
+        let new = replace_and_lead(&mut cluster);
+        assert_eq!(cluster.reader(new).gaps(), [(Height(1), Height(50))], "earlier releases hold the floor");
+        for index in 0..2 {
+            cluster.kill(index);
+            cluster.restart_knowing(index, COMMAND_VERSION);
+        }
+        until_all(&mut cluster, "the floor", |reader| {
+            reader.floor() == Height(51) && reader.gaps().is_empty()
+        });
+    });
+}
+
+#[test]
+fn a_repair_keeps_the_disk_with_the_last_copy() {
+    cluster_run(4, |seed| {
+        let plan = ClusterPlan {
+            adjust: Some(Rc::new(|index, wiring| wiring.settings.keep_blocks = (index != 2).then_some(24))),
+            ..plan()
+        };
+        let mut cluster = Cluster::start_with(3, seed, plan);
+        cluster.reach_everywhere(150);
+        cluster.elect(0);
+        cluster.edit_roster(&["members n0 n1 n2", "repair-after 2s"]).expect("a roster");
+        let disks = |cluster: &Cluster| cluster.reader(0).membership().nodes().count();
+        for (index, remaining) in [(1, 3), (2, 4)] {
+            cluster.kill(index);
+            cluster.wipe(index);
+            cluster.restart(index);
+            cluster.until("the empty disk to vote", |cluster| cluster.votes(index));
+            cluster.pass(SECOND * 10);
+            assert_eq!((disks(&cluster), cluster.reader(0).floor()), (remaining, Height(1)), "n{index}");
+        }
+        cluster.change_at_leader(&MemberChange::Remove(name(2)));
+        until_all(&mut cluster, "the floor", |reader| reader.floor() > Height(1) && reader.gaps().is_empty());
+    });
+}
+
+#[test]
+fn only_the_setting_deletes_headers_and_a_witnesss_blocks() {
+    cluster_run(5, |seed| {
+        let mut cluster = Cluster::start_with(3, seed, ClusterPlan { witness: Some(2), ..plan() });
+        cluster.reach_everywhere(350);
+        assert!(
+            (0..3).all(|index| cluster.reader(index).header(Height(1)).is_ok_and(|header| header.is_some()))
+        );
+        assert_eq!(cluster.reader(2).pruned(), Height(0));
+        cluster.machine(0).prune_headers();
+        (0..3).for_each(|index| cluster.kill(index));
+        (0..3).for_each(|index| cluster.restart(index));
+        until_all(&mut cluster, "the deletion", |reader| reader.header(Height(90)) == Ok(None));
+        assert!(cluster.reader(2).pruned() < cluster.reader(2).floor());
+    });
+}
+
+#[test]
+fn peers_refute_a_disk_from_before_the_floor_and_a_rotation() {
+    cluster_run(6, |seed| {
+        let keys = KeyPlan { rotations: vec![Rotation { from: 40, key: 1 }], ..KeyPlan::default() };
+        let mut cluster =
+            Cluster::start_with(3, seed, ClusterPlan { keys, p2p: Some(P2pNet::new(seed)), ..plan() });
+        cluster.machine(0).prune_headers();
+        cluster.reach_everywhere(20);
+        let image = cluster.machine(2).twin(cluster.machine(2).disk.after_crash(Keep::All));
+        until_all(&mut cluster, "the deletion", |reader| reader.first_header() > Height(41));
+
+        // The old disk reaches neither DA nor the cluster's port of a member.
+        cluster.kill(2);
+        cluster.restore_image(2, image);
+        cluster.partition(&[2]);
+        cluster.cut_da(2, true);
+        cluster.restart(2);
+        cluster.pass(SECOND * 10);
+        let view = cluster.ask(2, async |node| node.supervisor().await).expect("it runs");
+        assert!(
+            view.eligibility.reasons.iter().any(|reason| reason.contains("a peer has block 39,")),
+            "{view:?}"
+        );
+    });
+}
