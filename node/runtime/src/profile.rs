@@ -14,6 +14,8 @@ pub mod fetch;
 pub mod judge;
 #[doc(hidden)]
 pub mod keys;
+#[doc(hidden)]
+pub mod provider;
 pub(crate) mod publish;
 
 use std::collections::BTreeMap;

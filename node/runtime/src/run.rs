@@ -144,7 +144,7 @@ async fn serve(
     cluster_metrics.register(outside.registry.registry());
     let certificate_expiry = cluster_metrics.certificate_expiry.clone();
     let refusals = journal.clone().recipient();
-    let responder = outside.publisher.responder();
+    let responder = outside.publisher.member_responder();
     let transport =
         members::listen(&config, &outside.genesis, &store, &world, cluster_metrics, refusals, responder)
             .await?;

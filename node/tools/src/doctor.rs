@@ -13,6 +13,7 @@ mod home;
 mod peers;
 mod ports;
 mod posting;
+mod provider;
 mod roster;
 mod services;
 mod signers;
@@ -101,12 +102,13 @@ fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
     let genesis =
         StoppedNode { files: config.files.clone(), settings: config.settings.clone() }.genesis().ok();
     let runtime = this_thread()?;
-    let (ports, peers, da, engine) = runtime.block_on(async {
+    let (ports, peers, da, engine, provider) = runtime.block_on(async {
         // The ports are released first, because a peer's address may lead to this machine.
         let ports = ports::check(config).await;
         let peers = peers::check(config, genesis.as_ref());
-        let (peers, da, engine) = futures::join!(peers, services::da(config), services::engine(config));
-        (ports, peers, da, engine)
+        let (peers, da, engine, provider) =
+            futures::join!(peers, services::da(config), services::engine(config), provider::check(config));
+        (ports, peers, da, engine, provider)
     });
     let record = runtime.block_on(services::record(config));
     findings.extend(runtime.block_on(archive::check(&config.settings, genesis.as_ref())));
@@ -114,7 +116,8 @@ fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
     let verdict = runtime.block_on(verdict::check(config));
     // Do not wait for a name lookup that has timed out.
     runtime.shutdown_background();
-    findings.extend(ports.into_iter().chain(peers).chain(record).chain(engine).chain(da).chain(verdict));
+    findings.extend(ports.into_iter().chain(peers).chain(record).chain(engine).chain(da));
+    findings.extend(provider.into_iter().chain(verdict));
     findings.extend(genesis.as_ref().and_then(clock::genesis));
     #[cfg(feature = "evm")]
     findings.extend(genesis.and_then(|genesis| block_time::check(config, &genesis)));

@@ -8,7 +8,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use sim::process::{CALM_FLAGS, Members, Wish, free_ports};
+use sim::process::{Apart, CALM_FLAGS, Members, Wish, free_ports};
 
 /// The findings of one run.
 struct Report(Value);
@@ -127,4 +127,23 @@ async fn a_running_member_is_compared_with_this_home() {
     answered(&[&misnamed]).await.assert_fails("peer", "a certificate for n0");
     members.certify_elsewhere(1).await;
     answered(&[]).await.assert_fails("peer", "refuses the connection");
+}
+
+#[tokio::test]
+async fn one_da_provider_for_all_members_is_a_warning() {
+    // No lookup of the providers' names may leave this machine.
+    if Apart::offline("doctor::one_da_provider_for_all_members_is_a_warning", &[]) == Apart::Done {
+        return;
+    }
+    let mut members = cluster(2).await;
+    let same = "--da.address=https://b.hosted.invalid/token";
+    assert_eq!(Report::of(&members, 1, &[same]).await.levels("da provider"), ["skipped"]);
+    members.set_flags(0, &["--da.address=https://a.hosted.invalid"]);
+    members.start(0, &[]);
+    for (flag, level) in [(same, "warning"), ("--da.address=https://a.other.invalid", "ok")] {
+        let is_reported =
+            || async { Report::of(&members, 1, &[flag]).await.levels("da provider") == [level] };
+        members.until(level, is_reported).await;
+    }
+    assert!(Report::of(&members, 1, &[]).await.levels("da provider").is_empty(), "its DA node is local");
 }

@@ -11,7 +11,7 @@ use baton_transport::inquiry::{InquiryError, MAX_REPLY_BYTES};
 use bytes::Bytes;
 
 use super::keys::{KEYS, Values};
-use super::{FileDigest, History, MAX_FILE_BYTES, Profile, Reply, Request, Standing, archived};
+use super::{FileDigest, History, MAX_FILE_BYTES, Profile, Reply, Request, Standing, archived, provider};
 use crate::clock::SystemClock;
 use crate::cluster::inquiry::Inquirer;
 use crate::config::text::quoted;
@@ -123,6 +123,17 @@ impl Session {
 
     pub async fn profile(&mut self) -> Result<Fetched, Error> {
         Fetched::read(&self.request(Request::Profile).await?)
+    }
+
+    /// Requests a member's [`provider::digest`].
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the source does not reply, is not a member with a key, or runs an earlier version.
+    pub async fn da_provider(&mut self) -> Result<String, Error> {
+        let Self::Member(session) = self else { return Err(InquiryError::Unsupported.into()) };
+        let reply = session.request(Bytes::from_static(provider::REQUEST)).await?;
+        String::from_utf8(reply.to_vec()).map_err(invalid)
     }
 
     /// Downloads the engine's file, and checks it against its digest.

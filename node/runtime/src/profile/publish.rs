@@ -10,7 +10,9 @@ use baton_transport::inquiry::{MAX_REPLY_BYTES, Responder};
 use bytes::Bytes;
 
 use super::keys::{self, Values};
-use super::{FileDigest, History, MAX_FILE_BYTES, Profile, Reply, Request, Role, Standing, chain_file};
+use super::{
+    FileDigest, History, MAX_FILE_BYTES, Profile, Reply, Request, Role, Standing, chain_file, provider,
+};
 use crate::config::{Config, table};
 use crate::exit::ExitError;
 use crate::rpc::ProfileSource;
@@ -22,6 +24,8 @@ pub(crate) struct Publisher {
     first_standing: Standing,
     genesis: String,
     settings: Values,
+    /// The reply to [`provider::REQUEST`].
+    da_provider: Bytes,
     rules: Rules,
     digest: Option<FileDigest>,
     /// The engine's file as of the node's start, or the reason why it is not sent.
@@ -58,6 +62,7 @@ impl Publisher {
             first_standing: if is_founder { Standing::Founder } else { Standing::New },
             genesis: genesis.to_json().map_err(ExitError::config)?,
             settings: keys::values(&config.settings, role),
+            da_provider: provider::digest(&config.settings).into(),
             rules,
             digest,
             file,
@@ -70,6 +75,18 @@ impl Publisher {
     pub(crate) fn responder(self: &Arc<Self>) -> Responder {
         let this = Arc::clone(self);
         Arc::new(move |request| this.respond(request))
+    }
+
+    /// Returns the handler for inquiries on the cluster port, which also reports the provider of the DA node.
+    pub(crate) fn member_responder(self: &Arc<Self>) -> Responder {
+        let this = Arc::clone(self);
+        Arc::new(move |request| {
+            if request == provider::REQUEST && this.role == Role::Member {
+                Ok(this.da_provider.clone())
+            } else {
+                this.respond(request)
+            }
+        })
     }
 
     /// Returns the source of the HTTP route `/profile`.
