@@ -20,6 +20,7 @@ shift 3
 config=$directory/config
 for flag; do
     case $flag in *da.auth_token*) die 64 'the token would be stored in a ConfigMap: export BATON_DA_AUTH_TOKEN instead' ;; esac
+    case $flag in *grpc_auth_token | *grpc_auth_token=*) die 64 'the token would be stored in a ConfigMap: use existing.daGrpcToken' ;; esac
 done
 
 genesis=$(kubectl get --namespace "$namespace" configmap "$name-chain" --ignore-not-found --output 'jsonpath={.data.genesis\.json}')

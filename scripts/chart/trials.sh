@@ -29,6 +29,8 @@ declare -A series=([values]='
     the_lease_outlives_the_release
     a_damaged_store_is_not_started_again
     one_of_two_loses_its_volume
+' [accounts]='
+    members_post_from_their_own_accounts
 ' [upgrade]='
     the_previous_release_starts
     a_new_release_fails_no_request
@@ -91,6 +93,9 @@ settings.node.lazy_mode=maybe must be true or false
 settings.queue.max_txs=-1 must be a whole number
 settings.disk.min_free=1Gi must be a number of bytes
 settings.da.address=da:26658 must be an http
+settings.da.tx_signer.grpc_auth_token=secret existing.daGrpcToken
+settings.da.tx_signer.enabled=true existing.daAccounts
+existing.daAccounts=accounts needs settings.da.tx_signer.grpc_address
 settings.engine=evm pass --engine.kind to secrets.sh
 settings.engine.kind=emv pass --engine.kind to secrets.sh
 image.repository=host:5000/baton:1.0 move it to image.tag
@@ -401,4 +406,24 @@ one_of_two_loses_its_volume() {
     readmit baton-1 baton-0 3
     eventually "a transaction is executed" post executed colour=green
     uninstall_chart
+}
+
+members_post_from_their_own_accounts() {
+    local da=http://${gateway:?}:26659 accounts=(sh "$chart/../accounts.sh" accounts baton "$work/chain-accounts") addresses
+    daemon strict-da baton da --strict --listen "$gateway:26659" --block-time 1s --grpc-token secret
+    eventually "the DA server replies" rpc "$da" header.LocalHead
+    new_namespace accounts
+    addresses=$("${accounts[@]}")
+    prints "$addresses" "${accounts[@]}"
+    kubectl create secret generic grpc --from-literal token=secret
+    install_chart --set "existing.daAccounts=baton-accounts,existing.daGrpcToken=grpc,settings.da.tx_signer.grpc_address=$da"
+    eventually "the chain is started" new_chain
+    await_voters 3
+    eventually "the leader has posted" mentions "$(sed -n "s/^$(leader baton-0) //p" <<<"$addresses")" rpc "$da" dev.Transactions
+    prints "${addresses##* }" in_pod baton-2 baton da account show
+    upgrade_chart
+    refused 'baton-3 has no Celestia account' upgrade_chart --set members.replicas=5
+    rm "$work/chain-accounts/accounts/baton-1.json"
+    refused 'use the newest copy' "${accounts[@]}"
+    kubectl delete namespace accounts --wait=false
 }

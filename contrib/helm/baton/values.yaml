@@ -25,6 +25,11 @@ existing:
   tls: ""
   # A Secret with the DA node's bearer token under the key `token`; empty: no token.
   daToken: ""
+  # A Secret with `passphrase` and a Celestia account POD.json for each member, from contrib/helm/accounts.sh. The members
+  # then sign their own transactions, and need settings.da.tx_signer.grpc_address; empty: the DA node signs.
+  daAccounts: ""
+  # A Secret with the token of that gRPC endpoint under the key `token`; empty: no token.
+  daGrpcToken: ""
 
 # Settings of docs/reference/config.md for all nodes. They override the chain's evnode.yaml.
 settings:

@@ -204,10 +204,20 @@ check_keys() {
     die "$failures"
 }
 
+# Requires a Celestia account for every member, and selects that of the first.
+check_accounts() {
+    [ -d /etc/baton/accounts ] || return 0
+    for member in $(members); do
+        [ -e "/etc/baton/accounts/$member.json" ] || die "$member has no Celestia account: run accounts.sh for $replicas members"
+    done
+    export BATON_DA_TX_SIGNER_KEY_NAME="$first"
+}
+
 # Checks a temporary home of the first member, which is never started.
 check() {
     export POD_NAME="$first" BATON_RAFT_NODE_ID="$first" BATON_RAFT_ADVERTISE="$first.$MEMBER_DOMAIN:5001"
     unset BATON_RAFT_RECORD_URL
+    check_accounts
     install_chain
     configure
     baton init --member >/dev/null

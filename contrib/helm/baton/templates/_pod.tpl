@@ -33,7 +33,7 @@ volumeMounts:
   {{- include "baton.mounts" . | nindent 2 }}
 {{- end }}
 
-{{/* The mounts of a home and its inputs. Takes `role` and `group`. */}}
+{{/* The mounts of a home and its inputs. Takes `root`, `role` and `group`. */}}
 {{- define "baton.mounts" -}}
 - { name: home, mountPath: /var/lib/baton }
 - { name: tmp, mountPath: /tmp }
@@ -41,6 +41,9 @@ volumeMounts:
 {{- if eq .role "member" }}
 - { name: key, mountPath: /etc/baton/key, readOnly: true }
 - { name: tls, mountPath: /etc/baton/tls, readOnly: true }
+{{- if .root.Values.existing.daAccounts }}
+- { name: da-accounts, mountPath: /etc/baton/accounts, readOnly: true }
+{{- end }}
 {{- end }}
 {{- with .group.extraVolumeMounts }}
 {{ toYaml . }}
@@ -55,6 +58,9 @@ volumeMounts:
 {{- range list "key" "tls" }}
 # Mode 0440.
 - { name: {{ . }}, secret: { secretName: {{ include "baton.existing" (list $.root .) }}, defaultMode: 288 } }
+{{- end }}
+{{- with .root.Values.existing.daAccounts }}
+- { name: da-accounts, secret: { secretName: {{ quote . }}, defaultMode: 288 } }
 {{- end }}
 {{- end }}
 {{- with .group.extraVolumes }}

@@ -30,6 +30,10 @@
 {{- range $key, $_ := $given -}}
   {{- if eq $key "da.auth_token" -}}
     {{- fail "da.auth_token does not belong in values: name a Secret in existing.daToken" -}}
+  {{- else if eq $key "da.tx_signer.grpc_auth_token" -}}
+    {{- fail "da.tx_signer.grpc_auth_token does not belong in values: name a Secret in existing.daGrpcToken" -}}
+  {{- else if regexMatch `^da\.tx_signer\.(enabled|keyring_dir|key_name|passphrase_file)$` $key -}}
+    {{- fail (printf "the chart sets %s itself: remove the setting, and name the Secret of accounts.sh in existing.daAccounts" $key) -}}
   {{- else if regexMatch `^(engine(\.kind)?|da\.(data_)?namespace)$` $key -}}
     {{- fail (printf "%s is fixed for a chain, and comes from its evnode.yaml: remove the setting, and pass --%s to secrets.sh for a new chain" $key (eq $key "engine" | ternary "engine.kind" $key)) -}}
   {{- else if regexMatch `^(db_path|node\.(aggregator|light|catchup_timeout)|signer\.(signer_path|passphrase_file)|(rpc|eth)\.address|kv\.listen|p2p\.listen_address|raft\.(enable|node_id|raft_addr|advertise|peers|join|witness|tls\..*|record\..*))$` $key -}}
@@ -57,6 +61,19 @@
 - { name: BATON_RAFT_TLS_CA, value: /etc/baton/tls/ca.crt }
 - { name: BATON_RAFT_TLS_CERT, value: /etc/baton/tls/tls.crt }
 - { name: BATON_RAFT_TLS_KEY, value: /etc/baton/tls/tls.key }
+{{- if $values.existing.daAccounts }}
+{{- if not (get $given "da.tx_signer.grpc_address") }}
+  {{- fail "existing.daAccounts needs settings.da.tx_signer.grpc_address: the gRPC endpoint of a Celestia consensus node" }}
+{{- end }}
+- { name: BATON_DA_TX_SIGNER_ENABLED, value: "true" }
+- { name: BATON_DA_TX_SIGNER_KEYRING_DIR, value: /etc/baton/accounts }
+- { name: BATON_DA_TX_SIGNER_KEY_NAME, value: $(POD_NAME) }
+- { name: BATON_DA_TX_SIGNER_PASSPHRASE_FILE, value: /etc/baton/accounts/passphrase }
+{{- end }}
+{{- with $values.existing.daGrpcToken }}
+- name: BATON_DA_TX_SIGNER_GRPC_AUTH_TOKEN
+  valueFrom: { secretKeyRef: { name: {{ quote . }}, key: token } }
+{{- end }}
 {{- if $values.lease.enabled }}
 - { name: BATON_RAFT_RECORD_URL, value: "kubernetes://{{ .root.Release.Namespace }}/{{ $name }}-record" }
 {{- end }}
@@ -66,7 +83,7 @@
   valueFrom: { secretKeyRef: { name: {{ quote . }}, key: token } }
 {{- end }}
 {{- range $key, $value := $given }}
-{{- if or $isMember (not (regexMatch `^(raft|control|signer)\.` $key)) }}
+{{- if or $isMember (not (regexMatch `^(raft|control|signer|da\.tx_signer)\.` $key)) }}
 {{- /* Kubernetes would expand $(NAME) in the value. */}}
 - { name: {{ print "BATON_" $key | replace "." "_" | upper | quote }}, value: {{ replace "$" "$$" $value | quote }} }
 {{- end }}
