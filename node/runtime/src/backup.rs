@@ -22,6 +22,7 @@ pub const SETTINGS: &str = "config/evnode.yaml";
 pub const GENESIS: &str = "config/genesis.json";
 pub const GUARD: &str = "config/guard";
 pub const SIGNER: &str = "config/signer.json";
+pub const DA_ACCOUNT: &str = "config/da-account.json";
 pub const MOVED: &str = "config/moved.json";
 pub const CONFIG: &str = "config";
 pub const STORE: &str = "store";
@@ -91,6 +92,7 @@ pub fn sources(
     optional.push((MOVED.to_owned(), crate::namespaces::signpost::path(home)));
     let mut required = vec![(GENESIS.to_owned(), home.genesis())];
     if with_key {
+        optional.push((DA_ACCOUNT.to_owned(), crate::da_account::file(home.root(), settings)));
         optional.extend([home.node_key(), home.old_node_key()].map(in_config));
         optional.extend((!produces).then(|| (SIGNER.to_owned(), home.signer())));
     }

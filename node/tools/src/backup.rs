@@ -8,6 +8,7 @@
 //!
 //! A restored home never continues as the member that was backed up: see `docs/adr/0033-restoring-a-backup.md`.
 
+mod account;
 mod archived;
 mod create;
 mod download;

@@ -141,8 +141,9 @@ pub(super) fn make_home(url: String, args: &RestoreArgs, purpose: Purpose) -> Re
         eth_chain_id: None,
         insecure_fast_kdf: false,
         ethereum: Default::default(),
-        node: NodeArgs { home: Some(root), flags },
+        node: NodeArgs { home: Some(root.clone()), flags },
     })?;
+    super::account::restore(&root, &given, args.signer_from.as_deref(), None)?;
     note(&format!(
         "The node executes the archive's blocks {start} to {}, fetches later ones from DA and p2p.peers, and then produces; \
          `baton cluster status` shows its progress. If the old cluster had a vote record, delete it.",

@@ -75,7 +75,8 @@ pub(super) fn omissions(contents: &Contents) -> Result<Vec<String>, ExitError> {
             "not included: the sequencer's key {missing} and its passphrase. Keep its signer.json, or add --with-key"
         ),
     };
-    Ok([secrets].into_iter().chain(contents.external_state()).collect())
+    let account = super::account::omission(files.root(), settings);
+    Ok([secrets].into_iter().chain(account).chain(contents.external_state()).collect())
 }
 
 /// Returns the addresses that must sign the next block or an unsigned one, and whose keys the backup lacks.

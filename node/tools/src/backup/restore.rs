@@ -12,7 +12,7 @@ use baton_actors::signing::signer::key::Key;
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height, Member};
-use baton_runtime::backup::MOVED;
+use baton_runtime::backup::{DA_ACCOUNT, MOVED};
 use baton_runtime::import::read_guard;
 use baton_runtime::run::rehearsal;
 use baton_runtime::run::takeover::QUEUE_FILE;
@@ -66,6 +66,8 @@ pub(super) fn run(args: &RestoreArgs) -> Result<(), ExitError> {
     let files = &config.files;
     mark(&root.join(UNFINISHED), &targets(files))?;
     write_files(&args.backup, &manifest, &config, signing.as_ref())?;
+    let account = manifest.has(DA_ACCOUNT).then(|| args.backup.join(DA_ACCOUNT));
+    super::account::restore(&root, &config.settings, args.signer_from.as_deref(), account)?;
     let height = write_store(&args.backup, &manifest, files, &contents.genesis, signing.as_ref())?;
     transfer::remove(&root.join(UNFINISHED))?;
     contents.external_state().iter().chain(&disabled).for_each(|omission| note(omission));
@@ -239,7 +241,7 @@ fn write_files(
         .map_err(ExitError::other)?;
     for file in manifest.files.iter().filter(|file| file.name_in(CONFIG).is_some()) {
         match file.path.as_str() {
-            SETTINGS => {}
+            SETTINGS | DA_ACCOUNT => {}
             path if signing.is_some() && (path == GUARD || file.is_key()) => {}
             MOVED => copy(backup, file, &signpost::path(files))?,
             SIGNER => copy(backup, file, &files.signer())?,
