@@ -155,6 +155,14 @@ for key in "$home"/config/keys/*; do
     [ -e "$key/signer.yaml" ] || grep -qiF "${key##*/}" "$settings" || in_use "$key/signer.json"
 done
 
+# The host's Celestia account may hold funds, and this may be its only copy. That of a restore is also in the backup.
+account=keys/celestia.json
+account_of() { sed -n 's/.*"address": *"\(celestia1[a-z0-9]*\)".*/\1/p' "$1/$account"; }
+if [ -z "$backup" ] && [ -e "$home/$account" ] && [ -e "$from/home/$account" ]; then
+    [ "$(account_of "$home")" = "$(account_of "$from/home")" ] ||
+        die "$home/$account is another Celestia account than the plan's: move it away, and keep it while it has funds; nothing was changed"
+fi
+
 unit=/etc/systemd/system/baton.service
 # Prints up to 50 lines that only the first file has.
 lines_only_in() { # file, other file, prefix
@@ -168,7 +176,7 @@ changed_lines() { # installed file, planned file
 list_changes() {
     [ -e "$home/config/evnode.yaml" ] || { echo 'change + a new home'; return; }
     as_node grep . "$home/config/evnode.yaml" | sed 's/^/setting /'
-    for file in "$from"/home/config/keys/*/* "$from"/home/config/* "$from"/home/config/tls/*; do
+    for file in "$from/home/$account" "$from"/home/config/keys/*/* "$from"/home/config/* "$from"/home/config/tls/*; do
         name=${file#"$from/home/"}
         if [ ! -f "$file" ] || cmp -s "$file" "$home/$name"; then continue; fi
         if [ ! -e "$home/$name" ] || [ -L "$home/$name" ]; then echo "change + $name" && continue; fi
@@ -292,7 +300,7 @@ if [ -n "$backup" ] && { [ -d "$backup/config" ] || is_repeated; }; then
 fi
 
 record_revision
-for file in "$from"/home/config/keys/*/* "$from"/home/config/* "$from"/home/config/tls/*; do
+for file in "$from/home/$account" "$from"/home/config/keys/*/* "$from"/home/config/* "$from"/home/config/tls/*; do
     [ -f "$file" ] || continue
     name=${file#"$from/home/"}
     if [ "${name##*/}" = signer.json ] && is_reencrypted "$name"; then put "$file" "$name"; fi

@@ -4,6 +4,7 @@
 //!
 //! ```text
 //! chain/           genesis files, sequencer key and passphrase, or an external public key; created once
+//! chain/keys/      the members' Celestia accounts, with da.tx_signer.enabled
 //! ca/              the certificate authority; created once
 //! hosts/NAME/      home, systemd unit and install.sh
 //! operators/NAME/  a client certificate for the control API
@@ -16,6 +17,7 @@
 //! The homes have no guard and no store. `install.sh` creates both on the host, so copying a directory again can
 //! never roll a member back (`docs/adr/0038-cluster-plan.md`).
 
+mod accounts;
 mod certificates;
 mod chain;
 mod file;
@@ -107,6 +109,7 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
     let _lock = lock(&out)?;
     nodes.iter().try_for_each(hosts::check_role)?;
     warnings.extend(hosts::check_batching(&nodes)?);
+    warnings.extend(accounts::provider_warning(&nodes));
     certificates::check(&out, &nodes, &plan.operators)?;
     // The engine validates its genesis only now. `remove_dir` keeps a directory that has contents.
     let chain = chain::provide(&plan, &nodes, &out, args.insecure_fast_kdf)
@@ -123,6 +126,7 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
     for node in &nodes {
         warnings.extend(node.warnings.iter().map(|warning| format!("{}: {warning}", node.host.name)));
         let change = hosts::write(node, &chain, &plan.operators.access_file())?;
+        let change = change.max(accounts::install(&chain::root(&out), node)?);
         let change = change.max(certificates::list_operators(&out, node, &plan.operators)?);
         let change = change.max(certificates::withdraw_authorities(&out, node)?);
         let change = if renewed.contains(&node.host.name) { change.max(Change::Changed) } else { change };
@@ -154,7 +158,13 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
         advice.push(format!(
             "{name} is no longer in the plan: take it out of the cluster with `{script} {name}`"
         ));
+        advice.extend(
+            accounts::withdrawals(&chain::root(&out), [&name])
+                .iter()
+                .map(|step| format!("after that, {step}")),
+        );
     }
+    advice.extend(accounts::funding(&chain::root(&out), &nodes)?);
     advice.push(next_steps(args, &out, &chain));
     Ok(Report { warnings, summary, advice })
 }

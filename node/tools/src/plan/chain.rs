@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::files;
+use baton_actors::signing::signer::key_file::Kdf;
 use baton_runtime::backup::failed;
 use zeroize::Zeroizing;
 
@@ -13,7 +14,7 @@ use super::file::{Plan, Role};
 use super::hosts::GENERATED;
 use super::nodes::Node;
 use super::secrets::{self, PASSPHRASE};
-use super::{Change, names_in, update};
+use super::{Change, accounts, names_in, update};
 use crate::config::recommended::RECOMMENDED;
 use crate::config::template::partial_template;
 use crate::config::{Config, Env, Flags, Settings, Source, rules, signer, table};
@@ -65,7 +66,7 @@ pub(super) struct ChainFiles {
 pub(super) struct KeyFiles {
     /// Each file with its path below the directory of keys.
     pub(super) files: BTreeMap<String, Zeroizing<Vec<u8>>>,
-    /// The passphrase, unless all keys are external.
+    /// The passphrase, unless all keys are external and no member has a Celestia account.
     pub(super) passphrase: Option<Zeroizing<Vec<u8>>>,
     /// The keys and passphrases that `install.sh` may take from a host: see [`secrets::WITHDRAWN`].
     pub(super) withdrawn: String,
@@ -113,9 +114,15 @@ pub(super) fn provide(
     let home = Home::new(&root);
     let genesis = files::read_public(&home.genesis(), MAX_BYTES).map_err(lost)?;
     let settings = at(&root, member)?.settings;
-    secrets::complete_change(&home, &settings, insecure_fast_kdf)?;
-    let key = key_files(&home, &settings, lost)?;
+    let kdf = if insecure_fast_kdf { Kdf::INSECURE } else { Kdf::EVNODE };
+    secrets::complete_change(&home, &settings, kdf)?;
+    let mut key = key_files(&home, &settings, lost)?;
     let engine_file = engine_file(plan, member, &home)?;
+    if nodes.iter().any(accounts::signs) {
+        accounts::provide_passphrase(&root)?;
+        key.passphrase = Some(files::read_private(&root.join(PASSPHRASE), MAX_BYTES).map_err(lost)?);
+        accounts::provide(&root, nodes, kdf)?;
+    }
     // With these settings, `baton keys add` and `retire` work on the directory.
     let signer = partial_template(&member.settings, |one| one.key.section() == "signer");
     update(&home.config(), format!("{GENERATED}{signer}").as_bytes())?;

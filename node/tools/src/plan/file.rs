@@ -25,8 +25,11 @@ use crate::tls_tool::is_host_name;
 const MAX_HOSTS: usize = 64;
 
 /// Settings that follow from the hosts and their roles, or that the unit and `install.sh` rely on.
-const DERIVED: [&str; 15] = [
+const DERIVED: [&str; 18] = [
     table::CONTROL_ACCESS.name,
+    table::DA_TX_SIGNER_KEYRING_DIR.name,
+    table::DA_TX_SIGNER_KEY_NAME.name,
+    table::DA_TX_SIGNER_PASSPHRASE_FILE.name,
     table::DB_PATH.name,
     table::NODE_AGGREGATOR.name,
     table::NODE_LIGHT.name,

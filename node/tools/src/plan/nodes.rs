@@ -153,6 +153,7 @@ impl<'a> Draft<'a> {
         let applies = |name: &str| match name.split('.').next() {
             Some("raft" | "control") => draft.is_voter(),
             Some("signer") => host.role == Role::Member,
+            Some("da") if name.starts_with("da.tx_signer.") => host.role == Role::Member,
             _ => true,
         };
         let shared: Vec<_> = plan.settings.iter().filter(|setting| applies(setting.key.name)).collect();

@@ -28,7 +28,7 @@ use self::journal::Journal;
 use self::scratch::Scratch;
 use super::file::{Plan, Role};
 use super::nodes::{self, Node, PeerIds};
-use super::{PlanArgs, chain, hosts, revisions};
+use super::{PlanArgs, accounts, chain, hosts, revisions};
 use crate::admin::status::Status;
 use crate::config::{Env, Flags, Settings, config_file, table};
 use crate::exit::ExitError;
@@ -86,6 +86,10 @@ pub fn run(operation: &Operation) -> Result<(), ExitError> {
         )));
     }
     operation.check(&plan, &out)?;
+    // A thief can spend the grant while the steps run, or while one of them fails.
+    for step in accounts::withdrawals(&chain::root(&out), &operation.stolen()) {
+        note(&format!("warning: do this NOW: {step}"));
+    }
     let is_recorded = !common.dry_run && !matches!(operation, Operation::Drill { .. });
     let _lock = is_recorded.then(|| lock(&out)).transpose()?;
     scratch::sweep(&out);
@@ -312,6 +316,13 @@ impl Run<'_> {
             words += &format!(
                 "\nafter the theft of a host, {services}, and replace its credentials for DA and the archive"
             );
+        }
+        let mut gone = self.operation.stolen();
+        if let Operation::Replace { old, .. } = self.operation {
+            gone.extend(old.iter().cloned());
+        }
+        for step in accounts::withdrawals(&chain::root(&self.out), &gone) {
+            words += &format!("\n{step}");
         }
         for name in &self.operation.common().skip {
             words += &format!("\n{name} was skipped: run replace.sh when it is back");

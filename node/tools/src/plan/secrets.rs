@@ -62,17 +62,13 @@ pub(super) fn check_passphrase(chain: &Path, ring: &Keyring) -> Result<(), ExitE
 }
 
 /// If there is a next passphrase, encrypts every key file with it, and puts it in place. It can be repeated after a crash.
-pub(super) fn complete_change(
-    home: &Home,
-    settings: &Settings,
-    insecure_fast_kdf: bool,
-) -> Result<(), ExitError> {
+pub(super) fn complete_change(home: &Home, settings: &Settings, kdf: Kdf) -> Result<(), ExitError> {
     let (current, next) = (home.root().join(PASSPHRASE), home.root().join(NEXT_PASSPHRASE));
     if !next.exists() {
         return Ok(());
     }
     let (old, new) = (keys::read_passphrase(&current)?, keys::read_passphrase(&next)?);
-    let kdf = if insecure_fast_kdf { Kdf::INSECURE } else { Kdf::EVNODE };
+    super::accounts::reencrypt(home.root(), &old, &new, kdf)?;
     for name in layout::names(home, settings)?.iter().filter(|name| name.ends_with(layout::KEY_FILE)) {
         let path = home.signer_directory().join(name);
         let key =

@@ -16,7 +16,7 @@ use crate::keys::{Keyring, KeysError, Source, layout};
 use crate::logging::{note, print};
 use crate::plan::nodes::ETH_PORT;
 use crate::plan::secrets::{self, NEXT_PASSPHRASE, PASSPHRASE, STOLEN, WITHDRAWN};
-use crate::plan::{chain, names_in};
+use crate::plan::{accounts, chain, names_in};
 
 /// Returns `baton keys WORDS` for this machine.
 fn local_keys(words: &[&str]) -> Result<Command, ExitError> {
@@ -94,7 +94,7 @@ impl Run<'_> {
                 .filter(|name| self.plan.stolen.contains(&name.to_lowercase()));
             stolen.try_for_each(|name| self.discard(&directory.join(name)))?;
         }
-        if self.ring()?.needs_passphrase() {
+        if self.ring()?.needs_passphrase() || !accounts::owners(&self.chain()).is_empty() {
             secrets::create_passphrase(&self.chain().join(NEXT_PASSPHRASE))?;
         }
         self.write_plan()
