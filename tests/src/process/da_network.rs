@@ -1,6 +1,7 @@
 //! A Celestia network for one test: `baton da --strict`, or the real programs behind the same interface.
 
 use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -175,6 +176,29 @@ impl DaNetwork {
         } else {
             self.get("state.Transfer", json!([address, utia.to_string(), {}])).await;
         };
+    }
+
+    /// Gives a fee grant from one of [`Self::accounts`], with a limit in utia. `None` revokes it.
+    pub async fn grant(&self, granter: &str, grantee: &str, limit: Option<u64>) {
+        let options = json!({ "signer_address": granter, "gas": 200_000 });
+        if self.validators.is_empty() {
+            self.get("dev.SetGrant", json!([granter, grantee, limit])).await;
+        } else if let Some(utia) = limit {
+            self.get("state.GrantFee", json!([grantee, utia.to_string(), options])).await;
+        } else {
+            self.get("state.RevokeGrantFee", json!([grantee, options])).await;
+        }
+    }
+
+    /// Returns the gRPC address of a consensus node, which has neither TLS nor a token.
+    #[must_use]
+    pub fn grpc_address(&self) -> SocketAddr {
+        let address = if self.validators.is_empty() {
+            self.url.trim_start_matches("http://")
+        } else {
+            "127.0.0.1:26702"
+        };
+        address.parse().expect("an address")
     }
 
     /// Spends an account's balance as fees, until it cannot pay for any submission. The account may be in use.

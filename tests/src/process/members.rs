@@ -138,7 +138,8 @@ impl Members {
     /// Like [`Members::new`], for a cluster that posts to `network`.
     pub async fn on(network: &DaNetwork, mut wish: Wish) -> Self {
         wish.flags.push(format!("--da.block_time={:?}", network.block_time));
-        wish.env.push(("BATON_DA_AUTH_TOKEN".to_owned(), network.write_token.clone()));
+        // A token in the wish comes later, and so takes precedence.
+        wish.env.insert(0, ("BATON_DA_AUTH_TOKEN".to_owned(), network.write_token.clone()));
         Self::homes(wish, Some(network.url.clone())).await
     }
 

@@ -1,6 +1,8 @@
 //! Tests against Celestia's rules. Most run twice: with `baton da --strict`, and with the real programs.
 
 mod contract;
+mod granted;
+mod lossy;
 mod posting;
 mod survival;
 
