@@ -155,7 +155,7 @@ impl StartedEngine {
         let engine = self.actor.clone()?;
         let make = move || Runner::new(port(&engine), port(&engine));
         Some(match &self.thread {
-            Some(thread) => Runner::start_in_arbiter(thread, |_| make()),
+            Some(thread) => Runner::start_in_arbiter(thread, move |_| make()),
             None => make().start(),
         })
     }
