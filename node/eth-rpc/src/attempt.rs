@@ -110,7 +110,7 @@ impl Api {
     }
 
     /// Runs a fixed, small number of lookups: on this thread if their data is in memory, and otherwise in a slot.
-    pub(super) async fn look_up<T: Send + 'static>(
+    pub(super) async fn run_lookups<T: Send + 'static>(
         &self,
         read: impl Fn(&Self) -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {

@@ -47,7 +47,9 @@ impl Server {
                 Some(members) => api.nonce_at_member(members, address).await,
                 None => api.run(Cost::Read, move |api| api.pending_nonce(address)).await,
             },
-            Self::Embedded(api) => api.look_up(move |api| Ok(api.account_after(address, id)?.nonce)).await,
+            Self::Embedded(api) => {
+                api.run_lookups(move |api| Ok(api.account_after(address, id)?.nonce)).await
+            }
             Self::External(gateway) => {
                 let params = (address, id.filter(|_| !is_pending).unwrap_or_default());
                 let mined = || gateway.read::<U64>(Cost::Read, "eth_getTransactionCount", params);
@@ -116,7 +118,7 @@ impl Server {
         match (self, self.pool().get(&hash)) {
             (_, Some(pending)) => Ok(Some(Bytes(pending.raw.0.clone()))),
             (Self::Embedded(api), None) => match api.run(Cost::Read, move |api| api.raw(&hash)).await? {
-                None => api.look_up_at_member("eth_getRawTransactionByHash", hash).await,
+                None => api.run_lookups_at_member("eth_getRawTransactionByHash", hash).await,
                 found => Ok(found),
             },
             (Self::External(gateway), None) => {
