@@ -118,7 +118,7 @@ impl Server {
         match (self, self.pool().get(&hash)) {
             (_, Some(pending)) => Ok(Some(Bytes(pending.raw.0.clone()))),
             (Self::Embedded(api), None) => match api.run(Cost::Read, move |api| api.raw(&hash)).await? {
-                None => api.run_lookups_at_member("eth_getRawTransactionByHash", hash).await,
+                None => api.look_up_at_member("eth_getRawTransactionByHash", hash).await,
                 found => Ok(found),
             },
             (Self::External(gateway), None) => {
