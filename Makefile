@@ -3,7 +3,7 @@
 SEEDS ?= 200
 SELECTION = $(if $(KIND),--kind $(KIND)) $(if $(SHAPE),--shape $(SHAPE)) $(if $(filter-out 0,$(EVM)),--evm)
 
-.PHONY: help run quick test nightly check docs fix sim replay shrink mutations bench bench-peers release packages
+.PHONY: help run quick test nightly check docs fix sim replay shrink mutations bench bench-failover bench-peers release packages
 
 help: ## List the commands
 	@sed -n 's/^\([a-z-]*\): ## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 16
@@ -53,6 +53,11 @@ mutations: ## Plant each known bug and check that the simulation finds it
 bench: ## Run the benchmarks
 	@scripts/setup.sh
 	@scripts/cargo.sh bench --locked --package baton-benches
+
+bench-failover: ## Time the failover from a vanished machine and count false elections (needs root; ARGS=--help)
+	@scripts/setup.sh
+	@scripts/cargo.sh ci build --bin baton
+	@python3 -B benches/failover/main.py "$${CARGO_TARGET_DIR:-target}/ci/baton" $(ARGS)
 
 bench-peers: ## Compare Baton with geth and ev-node (BATON_BASELINE, BATON_GETH, BATON_EVNODE, ROUNDS=3, PARTS="workloads overload"; see docs/reference/benchmarks.md)
 	@scripts/bench-peers.sh
