@@ -4,7 +4,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use baton_actors::leadership::supervisor::peers::Times;
-use baton_messages::command::ROSTER_VERSION;
 use baton_storage::memory::Keep;
 use baton_wiring::wiring::Wiring;
 use rand::rngs::StdRng;
@@ -176,19 +175,6 @@ fn a_member_without_the_setting_keeps_its_times() {
         cluster.pass(ms(1_000));
         failover(&mut cluster);
         assert_eq!([0, 2].map(|index| cluster.metrics(index).raft.leader_silences.get()), [0, 1]);
-        cluster.come_to_rest();
-    });
-}
-
-#[test]
-fn an_earlier_release_receives_no_beacons() {
-    cluster_run(5, |seed| {
-        let plan = ClusterPlan { command_versions: [(0, ROSTER_VERSION)].into(), ..plan(1) };
-        let mut cluster = start(3, seed, plan, true);
-        cluster.elect(1);
-        cluster.pass(ms(1_000));
-        assert_eq!([0, 2].map(|index| cluster.metrics(index).raft.silence_limit.get() > 0.0), [false, true]);
-        failover(&mut cluster);
         cluster.come_to_rest();
     });
 }

@@ -9,7 +9,6 @@ mod detector;
 use std::time::Duration;
 
 use actix::{AsyncContext, Context};
-use baton_messages::command::ROSTER_VERSION;
 use baton_messages::types::{Member, MemberId, Role};
 use tokio::time::Instant;
 use tracing::info;
@@ -74,13 +73,9 @@ impl Raft {
     }
 
     fn beacon_receivers(&self) -> Vec<Member> {
-        let shared = &self.shared;
-        // An earlier release counts a beacon as a malformed call, and a member that stops may return as one.
-        let reads_beacons =
-            |id| shared.reported_version(id) > Some(ROSTER_VERSION) && !shared.is_stopping(id);
         self.other_voters_as(Role::Leader)
-            .filter(|(id, member)| !member.is_record() && reads_beacons(*id))
-            .map(|(_, member)| shared.moved.find(member.clone()))
+            .filter(|(_, member)| !member.is_record())
+            .map(|(_, member)| self.shared.moved.find(member.clone()))
             .collect()
     }
 

@@ -8,17 +8,20 @@ use std::time::Duration;
 
 use baton_messages::sync::Mutex;
 use baton_messages::types::Member;
-use baton_ports::transport::Class;
 use baton_ports::transport::silence::BEACONS_PER_LIMIT;
+use baton_ports::transport::{CallError, Class};
 use bytes::Bytes;
 use tokio::runtime::Handle;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::cluster::TransportState;
 use crate::cluster::connection::AbortOnDrop;
 use crate::cluster::frame::BEACON;
 use crate::cluster::link::Link;
 use crate::cluster::net::Net;
+
+/// Pause after a denial. A release without beacons denies each one as a malformed call.
+const DENIAL_PAUSE: Duration = Duration::from_secs(10);
 
 /// The task that sends beacons to one member. Its connection closes with it.
 #[derive(Debug)]
@@ -55,13 +58,16 @@ impl Beacons {
     }
 }
 
-async fn repeat(link: Link, limit: Duration) {
+/// Sends beacons until the transport closes.
+pub(super) async fn repeat(link: Link, limit: Duration) {
     let interval = (limit / BEACONS_PER_LIMIT).max(Duration::from_millis(1));
     while !link.is_over() {
         let next = Instant::now() + interval;
-        // The call ends early only while the member is unreachable.
-        if timeout_at(next, link.call(Bytes::from_static(BEACON), limit)).await.is_ok() {
-            sleep_until(next).await;
+        match timeout_at(next, link.call(Bytes::from_static(BEACON), limit)).await {
+            Ok(Err(CallError::Denied(_))) => sleep(DENIAL_PAUSE).await,
+            Ok(_) => sleep_until(next).await,
+            // An accepted beacon has no reply.
+            Err(_) => {}
         }
     }
 }

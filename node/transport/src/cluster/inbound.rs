@@ -180,7 +180,7 @@ async fn answer_all<N: Net>(shared: Arc<TransportState<N>>, connection: Connecti
             }
         };
         match frame {
-            Some(Ok(Frame::Call { within, body, .. })) if body == BEACON => {
+            Some(Ok(Frame::Call { within, body, .. })) if class == Class::Urgent && body == BEACON => {
                 liveness.record_beacon(Duration::from_millis(within.into()));
                 // The sender closes a connection on which it receives nothing.
                 if liveness.last_sent().elapsed() >= limits.urgent.silence / 4 {

@@ -65,6 +65,23 @@ async fn a_node_without_beacons_is_never_silent() {
     until("the beacons end", || silent_for(&one, &two).is_none()).await;
 }
 
+/// In another class, a beacon reaches the handler, as it does in a release without beacons.
+#[tokio::test(start_paused = true)]
+async fn a_member_that_denies_beacons_receives_few() {
+    let wires = Wires::new();
+    let (one, two) = two(&wires).await;
+    let denials = Arc::new(AtomicU64::new(0));
+    let counted = denials.clone();
+    two.cluster.serve(Some(Arc::new(move |_, _, _| {
+        counted.fetch_add(1, Ordering::Relaxed);
+        Box::pin(std::future::ready(Err("malformed".to_owned())))
+    })));
+    let link = Link::start(&one.cluster.shared, &Handle::current(), two.member.clone(), Class::Bulk);
+    tokio::spawn(crate::cluster::beacons::repeat(link, LIMIT));
+    sleep(Duration::from_secs(25)).await;
+    assert_eq!(denials.load(Ordering::Relaxed), 3);
+}
+
 #[test]
 fn beacons_continue_while_the_senders_runtime_is_blocked() {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
