@@ -77,6 +77,17 @@ pub struct SubmitBlobs {
     pub blobs: Vec<Blob>,
 }
 
+/// Like [`SubmitBlobs`], but no DA block above `timeout_height` includes the blobs.
+///
+/// Sent by the DA submitter to an adapter whose layer enforces that height.
+#[doc(hidden)]
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Result<DaReceipt, SubmitFailure>")]
+pub struct SubmitUntil {
+    pub submission: SubmitBlobs,
+    pub timeout_height: DaHeight,
+}
+
 /// What a DA layer reports about an included submission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

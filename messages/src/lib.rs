@@ -14,6 +14,8 @@ pub mod command;
 mod commitment;
 pub mod control;
 pub mod da;
+#[doc(hidden)]
+pub mod da_deadline;
 pub mod da_limit;
 #[doc(hidden)]
 pub mod da_network;

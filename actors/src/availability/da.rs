@@ -15,7 +15,8 @@ use actix::{
     ResponseFuture, WrapFuture,
 };
 use baton_messages::da::{
-    AwaitDaBlock, Blob, DaError, DaHead, GetBlobs, GetDaHead, GetDaHeader, HasMempool, SubmitBlobs,
+    AwaitDaBlock, Blob, DaError, DaHead, DaReceipt, GetBlobs, GetDaHead, GetDaHeader, HasMempool,
+    SubmitBlobs, SubmitFailure, SubmitUntil,
 };
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::ReasonsFound;
@@ -237,6 +238,23 @@ impl Handler<SubmitBlobs> for Da {
         }
         let layer = Rc::clone(&self.layer);
         self.run("submit", &self.submits, async move { layer.submit(&message.blobs).await })
+    }
+}
+
+impl Handler<SubmitUntil> for Da {
+    type Result = ResponseFuture<Result<DaReceipt, SubmitFailure>>;
+
+    fn handle(&mut self, message: SubmitUntil, _: &mut Context<Self>) -> Self::Result {
+        let SubmitUntil { submission, timeout_height } = message;
+        let admitted = self.admit(submission.grant);
+        let layer = Rc::clone(&self.layer);
+        let metrics = self.metrics.clone();
+        let reply = self.run("submit", &self.submits, async move {
+            admitted?;
+            let reply = layer.submit_until(&submission.blobs, timeout_height).await;
+            Ok(reply.inspect_err(|failure| count_failure(&metrics, "submit", &failure.error)))
+        });
+        Box::pin(async move { reply.await.unwrap_or_else(|error| Err(error.into())) })
     }
 }
 

@@ -17,12 +17,15 @@
 pub mod batching;
 mod blobs;
 mod draining;
+#[doc(hidden)]
+pub mod fees;
 mod lane;
 mod last_blob;
 mod loss_monitor;
 mod outage;
 pub mod posting;
 mod searching;
+mod sending;
 mod spans;
 mod unconfirmed;
 mod waiting;
@@ -35,6 +38,7 @@ use baton_messages::chain::Signer;
 use baton_messages::command::Lane;
 use baton_messages::da::{
     DaError, DaStateChanged, GetBlobs, GetDaHead, HasMempool, MempoolWaitChanged, Namespace, SubmitBlobs,
+    SubmitUntil,
 };
 use baton_messages::da_limit::{DaLimit, GetDaLimit};
 use baton_messages::engine::GetPosition;
@@ -57,6 +61,7 @@ use batching::{Batching, PendingBlocks, Reason, Strategy};
 use lane::{LaneState, Step};
 use outage::Outage;
 use posting::{Error, Failed, Posted, Posting, Sent, Target, posted_height};
+use sending::Terms;
 use unconfirmed::Unconfirmed;
 
 /// Settings of the DA submitter.
@@ -188,6 +193,8 @@ pub struct DaSubmitter {
     drain: draining::DrainState,
     mempool: Option<Recipient<HasMempool>>,
     has_mempool: bool,
+    submit_until: Option<Recipient<SubmitUntil>>,
+    fee_metrics: fees::Metrics,
     wait_changed: Option<Recipient<MempoolWaitChanged>>,
     /// The value that was last sent to `wait_changed`.
     awaits_mempool: bool,
@@ -226,6 +233,8 @@ impl DaSubmitter {
             drain: draining::DrainState::default(),
             mempool: None,
             has_mempool: false,
+            submit_until: None,
+            fee_metrics: fees::Metrics::default(),
             wait_changed: None,
             awaits_mempool: false,
             da_limit: None,
@@ -245,6 +254,18 @@ impl DaSubmitter {
     #[must_use]
     pub fn with_mempool(self, mempool: Option<Recipient<HasMempool>>) -> Self {
         Self { mempool, ..self }
+    }
+
+    /// Gives every submission a timeout height, and counts its fee. `submit_until` is `None` unless the DA layer
+    /// enforces that height.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_timeouts(
+        self,
+        submit_until: Option<Recipient<SubmitUntil>>,
+        fee_metrics: fees::Metrics,
+    ) -> Self {
+        Self { submit_until, fee_metrics, ..self }
     }
 
     /// Suspends the batching of data, and shortens its submissions, while DA's rate limits blocks.
@@ -363,7 +384,7 @@ impl DaSubmitter {
                 Err(error) => return self.end_in_failure(lane, target, &error.into(), ctx),
             }
         }
-        let LaneState { max_blobs, max_bytes, searched_to, failures, .. } = *self.lane(lane);
+        let LaneState { max_blobs, max_bytes, searched_to, failures, last_fee, .. } = *self.lane(lane);
         let max_bytes = match self.limit {
             Some(limit) if lane == Lane::Data && step == Step::Post => max_bytes.min(limit.submission_bytes),
             Some(_) | None => max_bytes,
@@ -388,30 +409,39 @@ impl DaSubmitter {
             signatures: self.signatures.clone(),
             has_failed: failures > 0,
             patience: self.patience.clone(),
+            submit_until: self.submit_until.clone(),
+            // A predecessor's fee says nothing about the price that this member's DA node chooses.
+            last_fee: if self.submit_until.is_some() { last_fee } else { None },
         };
         self.lane(lane).step_started_at = Instant::now();
         let mempool = self.mempool.clone();
         let reply_timeout = self.config.reply_within;
         let unconfirmed = self.lane(lane).unconfirmed.as_mut();
-        let deadline = unconfirmed.and_then(|unconfirmed| unconfirmed.deadline_to_share(searched_to));
+        let deadline = unconfirmed.and_then(Unconfirmed::deadline_to_share);
         let posted = async move {
-            if let Some(deadline) = deadline {
-                posting.record_deadline(deadline).await;
+            if let Some((since, until)) = deadline
+                && let Err(error) = posting.record_deadline(since, until).await
+            {
+                debug!(%error, "the deadline of a submission is not recorded: a successor waits longer");
             }
+            let mut terms = Terms::default();
             let posted = match step {
                 Step::Search(began) => posting.search(began, searched_to).await,
                 Step::Verify(check) => posting.verify(check).await,
-                Step::Post => posting.post().await,
+                Step::Post => posting.post_with_terms(&mut terms).await,
             };
             if let Ok(Posted::Searched { missing: true, .. }) = posted
                 && let Some(mempool) = mempool
             {
-                (posted, mempool.send(HasMempool).timeout(reply_timeout).await.ok())
+                (posted, terms, mempool.send(HasMempool).timeout(reply_timeout).await.ok())
             } else {
-                (posted, None)
+                (posted, terms, None)
             }
         };
-        ctx.spawn(posted.into_actor(self).map(move |(posted, has_mempool), this, ctx| {
+        ctx.spawn(posted.into_actor(self).map(move |(posted, terms, has_mempool), this, ctx| {
+            if step == Step::Post {
+                this.lane(lane).terms = terms;
+            }
             this.drain.step_ended(lane);
             this.has_mempool = has_mempool.unwrap_or(this.has_mempool);
             this.lane(lane).awaits_mempool = false;
@@ -446,6 +476,7 @@ impl DaSubmitter {
                 if found > 0 {
                     info!(%lane, found, "found unconfirmed blobs on DA");
                     self.metrics.found.inc_by(found);
+                    self.count_fee(lane);
                     self.lane(lane).unknown_outcomes = 0;
                 }
                 self.head = Some((head, Instant::now()));
@@ -463,8 +494,9 @@ impl DaSubmitter {
                     if !unconfirmed.has_expired(head, to, stall_timeout, block_time) {
                         state.awaits_mempool = unconfirmed.can_be_included(head);
                         if is_new {
-                            info!(%lane, da_height = head.0,
-                                "a submission may still be in DA's mempool: waiting up to da.mempool_ttl DA blocks before repeating it");
+                            let until = unconfirmed.deadline().map(|height| height.0);
+                            info!(%lane, da_height = head.0, until,
+                                "a submission may still be in DA's mempool: waiting for it to expire before repeating it");
                         }
                         // Search again at once only if this search advanced and has not reached the DA head.
                         // A search can stall below the head: the DA address may serve several DA nodes, and
@@ -503,6 +535,7 @@ impl DaSubmitter {
                     "on DA");
                 self.metrics.blobs.inc_by(blobs as u64);
                 self.metrics.bytes.inc_by(bytes as u64);
+                self.count_fee(lane);
                 if blobs > 0 {
                     self.head = Some((range.da_height, Instant::now()));
                 }
@@ -563,7 +596,13 @@ impl DaSubmitter {
         state.failures += 1;
         let mut pause =
             (min_backoff * 2u32.pow(state.failures.min(16) - 1)).min(max_backoff.max(min_backoff));
+        let Terms { open_until, is_settled, .. } = state.terms;
         let unconfirmed = match (error, sent) {
+            // A layer with timeout heights reports the outcome itself, whatever the kind of error.
+            (_, Some(sent)) if open_until.is_some() => {
+                state.unknown_outcomes = state.unknown_outcomes.saturating_add(1);
+                open_until.map(|until| Unconfirmed::new(target, sent.since, pool_blocks).with_deadline(until))
+            }
             (Error::Da(error @ DaError::TooBig(_)), Some(sent)) if sent.blobs > 1 => {
                 state.max_blobs = (sent.blobs / 2).max(1);
                 if let Some(limit) = error.limit().filter(|limit| *limit < sent.bytes) {
@@ -575,6 +614,7 @@ impl DaSubmitter {
             (Error::Da(error @ DaError::TooBig(_)), Some(sent)) => {
                 return self.end_too_big(lane, target, *sent, error.limit(), ctx);
             }
+            _ if is_settled => None,
             // DA reports a definite refusal, but may have stored the blobs anyway (hazard D4). Search for the
             // blobs once, without waiting for the submission to expire from DA's mempool.
             (Error::Da(DaError::AccountSequence(_) | DaError::Rejected(_)), Some(sent)) => {

@@ -160,8 +160,7 @@ impl DaMeter {
         }
         self.rule.posted(done.0);
         if let Submitting::Since(since) = self.reader.da_notes(Lane::Data).submitting {
-            // A start that is dated back only records a deadline.
-            if self.announced.replace(since) < Some(since) {
+            if self.announced.replace(since) != Some(since) {
                 self.rule.resubmitting();
             }
             self.rule.submitting();

@@ -185,6 +185,7 @@ async fn serve(
         lookout.metrics.register(outside.registry.registry());
     }
     extras.archiver = archive::writing(&mut outside)?;
+    extras.da_fees.register(outside.registry.registry());
     extras.da_meter.register(outside.registry.registry());
     let engine_metrics = wiring.metrics.engine.clone();
     let executed = engine_metrics.height.clone();

@@ -246,6 +246,8 @@ pub struct Extras {
     pub detects_silence: bool,
     #[doc(hidden)]
     pub da_meter: baton_actors::production::da_meter::Metrics,
+    #[doc(hidden)]
+    pub da_fees: baton_actors::availability::da_submitter::fees::Metrics,
 }
 
 /// The handles that a [`Node`] lacks.

@@ -4,13 +4,15 @@
 //! selects the blocks. An unconfirmed submission has priority in both, so that its blobs are not posted twice.
 
 use baton_messages::command::Lane;
+use baton_messages::da_deadline::{DaDeadline, Fee};
 use baton_messages::types::{DaHeight, Height};
 use baton_storage::{Reader, Submitting};
 use tokio::time::Instant;
 
 use super::Config;
 use super::loss_monitor::{LossCheck, LossMonitor};
-use super::posting::Target;
+use super::posting::{Target, posted_height};
+use super::sending::Terms;
 use super::unconfirmed::{Resubmissions, Unconfirmed};
 use crate::availability::da_backlog::PendingSizes;
 
@@ -35,6 +37,11 @@ pub(super) struct LaneState {
     pub(super) max_blobs: usize,
     /// Current limit on bytes per submission. Lowered when DA reports its own limit.
     pub(super) max_bytes: usize,
+
+    /// The terms of the last submission.
+    pub(super) terms: Terms,
+    /// The last fee that the lane is known to have paid, under any leader.
+    pub(super) last_fee: Option<Fee>,
 
     /// A submission with an unknown outcome. The lane searches for it before posting anything else.
     pub(super) unconfirmed: Option<Unconfirmed>,
@@ -82,6 +89,8 @@ impl LaneState {
             last_posted_at: None,
             max_blobs: config.max_blobs,
             max_bytes: config.max_bytes,
+            terms: Terms::default(),
+            last_fee: DaDeadline::newest(&reader.idempotency_keys(), lane).and_then(|record| record.last_fee),
             unconfirmed,
             awaits_mempool: false,
             unknown_outcomes: 0,
@@ -126,13 +135,19 @@ fn restore_unconfirmed(reader: &Reader, lane: Lane, pool_blocks: u64) -> Option<
     if reader.tip().height < reader.initial_height() {
         return None;
     }
-    match notes.submitting {
-        Submitting::No => None,
-        Submitting::Unknown => Some(Unconfirmed::new(Target::Next, None, pool_blocks)),
-        Submitting::Since(began) => Some(Unconfirmed::new(Target::Next, Some(began), pool_blocks)),
+    let (target, began) = match notes.submitting {
+        Submitting::No => return None,
+        Submitting::Unknown => return Some(Unconfirmed::new(Target::Next, None, pool_blocks)),
+        Submitting::Since(began) => (Target::Next, began),
         Submitting::AgainSince(began) => {
             let &(from, to) = notes.lost.first()?;
-            Some(Unconfirmed::new(Target::Lost(from, to), Some(began), pool_blocks))
+            (Target::Lost(from, to), began)
         }
-    }
+    };
+    let unconfirmed = Unconfirmed::new(target, Some(began), pool_blocks);
+    let after = target.block_before(posted_height(reader, lane));
+    Some(match DaDeadline::of(&reader.idempotency_keys(), lane, after, began) {
+        Some(until) => unconfirmed.with_deadline(until),
+        None => unconfirmed,
+    })
 }

@@ -1,9 +1,10 @@
 //! One attempt to post in a lane (headers or data): select the blocks, build and sign their blobs, submit
 //! them, and record the result in the Raft log.
 
-use actix::MailboxError;
-use baton_messages::command::{Command, DaNote, Lane, Submitted};
-use baton_messages::da::{Blob, DaError, DaHead, GetDaHead, Namespace, SubmitBlobs};
+use actix::{MailboxError, Recipient};
+use baton_messages::command::{Command, Lane, Submitted};
+use baton_messages::da::{Blob, DaError, DaHead, GetDaHead, Namespace, SubmitUntil};
+use baton_messages::da_deadline::Fee;
 use baton_messages::engine::{EngineError, GetPosition};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::{ProposeError, Record};
@@ -16,6 +17,7 @@ use bytes::Bytes;
 
 use super::blobs::SignatureCache;
 use super::last_blob::LastBlob;
+use super::sending::Terms;
 use super::{Config, Links};
 use crate::support::patience::Patience;
 
@@ -148,6 +150,16 @@ pub enum Target {
     Lost(Height, Height),
 }
 
+impl Target {
+    /// Returns the block below the target's. `posted_to` is the lane's highest block on DA.
+    pub(super) fn block_before(self, posted_to: Height) -> Height {
+        match self {
+            Self::Next => posted_to,
+            Self::Lost(from, _) => from.previous(),
+        }
+    }
+}
+
 #[doc(hidden)]
 pub use self::Target as What;
 
@@ -172,6 +184,9 @@ pub struct Posting {
     /// Whether the previous attempt failed.
     pub(super) has_failed: bool,
     pub(super) patience: Patience,
+    /// Set if the DA layer enforces timeout heights.
+    pub(super) submit_until: Option<Recipient<SubmitUntil>>,
+    pub(super) last_fee: Option<Fee>,
 }
 
 impl Posting {
@@ -181,7 +196,12 @@ impl Posting {
     ///
     /// Returns an error if DA, the signer, the engine, the store or Raft fails. If `Failed::sent` is set, the
     /// range may be on DA anyway.
-    pub async fn post(mut self) -> Result<Posted, Failed> {
+    pub async fn post(self) -> Result<Posted, Failed> {
+        self.post_with_terms(&mut Terms::default()).await
+    }
+
+    /// Like [`Self::post`], and fills in the terms of the submission.
+    pub(super) async fn post_with_terms(mut self, terms: &mut Terms) -> Result<Posted, Failed> {
         // After a failure, probe DA first, so that no blobs are read and signed while it is unreachable.
         if self.has_failed {
             self.head = Some(self.head().await?.height);
@@ -207,20 +227,8 @@ impl Posting {
         let da_height = if blobs.is_empty() {
             self.reader.last_da_height()?
         } else {
-            let since = self.record_start(self.head).await?;
-            sent = Some(Sent { since, first, last: to, blobs: count, bytes });
-            let failed = |error| Failed { error, sent };
-            let submit = SubmitBlobs { grant: self.grant, blobs };
-            fail::fail_point!("da.before_submit");
-            let reply = self.links.submit.send(submit).timeout(self.config.submit_within).await;
-            let reply = reply.map_err(|source| failed(Error::NoReply { callee: Error::DA_LAYER, source }))?;
-            if let Err(DaError::Rejected(_) | DaError::NotSent(_) | DaError::TooBig(_)) = &reply
-                && let Some(since) = since
-            {
-                // No mempool has the submission, so the next leader searches for it without waiting.
-                self.record_deadline(since).await;
-            }
-            reply.map_err(|error| failed(Error::Da(error)))?
+            let submission = sent.insert(Sent { since: None, first, last: to, blobs: count, bytes });
+            self.send(blobs, submission, terms).await?
         };
         fail::fail_point!("da.after_submit");
         let range = Submitted { lane: self.lane, from, to, da_height };
@@ -239,39 +247,6 @@ impl Posting {
         fail::fail_point!("da.after_include");
         let went_back = before.filter(|before| sent.is_some() && da_height < *before);
         Ok(Posted::Range { range, blobs: count, bytes, commitments, full, went_back })
-    }
-
-    /// Records the start of a submission and the current DA height in the log, so that the next leader waits
-    /// for the submission's outcome. Returns that DA height.
-    ///
-    /// The start of a lane's first submission cannot be recorded. The log entry must refer to a block that is
-    /// already recorded as posted, and no such block exists yet. To be safe, a new leader assumes that a
-    /// submission is in flight if the log has no entry for the lane.
-    async fn record_start(&self, head: Option<DaHeight>) -> Result<Option<DaHeight>, Error> {
-        let posted_to = self.posted_height();
-        if self.target == Target::Next && posted_to < self.reader.initial_height() {
-            return Ok(head);
-        }
-        let since = match head {
-            Some(head) => head,
-            None => self.head().await?.height,
-        };
-        let (heights, note) = match self.target {
-            Target::Next => ((posted_to, posted_to), DaNote::Submitting(since)),
-            Target::Lost(from, to) => ((from, to), DaNote::SubmittingAgain(since)),
-        };
-        self.record(Command::Submitted(Submitted::noting(self.lane, heights, note))).await?;
-        Ok(Some(since))
-    }
-
-    /// Records that no DA block above `deadline` can include the open submission.
-    ///
-    /// A leader waits at most two mempool periods from a submission's start, so this dates the start back.
-    pub(super) async fn record_deadline(&self, deadline: DaHeight) {
-        let since = deadline.0.saturating_sub(self.config.pool_blocks.saturating_mul(2));
-        if let Err(error) = self.record_start(Some(DaHeight(since))).await {
-            tracing::debug!(%error, "the deadline of a submission is not recorded: a successor waits longer");
-        }
     }
 
     pub(super) async fn head(&self) -> Result<DaHead, Error> {

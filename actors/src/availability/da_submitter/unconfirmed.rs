@@ -42,6 +42,16 @@ impl Unconfirmed {
         }
     }
 
+    /// Sets the last DA block that can include the submission. The wait then ends exactly there, whatever the head.
+    pub(super) fn with_deadline(self, until: DaHeight) -> Self {
+        Self { expires_at: Some(until), expires_by_height: true, is_deadline_shared: true, ..self }
+    }
+
+    /// Returns the DA height at which the wait ends, if that is known yet.
+    pub(super) const fn deadline(&self) -> Option<DaHeight> {
+        self.expires_at
+    }
+
     /// Records that the layer has a mempool, which keeps the submission through a halt of any length.
     pub(super) fn in_mempool(&mut self, head: DaHeight) {
         // Until the request ends, celestia-node broadcasts an evicted transaction again.
@@ -53,18 +63,14 @@ impl Unconfirmed {
         }
     }
 
-    /// Returns the deadline for the log, once, when a quarter of the wait has been searched in vain.
-    ///
-    /// Most submissions appear before that. The delay also protects a successor whose DA node lags, because it counts
-    /// one mempool period from its own head.
-    pub(super) fn deadline_to_share(&mut self, searched: DaHeight) -> Option<DaHeight> {
-        let deadline = self.began.and(self.expires_at)?;
-        let is_due = deadline.0.saturating_sub(searched.0) <= self.pool_blocks - self.pool_blocks / 4;
-        if !self.expires_by_height || !is_due || self.is_deadline_shared {
+    /// Returns the start and the deadline for the log, once, as soon as the deadline is fixed.
+    pub(super) fn deadline_to_share(&mut self) -> Option<(DaHeight, DaHeight)> {
+        // Without a mempool period, the submission was refused.
+        if !self.expires_by_height || self.pool_blocks == 0 || self.is_deadline_shared {
             return None;
         }
         self.is_deadline_shared = true;
-        Some(deadline)
+        self.began.zip(self.expires_at)
     }
 
     /// Returns whether a DA block above `head` can include the submission.
@@ -186,6 +192,19 @@ mod tests {
                 has_expired,
                 "{head}"
             );
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_head_moves_no_inherited_deadline() {
+        for first_head in [80, 100, 158] {
+            let mut unconfirmed =
+                Unconfirmed::new(Target::Next, Some(DaHeight(100)), 36).with_deadline(DaHeight(159));
+            for head in (first_head..=159).map(DaHeight) {
+                unconfirmed.in_mempool(head);
+                assert_eq!(unconfirmed.has_expired(head, head, LONG, BLOCK), head.0 == 159, "{head}");
+                tokio::time::advance(LONG).await;
+            }
         }
     }
 

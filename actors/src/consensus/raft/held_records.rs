@@ -8,6 +8,8 @@ use std::time::Duration;
 use actix::dev::{MessageResponse, OneshotSender};
 use actix::{Context, ResponseFuture};
 use baton_messages::command::{Command, DaNote, Lane};
+use baton_messages::control::KeyEntry;
+use baton_messages::da_deadline::DaDeadline;
 use baton_messages::raft::{ProposeError, Record};
 use baton_storage::Submitting;
 use tokio::sync::oneshot;
@@ -79,6 +81,10 @@ pub(super) fn can_wait(command: &Command, submitting: impl Fn(Lane) -> Submittin
             DaNote::Submitting(_) => submitting(range.lane) == Submitting::No,
             DaNote::SubmittingAgain(_) | DaNote::Lost => false,
         },
+        // A deadline shares the round of its announcement.
+        Command::Key(KeyEntry::Claim(key, _) | KeyEntry::Settle(key, _)) => [Lane::Header, Lane::Data]
+            .into_iter()
+            .any(|lane| *key == DaDeadline::key(lane) && submitting(lane) == Submitting::No),
         Command::Included(_) => true,
         _ => false,
     }

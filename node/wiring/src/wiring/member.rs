@@ -6,6 +6,7 @@ use std::sync::Arc;
 use actix::{Actor, Addr, AsyncContext, Recipient};
 use baton_actors::availability::da::Da;
 use baton_actors::availability::da_network::{self, Gate};
+use baton_actors::availability::da_submitter::fees;
 use baton_actors::consensus::members::history::ServedHistory;
 use baton_actors::consensus::raft::{self, Raft};
 use baton_actors::execution::barrier::{Barrier, Reads};
@@ -29,7 +30,7 @@ use baton_actors::signing::signer::Signer;
 use baton_messages::app_calls::AppCalls;
 use baton_messages::archive::GetArchiveView;
 use baton_messages::control::ControlPorts;
-use baton_messages::da::HasMempool;
+use baton_messages::da::{HasMempool, SubmitUntil};
 use baton_messages::key_proof::ProveKey;
 use baton_messages::relay::Acknowledge;
 use baton_messages::signer::GetSignerView;
@@ -66,6 +67,8 @@ struct Actors {
     da: DaPorts,
     /// `None` if a test replaces the DA adapter.
     mempool: Option<Recipient<HasMempool>>,
+    /// Set if the DA layer enforces timeout heights.
+    submit_until: Option<Recipient<SubmitUntil>>,
     meter: Option<Addr<DaMeter>>,
     timekeeper: Addr<Timekeeper>,
     p2p: Option<Addr<P2p>>,
@@ -91,7 +94,7 @@ impl Wiring {
     #[must_use]
     pub fn start_with_extras(
         mut self,
-        Extras { lookout: verifier, archiver, da_start, detects_silence, prunes_headers, da_meter }: Extras,
+        Extras { lookout: verifier, archiver, da_start, da_fees, detects_silence, prunes_headers, da_meter }: Extras,
     ) -> (Node, ExtraPorts) {
         let verifier = verifier.map(|setup| (setup, context::<TipVerifier>()));
         let verifier_address = verifier.as_ref().map(|(_, ctx)| ctx.address());
@@ -125,7 +128,7 @@ impl Wiring {
         actors.meter = (!self.settings.supervisor.witness).then(|| {
             self.start_meter(&actors, &sequencer_ctx.address(), &supervisor_ctx.address(), da_meter)
         });
-        let producers = self.producers(&actors, &supervisor_ctx.address());
+        let producers = self.producers(&actors, &supervisor_ctx.address(), da_fees);
         let audit = verifier.as_ref().and_then(|(setup, _)| setup.audit.clone());
         let supervisor = self.supervisor(&actors, &producers).repairing(port(&actors.raft), audit);
         let supervisor =
@@ -235,6 +238,7 @@ impl Wiring {
         let (signer, prove_key) =
             self.signer.take().map_or_else(|| self.start_signer(builder), |ports| (ports, None));
         let keys = self.start_key_tracker(tracking, &signer, &engine, &raft);
+        let enforces_timeout = self.parts.da.as_ref().is_some_and(|layer| layer.enforces_timeout());
         let mut da_actor = None;
         let da = self.da.take().unwrap_or_else(|| match self.parts.da.take() {
             Some(layer) => {
@@ -271,6 +275,7 @@ impl Wiring {
             key_limits,
             da,
             mempool: da_actor.as_ref().map(port),
+            submit_until: if enforces_timeout { da_actor.as_ref().map(port) } else { None },
             meter: None,
             timekeeper,
             p2p,
@@ -510,8 +515,15 @@ impl Wiring {
         .start();
     }
 
-    fn producers(&mut self, actors: &Actors, supervisor: &Addr<Supervisor>) -> Producers {
+    fn producers(
+        &mut self,
+        actors: &Actors,
+        supervisor: &Addr<Supervisor>,
+        da_fees: fees::Metrics,
+    ) -> Producers {
         Producers {
+            da_fees,
+            submit_until: actors.submit_until.clone(),
             mempool_wait: port(supervisor),
             da_limit: actors.meter.as_ref().map(port),
             check_backlog: actors.pool.as_ref().and_then(|pool| pool.check_backlog.clone()),

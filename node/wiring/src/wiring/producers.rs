@@ -10,7 +10,7 @@ use baton_actors::support::patience::Patience;
 use baton_actors::world::World;
 use baton_messages::chain;
 use baton_messages::clock::CheckClock;
-use baton_messages::da::{HasMempool, MempoolWaitChanged};
+use baton_messages::da::{HasMempool, MempoolWaitChanged, SubmitUntil};
 use baton_messages::da_limit::GetDaLimit;
 use baton_messages::engine::{BuildBlock, GetExecutionInfo, GetNextProposer};
 use baton_messages::report::DaReport;
@@ -45,6 +45,8 @@ pub(super) struct Producers {
     pub(super) da: DaPorts,
     pub(super) mempool: Option<Recipient<HasMempool>>,
     pub(super) mempool_wait: Recipient<MempoolWaitChanged>,
+    pub(super) submit_until: Option<Recipient<SubmitUntil>>,
+    pub(super) da_fees: da_submitter::fees::Metrics,
     pub(super) supervisor: SupervisorPorts,
     pub(super) p2p: Option<P2pPorts>,
     pub(super) inbox: Option<executor::Inbox>,
@@ -162,12 +164,15 @@ impl Producers {
         let (metrics, world, reader) =
             (metrics.da_submitter.clone(), self.world.clone(), self.reader.clone());
         let da_limit = self.da_limit.clone();
+        let submit_until = self.submit_until.clone();
+        let da_fees = self.da_fees.clone();
         let mempool_wait = self.mempool_wait.clone();
         Producer::new("da submitter", move |StartProducing { grant }| {
             let (config, links, metrics) = (config.clone(), links.clone(), metrics.clone());
             let submitter = DaSubmitter::new(config, links, metrics, world.clone(), reader.clone(), grant)
                 .with_patience(patience.clone())
                 .with_mempool(mempool.clone())
+                .with_timeouts(submit_until.clone(), da_fees.clone())
                 .with_wait_reports(mempool_wait.clone())
                 .with_da_limit(da_limit.clone());
             let (actor, child) = child::spawn("da submitter", |_| submitter);

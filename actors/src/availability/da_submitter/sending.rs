@@ -1,0 +1,155 @@
+//! Sends one submission: `announce in the log -> submit -> withdraw the announcement, if DA has refused`.
+//!
+//! Nothing leaves before the log shows it, with its timeout height if the DA layer enforces one. Any later leader
+//! therefore knows how far it must search before it may pay for the same blocks (ADR 79).
+
+use actix::MailboxError;
+use baton_messages::command::{Command, DaNote, SHARED_VERSION, Submitted};
+use baton_messages::control::KeyEntry;
+use baton_messages::da::{Blob, DaReceipt, SubmitBlobs, SubmitFailure, SubmitUntil};
+use baton_messages::da_deadline::{DaDeadline, Fee, TIMEOUT_BLOCKS};
+use baton_messages::types::{DaHeight, Height};
+use futures::future::{FutureExt, LocalBoxFuture, TryFutureExt};
+use tracing::debug;
+
+use super::fees;
+use super::posting::{Error, Failed, Posting, Sent, Target};
+
+/// The facts about a submission that only a layer with timeout heights provides.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Terms {
+    /// The DA height up to which to search, unless the submission is known to have failed.
+    pub(super) open_until: Option<DaHeight>,
+    /// Whether the submission is known to have failed.
+    pub(super) is_settled: bool,
+    /// The fee that is paid if DA includes the submission.
+    pub(super) fee: Option<Fee>,
+}
+
+type Reply = Result<Result<DaReceipt, SubmitFailure>, MailboxError>;
+
+impl Posting {
+    /// Announces and submits blobs. Returns their DA height, and fills in `sent.since` and `terms`.
+    pub(super) async fn send(
+        &self,
+        blobs: Vec<Blob>,
+        sent: &mut Sent,
+        terms: &mut Terms,
+    ) -> Result<DaHeight, Failed> {
+        sent.since = self.start_height().await?;
+        let timeout_height = match (&self.submit_until, sent.since) {
+            (Some(_), Some(since)) => Some(DaHeight(since.0.saturating_add(TIMEOUT_BLOCKS))),
+            _ => None,
+        };
+        // Without the record, this leader waits as long as its successor would.
+        let unlogged_blocks =
+            if self.logs_deadlines() { 0 } else { self.config.pool_blocks.saturating_sub(TIMEOUT_BLOCKS) };
+        if let Some(since) = sent.since {
+            self.announce(since, timeout_height).await?;
+        }
+        terms.open_until = timeout_height.map(|height| DaHeight(height.0.saturating_add(unlogged_blocks)));
+        let gas = fees::gas(&blobs);
+        fail::fail_point!("da.before_submit");
+        let reply = self.submit(blobs, timeout_height);
+        let error = match reply.await {
+            Ok(Ok(receipt)) => {
+                terms.fee = receipt.fee.map(|utia| Fee { utia, gas });
+                return Ok(receipt.height);
+            }
+            Ok(Err(failure)) if failure.is_open => {
+                terms.fee = failure.fee.map(|utia| Fee { utia, gas });
+                Error::Da(failure.error)
+            }
+            Ok(Err(failure)) => {
+                *terms = Terms { is_settled: timeout_height.is_some(), ..Terms::default() };
+                if let Some(since) = sent.since {
+                    self.withdraw(since).await;
+                }
+                Error::Da(failure.error)
+            }
+            Err(source) => Error::NoReply { callee: Error::DA_LAYER, source },
+        };
+        Err(Failed { error, sent: Some(*sent) })
+    }
+
+    /// Puts a submission into the DA actor's mailbox.
+    fn submit(&self, blobs: Vec<Blob>, timeout_height: Option<DaHeight>) -> LocalBoxFuture<'static, Reply> {
+        let submission = SubmitBlobs { grant: self.grant, blobs };
+        let within = self.config.submit_within;
+        if let Some((link, timeout_height)) = self.submit_until.as_ref().zip(timeout_height) {
+            return link.send(SubmitUntil { submission, timeout_height }).timeout(within).boxed_local();
+        }
+        let reply = self.links.submit.send(submission).timeout(within);
+        reply.map_ok(|height| height.map(DaReceipt::at).map_err(SubmitFailure::from)).boxed_local()
+    }
+
+    /// Returns the current DA height, unless it is neither known nor needed.
+    async fn start_height(&self) -> Result<Option<DaHeight>, Error> {
+        // An old head would use up part of the timeout.
+        if self.submit_until.is_some() || (self.head.is_none() && self.can_be_noted()) {
+            return Ok(self.head.max(Some(self.head().await?.height)));
+        }
+        Ok(self.head)
+    }
+
+    /// Returns whether the log can note the submission. A note refers to blocks that are recorded as posted, so a
+    /// lane's first submission has none. A new leader then assumes that one is in flight.
+    fn can_be_noted(&self) -> bool {
+        self.target != Target::Next || self.posted_height() >= self.reader.initial_height()
+    }
+
+    fn logs_deadlines(&self) -> bool {
+        self.reader.command_version() >= SHARED_VERSION
+    }
+
+    fn block_before(&self) -> Height {
+        self.target.block_before(self.posted_height())
+    }
+
+    /// Records the start of a submission, and its deadline if that is known.
+    async fn announce(&self, since: DaHeight, until: Option<DaHeight>) -> Result<(), Error> {
+        if let Some(until) = until {
+            let (noted, recorded) =
+                futures::join!(self.record_start(since), self.record_deadline(since, until));
+            return noted.and(recorded);
+        }
+        self.record_start(since).await?;
+        // An earlier attempt may have begun at the same DA height.
+        let stale = DaDeadline::of(&self.reader.idempotency_keys(), self.lane, self.block_before(), since);
+        if stale.is_some() {
+            self.record(Command::Key(KeyEntry::Release(DaDeadline::key(self.lane)))).await?;
+        }
+        Ok(())
+    }
+
+    /// Records that no mempool has the submission, so that the next leader searches for it without waiting.
+    async fn withdraw(&self, since: DaHeight) {
+        // A leader that reads no deadlines waits for at most two mempool periods from the start.
+        let long_ago = DaHeight(since.0.saturating_sub(self.config.pool_blocks.saturating_mul(2)));
+        if let Err(error) = self.announce(long_ago, Some(long_ago)).await {
+            debug!(%error, "the refusal of a submission is not recorded: a successor waits for it");
+        }
+    }
+
+    async fn record_start(&self, since: DaHeight) -> Result<(), Error> {
+        if !self.can_be_noted() {
+            return Ok(());
+        }
+        let posted_to = self.posted_height();
+        let (heights, note) = match self.target {
+            Target::Next => ((posted_to, posted_to), DaNote::Submitting(since)),
+            Target::Lost(from, to) => ((from, to), DaNote::SubmittingAgain(since)),
+        };
+        self.record(Command::Submitted(Submitted::noting(self.lane, heights, note))).await
+    }
+
+    /// Records that no DA block above `until` can include the submission that began at `since`.
+    pub(super) async fn record_deadline(&self, since: DaHeight, until: DaHeight) -> Result<(), Error> {
+        if !self.logs_deadlines() {
+            return Ok(());
+        }
+        let deadline = DaDeadline { after: self.block_before(), since, until, last_fee: self.last_fee };
+        let command = deadline.command(&self.reader.idempotency_keys(), self.lane);
+        self.record(command).await
+    }
+}
