@@ -4,7 +4,8 @@
 //! the totals of that window to daily rates.
 //!
 //! The log records the DA height of each block. Every member therefore finds the same cost for a block,
-//! whichever member posted it, and a restart needs no stored counter.
+//! whichever member posted it, and a restart needs no stored counter. A leader that signs its own transactions also
+//! logs its last fee, which then replaces the configured price.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 use baton_messages::chain::Block;
 use baton_messages::command::Lane;
+use baton_messages::da_deadline::DaDeadline;
 use baton_messages::types::{DaHeight, Height, Tx};
 pub use baton_ports::da_cost::{DEFAULT_GAS_PRICE, Pricing, UTIA_PER_TIA};
 use baton_storage::{Reader, StoreError};
@@ -68,6 +70,8 @@ impl Totals {
 pub struct Meter {
     reader: Reader,
     pricing: Pricing,
+    /// The price that was really paid for the last measured header, if the log has it.
+    paid_gas_price: Option<f64>,
     block_interval: Duration,
     fees: Option<BlockFees>,
     /// The last block that `advance` has processed.
@@ -87,6 +91,7 @@ impl Meter {
             pricing,
             block_interval,
             fees,
+            paid_gas_price: None,
             measured_to: None,
             counted_submissions: BTreeMap::new(),
             buckets: VecDeque::new(),
@@ -137,6 +142,23 @@ impl Meter {
         })
     }
 
+    /// Returns the price in utia per gas that the leader has really paid, or `None` if the configured one is used.
+    #[must_use]
+    pub const fn paid_gas_price(&self) -> Option<f64> {
+        self.paid_gas_price
+    }
+
+    /// Returns the price of a lane's last logged fee, unless the submission was made after the last record.
+    fn logged_gas_price(&self, lane: Lane, submission: DaHeight) -> Option<f64> {
+        let keys = self.reader.idempotency_keys();
+        let price = |lane| {
+            let fee = DaDeadline::newest(&keys, lane).filter(|record| submission <= record.until)?.last_fee?;
+            Some(fee.utia as f64 / fee.gas.max(1) as f64)
+        };
+        // The first data of a chain has no earlier fee in its own lane.
+        price(lane).or_else(|| price(Lane::Header))
+    }
+
     /// Returns the production time, the DA cost and the fees of one block.
     ///
     /// Returns `None` if a record is missing, as below a snapshot. The block is then left out of the window.
@@ -167,11 +189,17 @@ impl Meter {
             let da_height = self.reader.da_height(lane, block.height())?;
             // Zero marks a block that DA had pruned before this node saw it.
             let Some(submission) = da_height.filter(|da_height| da_height.0 > 0) else { return Ok(None) };
+            let paid = self.logged_gas_price(lane, submission);
+            if lane == Lane::Header {
+                self.paid_gas_price = paid;
+            }
+            let pricing =
+                if paid.is_some() { Pricing { gas_price: paid, gas_limit: None } } else { self.pricing };
             let previous_submission = self.counted_submissions.insert(lane, submission);
             if previous_submission != Some(submission) {
-                utia += self.pricing.utia(self.pricing.submission_gas());
+                utia += pricing.utia(pricing.submission_gas());
             }
-            utia += self.pricing.utia(self.pricing.blob_gas(bytes));
+            utia += pricing.utia(pricing.blob_gas(bytes));
         }
         Ok(Some(utia))
     }

@@ -52,6 +52,7 @@ struct Task {
 
 impl Task {
     async fn measure(&self, mut meter: Meter, executed: Gauge) {
+        let configured = self.figures.borrow().clone();
         loop {
             sleep(MEASURE_INTERVAL).await;
             let height = Height(executed.get().try_into().unwrap_or(0));
@@ -61,7 +62,10 @@ impl Task {
             meter = advanced;
             let outcome = outcome.inspect_err(|error| debug!(%error, "cannot measure the DA cost"));
             let rates = outcome.ok().and(meter.rates());
+            let paid = meter.paid_gas_price().and_then(|price| Number::from_f64((price * 1e6).round() / 1e6));
             self.update(|figures| {
+                figures.gas_price_assumed = configured.gas_price_assumed && paid.is_none();
+                figures.gas_price_utia = paid.or_else(|| configured.gas_price_utia.clone());
                 figures.window_seconds = rates.map_or(0, |rates| rates.window.as_secs());
                 figures.cost_tia_per_day = rates.and_then(|rates| Number::from_f64(rates.tia_per_day));
                 figures.fees_per_day = rates.and_then(|rates| Number::from_f64(rates.fees_per_day?));
