@@ -34,6 +34,15 @@ pub struct StopProducing {
 #[rtype(result = "()")]
 pub struct Drain;
 
+/// Make the DA submitter send the submissions that it has announced, and announce no other until the reply is dropped.
+///
+/// Sent by the supervisor at the start of a hand-off, while blocks are still produced. After a timeout the hand-off
+/// continues.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Box<dyn std::fmt::Debug + Send>")]
+pub struct HoldSubmissions;
+
 /// Make a paused producer recheck immediately whether it can continue.
 ///
 /// The supervisor sends this to the running producers when the block size limit changes. While a producer is

@@ -409,6 +409,7 @@ impl DaSubmitter {
             signatures: self.signatures.clone(),
             has_failed: failures > 0,
             patience: self.patience.clone(),
+            permits: self.drain.permits.clone(),
             submit_until: self.submit_until.clone(),
             // A predecessor's fee says nothing about the price that this member's DA node chooses.
             last_fee: if self.submit_until.is_some() { last_fee } else { None },

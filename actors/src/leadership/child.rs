@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext, Context, Recipient};
-use baton_messages::supervisor::{CheckAgain, Drain, FollowerLagged, StopProducing};
+use baton_messages::supervisor::{CheckAgain, Drain, FollowerLagged, HoldSubmissions, StopProducing};
 use tokio::sync::oneshot;
 
 /// A running actor that can be stopped and awaited.
@@ -17,6 +17,7 @@ pub struct Child {
     done: oneshot::Receiver<()>,
     finish: Option<Recipient<StopProducing>>,
     drain: Option<Recipient<Drain>>,
+    hold: Option<Recipient<HoldSubmissions>>,
     check: Option<Recipient<CheckAgain>>,
     lag: Option<Recipient<FollowerLagged>>,
 }
@@ -25,7 +26,7 @@ impl Child {
     /// Wraps a task that ends when it receives `stop` and then signals `done`. For an actor, use [`spawn`].
     #[must_use]
     pub const fn new(name: &'static str, stop: oneshot::Sender<()>, done: oneshot::Receiver<()>) -> Self {
-        Self { name, stop: Some(stop), done, finish: None, drain: None, check: None, lag: None }
+        Self { name, stop: Some(stop), done, finish: None, drain: None, hold: None, check: None, lag: None }
     }
 
     /// Sets the recipient of `StopProducing`. That message lets the child finish its current work before the
@@ -36,12 +37,17 @@ impl Child {
         self
     }
 
-    /// Sets the recipient of `Drain`.
+    /// Sets the recipients of `Drain` and `HoldSubmissions`.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_drain(mut self, drain: Recipient<Drain>) -> Self {
+    pub fn with_drain(mut self, drain: Recipient<Drain>, hold: Recipient<HoldSubmissions>) -> Self {
+        self.hold = Some(hold);
         self.drain = Some(drain);
         self
+    }
+
+    pub(crate) const fn hold(&self) -> Option<&Recipient<HoldSubmissions>> {
+        self.hold.as_ref()
     }
 
     pub(crate) const fn drain(&self) -> Option<&Recipient<Drain>> {

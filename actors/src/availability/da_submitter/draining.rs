@@ -1,17 +1,41 @@
-//! Completes the running submissions before a clean stop. The next leader would wait a whole mempool period for one
-//! that the log announces, but that never left this process.
+//! Ends posting in order. The next leader would wait in vain for a submission that the log announces, but that never
+//! left this process.
+//!
+//! Before a hand-off it is enough to pass the submission to the DA actor, which outlives the grant. Before a clean stop
+//! the submission must be complete.
 
 use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::sync::Arc;
 
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::command::Lane;
-use baton_messages::supervisor::Drain;
-use tokio::sync::oneshot;
+use baton_messages::supervisor::{Drain, HoldSubmissions};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::DaSubmitter;
 
+const LANES: u32 = 2;
+
+/// The permits to announce a submission: one for each lane. A hand-off takes both.
+#[derive(Clone, Debug)]
+pub(super) struct Permits(Arc<Semaphore>);
+
+impl Default for Permits {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(LANES as usize)))
+    }
+}
+
+impl Permits {
+    pub(super) async fn take(&self, count: u32) -> OwnedSemaphorePermit {
+        self.0.clone().acquire_many_owned(count).await.expect("the semaphore is never closed")
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct DrainState {
+    pub(super) permits: Permits,
     has_begun: bool,
     /// The lanes whose current step is a post.
     posting: BTreeSet<Lane>,
@@ -48,5 +72,14 @@ impl Handler<Drain> for DaSubmitter {
         Box::pin(async move {
             let _ = drained.await;
         })
+    }
+}
+
+impl Handler<HoldSubmissions> for DaSubmitter {
+    type Result = ResponseFuture<Box<dyn Debug + Send>>;
+
+    fn handle(&mut self, _: HoldSubmissions, _: &mut Context<Self>) -> Self::Result {
+        let permits = self.drain.permits.clone();
+        Box::pin(async move { Box::new(permits.take(LANES).await) as Box<dyn Debug + Send> })
     }
 }

@@ -16,6 +16,7 @@ use baton_storage::backend::StoreError;
 use bytes::Bytes;
 
 use super::blobs::SignatureCache;
+use super::draining::Permits;
 use super::last_blob::LastBlob;
 use super::sending::Terms;
 use super::{Config, Links};
@@ -186,6 +187,7 @@ pub struct Posting {
     pub(super) patience: Patience,
     /// Set if the DA layer enforces timeout heights.
     pub(super) submit_until: Option<Recipient<SubmitUntil>>,
+    pub(super) permits: Permits,
     pub(super) last_fee: Option<Fee>,
 }
 

@@ -44,6 +44,7 @@ impl Posting {
         // Without the record, this leader waits as long as its successor would.
         let unlogged_blocks =
             if self.logs_deadlines() { 0 } else { self.config.pool_blocks.saturating_sub(TIMEOUT_BLOCKS) };
+        let permit = self.permits.take(1).await;
         if let Some(since) = sent.since {
             self.announce(since, timeout_height).await?;
         }
@@ -51,6 +52,10 @@ impl Posting {
         let gas = fees::gas(&blobs);
         fail::fail_point!("da.before_submit");
         let reply = self.submit(blobs, timeout_height);
+        // After a failure, another refusal is likely. A hand-off then also waits for its withdrawal.
+        if !self.has_failed {
+            drop(permit);
+        }
         let error = match reply.await {
             Ok(Ok(receipt)) => {
                 terms.fee = receipt.fee.map(|utia| Fee { utia, gas });

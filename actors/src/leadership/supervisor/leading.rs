@@ -2,7 +2,7 @@
 
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, MailboxError, ResponseFuture, WrapFuture};
 use baton_messages::cluster::{HandOff, HandOffError, HandedOff, TransferError, TransferLeadership};
-use baton_messages::supervisor::StopProducing;
+use baton_messages::supervisor::{HoldSubmissions, StopProducing};
 use baton_messages::types::{MemberId, Term};
 use tokio::sync::oneshot;
 use tracing::{debug, info};
@@ -23,6 +23,10 @@ pub(super) struct HandOffs {
     /// Reply channel for the operator's hand-off request.
     reply: Option<oneshot::Sender<Result<HandedOff, HandOffError>>>,
     last_block: LastBlock,
+    /// Whether the hand-off waits for the DA submitter to send the submissions that it has announced.
+    awaits_submitter: bool,
+    /// Keeps the DA submitter from announcing others.
+    submitter_hold: Option<Box<dyn std::fmt::Debug + Send>>,
 }
 
 /// Progress of the last block before a hand-off.
@@ -101,11 +105,33 @@ impl Supervisor {
         self.peers.chosen(to);
         self.hand_offs.generation += 1;
         self.hand_offs.current = Some(HandOffMachine::new((to, name), term, cause, times, now, within));
+        // An unfit leader may be unable to commit anything.
+        if cause != HandOffCause::Unfit {
+            self.begin_hold(ctx);
+        }
         self.review_hand_off(ctx);
         Ok(())
     }
 
+    /// Lets the DA submitter end its announcements while blocks continue, for at most an election timeout.
+    fn begin_hold(&mut self, ctx: &mut Context<Self>) {
+        let Some(submitter) = self.producers.running().iter().find_map(|child| child.hold()) else { return };
+        let within = self.config.times.election_max.min(self.config.hand_over_within / 4);
+        let held = submitter.send(HoldSubmissions).timeout(within);
+        self.hand_offs.awaits_submitter = true;
+        ctx.spawn(held.into_actor(self).map(|hold, this, ctx| {
+            this.hand_offs.awaits_submitter = false;
+            if this.hand_offs.is_active() {
+                this.hand_offs.submitter_hold = hold.ok();
+            }
+            this.review_hand_off(ctx);
+        }));
+    }
+
     pub(super) fn review_hand_off(&mut self, ctx: &mut Context<Self>) {
+        if self.hand_offs.awaits_submitter {
+            return;
+        }
         let now = self.now();
         let leads = self.leads();
         let position = self.position();
@@ -208,6 +234,7 @@ impl Supervisor {
 
     fn end_hand_off(&mut self, end: Result<HandedOff, HandOffError>, ctx: &mut Context<Self>) {
         let Some(hand_off) = self.hand_offs.current.take() else { return };
+        drop(self.hand_offs.submitter_hold.take());
         let outcome = match &end {
             Ok(_) => "done",
             Err(HandOffError::Failed(_)) => "failed",

@@ -176,7 +176,7 @@ impl Producers {
                 .with_wait_reports(mempool_wait.clone())
                 .with_da_limit(da_limit.clone());
             let (actor, child) = child::spawn("da submitter", |_| submitter);
-            child.with_drain(actor.recipient())
+            child.with_drain(actor.clone().recipient(), actor.recipient())
         })
     }
 }
