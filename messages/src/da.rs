@@ -219,6 +219,32 @@ pub enum DaReading {
     Untested,
 }
 
+/// Get the result of this member's recent trial of posting. Without one, begin a trial, which pays for a tiny blob.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "DaTrial")]
+pub struct TryPosting;
+
+/// Send [`TryPosting`] to the other voters.
+///
+/// Sent to Raft by the supervisor of a leader whose submissions fail. The reply omits members that do not reply.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "BTreeMap<MemberId, DaTrial>")]
+pub struct CollectDaTrials;
+
+/// A member's ability to post to DA. It is sent between members, so new variants go at the end.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum DaTrial {
+    Running,
+    Included,
+    Failed,
+    /// The member's release makes no trials.
+    Untested,
+}
+
 /// A DA block's height and time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DaHead {
@@ -332,11 +358,17 @@ pub struct DaStateChanged {
 }
 
 /// The DA submitter has begun or ended a wait for a submission that DA's mempool may hold. Sent to the supervisor,
-/// which does not count that time as a refusal. A repeat is harmless.
+/// which does not count a first wait as a refusal. A repeat is harmless.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug, Message)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
-pub struct MempoolWaitChanged(pub bool);
+pub enum MempoolWaitChanged {
+    Ended,
+    /// The wait is the only obstacle, and the first since a submission reached DA.
+    First,
+    /// Other submissions have failed too, so this member's DA node may be at fault.
+    Repeated,
+}
 
 #[cfg(test)]
 mod tests {

@@ -15,7 +15,7 @@ use actix::{
     ResponseFuture, WrapFuture,
 };
 use baton_messages::da::{
-    AwaitDaBlock, Blob, DaError, DaHead, DaReceipt, GetBlobs, GetDaHead, GetDaHeader, HasMempool,
+    AwaitDaBlock, Blob, DaError, DaHead, DaReceipt, DaTrial, GetBlobs, GetDaHead, GetDaHeader, HasMempool,
     SubmitBlobs, SubmitFailure, SubmitUntil,
 };
 use baton_messages::mutation::{Mutation, planted};
@@ -40,6 +40,7 @@ pub mod celestia;
 mod read_watch;
 mod rpc;
 mod socket;
+mod trial;
 
 /// Limits of the DA actor.
 #[derive(Clone, Debug)]
@@ -121,6 +122,8 @@ pub struct Da {
     heads: Arc<Semaphore>,
     block_time_estimator: BlockTimeEstimator,
     read_watch: Option<ReadWatch>,
+    /// The last trial of posting, and the time of its last change.
+    trial: Option<(DaTrial, Instant)>,
     /// Whether the warning about a wrong configured block time has been logged.
     warned_block_time: bool,
 }
@@ -146,6 +149,7 @@ impl Da {
             heads,
             block_time_estimator: BlockTimeEstimator::default(),
             read_watch: None,
+            trial: None,
             warned_block_time: false,
         }
     }

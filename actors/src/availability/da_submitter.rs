@@ -197,7 +197,7 @@ pub struct DaSubmitter {
     fee_metrics: fees::Metrics,
     wait_changed: Option<Recipient<MempoolWaitChanged>>,
     /// The value that was last sent to `wait_changed`.
-    awaits_mempool: bool,
+    published_wait: MempoolWaitChanged,
     da_limit: Option<Recipient<GetDaLimit>>,
     /// The limit while DA does not keep up. Data then waits for no batch, which would leave DA's rate unused.
     limit: Option<DaLimit>,
@@ -236,7 +236,7 @@ impl DaSubmitter {
             submit_until: None,
             fee_metrics: fees::Metrics::default(),
             wait_changed: None,
-            awaits_mempool: false,
+            published_wait: MempoolWaitChanged::Ended,
             da_limit: None,
             limit: None,
         }

@@ -59,7 +59,12 @@ fn halts_congestion_and_refusals_cost_no_second_fee() {
                     cluster.restart(leader);
                 }
                 finalize(&mut cluster);
-                assert_eq!(ledger.blobs(), ledger.headers().len() + ledger.data().len(), "round {round}");
+                let trials = ledger.places_of(baton_messages::da::Namespace::of("baton-marker")).len();
+                assert_eq!(
+                    ledger.blobs() - trials,
+                    ledger.headers().len() + ledger.data().len(),
+                    "round {round}"
+                );
             }
         });
     });

@@ -127,7 +127,7 @@ fn a_leader_whose_da_comes_and_goes_keeps_leadership() {
 }
 
 #[test]
-fn each_member_gets_one_turn_while_accounts_are_empty() {
+fn the_lead_moves_only_to_a_member_with_funds() {
     for poor in 1..=3 {
         cluster_run(1, move |seed| {
             let mut cluster = running_cluster(seed);
@@ -140,7 +140,7 @@ fn each_member_gets_one_turn_while_accounts_are_empty() {
                 leaders.extend(cluster.leader());
             }
             leaders.dedup();
-            assert!((2..=3.min(poor + 1)).contains(&leaders.len()), "{poor} without funds: {leaders:?}");
+            assert_eq!(leaders.len(), if poor < 3 { 2 } else { 1 }, "{poor} without funds: {leaders:?}");
             assert_eq!(included(&cluster) > goal, poor < 3);
         });
     }

@@ -15,15 +15,19 @@ impl DaSubmitter {
     }
 
     pub(super) fn publish_wait(&mut self) {
-        // A second loss in a row may be the fault of this member's DA node.
-        let waits = |lane: &LaneState| lane.awaits_mempool && lane.unknown_outcomes <= 1;
-        let awaits_mempool = self.lanes.values().any(waits)
-            && self.lanes.values().all(|lane| waits(lane) || lane.failures == 0);
-        if self.awaits_mempool != awaits_mempool
+        let is_first = |lane: &LaneState| lane.awaits_mempool && lane.unknown_outcomes <= 1;
+        let wait = if !self.lanes.values().any(|lane| lane.awaits_mempool) {
+            MempoolWaitChanged::Ended
+        } else if self.lanes.values().all(|lane| is_first(lane) || lane.failures == 0) {
+            MempoolWaitChanged::First
+        } else {
+            MempoolWaitChanged::Repeated
+        };
+        if self.published_wait != wait
             && let Some(link) = &self.wait_changed
         {
-            self.awaits_mempool = awaits_mempool;
-            link.do_send(MempoolWaitChanged(awaits_mempool));
+            self.published_wait = wait;
+            link.do_send(wait);
         }
     }
 }

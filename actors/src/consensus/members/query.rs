@@ -38,6 +38,8 @@ pub(crate) enum Query {
     Holdings,
     /// Requests the headers that the receiver has kept for their key rotations.
     Rotations,
+    /// Requests the receiver's `DaTrial`.
+    DaTrial,
 }
 
 /// Anything that a member can send.
@@ -107,6 +109,7 @@ mod tests {
             (Query::DaReading, "011a07"),
             (Query::Holdings, "011a08"),
             (Query::Rotations, "011a09"),
+            (Query::DaTrial, "011a0a"),
         ] {
             let inquiry = Inquiry::Query(query);
             assert_eq!(hex::encode(inquiry.encode()), golden);

@@ -8,7 +8,7 @@ use baton_messages::cluster::{
     ChangeError, Condition, FetchError, FetchedBlock, ForwardError, MemberSettings,
 };
 use baton_messages::codec;
-use baton_messages::da::DaReading;
+use baton_messages::da::{DaReading, DaTrial};
 use baton_messages::hint::BuildHint;
 use baton_messages::history::{HistoryItem, HistoryView, ReadHistory};
 use baton_messages::pace::StepTimes;
@@ -112,6 +112,8 @@ questions! {
         Bulk(Query::DaNetwork), Answer::App(reply) => codec::decode(&reply).unwrap_or(None);
     da_reading() -> Option<DaReading> =
         Bulk(Query::DaReading), Answer::App(reply) => codec::decode(&reply).unwrap_or(None);
+    da_trial() -> Option<DaTrial> =
+        Bulk(Query::DaTrial), Answer::App(reply) => codec::decode(&reply).unwrap_or(None);
     da_report(report: DaReport) -> () = Bulk(Request::Report(report)), Answer::Taken => ();
     peer_address(address: String) -> () = Bulk(Request::Peer { address }), Answer::Taken => ();
 

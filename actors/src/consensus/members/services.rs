@@ -9,6 +9,7 @@ pub(crate) mod compare_settings;
 pub(crate) mod da_heads;
 pub(crate) mod da_networks;
 pub(crate) mod da_reads;
+pub(crate) mod da_trials;
 pub(crate) mod forwarding;
 pub(crate) mod fresh_evidence;
 pub(crate) mod hints;
@@ -28,7 +29,7 @@ use std::sync::{Arc, OnceLock};
 use actix::Recipient;
 use baton_messages::app_calls::AppHandler;
 use baton_messages::cluster::{ConditionReceived, ForwardedTxs, MemberSettings};
-use baton_messages::da::GetDaHead;
+use baton_messages::da::{GetDaHead, TryPosting};
 use baton_messages::hint::HintShared;
 use baton_messages::pace::{GetStepTimes, StepTimed};
 use baton_messages::relay::AdmitPosts;
@@ -67,6 +68,7 @@ pub(crate) struct Registered {
     pub(crate) history: OnceLock<ServedHistory>,
     pub(crate) keys: OnceLock<Recipient<GetSignerView>>,
     pub(crate) da_reads: OnceLock<da_reads::Probe>,
+    pub(crate) da_trials: OnceLock<Recipient<TryPosting>>,
     pub(crate) clock: OnceLock<World>,
     pub(crate) tips: OnceLock<Recipient<MemberTip>>,
     pub(crate) evidence: OnceLock<Recipient<GetDaEvidence>>,

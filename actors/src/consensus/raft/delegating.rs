@@ -8,7 +8,7 @@ use baton_messages::cluster::{
     Resume, SurveyKeys,
 };
 use baton_messages::control::{CallControl, PauseInTerm, ServeControl, WriteKey};
-use baton_messages::da::{CollectDaReadings, GetBlobs, Namespace};
+use baton_messages::da::{CollectDaReadings, CollectDaTrials, GetBlobs, Namespace, TryPosting};
 use baton_messages::da_network::DaNetworkSeen;
 use baton_messages::floor::ReviewFloor;
 use baton_messages::forced::NextForced;
@@ -31,8 +31,8 @@ use super::requests::{control, da_network, floor, pausing, relaying, reposting};
 use super::{Raft, change};
 use crate::consensus::members::history::ServedHistory;
 use crate::consensus::members::services::{
-    app_calls, blocks, clocks, compare_settings, da_heads, da_reads, forwarding, fresh_evidence, hints,
-    history, keys, peer_addresses, reporting, snapshots, step_times, timing, tips,
+    app_calls, blocks, clocks, compare_settings, da_heads, da_reads, da_trials, forwarding, fresh_evidence,
+    hints, history, keys, peer_addresses, reporting, snapshots, step_times, timing, tips,
 };
 use crate::world::World;
 
@@ -82,6 +82,7 @@ delegate! { async:
     CollectDaHeads => |services, _| da_heads::collect(&services);
     CollectFreshEvidence => |shared, message| fresh_evidence::collect(&shared, message);
     CollectDaReadings => |services, _| da_reads::collect(&services);
+    CollectDaTrials => |services, _| da_trials::collect(&services);
     CompareHistory => |services, _| history::compare(&services);
     CompareSettings => |services, _| compare_settings::collect(&services);
     FetchBlocks => |services, message| blocks::fetch(&services, message);
@@ -126,6 +127,16 @@ impl Raft {
         inbox: Option<Recipient<NextForced>>,
     ) -> Self {
         self.services.registered.da_reads.get_or_init(|| da_reads::Probe { get, namespace, inbox });
+        self
+    }
+
+    /// Enables the test of whether this node can post to DA.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_da_trials(self, da: Option<Recipient<TryPosting>>) -> Self {
+        if let Some(da) = da {
+            self.services.registered.da_trials.get_or_init(|| da);
+        }
         self
     }
 

@@ -20,8 +20,8 @@ use super::{roster, settings_record};
 use crate::consensus::members::admit::{self, Denial, MemberStatus};
 use crate::consensus::members::query::{Inquiry, Query};
 use crate::consensus::members::services::{
-    Services, app_calls, blocks, clocks, da_heads, da_networks, da_reads, forwarding, fresh_evidence, hints,
-    history, holdings, keys, reporting, snapshots, step_times, timing, tips,
+    Services, app_calls, blocks, clocks, da_heads, da_networks, da_reads, da_trials, forwarding,
+    fresh_evidence, hints, history, holdings, keys, reporting, snapshots, step_times, timing, tips,
 };
 use crate::consensus::members::shared::{ClusterState, View, record};
 use crate::consensus::members::transport::{Caller, Serve};
@@ -129,6 +129,7 @@ async fn answer_query(services: &Services, caller: &Caller, query: Query) -> Res
         Query::DaReading => wire::encode(&da_reads::answer(services).await),
         Query::Holdings => wire::encode(&holdings::own(services)),
         Query::Rotations => wire::encode(&services.cluster.reader().rotations().map_err(unreadable)?),
+        Query::DaTrial => wire::encode(&da_trials::answer(services).await),
         Query::StepTimes => wire::encode(&step_times::answer(services).await?),
         Query::Status(_) => return Err(malformed("a status report is decoded as a request")),
         Query::FreshEvidence(check) => wire::encode(&fresh_evidence::answer(services, check).await?),

@@ -10,21 +10,23 @@
 //!
 //! - `DaNode`: another member's DA node responds while this one's does not, is well ahead, or serves what this member
 //!   cannot read. The polls continue after a hand-off, until that ends.
-//! - `Refused`: DA makes blocks, but takes none from this member. The cause may be its account or token, and only
-//!   a submission tests another member's. It becomes `Unproven` once a successor has posted, or has no DA node.
+//! - `Refused`: DA makes blocks, but takes none from this member. The cause may be its account or token, so the
+//!   lead moves to a member whose trial blob DA includes. It becomes `Unproven` once a successor has posted, or has no DA node.
 //!
 //! An outage that affects all members gives no reason, so the leader stays (hazards L3, S5).
+
+mod trials;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, WrapFuture};
 use baton_messages::cluster::CollectDaHeads;
-use baton_messages::da::{CollectDaReadings, DaReading, MempoolWaitChanged};
+use baton_messages::da::{CollectDaReadings, CollectDaTrials, DaReading, DaTrial, MempoolWaitChanged};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::Kind;
 use baton_messages::types::{DaHeight, Height, MemberId};
-use futures::future::{OptionFuture, join};
+use futures::future::{OptionFuture, join3};
 use tracing::debug;
 
 use super::Supervisor;
@@ -55,6 +57,7 @@ struct Stall {
     head: Option<DaHeight>,
     /// The last time at which DA was unreachable in this stall.
     away_at: Option<Moment>,
+    trials: trials::Trials,
 }
 
 /// The state behind this node's DA reasons.
@@ -75,6 +78,7 @@ pub(super) struct DaHealth {
     watch: DaWatch,
     posting: Posting,
     collect_readings: Option<Recipient<CollectDaReadings>>,
+    collect_trials: Option<Recipient<CollectDaTrials>>,
     /// The DA submitter's current error.
     submit_error: Option<String>,
     /// Whether the DA submitter only waits for the outcome of a submission.
@@ -87,6 +91,7 @@ impl DaHealth {
             watch: DaWatch::new(limit, poll_interval),
             posting: Posting::default(),
             collect_readings: None,
+            collect_trials: None,
             submit_error: None,
             awaits_mempool: false,
         }
@@ -199,6 +204,14 @@ impl Supervisor {
         self
     }
 
+    /// Makes a leader that DA refuses hand over only to a member that can post.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_da_trials(mut self, collect: Recipient<CollectDaTrials>) -> Self {
+        self.da.collect_trials = Some(collect);
+        self
+    }
+
     /// Returns whether DA submission is failing or the executor is paused waiting for DA.
     fn waits_for_da(&self) -> bool {
         self.da.submit_error.is_some() || self.is_held_up()
@@ -272,9 +285,15 @@ impl Supervisor {
             .collect_readings
             .as_ref()
             .map(|raft| raft.send(CollectDaReadings::default()).timeout(within));
-        let poll = join(heads, OptionFuture::from(readings)).into_actor(self);
-        ctx.spawn(poll.map(|(heads, readings), this, ctx| {
-            this.end_da_poll(heads, &readings.and_then(Result::ok).unwrap_or_default(), ctx);
+        // A trial costs a fee.
+        let trials = match &self.da.collect_trials {
+            Some(raft) if may && self.has(Kind::Refused) => Some(raft.send(CollectDaTrials).timeout(within)),
+            Some(_) | None => None,
+        };
+        let poll = join3(heads, OptionFuture::from(readings), OptionFuture::from(trials)).into_actor(self);
+        ctx.spawn(poll.map(|(heads, readings, trials), this, ctx| {
+            let trials = trials.and_then(Result::ok).unwrap_or_default();
+            this.end_da_poll(heads, &readings.and_then(Result::ok).unwrap_or_default(), &trials, ctx);
         }));
     }
 
@@ -282,6 +301,7 @@ impl Supervisor {
         &mut self,
         heads: Result<BTreeMap<MemberId, DaHeight>, MailboxError>,
         readings: &BTreeMap<MemberId, DaReading>,
+        trials: &BTreeMap<MemberId, DaTrial>,
         ctx: &mut Context<Self>,
     ) {
         self.da.watch.answered();
@@ -303,6 +323,11 @@ impl Supervisor {
             if readers.is_empty() { 0 } else { self.da.posting.worse_readings.saturating_add(1) };
         let reads_worse = self.da.posting.worse_readings >= WORSE_READINGS;
         heads.retain(|_, head| !lags || is_ahead(head));
+        if !lags && self.da.collect_trials.is_some() && (is_refused || self.has(Kind::Refused)) {
+            let limit = self.config.da_limit;
+            let known = &mut self.da.posting.stall.trials;
+            heads.retain(|member, _| known.is_better(*member, trials.get(member).copied(), now, limit));
+        }
         self.da.posting.better = Some(if reads_worse { readers } else { heads.into_keys().collect() });
         if is_refused && !lags {
             self.da.posting.refused_at = now;
@@ -349,8 +374,9 @@ impl Supervisor {
 impl Handler<MempoolWaitChanged> for Supervisor {
     type Result = ();
 
-    fn handle(&mut self, MempoolWaitChanged(waits): MempoolWaitChanged, _: &mut Context<Self>) {
-        self.da.awaits_mempool = waits && !self.producers.running().is_empty();
+    fn handle(&mut self, wait: MempoolWaitChanged, _: &mut Context<Self>) {
+        self.da.posting.stall.trials.are_retries_slow |= wait == MempoolWaitChanged::Repeated;
+        self.da.awaits_mempool = wait == MempoolWaitChanged::First && !self.producers.running().is_empty();
     }
 }
 

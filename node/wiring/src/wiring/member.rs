@@ -30,7 +30,7 @@ use baton_actors::signing::signer::Signer;
 use baton_messages::app_calls::AppCalls;
 use baton_messages::archive::GetArchiveView;
 use baton_messages::control::ControlPorts;
-use baton_messages::da::{HasMempool, SubmitUntil};
+use baton_messages::da::{HasMempool, SubmitUntil, TryPosting};
 use baton_messages::key_proof::ProveKey;
 use baton_messages::relay::Acknowledge;
 use baton_messages::signer::GetSignerView;
@@ -69,6 +69,7 @@ struct Actors {
     mempool: Option<Recipient<HasMempool>>,
     /// Set if the DA layer enforces timeout heights.
     submit_until: Option<Recipient<SubmitUntil>>,
+    try_posting: Option<Recipient<TryPosting>>,
     meter: Option<Addr<DaMeter>>,
     timekeeper: Addr<Timekeeper>,
     p2p: Option<Addr<P2p>>,
@@ -137,6 +138,7 @@ impl Wiring {
         let supervisor = supervisor
             .with_schedule(executor.block_time, executor.lazy.then_some(executor.lazy_interval))
             .with_replay_window(self.settings.sequencer.replay_window, builder.store.queue())
+            .with_da_trials(port(&actors.raft))
             .with_da_readings(port(&actors.raft));
         let verifies_tip = verifier.is_some() && reads_da;
         let supervisor =
@@ -276,6 +278,7 @@ impl Wiring {
             da,
             mempool: da_actor.as_ref().map(port),
             submit_until: if enforces_timeout { da_actor.as_ref().map(port) } else { None },
+            try_posting: da_actor.as_ref().map(port),
             meter: None,
             timekeeper,
             p2p,
@@ -741,6 +744,7 @@ impl Wiring {
                 self.settings.da_submitter.header_namespace,
                 actors.inbox.map(|inbox| inbox.next),
             )
+            .with_da_trials(actors.try_posting)
             .serving_clock(self.parts.world)
             .with_third_vote(self.third_vote)
     }
