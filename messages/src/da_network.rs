@@ -2,7 +2,7 @@
 
 use actix::Message;
 
-use crate::types::Hash;
+use crate::types::{DaHeight, Hash};
 
 /// The idempotency key whose value is the network's id. To the log it is a key like any other, so every release
 /// applies it, and the leader writes it again when newer keys displace it.
@@ -10,6 +10,15 @@ pub const DA_NETWORK_KEY: Hash = Hash(*b"baton: the DA network of a chain");
 
 /// Maximum length of a network's id, in bytes.
 pub const MAX_NETWORK_ID_BYTES: usize = 128;
+
+/// Number of DA blocks beyond which a lower height is taken for another network's, and not for a delay.
+const MAX_DELAY_BLOCKS: u64 = 1_000;
+
+/// Returns whether `height` is known, and too far below `expected` to be of the same network.
+#[must_use]
+pub const fn is_far_below(height: DaHeight, expected: DaHeight) -> bool {
+    height.0 > 0 && height.0.saturating_add(MAX_DELAY_BLOCKS) < expected.0
+}
 
 /// The relation between a DA node's network and the chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -60,6 +60,13 @@ impl Epochs {
         Self { start: genesis.da_start_height, size: genesis.da_epoch_forced_inclusion }
     }
 
+    /// Returns the same epochs, continued down to the first DA heights. They apply after a change of the DA network.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn extended_down(self) -> Self {
+        Self { start: DaHeight(self.start.0 % self.size.max(1)), ..self }
+    }
+
     /// Returns the first epoch.
     #[must_use]
     pub const fn first(&self) -> Epoch {

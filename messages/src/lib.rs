@@ -26,6 +26,8 @@ pub mod executor;
 pub mod floor;
 pub mod follow;
 pub mod forced;
+#[doc(hidden)]
+pub mod forced_network;
 pub mod genesis;
 pub mod hint;
 pub mod history;

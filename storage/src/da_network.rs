@@ -4,8 +4,10 @@ use std::path::Path;
 use std::sync::PoisonError;
 
 use baton_messages::codec::encode;
-use baton_messages::command::Lane;
-use baton_messages::da_network::DA_NETWORK_KEY;
+use baton_messages::command::{ForcedPosition, Lane};
+use baton_messages::da_network::{DA_NETWORK_KEY, is_far_below};
+use baton_messages::epoch::Epochs;
+use baton_messages::forced_network::ForcedNetwork;
 use baton_messages::types::{DaHeight, Height};
 
 use crate::backend::{Batch, Family, StoreError};
@@ -51,7 +53,9 @@ impl Reader {
     /// Returns an error if the device fails or the record is damaged.
     #[doc(hidden)]
     pub fn first_da_height(&self) -> Result<DaHeight, StoreError> {
-        Ok(if self.moved_after()?.is_some() { DaHeight(0) } else { self.genesis().da_start_height })
+        let start = self.genesis().da_start_height;
+        let has_moved = self.moved_after()?.is_some() || is_far_below(self.last_da_height()?, start);
+        Ok(if has_moved { DaHeight(0) } else { start })
     }
 
     /// Returns the DA height that the chain is known to have reached on its present network, or zero.
@@ -62,11 +66,53 @@ impl Reader {
     #[doc(hidden)]
     pub fn last_da_height(&self) -> Result<DaHeight, StoreError> {
         let progress = self.da_progress();
-        if self.moved_after()?.is_none() {
-            return Ok(progress.da_height);
+        // Lost blocks are posted again from the lowest one.
+        let lost = self.da_notes(Lane::Header).lost.into_iter().find(|(_, to)| *to >= progress.headers);
+        let last_posted = lost.map_or(progress.headers, |(from, _)| from.previous());
+        let place = self.present_header_place(last_posted)?.unwrap_or_default();
+        if self.moved_after()?.is_some() {
+            return Ok(place);
         }
-        // The recorded maximum covers all networks.
-        Ok(self.present_header_place(progress.headers)?.unwrap_or_default())
+        // The recorded maximum covers all networks, and a member that has joined after a move has no record of it.
+        Ok(if lost.is_none() && is_far_below(place, progress.da_height) { place } else { progress.da_height })
+    }
+
+    /// Returns the DA height of the first header that this node knows on the network to which the chain has moved.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails or a record is damaged.
+    #[doc(hidden)]
+    pub fn da_arrival(&self) -> Result<Option<DaHeight>, StoreError> {
+        let Some(last) = self.moved_after()? else { return Ok(None) };
+        self.present_header_place(last.next().max(self.initial_height()))
+    }
+
+    /// Returns the network from which forced transactions are read after the position `logged`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails or a record is damaged.
+    #[doc(hidden)]
+    pub fn forced_network(&self, logged: ForcedPosition) -> Result<ForcedNetwork, StoreError> {
+        let network = ForcedNetwork::of(logged, Epochs::of(self.genesis()));
+        if self.moved_after()?.is_none() && network.is_first() {
+            return Ok(network);
+        }
+        Ok(self.da_network()?.map_or(network, |id| network.moved_to(&id)))
+    }
+
+    /// Returns the later DA height of a block's header and data. It is zero if they are on a former network.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails or a record is damaged.
+    #[doc(hidden)]
+    pub fn present_place(&self, height: Height) -> Result<Option<DaHeight>, StoreError> {
+        if self.moved_after()?.is_some_and(|last| height <= last) {
+            return Ok(Some(DaHeight(0)));
+        }
+        Ok(self.da_heights(height)?.map(|(header, data)| header.max(data)))
     }
 
     /// Returns the DA height at which the present network has a block's header, if that is known.
@@ -84,9 +130,21 @@ impl Reader {
         Ok(self.da_height(Lane::Header, height)?.filter(|place| place.0 > 0))
     }
 
-    fn moved_after(&self) -> Result<Option<Height>, StoreError> {
-        let bytes = self.inner.report_err(self.inner.backend.get(Family::Meta, meta::DA_MOVED))?;
-        self.inner.report_err(bytes.map(|bytes| decode("DA move", &bytes)).transpose())
+    /// Returns the last block whose recorded DA heights are a former network's, or `None` if the chain has not moved.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails or the record is damaged.
+    #[doc(hidden)]
+    pub fn moved_after(&self) -> Result<Option<Height>, StoreError> {
+        if let Some(bytes) = self.inner.report_err(self.inner.backend.get(Family::Meta, meta::DA_MOVED))? {
+            return self.inner.report_err(decode("DA move", &bytes)).map(Some);
+        }
+        // A full node that was created after the move has found the chain below the genesis' DA height.
+        let start = self.genesis().da_start_height;
+        let is_found_below = is_far_below(self.da_progress().da_height, start)
+            && self.follow().is_some_and(|record| record.cursor < start);
+        Ok(is_found_below.then_some(Height(0)))
     }
 
     fn network_at(&self, key: &[u8]) -> Result<Option<String>, StoreError> {
@@ -122,7 +180,12 @@ impl Store {
                     batch.put(Family::Meta, meta::DA_MOVED, encode(&Height(0)));
                 }
             }
-            None => {}
+            None => {
+                // The evidence of a move disappears when the network reaches the genesis' DA height.
+                if let Some(last) = reader.moved_after()? {
+                    batch.put(Family::Meta, meta::DA_MOVED, encode(&last));
+                }
+            }
         }
         if reader.da_destination()?.as_deref() == Some(id) {
             batch.delete(Family::Meta, meta::DA_DESTINATION);

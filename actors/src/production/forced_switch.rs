@@ -36,10 +36,13 @@ pub(crate) fn position_while_off(reader: &Reader) -> ForcedPosition {
     let cluster_forces = reader
         .settings()
         .is_some_and(|record| record.settings.values.get(SETTING).is_some_and(|name| !name.is_empty()));
-    let epochs = Epochs::of(reader.genesis());
-    if cluster_forces
-        || epochs.at(position.da_height).end >= look_back(epochs, reader.da_progress().da_height)
-    {
+    let (Ok(network), Ok(present)) = (reader.forced_network(position), reader.last_da_height()) else {
+        return position;
+    };
+    let epochs = network.epochs;
+    let is_recent =
+        |position: ForcedPosition| epochs.at(position.da_height).end >= look_back(epochs, present);
+    if cluster_forces || network.read(position).is_some_and(is_recent) {
         return position;
     }
     ForcedPosition { tx_index: ABANDONED, ..position }

@@ -10,6 +10,7 @@
 //! leaves time for the block with those transactions to reach DA. While a due epoch is unread, this node puts
 //! only forced transactions into blocks.
 
+mod moving;
 mod owed;
 mod pruned;
 pub mod stream;
@@ -25,6 +26,7 @@ use baton_messages::command::ForcedPosition;
 use baton_messages::da::{Blob, DaError, DaHead, GetBlobs, GetDaHead, Namespace};
 use baton_messages::epoch::Epochs;
 use baton_messages::forced::{AwaitForced, Forced, NextForced};
+use baton_messages::forced_network::ForcedNetwork;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{DaHeight, Timestamp};
 use baton_storage::Reader;
@@ -114,7 +116,9 @@ pub struct Inbox {
     metrics: Metrics,
     world: World,
     reader: Reader,
-    epochs: Epochs,
+    network: ForcedNetwork,
+    /// The first position on that network, for as long as the log's is on a former one.
+    arrival: Option<ForcedPosition>,
     stream: Stream,
     /// The position after the last batch given to the executor.
     shown: ForcedPosition,
@@ -142,14 +146,17 @@ impl Inbox {
     /// Creates an inbox. Once started, it reads from the position in the log.
     #[must_use]
     pub fn new(config: Config, links: Links, metrics: Metrics, world: World, reader: Reader) -> Self {
-        let epochs = Epochs::of(reader.genesis());
-        let stream = Stream::new(epochs, reader.forced(), config.max_tx_bytes);
+        let logged = reader.forced();
+        let network = ForcedNetwork::of(logged, Epochs::of(reader.genesis()));
+        let stream =
+            Stream::new(network.epochs, network.read(logged).unwrap_or_default(), config.max_tx_bytes);
         Self {
             config,
             links,
             metrics,
             world,
-            epochs,
+            network,
+            arrival: None,
             stream,
             shown: ForcedPosition::default(),
             skipped: None,
@@ -168,12 +175,18 @@ impl Inbox {
 
     /// Returns the forced inclusion position from the log, which is the only source of truth.
     fn position(&self) -> ForcedPosition {
-        let logged = if planted(Mutation::LocalForcedPosition) { self.shown } else { self.reader.forced() };
+        let logged = if planted(Mutation::LocalForcedPosition) {
+            self.shown
+        } else {
+            self.logged().unwrap_or_default()
+        };
         self.skipped.filter(|(pruned, _)| *pruned == logged).map_or(logged, |(_, next)| next)
     }
 
     /// Drops buffered transactions that the log records as consumed.
     fn follow_log(&mut self) {
+        // The store reports its own failures.
+        let _ = self.follow_network();
         let position = self.position();
         if !self.stream.taken(position) {
             info!(from = self.stream.next().0, "reading forced transactions from another DA height");
@@ -207,6 +220,11 @@ impl Inbox {
     }
 
     fn end_round(&mut self, error: Option<DaError>, mut scan: Scan, ctx: &mut Context<Self>) {
+        if self.follow_network().is_err() {
+            // Every request checks its network against the store, so a closed store looks like a failure of DA.
+            ctx.run_later(self.config.da_block_time, |this, ctx| this.begin_round(scan, ctx));
+            return;
+        }
         self.metrics.failures.inc_by(u64::from(error.is_some()));
         let next = self.stream.next().0;
         match (std::mem::replace(&mut self.da_error, error.map(|error| error.to_string())), &self.da_error) {
@@ -245,6 +263,9 @@ impl Inbox {
     }
 
     fn follow_head(&mut self, DaHead { height, time }: DaHead) {
+        if self.follow_network().and_then(|()| self.arrive(height)).is_err() {
+            return;
+        }
         if self.head.is_none() {
             self.skip_unforced(height);
         }
@@ -280,19 +301,19 @@ impl Inbox {
         // Ignore the DA height in the log while the reported head is recent. The height in the log may be too
         // high, because the DA layer may have been reset since.
         let is_fresh = passed <= MAX_HEAD_AGE_BLOCKS;
-        DaHeight(if is_fresh { estimated } else { estimated.max(self.reader.da_progress().da_height.0) })
+        DaHeight(if is_fresh { estimated } else { estimated.max(self.last_posted().0) })
     }
 
     fn buffer_blobs(&mut self, height: DaHeight, blobs: Vec<Blob>) {
         // The stream may have been reset to another position during the read.
-        if height != self.stream.next() {
+        if height != self.stream.next() || self.head.is_none() {
             return;
         }
         let count = blobs.len();
         let skipped = self.stream.push(blobs.into_iter().map(|blob| blob.data));
         if count > 0 {
             info!(da_height = height.0, blobs = count, "read forced transactions");
-            self.owed.add(self.epochs.at(height).end);
+            self.owed.add(self.network.epochs.at(height).end);
         }
         if skipped > 0 {
             let limit = self.config.max_tx_bytes;
@@ -313,8 +334,13 @@ impl Inbox {
         };
         let estimated = self.estimated(head).0;
         let epoch = self.stream.waits_for(head.height);
-        let due =
-            self.epochs.at(epoch.end.max(self.switched_at)).end.0.saturating_add(self.epochs.size() / 2);
+        let due = self
+            .network
+            .epochs
+            .at(epoch.end.max(self.switched_at))
+            .end
+            .0
+            .saturating_add(self.network.epochs.size() / 2);
         (estimated > due).then(|| {
             format!(
                 "DA heights {} to {} may contain forced transactions, and this node has not read them; the DA layer \
@@ -326,7 +352,7 @@ impl Inbox {
 
     fn update_metrics(&mut self) {
         let whole = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-        self.metrics.position.set(whole(self.epochs.position(self.position()).da_height.0));
+        self.metrics.position.set(whole(self.network.epochs.position(self.position()).da_height.0));
         self.metrics.next.set(whole(self.stream.next().0));
         self.metrics.head.set(whole(self.head.map_or(0, |head| head.height.0)));
         self.metrics.waiting.set(whole(self.stream.len() as u64));
@@ -335,7 +361,7 @@ impl Inbox {
         let included = self.reader.da_progress().included;
         let oldest = self.owed.oldest(position, self.reader.tip().height, included).zip(self.head);
         let late = oldest.map_or(0, |(end, head)| head.height.0.saturating_sub(end.0));
-        self.metrics.grace_used.set(whole(late.saturating_mul(100) / self.epochs.size().max(1)));
+        self.metrics.grace_used.set(whole(late.saturating_mul(100) / self.network.epochs.size().max(1)));
         self.metrics.behind.set(i64::from(self.behind().is_some()));
     }
 }
@@ -357,7 +383,8 @@ impl Handler<NextForced> for Inbox {
         self.follow_log();
         let head = self.head.map_or(DaHeight(0), |head| head.height);
         let mut forced = Forced { behind: self.behind(), ..self.stream.show(head, message.max_bytes) };
-        if self.is_switching() {
+        self.stamp(&mut forced);
+        if self.is_switching() || self.logged().is_none() {
             forced.from = self.reader.forced();
             forced.end = forced.from;
         }

@@ -5,7 +5,8 @@ use baton_actors::availability::da::celestia::{self, Celestia};
 use baton_actors::availability::da_network;
 use baton_core::this_thread;
 use baton_messages::da::{DaError, Namespace};
-use baton_messages::da_network::{DaNetworkSeen, Standing};
+use baton_messages::da_network::{DaNetworkSeen, Standing, is_far_below};
+use baton_messages::types::DaHeight;
 use baton_storage::{Namespaces, Reader, Store};
 use clap::Subcommand;
 use futures::executor::block_on;
@@ -80,14 +81,24 @@ pub fn move_chain(yes: bool, args: &NodeArgs) -> Result<(), ExitError> {
 
 fn move_store(yes: bool, place: &StoppedNode, store: &Store) -> Result<(), ExitError> {
     let (before, to) = (store.namespaces()?, configured(&place.settings));
-    let seen = look(place, &store.reader(), &before.as_ref().unwrap_or(&to).header).unwrap_or_else(|error| {
-        note(&format!(
-            "warning: the chain stays on its DA network, because that of da.address is unknown: {error}"
-        ));
-        None
+    let (head, seen) =
+        look(place, &store.reader(), &before.as_ref().unwrap_or(&to).header).unwrap_or_else(|error| {
+            note(&format!(
+                "warning: the chain stays on its DA network, because that of da.address is unknown: {error}"
+            ));
+            (DaHeight(0), None)
+        });
+    // A full node that was created after the move has the former network's height in its genesis.
+    let reader = store.reader();
+    let finds_nothing = before.as_ref() == Some(&to)
+        && reader.follow().is_some_and(|record| !record.headers_only)
+        && reader.da_progress().included < reader.initial_height()
+        && reader.first_da_height()?.0 > 1;
+    // An earlier release has recorded the new network on a full node, but kept the former one's heights.
+    let is_stranded = reader.follow().is_some() && is_far_below(head, reader.last_da_height()?);
+    let network = seen.as_ref().filter(|seen| {
+        finds_nothing || is_stranded || matches!(seen.standing, Standing::Foreign | Standing::Destination)
     });
-    let network =
-        seen.as_ref().filter(|seen| matches!(seen.standing, Standing::Foreign | Standing::Destination));
     if before.as_ref() == Some(&to) && network.is_none() {
         return print("the chain is already in these namespaces\n");
     }
@@ -115,31 +126,19 @@ fn move_store(yes: bool, place: &StoppedNode, store: &Store) -> Result<(), ExitE
     print(&format!("the chain continues in {target}\n"))
 }
 
-/// Judges the network of `da.address`, and warns if its heights are too low for the chain.
-fn look(place: &StoppedNode, reader: &Reader, headers: &str) -> Result<Option<DaNetworkSeen>, ExitError> {
+/// Returns the head of `da.address`, and judges its network.
+fn look(
+    place: &StoppedNode,
+    reader: &Reader,
+    headers: &str,
+) -> Result<(DaHeight, Option<DaNetworkSeen>), ExitError> {
     let max_answer = celestia::Config::at("").max_answer;
     let config = celestia::Config { max_answer, ..super::force::config(&place.settings)? };
     let da = Celestia::new(config).map_err(ExitError::config)?;
-    let looked: Result<_, DaError> = this_thread()?.block_on(async {
+    let seen: Result<_, DaError> = this_thread()?.block_on(async {
         Ok((da.head().await?.height, da_network::judge(&da, reader, Namespace::of(headers)).await?))
     });
-    let (head, mut seen) = looked.map_err(ExitError::retry_later)?;
-    // A full node that never used the former network still has that network's height in its genesis.
-    if reader.follow().is_some()
-        && head.0.saturating_add(1) < reader.first_da_height()?.0
-        && let Some(seen) = &mut seen
-    {
-        seen.standing = Standing::Foreign;
-    }
-    for (readers, from) in [
-        ("until this command has run on them, full nodes read", reader.genesis().da_start_height),
-        ("forced inclusion continues", reader.forced().da_height),
-    ] {
-        if head.0.saturating_add(1) < from.0 {
-            note(&format!("warning: {readers} from DA height {from}, but this DA node is at {head}"));
-        }
-    }
-    Ok(seen)
+    seen.map_err(ExitError::retry_later)
 }
 
 fn describe_namespaces(namespaces: &Namespaces) -> String {

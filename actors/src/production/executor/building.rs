@@ -12,6 +12,7 @@ use baton_messages::engine::{
 };
 use baton_messages::epoch::Epochs;
 use baton_messages::forced::{Forced, ForcedTx, NextForced, OWED_BYTES};
+use baton_messages::forced_network::{self, ForcedNetwork};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::sequencer::{Batch as QueuedBatch, DropTxs, HoldTxs, NextBatch};
 use baton_messages::types::{Height, StateRoot, Timestamp, Tx};
@@ -252,7 +253,7 @@ impl BlockBuilder {
             return Ok(None);
         }
         let Some(backlog) = self.backlog else { return Ok(None) };
-        if backlog.should_shed(self.reader.da_progress().da_height) {
+        if backlog.should_shed(self.reader.last_da_height()?) {
             let txs = backlog.shed_by_bytes(forced);
             if txs > 0 {
                 warn!(txs, "dropping forced transactions beyond the bytes that their epoch owes");
@@ -310,10 +311,11 @@ impl BlockBuilder {
         if self.backlog.is_none() && self.reply(info.send(GetExecutionInfo)).await?.max_gas == 0 {
             return Ok(None);
         }
-        let da_height = self.reader.da_progress().da_height;
+        let da_height = self.reader.last_da_height()?;
         let epoch = self.reader.genesis().da_epoch_forced_inclusion;
+        let epochs = ForcedNetwork::of(forced.from, Epochs::of(self.reader.genesis())).epochs;
         // The last submission may be old, but DA has reached the end of the epoch that is being consumed.
-        let reached = da_height.max(Epochs::of(self.reader.genesis()).at(forced.from.da_height).end);
+        let reached = da_height.max(epochs.at(forced_network::da_height(forced.from)).end);
         let mut backlog =
             self.backlog.unwrap_or_else(|| ForcedBacklog::new(began, reached, epoch, inbox.every));
         let count = forced.txs.len();

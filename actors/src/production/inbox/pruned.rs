@@ -23,7 +23,7 @@ impl Inbox {
 
     /// Continues at or above `tail`, or returns the reason why the inbox waits for the pruned blocks.
     pub(super) fn skip_pruned(&mut self, tail: DaHeight) -> Option<DaError> {
-        let logged = self.reader.forced();
+        let logged = self.logged().unwrap_or_default();
         let next = self.stream.next();
         let head = self.head.map_or(tail, |head| head.height);
         let block_time =
@@ -31,7 +31,7 @@ impl Inbox {
         let from = if next >= tail {
             return None;
         } else if forced_switch::is_off(logged) {
-            tail.max(forced_switch::look_back(self.epochs, self.reader.da_progress().da_height.min(head)))
+            tail.max(forced_switch::look_back(self.network.epochs, self.last_posted().min(head)))
         } else if self.start > next {
             tail.min(self.start)
         } else if da_tail::has_expired(tail, head, block_time) {
@@ -39,7 +39,7 @@ impl Inbox {
         } else {
             return Some(DaError::Pruned(format!("{next}, its oldest is {tail}")));
         };
-        let da_height = da_tail::first_whole_epoch(self.epochs, from);
+        let da_height = da_tail::first_whole_epoch(self.network.epochs, from);
         warn!(
             from = next.0,
             to = da_height.0,

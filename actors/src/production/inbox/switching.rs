@@ -17,7 +17,7 @@ impl Inbox {
     /// Returns whether no DA height has been read since the switch. Blocks then keep the position that records
     /// forced inclusion as off, because only that position allows skipping the heights that turn out to be pruned.
     pub(super) fn is_switching(&self) -> bool {
-        let first = self.epochs.position(self.position()).da_height.max(DaHeight(1));
+        let first = self.network.epochs.position(self.position()).da_height.max(DaHeight(1));
         self.switched_at > DaHeight(0)
             && self.stream.next() <= first
             && forced_switch::is_off(self.reader.forced())
@@ -25,7 +25,7 @@ impl Inbox {
 
     /// Skips the old epochs of a chain that has run without forced inclusion. Called with the first DA head.
     pub(super) fn skip_unforced(&mut self, head: DaHeight) {
-        let logged = self.reader.forced();
+        let logged = self.logged().unwrap_or_default();
         if !forced_switch::is_off(logged) {
             return;
         }
@@ -33,8 +33,8 @@ impl Inbox {
         let block_time = self.config.da_block_time.max(Duration::from_nanos(1));
         let since_tip = self.age(self.reader.tip().time).as_nanos() / block_time.as_nanos();
         let made_at = DaHeight(head.0.saturating_sub(u64::try_from(since_tip).unwrap_or(u64::MAX)));
-        let present = self.reader.da_progress().da_height.min(made_at);
-        let da_height = self.epochs.at(forced_switch::look_back(self.epochs, present)).start;
+        let present = self.last_posted().min(made_at);
+        let da_height = self.network.epochs.at(forced_switch::look_back(self.network.epochs, present)).start;
         if da_height <= self.stream.next() {
             return;
         }

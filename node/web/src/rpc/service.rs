@@ -20,6 +20,8 @@ use actix::{Message, Recipient};
 use baton_messages::chain::{Signer, State};
 use baton_messages::da::Namespace;
 use baton_messages::engine::{EngineError, EnginePosition, GetNextProposer, GetPosition};
+use baton_messages::epoch::Epochs;
+use baton_messages::forced_network;
 use baton_messages::genesis::Genesis;
 use baton_messages::p2p::{GetNetInfo, NetView, PeerView};
 use baton_messages::sync::Mutex;
@@ -175,7 +177,7 @@ impl Service {
             initial_height: genesis.initial_height,
             last_block_height: last.as_ref().map_or(genesis.initial_height.previous(), |last| last.height),
             last_block_time: Some(last.map_or(genesis.start_time, |last| last.time)),
-            da_height: view.reader.forced().da_height.max(genesis.da_start_height).0,
+            da_height: forced_network::da_height(Epochs::of(genesis).position(view.reader.forced())).0,
             app_hash,
             last_header_hash: Bytes::new(),
             next_proposer_address,

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, WrapFuture};
 use baton_messages::da::{DaError, GetBlobs, Namespace};
+use baton_messages::da_network::is_far_below;
 use baton_messages::engine::{EngineError, FilterStatus, FilterTxs};
 use baton_messages::epoch::{Epoch, Epochs};
 use baton_messages::follow::{ForcedIncluded, ForcedLeftOut};
@@ -98,6 +99,8 @@ struct Progress {
     /// The DA height of each block that may become final but is not yet recorded as included.
     recent: BTreeMap<Height, DaHeight>,
     wanted: Option<PendingCheck>,
+    /// Whether the chain has moved to another DA network, and no block has been found there yet.
+    is_moving: bool,
 }
 
 impl Progress {
@@ -113,7 +116,22 @@ impl Progress {
             // it as checked.
             (epoch.number > 1).then(|| DaHeight(epoch.start.0 - 1))
         });
-        Self { epochs, checked_to, extended: None, admitted: included, recent: BTreeMap::new(), wanted: None }
+        Self {
+            epochs,
+            checked_to,
+            extended: None,
+            admitted: included,
+            recent: BTreeMap::new(),
+            wanted: None,
+            is_moving: false,
+        }
+    }
+
+    /// Skips the epochs up to the one in which the chain has appeared on a new DA network. The proposer did not read them.
+    fn arrive(&mut self, at: DaHeight) {
+        self.is_moving = false;
+        self.epochs = self.epochs.extended_down();
+        self.checked_to = self.checked_to.max(Some(self.epochs.at(at).end));
     }
 
     /// Returns the epoch that must be checked before a block at this DA height may become final.
@@ -136,6 +154,9 @@ impl Progress {
             && let Some(da) = inclusion.place(self.admitted.next())
         {
             let height = self.admitted.next();
+            if (self.is_moving && da != UNKNOWN) || is_far_below(da, self.epochs.first().start) {
+                self.arrive(da);
+            }
             if let Some(epoch) = self.due(da) {
                 self.wanted = Some(PendingCheck { epoch, height, da });
                 break;
@@ -179,12 +200,20 @@ impl Check {
 
     fn progress(reader: &Reader) -> Result<Progress, StoreError> {
         let included = reader.da_progress().included;
-        let at = reader.da_heights(included)?.map(|(header, data)| header.max(data));
-        let mut progress = Progress::new(Epochs::of(reader.genesis()), included, at);
+        let at = reader.present_place(included)?;
+        let moved_after = reader.moved_after()?;
+        let epochs = Epochs::of(reader.genesis());
+        let epochs = if moved_after.is_some() { epochs.extended_down() } else { epochs };
+        let mut progress = Progress::new(epochs, included, at);
+        progress.is_moving = moved_after >= Some(included);
+        if let Some(arrival) = reader.da_arrival()? {
+            progress.arrive(arrival);
+        }
         // The store holds a violation, but the operator has allowed the node to continue. Do not check that
         // violation's epoch again.
         if let Some(passed) = reader.left_out()
             && reader.held_by().is_none()
+            && moved_after < Some(passed.height)
         {
             progress.checked_to = progress.checked_to.max(Some(passed.to));
         }
@@ -196,7 +225,7 @@ impl Check {
         let checked_to = Self::progress(reader)?.checked_to;
         let mut released = reader.pruned().max(reader.initial_height().previous());
         for height in (released.next().0..=to.0).take(RELEASE_STEP).map(Height) {
-            if reader.da_heights(height)?.map(|(header, data)| header.max(data)) > checked_to {
+            if reader.present_place(height)? > checked_to {
                 break;
             }
             released = height;
@@ -346,7 +375,7 @@ impl EpochCheck {
             let at = match self.recent.get(&height) {
                 _ if height == from => Some(da),
                 Some(at) => Some(*at),
-                None => self.reader.da_heights(height)?.map(|(header, data)| header.max(data)),
+                None => self.reader.present_place(height)?,
             };
             if at.is_some_and(|at| at >= epoch.start) {
                 below = 0;

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use actix::{Context, Handler, Recipient};
-use baton_messages::command::{Command, Lane};
+use baton_messages::command::Command;
 use baton_messages::da::DaHead;
 use baton_messages::follow::{DaGapChanged, DaPruned};
 use baton_messages::types::{DaHeight, Height, Timestamp};
@@ -78,7 +78,7 @@ impl Following {
         if self.is_headers_only() {
             return Ok(Crossing::Underway);
         }
-        match reader.da_height(Lane::Header, done)? {
+        match reader.present_header_place(done)? {
             Some(posted_at) if posted_at >= gap.tail => Ok(Crossing::Underway),
             _ => Ok(Crossing::Unconfirmed),
         }

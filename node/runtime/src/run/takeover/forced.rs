@@ -46,13 +46,19 @@ pub async fn forced_position(
         (&Celestia::new(celestia_config(config)?).map_err(ExitError::config)?, config.da.request_timeout);
     let head = timeout(within, da.head()).await.map_err(unreadable)?.map_err(unreadable)?.height;
     da_network::check(da, &reader, Namespace::of(&config.da.namespace)).await.map_err(unreadable)?;
-    let known = reader.da_progress().da_height;
+    let known = reader.last_da_height()?;
     if head < known {
         return Err(unreadable(format!("the DA node is at block {head}, but the chain has reached {known}")));
     }
-    let (epochs, max_bytes) = (Epochs::of(reader.genesis()), config.da.max_blob_bytes);
+    let network = reader.forced_network(point.forced)?;
+    let epochs = network.epochs;
+    let max_bytes = config.da.max_blob_bytes;
+    // The backup may be from before a change of the DA network.
+    let arrival =
+        ForcedPosition { da_height: epochs.at(reader.da_arrival()?.unwrap_or(head)).start, tx_index: 0 };
+    let from = epochs.position(network.read(point.forced).unwrap_or(arrival));
     let headers = DaReader::direct(da, &[Namespace::of(&config.da.namespace)], within);
-    let from = first_readable(config, &headers, &reader, epochs.position(point.forced), head).await?;
+    let from = first_readable(config, &headers, &reader, epochs, from, head).await?;
     let mut stream = Stream::new(epochs, from, largest_forced(max_bytes, reader.chain_id()));
     let mut chain = Cursor {
         height: point.height.next().max(reader.initial_height()),
@@ -87,14 +93,14 @@ pub async fn forced_position(
                 }
                 gap.get_or_insert(ForcedPosition { tx_index: after.tx_index - 1, ..after });
                 if is_owed {
-                    return Ok(gap);
+                    return Ok(gap.map(|position| network.stamp(position)));
                 }
                 ((chain.height, chain.index), is_shed) = (start, true);
             }
             stream.taken(last);
         }
     }
-    Ok(gap.or(Some(stream.show(head, 0).end)))
+    Ok(Some(network.stamp(gap.unwrap_or(stream.show(head, 0).end))))
 }
 
 /// Returns `from` or, if DA has pruned it and nothing there can still be owed, the first epoch that DA has whole.
@@ -102,15 +108,16 @@ async fn first_readable(
     config: &Config,
     da: &DaReader<'_>,
     reader: &Reader,
+    epochs: Epochs,
     from: ForcedPosition,
     head: DaHeight,
 ) -> Result<ForcedPosition, ExitError> {
-    let (epochs, start) = (Epochs::of(reader.genesis()), from.da_height.max(DaHeight(1)));
+    let start = from.da_height.max(DaHeight(1));
     let Err(pruned @ DaError::Pruned(_)) = da.block(start.min(head)).await else { return Ok(from) };
     let tail = da.tail(start, head).await.map_err(unreadable)?;
     let da_height = da_tail::first_whole_epoch(epochs, tail);
     // The grace of every skipped epoch ended while the chain was posting.
-    let is_passed = reader.da_progress().da_height.0 >= da_height.0.saturating_add(epochs.size());
+    let is_passed = reader.last_da_height()?.0 >= da_height.0.saturating_add(epochs.size());
     if is_passed || config.da.start_height >= tail.0 || da_tail::has_expired(tail, head, config.da.block_time)
     {
         Ok(ForcedPosition { da_height, tx_index: 0 })
@@ -169,14 +176,17 @@ impl Cursor<'_> {
 
     /// Returns whether the current block's header is on DA below `end`.
     async fn is_on_da_before(&self, end: DaHeight) -> Result<bool, ExitError> {
+        if self.reader.moved_after()?.is_some_and(|last| self.height <= last) {
+            return Ok(true);
+        }
         if let Some((header, _)) = self.reader.da_heights(self.height)? {
             return Ok(header < end);
         }
         // The store has DA heights only for final blocks. Any blob with the signature proves that the block existed.
         let signature = self.reader.signature(self.height)?;
         let Some(signature) = signature.filter(|signature| !signature.is_empty()) else { return Ok(false) };
-        let from = self.reader.da_progress().da_height.0.saturating_sub(DA_OVERLAP_BLOCKS);
-        for height in (from.max(self.reader.genesis().da_start_height.0).max(1)..end.0).rev() {
+        let from = self.reader.last_da_height()?.0.saturating_sub(DA_OVERLAP_BLOCKS);
+        for height in (from.max(self.reader.first_da_height()?.0).max(1)..end.0).rev() {
             let blobs = match self.headers.block(DaHeight(height)).await {
                 Err(DaError::Pruned(_)) => break,
                 blobs => blobs.map_err(unreadable)?,
