@@ -22,10 +22,12 @@ use std::time::Duration;
 use actix::{
     Actor, ActorContext, ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, WrapFuture,
 };
-use baton_messages::da::{AwaitDaBlock, Blob, DaError, GetBlobs, GetDaHead, GetDaHeader, Namespace};
+use baton_messages::da::{AwaitDaBlock, Blob, DaError, DaHead, GetBlobs, GetDaHead, GetDaHeader, Namespace};
+use baton_messages::da_network::is_far_below;
 use baton_messages::follow::{Candidate, DaHint, DaPruned, DaRead, Offer, Origin, Piece, RetrievalChanged};
+use baton_messages::genesis::Genesis;
 use baton_messages::supervisor::Shutdown;
-use baton_messages::types::{DaHeight, Hash};
+use baton_messages::types::{DaHeight, Hash, Timestamp};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -134,6 +136,15 @@ pub struct DaRetriever {
 /// The links for continuing above pruned blocks.
 type Skip = (Recipient<GetDaHeader>, Recipient<DaPruned>);
 
+/// The means to recognise a network that has replaced the one of the genesis.
+#[derive(Clone, Copy, Debug)]
+struct Restart {
+    genesis_height: DaHeight,
+    genesis_time: Timestamp,
+    /// The first DA height to read on such a network.
+    from: DaHeight,
+}
+
 impl DaRetriever {
     /// Creates the actor. It begins to read when it is started.
     #[must_use]
@@ -142,9 +153,21 @@ impl DaRetriever {
             Decoder::new(config.chain_id.clone(), config.proposer.clone(), config.max_blob).any_key();
         // DA heights start at 1.
         let first = config.from.max(DaHeight(1));
-        let (skip, held, checked, head, polls, failing) = Default::default();
-        let reading =
-            Reading { config, links, metrics, decoder, skip, first, held, checked, head, polls, failing };
+        let (skip, restart, held, checked, head, polls, failing) = Default::default();
+        let reading = Reading {
+            config,
+            links,
+            metrics,
+            decoder,
+            skip,
+            restart,
+            first,
+            held,
+            checked,
+            head,
+            polls,
+            failing,
+        };
         Self { reading, hints: BTreeSet::new(), hinted: false }
     }
 
@@ -171,6 +194,18 @@ impl DaRetriever {
     #[must_use]
     pub fn skipping_pruned(self, header: Recipient<GetDaHeader>, pruned: Recipient<DaPruned>) -> Self {
         Self { reading: Reading { skip: Some((header, pruned)), ..self.reading }, ..self }
+    }
+
+    /// Reads from `from` if the DA node's head is newer than the genesis, but far below its DA height.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_restarted_network(mut self, genesis: &Genesis, from: DaHeight) -> Self {
+        self.reading.restart = Some(Restart {
+            genesis_height: genesis.da_start_height,
+            genesis_time: genesis.start_time,
+            from: from.max(DaHeight(1)),
+        });
+        self
     }
 
     fn begin_round(&mut self, mut scan: Scan, ctx: &mut Context<Self>) {
@@ -253,6 +288,7 @@ struct Reading {
     metrics: Metrics,
     decoder: Decoder,
     skip: Option<Skip>,
+    restart: Option<Restart>,
     /// The chain's first DA height.
     first: DaHeight,
     /// The newest header found on DA, and whether DA is known to have it still.
@@ -339,7 +375,7 @@ impl Reading {
     }
 
     /// Waits for the next announcement, or polls the head.
-    async fn await_head(&mut self, scan: &Scan) -> Result<Duration, DaError> {
+    async fn await_head(&mut self, scan: &mut Scan) -> Result<Duration, DaError> {
         let Config { header_namespace: namespace, da_block_time, reply_within, .. } = self.config;
         let mut announced = None;
         if self.head.is_some() && !self.polls {
@@ -347,20 +383,37 @@ impl Reading {
             announced = self.links.announced.send(wait).timeout(wait.within + reply_within).await.ok();
         }
         let (head, idle) = match announced {
-            Some(Ok(head)) => (head.height, Duration::ZERO),
+            Some(Ok(head)) => (head, Duration::ZERO),
             Some(Err(DaError::Other(_))) => {
                 debug!("the DA layer announces no blocks: polling its head");
                 self.polls = true;
                 return Ok(da_block_time);
             }
             // The subscription may be dead while DA is still running.
-            _ => (da_reader::head(&self.links.head, reply_within).await?.height, da_block_time),
+            _ => (da_reader::head(&self.links.head, reply_within).await?, da_block_time),
         };
+        self.follow_restart(scan, head);
+        let head = head.height;
         // Either DA was reset, or a lagging node behind the same address has replied.
         self.checked &= head.0.saturating_add(1) >= scan.position().0;
         let pause = if Some(head) > self.head { Duration::ZERO } else { idle };
         self.head = self.head.max(Some(head));
         Ok(pause)
+    }
+
+    /// Gives up the genesis' DA height if it is another network's. A DA node that only lags has an older head.
+    fn follow_restart(&mut self, scan: &mut Scan, head: DaHead) {
+        let Some(Restart { genesis_height, genesis_time, from }) = self.restart else { return };
+        let awaits_genesis =
+            self.held.is_none() && scan.position() == genesis_height && from < genesis_height;
+        if awaits_genesis && head.time > genesis_time && is_far_below(head.height, genesis_height) {
+            info!(
+                from = from.0,
+                "the genesis has the height of another DA network: reading this one from its start"
+            );
+            self.first = from;
+            scan.seek(from);
+        }
     }
 
     async fn read_hinted(&mut self, scan: &Scan, height: DaHeight) -> Result<Duration, Error> {

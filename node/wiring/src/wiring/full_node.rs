@@ -277,6 +277,11 @@ impl Following {
             state: port(&actors.observer),
         };
         let retriever = DaRetriever::new(config, links, self.metrics.retriever.clone());
+        let reader = self.parts.store.reader();
+        // A light node records no DA heights, so only its cursor shows how far it has read a restarted network.
+        let resumed = if self.settings.follow.headers_only && cursor < first { cursor } else { DaHeight(0) };
+        let retriever =
+            retriever.with_restarted_network(reader.genesis(), self.settings.retriever.from.max(resumed));
         Ok(retriever.held(first, held).skipping_pruned(port(da), port(&actors.syncer)))
     }
 
