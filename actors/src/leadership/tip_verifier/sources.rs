@@ -68,6 +68,8 @@ pub(super) struct Cursor {
     pub(super) next: DaHeight,
     /// The first heights that were skipped, and the reasons. A search retries them, and continues there on success.
     pub(super) gaps: Vec<(DaHeight, DaError)>,
+    /// The DA height of the last recorded header, as of the last search. It falls when the chain changes its network.
+    last_posted: DaHeight,
     /// Whether the last retry was slow. Only a search that can reach the head repeats it then.
     has_slow_gap: bool,
     /// Whether the last search reached the head. Until then, production may wait for the next one.
@@ -129,6 +131,12 @@ impl Sources {
     /// Returns the DA height of the last recorded header. Headers are posted in order, so no later one is below it.
     fn last_posted(&self) -> DaHeight {
         let reader = self.store.reader();
+        // A new network counts from the first header that is posted there again. Before that, it proves nothing.
+        if let Ok(Some(_)) = reader.moved_after()
+            && let Ok(place @ DaHeight(1..)) = reader.last_da_height()
+        {
+            return place;
+        }
         let progress = reader.da_progress();
         let place =
             reader.da_height(Lane::Header, progress.headers).ok().flatten().filter(|place| place.0 > 0);
@@ -152,7 +160,7 @@ impl Sources {
 
     /// Returns the cursor of a new search.
     pub(super) fn first_cursor(&self) -> Cursor {
-        Cursor { next: self.first_unsearched(), ..Cursor::default() }
+        Cursor { next: self.first_unsearched(), last_posted: self.last_posted(), ..Cursor::default() }
     }
 
     /// Saves that DA has no unknown header below `next`, if that spares a restart a whole search.
@@ -228,6 +236,9 @@ impl Sources {
     ) -> Result<Reach, String> {
         let newest = head.height.0;
         let known = self.last_posted().0;
+        if std::mem::replace(&mut search.cursor.last_posted, DaHeight(known)).0 > known {
+            search.cursor.rewind(DaHeight(known));
+        }
         // A genesis may name the first DA block before that exists.
         if newest.max(1) < known && self.store.reader().tip().height > Height(0) {
             return Err(format!("the DA node is at block {newest}, but the chain has reached block {known}"));
