@@ -176,6 +176,12 @@ struct LastError {
 
 impl LastError {
     fn set(&mut self, error: Option<&Error>) {
+        // The node is stopping, which is no failure of the archive.
+        if matches!(error, Some(Error::Store(error)) if error.is_closed())
+            || matches!(error, Some(Error::NoReply(MailboxError::Closed)))
+        {
+            return;
+        }
         match (std::mem::replace(&mut self.message, error.map(Error::to_string)), &self.message) {
             (_, Some(error)) if self.throttle.should_log("failed") => {
                 warn!(%error, "cannot use the archive: retrying")
