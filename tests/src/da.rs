@@ -13,7 +13,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use baton_actors::availability::da::{DaLayer, Proof};
 use baton_messages::chain::{DaHeaderEnvelope, SignedData};
-use baton_messages::da::{Blob, DaError, DaHead, Namespace};
+use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -384,7 +384,7 @@ impl DaLayer for FakeDa {
             return Err(DaError::Unavailable("no power".to_owned()));
         }
         if self.has_mempool() {
-            return self.ledger.broadcast(self.poster, blobs).await;
+            return self.ledger.broadcast(self.poster, blobs, None).await;
         }
         let (number, late, report_error) = {
             let mut inner = self.ledger.lock();
@@ -415,6 +415,19 @@ impl DaLayer for FakeDa {
         inner.include_due(Instant::now());
         let height = inner.included.get(&number).copied();
         height.ok_or_else(|| DaError::Unavailable("in no block yet".to_owned()))
+    }
+
+    /// Needs the mempool. A wrapper decides whether the node uses this method.
+    async fn submit_until(
+        &self,
+        blobs: &[Blob],
+        timeout_height: DaHeight,
+    ) -> Result<DaReceipt, SubmitFailure> {
+        self.round_trip().await?;
+        if !self.power.effect("da.submit") {
+            return Err(DaError::Unavailable("no power".to_owned()).into());
+        }
+        Ok(DaReceipt::at(self.ledger.broadcast(self.poster, blobs, Some(timeout_height)).await?))
     }
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {

@@ -275,7 +275,7 @@ fn settings(plan: &FollowPlan) -> Settings {
             proposer: genesis.proposer_address.clone(),
             header_namespace: Namespace::of("headers"),
             data_namespace: Namespace::of(if plan.light { "headers" } else { "data" }),
-            from: genesis.da_start_height,
+            from: baton_messages::types::DaHeight(0),
             max_blob: 1 << 20,
             in_flight: 4,
             together: 16,

@@ -9,6 +9,7 @@ mod floor;
 pub mod lasting;
 #[cfg(feature = "evm")]
 mod lazy;
+mod posting;
 #[doc(hidden)]
 pub mod sick;
 
@@ -55,6 +56,8 @@ pub enum Theme {
     Lasting,
     /// A pruning cluster replaces members, changes its retention, moves on DA, upgrades, and is restored.
     Floor,
+    /// Submissions to DA are lost, evicted or refused, while the lead changes.
+    Posting,
 }
 
 impl Theme {
@@ -65,6 +68,7 @@ impl Theme {
         Self::Spare,
         Self::Overload,
         Self::Archive,
+        Self::Posting,
         #[cfg(feature = "evm")]
         Self::Flood,
         #[cfg(feature = "evm")]
@@ -79,6 +83,7 @@ impl Theme {
     const fn cost_ms(self) -> u64 {
         match self {
             Self::Da => 200,
+            Self::Posting => 800,
             Self::Sick => 2_500,
             Self::Spare => 3_000,
             Self::Overload => 800,
@@ -130,6 +135,7 @@ impl Theme {
 
     fn play(self, seed: u64, faults: &mut Faults) {
         match self {
+            Self::Posting => posting::play(seed, faults),
             Self::Da => da::play(seed, faults),
             Self::Sick => sick::play(seed, false, faults),
             Self::Spare => sick::play(seed, true, faults),

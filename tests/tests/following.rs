@@ -74,6 +74,24 @@ fn a_full_node_finalizes_after_a_move_to_lower_heights() {
 }
 
 #[test]
+fn a_new_full_node_finds_the_chain_on_a_restarted_network() {
+    let machine = produced(2, 12);
+    let mut follower = machine.another(1);
+    follower.genesis.da_start_height = DaHeight(13_200_000);
+    machine.ledger.make_block_at(machine.genesis.start_time);
+    let plan = FollowPlan::on(follower.clone(), Power::default());
+    sim_run(3, move || async move {
+        let _node = FollowingNode::start(&plan).await.expect("the power stays on");
+        tokio::time::sleep(Duration::from_secs(10)).await;
+    });
+    assert_eq!(included(&follower), Height(0), "a DA node with an old head may only lag");
+
+    machine.ledger.make_block_at(machine.genesis.start_time.plus(Duration::from_secs(1)));
+    follow(FollowPlan::on(follower.clone(), Power::default()), included(&machine));
+    assert_eq!(follower.open().reader().moved_after(), Ok(Some(Height(0))));
+}
+
+#[test]
 fn a_full_node_follows_a_node_while_it_produces() {
     let machine = Machine::new(2);
     let second = machine.another(1);

@@ -28,6 +28,11 @@ fn faulty_da_nodes_and_old_disks_break_no_promise() {
 }
 
 #[test]
+fn hiccups_of_da_cost_one_wait_and_no_second_fee() {
+    run(Theme::Posting);
+}
+
+#[test]
 fn the_chain_recovers_beside_a_sick_minority() {
     run(Theme::Sick);
 }

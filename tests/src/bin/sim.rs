@@ -90,7 +90,7 @@ struct Chain {
     /// Simulate an Ethereum chain instead of the key-value app.
     #[arg(long)]
     evm: bool,
-    /// Kind of history, instead of a list of deeds: da, sick, spare, overload, archive, flood, lazy or lasting.
+    /// Kind of history, instead of a list of deeds: da, posting, sick, spare, overload, archive, flood, lazy or lasting.
     #[arg(long = "kind", value_name = "KIND", conflicts_with_all = ["shape", "evm"])]
     theme: Option<Theme>,
 }

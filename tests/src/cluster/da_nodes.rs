@@ -14,7 +14,7 @@ use baton_storage::memory::Keep;
 use baton_wiring::wiring::Wiring;
 
 use self::node::{Control, DaNode};
-pub use self::node::{DaCall, DaState};
+pub use self::node::{DaCall, DaState, Mishap};
 use super::{Cluster, ClusterPlan};
 use crate::da::Ledger;
 use crate::node::{Node, START};
@@ -53,6 +53,9 @@ pub struct DaCluster {
 }
 
 impl DaCluster {
+    /// The gas price in utia that signing members pay.
+    pub const SIGNED_GAS_PRICE: f64 = 0.02;
+
     /// Starts `count` voters with current DA nodes, and waits for final blocks. `waits` selects `node.confirm_tip`.
     #[must_use]
     pub fn start(count: usize, seed: u64, waits: bool) -> Self {
@@ -61,17 +64,39 @@ impl DaCluster {
 
     /// Like [`Self::start`], with any plan. The plan's `adjust` runs last, and only it can change the block time.
     #[must_use]
-    pub fn start_with(count: usize, seed: u64, waits: bool, mut plan: ClusterPlan) -> Self {
+    pub fn start_with(count: usize, seed: u64, waits: bool, plan: ClusterPlan) -> Self {
+        Self::start_on(&vec![false; count], TTL_BLOCKS, seed, waits, plan)
+    }
+
+    /// Starts voters on a network with Celestia's mempool of 36 blocks, which outlasts the DA limit. `signs` selects
+    /// those that sign their own transactions.
+    #[must_use]
+    pub fn start_posting(signs: &[bool], seed: u64, mut plan: ClusterPlan) -> Self {
+        let own_adjust = plan.adjust.take();
+        let adjust = move |index: usize, wiring: &mut Wiring| {
+            wiring.settings.supervisor.da_limit = BLOCK_TIME * 20;
+            if let Some(adjust) = &own_adjust {
+                adjust(index, wiring);
+            }
+        };
+        Self::start_on(signs, 36, seed, true, ClusterPlan { adjust: Some(Rc::new(adjust)), ..plan })
+    }
+
+    fn start_on(signs: &[bool], ttl_blocks: u64, seed: u64, waits: bool, mut plan: ClusterPlan) -> Self {
+        let count = signs.len();
         let own_adjust = plan.adjust.take();
         let (network, nodes) =
             (Rc::<Network>::default(), (0..count).map(|_| Rc::default()).collect::<Vec<Rc<Control>>>());
+        for (node, signs) in nodes.iter().zip(signs) {
+            node.signs.set(*signs);
+        }
         let (shared, controls) = (network.clone(), nodes.clone());
         let adjust = move |index: usize, wiring: &mut Wiring| {
             if let Some(own) = wiring.parts.da.take() {
                 wiring.parts.da = Some(Rc::new(DaNode::new(own, shared.clone(), controls[index].clone())));
             }
             let submitter = &mut wiring.settings.da_submitter;
-            (submitter.da_block_time, submitter.pool_blocks) = (BLOCK_TIME, TTL_BLOCKS + 3);
+            (submitter.da_block_time, submitter.pool_blocks) = (BLOCK_TIME, ttl_blocks + 3);
             if let Some(adjust) = &own_adjust {
                 adjust(index, wiring);
             }
@@ -80,8 +105,8 @@ impl DaCluster {
         let mut cluster = Cluster::start_with(count, seed, plan);
         cluster.verify_inclusions();
         cluster.machine(0).confirm_tips(waits, "");
-        cluster.ledger().use_mempool(TTL_BLOCKS, u64::MAX);
-        network.foreign.use_mempool(TTL_BLOCKS, u64::MAX);
+        cluster.ledger().use_mempool(ttl_blocks, u64::MAX);
+        network.foreign.use_mempool(ttl_blocks, u64::MAX);
         let mut this = Self { cluster, network, nodes };
         this.finalize();
         this
@@ -105,6 +130,39 @@ impl DaCluster {
     /// Makes a member's DA node refuse the next submission, like HTTP 429.
     pub fn refuse_once(&self, index: usize) {
         self.nodes[index].refuses_once.set(true);
+    }
+
+    /// Advances time until a fault has hit the leader's next submission, and returns that member.
+    ///
+    /// # Panics
+    ///
+    /// Panics if nothing is submitted for a minute.
+    pub fn strike(&mut self, mishap: Mishap) -> usize {
+        self.nodes.iter().for_each(|node| node.mishap.set(Some(mishap)));
+        let deadline = self.cluster.elapsed() + WITHIN;
+        loop {
+            self.run_halted();
+            if let Some(index) = self.nodes.iter().position(|node| node.mishap.get().is_none()) {
+                self.nodes.iter().for_each(|node| node.mishap.set(None));
+                return index;
+            }
+            assert!(self.cluster.elapsed() < deadline, "P7: no submission; {}", self.cluster.describe());
+            self.seal(false);
+        }
+    }
+
+    /// Returns the number of DA blocks until a member records the present tip as included.
+    ///
+    /// # Panics
+    ///
+    /// Panics if that takes a minute.
+    pub fn blocks_until_included(&mut self) -> u64 {
+        let goal = self.tip();
+        let began = self.head();
+        self.until("P7: the tip is not included", |this| {
+            this.running().any(|node| node.reader().da_progress().included >= goal)
+        });
+        self.head().0 - began.0
     }
 
     /// Returns the number of requests to a member's DA node since the last call.

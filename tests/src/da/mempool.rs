@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use baton_actors::availability::da_cost::Pricing;
-use baton_messages::da::{Blob, DaError};
-use baton_messages::types::DaHeight;
+use baton_messages::da::{Blob, DaError, Namespace};
+use baton_messages::types::{DaHeight, Hash};
 use uuid::Uuid;
 
 use super::Ledger;
@@ -50,13 +50,37 @@ impl Ledger {
         inner.blocks.push(block);
     }
 
+    /// Drops all waiting submissions.
+    pub fn evict(&self) {
+        if let Some(mempool) = &mut self.lock().mempool {
+            mempool.waiting.clear();
+        }
+    }
+
+    /// Returns the DA heights of each header or data blob that was included, and so paid for, more than once.
+    #[must_use]
+    pub fn paid_twice(&self) -> Vec<Vec<DaHeight>> {
+        let mut places: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (blob, place) in
+            ["headers", "data"].into_iter().flat_map(|name| self.places_of(Namespace::of(name)))
+        {
+            places.entry(Hash::of(&blob)).or_default().push(place);
+        }
+        places.into_values().filter(|places| places.len() > 1).collect()
+    }
+
     /// Returns the number of submissions in the mempool.
     pub(crate) fn waiting(&self) -> usize {
         self.lock().mempool.as_ref().map_or(0, |mempool| mempool.waiting.len())
     }
 
     /// Admits a submission, and waits until it is included or expires.
-    pub(super) async fn broadcast(&self, poster: Uuid, blobs: &[Blob]) -> Result<DaHeight, DaError> {
+    pub(super) async fn broadcast(
+        &self,
+        poster: Uuid,
+        blobs: &[Blob],
+        timeout_height: Option<DaHeight>,
+    ) -> Result<DaHeight, DaError> {
         let number = {
             let (inner, pricing) = (&mut *self.lock(), Pricing::default());
             let mempool = inner.mempool.as_mut().expect("the caller has checked");
@@ -69,8 +93,13 @@ impl Ledger {
             } else if gas > mempool.max_gas {
                 return Err(DaError::TooBig("not enough gas to pay for blobs".to_owned()));
             }
+            let head = inner.blocks.len() as u64;
+            let timeout_height = timeout_height.map_or(u64::MAX, |height| height.0);
+            if timeout_height <= head {
+                return Err(DaError::Rejected("tx timeout height".to_owned()));
+            }
             inner.submissions += 1;
-            let last = inner.blocks.len() as u64 + mempool.ttl_blocks;
+            let last = timeout_height.min(head + mempool.ttl_blocks);
             mempool.waiting.insert(inner.submissions, (last, poster, blobs.to_vec()));
             inner.submissions
         };

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use baton_messages::cluster::HandOff;
 use baton_messages::command::Lane;
 use baton_messages::supervisor::Shutdown;
 use baton_storage::Submitting;
@@ -111,5 +112,34 @@ fn a_clean_stop_sends_the_announced_submission() {
         assert_eq!(stopped, Some(Ok(())));
         sim.cluster.kill(0);
         assert_posted_within(&mut sim, 8);
+    });
+}
+
+#[test]
+fn the_leader_stays_if_submissions_fail_on_all_members() {
+    cluster_run(6, |seed| {
+        let mut sim = started(seed);
+        (0..3).for_each(|index| sim.set(index, Fails(DaCall::Submit), sim.head()));
+        assert_eq!(observe(&mut sim, WAIT * 4).0, [0]);
+        (0..3).for_each(|index| sim.set(index, Current, sim.head()));
+        assert_eq!(observe(&mut sim, WAIT + 4).0, [0], "the end of the outage moves nothing");
+        assert_posted_within(&mut sim, 8);
+    });
+}
+
+#[test]
+fn a_hand_off_at_any_moment_costs_no_wait() {
+    cluster_run(7, |seed| {
+        let mut sim = started(seed);
+        // A slow disk widens the Raft round of the announcement, which follows each DA block.
+        (0..3).for_each(|index| sim.cluster.slow_disk(index, Some(Duration::from_millis(5))));
+        for moment in 0..25 {
+            sim.cluster.pass(Duration::from_millis(moment * 3));
+            let leader = sim.cluster.wait_for_leader();
+            let request = HandOff { to: None, reason: "scripted".to_owned() };
+            let reply = sim.cluster.ask(leader, async move |node| node.ports().hand_off.send(request).await);
+            assert!(matches!(reply, Some(Ok(Ok(_)))), "{reply:?}");
+            assert_posted_within(&mut sim, 6);
+        }
     });
 }

@@ -330,3 +330,42 @@ fn only_a_development_server_is_replaced_without_a_move() {
         });
     }
 }
+
+#[test]
+fn forced_inclusion_continues_after_a_move() {
+    // The second network begins at height 300.
+    for first_height in [0, 900] {
+        cluster_run(1, move |_| {
+            let (mut cluster, networks) = start(3, Some(DEVELOPMENT), forcing());
+            let machine = cluster.machine(0);
+            (0..first_height + 40).for_each(|_| machine.ledger.make_block());
+            finalize_on(&mut cluster, DEVELOPMENT[0]);
+            cluster
+                .until("the position", |cluster| cluster.reader(0).forced().da_height.0 > first_height + 1);
+            machine.ledger.set_away(true);
+            cluster.pass(SECOND * 2);
+            networks.on_second.iter().for_each(|is_moved| is_moved.set(true));
+            machine.ledger.set_away(false);
+            finalize_on(&mut cluster, DEVELOPMENT[1]);
+
+            let txs = ["first=1", "second=2"].map(sim::tx);
+            let count = |cluster: &Cluster, tx| {
+                let reader = cluster.reader(0);
+                let blocks =
+                    (1..=reader.tip().height.0).filter_map(|height| reader.block(Height(height)).unwrap());
+                blocks.filter(|block| block.txs().contains(tx)).count()
+            };
+            for tx in &txs {
+                machine.oracle.attempt(tx);
+                networks.second.append(vec![Blob { namespace: Namespace::of("forced"), data: tx.0.clone() }]);
+                (0..20).for_each(|_| networks.second.make_block());
+                cluster.until("the forced transaction", |cluster| count(cluster, tx) > 0);
+                (0..3).for_each(|index| cluster.kill(index));
+                (0..3).for_each(|index| cluster.restart(index));
+                cluster.pass(SECOND);
+                finalize_on(&mut cluster, DEVELOPMENT[1]);
+            }
+            assert_eq!([count(&cluster, &txs[0]), count(&cluster, &txs[1])], [1, 1]);
+        });
+    }
+}

@@ -15,6 +15,7 @@ mod da_calls;
 mod da_hiccups;
 mod da_network;
 mod da_nodes;
+mod da_timeouts;
 mod damage;
 mod failover;
 mod floods;

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use baton_actors::availability::da::{DaLayer, Proof};
-use baton_messages::da::{Blob, DaError, DaHead, Namespace};
+use baton_actors::availability::da_cost::Pricing;
+use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::Network;
+use super::{DaCluster, Network};
 use crate::da::FakeDa;
 use crate::power::Power;
 
@@ -79,6 +80,20 @@ pub enum DaState {
     Peerless,
 }
 
+/// A fault that hits one submission.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Mishap {
+    /// A proxy fails before the submission has reached the mempool.
+    LostRequest,
+    /// The submission reaches the mempool, but the member gets an error.
+    LostReply,
+    /// The submission is refused for its account's sequence number.
+    WrongSequence,
+    /// The submission stays in the member's process for a second.
+    Delay,
+}
+
 /// The part of a DA node that outlasts its member's restarts.
 #[derive(Debug, Default)]
 pub(super) struct Control {
@@ -89,6 +104,10 @@ pub(super) struct Control {
     pub(super) requests: Cell<u64>,
     /// Whether the next submission hits a rate limit.
     pub(super) refuses_once: Cell<bool>,
+    /// The fault of the next submission.
+    pub(super) mishap: Cell<Option<Mishap>>,
+    /// Whether the member signs its own transactions, with a timeout height.
+    pub(super) signs: Cell<bool>,
 }
 
 impl Control {
@@ -128,12 +147,22 @@ pub(super) struct DaNode {
     rested_at: Cell<Instant>,
     /// The id of the network that the last head came from.
     id: Cell<Option<&'static str>>,
+    /// A signing member has one transaction in flight.
+    account: tokio::sync::Mutex<()>,
 }
 
 impl DaNode {
     pub(super) fn new(own: Rc<dyn DaLayer>, network: Rc<Network>, control: Rc<Control>) -> Self {
         let foreign = FakeDa::new(network.foreign.clone(), Power::default(), Duration::from_millis(20));
-        Self { own, foreign, network, control, rested_at: Cell::new(Instant::now()), id: Cell::default() }
+        Self {
+            own,
+            foreign,
+            network,
+            control,
+            rested_at: Cell::new(Instant::now()),
+            id: Cell::default(),
+            account: tokio::sync::Mutex::new(()),
+        }
     }
 
     /// Returns the network that serves a request.
@@ -156,6 +185,34 @@ impl DaNode {
             _ => {}
         }
         Ok(&*self.own)
+    }
+
+    /// Passes a submission to the network, under the node's faults.
+    async fn relay<'a, T, E: From<DaError>, F: Future<Output = Result<T, E>>>(
+        &'a self,
+        submit: impl FnOnce(&'a dyn DaLayer) -> F,
+    ) -> Result<T, E> {
+        if self.control.refuses_once.take() {
+            return Err(DaError::NotSent("429".to_owned()).into());
+        }
+        let layer = self.admit(DaCall::Submit).await?;
+        let newest = self.network.newest();
+        if self.control.head(newest) < newest && self.control.state.get() != DaState::Lagging {
+            return Err(DaError::Unavailable("syncing in progress".to_owned()).into());
+        }
+        match self.control.mishap.take() {
+            None => submit(layer).await,
+            Some(Mishap::Delay) => {
+                sleep(Duration::from_secs(1)).await;
+                submit(layer).await
+            }
+            Some(Mishap::LostRequest) => Err(DaError::Unavailable("502".to_owned()).into()),
+            Some(Mishap::LostReply) => {
+                let _ = timeout(SLOW, submit(layer)).await;
+                Err(DaError::Unavailable("connection reset".to_owned()).into())
+            }
+            Some(Mishap::WrongSequence) => Err(DaError::AccountSequence("mismatch".to_owned()).into()),
+        }
     }
 
     async fn admit_at(&self, call: DaCall, height: DaHeight) -> Result<&dyn DaLayer, DaError> {
@@ -183,14 +240,28 @@ impl DaNode {
 #[async_trait(?Send)]
 impl DaLayer for DaNode {
     async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
-        if self.control.refuses_once.take() {
-            return Err(DaError::NotSent("429".to_owned()));
+        self.relay(|layer| layer.submit(blobs)).await
+    }
+
+    fn enforces_timeout(&self) -> bool {
+        self.control.signs.get()
+    }
+
+    async fn submit_until(
+        &self,
+        blobs: &[Blob],
+        timeout_height: DaHeight,
+    ) -> Result<DaReceipt, SubmitFailure> {
+        let _account = self.account.lock().await;
+        let pricing = Pricing { gas_price: Some(DaCluster::SIGNED_GAS_PRICE), gas_limit: None };
+        let fee = pricing.fee(blobs.iter().map(|blob| blob.data.len()));
+        match self.relay(|layer| layer.submit_until(blobs, timeout_height)).await {
+            Ok(receipt) => Ok(receipt.with_fee(fee)),
+            Err(SubmitFailure { error: error @ DaError::AccountSequence(_), .. }) => {
+                Err(SubmitFailure::settled(error))
+            }
+            Err(failure) => Err(failure.with_fee(fee)),
         }
-        let (layer, newest) = (self.admit(DaCall::Submit).await?, self.network.newest());
-        if self.control.head(newest) < newest && self.control.state.get() != DaState::Lagging {
-            return Err(DaError::Unavailable("syncing in progress".to_owned()));
-        }
-        layer.submit(blobs).await
     }
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {

@@ -1,0 +1,145 @@
+//! A timeout height shortens the wait for a lost submission, but only where the log shows it.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use baton_actors::availability::da_cost::{Meter, Pricing};
+use baton_messages::command::{Command, Lane};
+use baton_messages::control::KeyEntry;
+use baton_messages::da_deadline::{DaDeadline, TIMEOUT_BLOCKS};
+use baton_messages::types::DaHeight;
+use baton_storage::Submitting;
+use baton_wiring::wiring::Wiring;
+use sim::{ClusterPlan, DaCluster, DaState, Mishap, cluster_run};
+
+/// Starts three members, of which the first leads.
+fn started(signs: [bool; 3], seed: u64) -> DaCluster {
+    let mut sim = DaCluster::start_posting(&signs, seed, ClusterPlan::default());
+    sim.cluster.elect(0);
+    sim.finalize();
+    sim
+}
+
+fn paid_twice(sim: &DaCluster) -> usize {
+    sim.cluster.machine(0).ledger.paid_twice().len()
+}
+
+#[test]
+fn the_log_has_the_timeout_before_the_transaction_leaves() {
+    cluster_run(1, |seed| {
+        let mut sim = started([true; 3], seed);
+        sim.strike(Mishap::Delay);
+        let reader = sim.cluster.reader(0);
+        let head = sim.head();
+        assert_eq!(reader.da_notes(Lane::Header).submitting, Submitting::Since(head));
+        let until =
+            DaDeadline::of(&reader.idempotency_keys(), Lane::Header, reader.da_progress().headers, head);
+        assert_eq!(until, Some(DaHeight(head.0 + TIMEOUT_BLOCKS)));
+    });
+}
+
+#[test]
+fn a_lost_submission_costs_ten_da_blocks() {
+    for (mishap, blocks) in
+        [(Mishap::LostRequest, 11..=12), (Mishap::LostReply, 1..=4), (Mishap::WrongSequence, 1..=3)]
+    {
+        cluster_run(2, move |seed| {
+            let mut sim = started([true; 3], seed);
+            sim.strike(mishap);
+            let took = sim.blocks_until_included();
+            assert!(blocks.contains(&took), "{mishap:?}: {took}");
+            assert_eq!((sim.cluster.leader(), paid_twice(&sim)), (Some(0), 0));
+        });
+    }
+}
+
+#[test]
+fn the_wait_depends_on_the_sender_and_not_on_its_successor() {
+    for (signs, blocks) in [([true, false, false], 11..=13), ([false, true, true], 40..=43)] {
+        cluster_run(3, move |seed| {
+            let mut sim = started(signs, seed);
+            // The log keeps the last deadline of another leader.
+            for leader in [1, 0] {
+                sim.cluster.elect(leader);
+                sim.finalize();
+            }
+            sim.strike(Mishap::Delay);
+            sim.cluster.kill(0);
+            let took = sim.blocks_until_included();
+            assert!(blocks.contains(&took), "{signs:?}: {took}");
+        });
+    }
+}
+
+#[test]
+fn without_the_record_a_successor_waits_for_the_mempool() {
+    cluster_run(4, |seed| {
+        let mut sim = started([true; 3], seed);
+        sim.strike(Mishap::LostRequest);
+        sim.cluster.record(0, Command::Key(KeyEntry::Release(DaDeadline::key(Lane::Header)))).unwrap();
+        sim.cluster.kill(0);
+        assert!(sim.blocks_until_included() > 36);
+    });
+}
+
+#[test]
+fn a_successor_with_a_lagging_da_node_pays_nothing_twice() {
+    cluster_run(5, |seed| {
+        let mut sim = started([false; 3], seed);
+        sim.make_blocks(100);
+        sim.finalize();
+        sim.strike(Mishap::LostReply);
+        for block in 0..34 {
+            sim.cluster.pass(Duration::from_millis(250));
+            sim.seal(true);
+            if block == 12 {
+                sim.set(1, DaState::Lagging, DaHeight(sim.head().0 - 30));
+                sim.cluster.elect(1);
+            }
+        }
+        sim.finalize();
+        assert_eq!(paid_twice(&sim), 0);
+    });
+}
+
+/// The run without a timeout height shows that the check can fail.
+#[test]
+fn a_timeout_stops_the_submission_of_a_frozen_leader() {
+    for signs in [true, false] {
+        cluster_run(6, move |seed| {
+            // The request must outlast the freeze, like one that is already in a socket's buffer.
+            let adjust =
+                |_, wiring: &mut Wiring| wiring.settings.da.request_timeout = Duration::from_secs(60);
+            let plan = ClusterPlan { adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() };
+            let mut sim = DaCluster::start_posting(&[signs; 3], seed, plan);
+            sim.cluster.elect(0);
+            sim.finalize();
+            sim.strike(Mishap::Delay);
+            sim.cluster.freeze(0, true);
+            sim.blocks_until_included();
+            sim.cluster.freeze(0, false);
+            sim.pass(12);
+            assert_eq!(paid_twice(&sim) == 0, signs);
+        });
+    }
+}
+
+#[test]
+fn every_member_reports_the_price_that_was_paid() {
+    cluster_run(7, |seed| {
+        let mut sim = started([true, false, false], seed);
+        sim.pass(8);
+        let measure = |sim: &DaCluster, gas_price| {
+            let pricing = Pricing { gas_price, gas_limit: None };
+            let mut meter = Meter::new(sim.cluster.reader(2), pricing, Duration::from_secs(1), None);
+            meter.advance(sim.tip()).unwrap();
+            (meter.paid_gas_price(), meter.rates().unwrap().tia_per_day)
+        };
+        let price = measure(&sim, None).0.unwrap();
+        assert!((price / DaCluster::SIGNED_GAS_PRICE - 1.0).abs() < 0.01, "{price}");
+        assert_eq!(measure(&sim, Some(9.0)), measure(&sim, None), "the configured price is not used");
+        sim.cluster.elect(1);
+        sim.pass(TIMEOUT_BLOCKS * 2);
+        assert_eq!(measure(&sim, None).0, None, "a DA node reports no fee");
+    });
+}
