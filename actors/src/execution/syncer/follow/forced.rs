@@ -566,6 +566,17 @@ mod tests {
     }
 
     #[test]
+    fn on_a_new_network_the_check_begins_after_the_first_block() {
+        let moved = Progress { is_moving: true, ..Progress::new(EPOCHS, Height(0), None) };
+        let created_later = Progress::new(Epochs::new(DaHeight(13_200_000), 5), Height(0), None);
+        for mut progress in [moved, created_later] {
+            let inclusion = seen(&[(1, 502), (2, 514), (3, 515)]);
+            assert_eq!(progress.up_to(&inclusion, Height(0), Height(9)), Height(2));
+            assert_eq!(progress.wanted.map(|wanted| wanted.epoch.start), Some(DaHeight(505)));
+        }
+    }
+
+    #[test]
     fn checking_stops_at_a_block_whose_header_is_not_on_da() {
         let mut progress = Progress::new(EPOCHS, Height(0), None);
         let mut inclusion = seen(&[(2, 12)]);
