@@ -4,10 +4,10 @@ use baton_messages::da::{Blob, DaError};
 use baton_ports::da::json::SubmitOptions;
 use baton_ports::da_cost::Pricing;
 
-/// Gas for reading and rewriting a fee grant, which Celestia's formula leaves out.
-const GAS_PER_GRANT: u64 = 25_000;
+/// The margin for a fee grant. A grant uses 12,000 to 19,000 gas, and Celestia's formula has 26,000 to spare.
+const GAS_PER_GRANT: u64 = 5_000;
 /// Gas for storing the public key, in an account's first transaction.
-const GAS_PER_NEW_KEY: u64 = 10_000;
+const GAS_PER_NEW_KEY: u64 = 15_000;
 /// celestia-node's default limit on an estimated price, in utia per gas.
 const DEFAULT_MAX_GAS_PRICE: f64 = 0.4;
 
