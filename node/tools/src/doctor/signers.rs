@@ -4,6 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use baton_actors::signing::signer::key::Key;
+use baton_actors::signing::signer::key_file::Passphrase;
+use baton_runtime::da_account;
 
 use super::finding::Finding;
 use crate::admin::client;
@@ -26,7 +28,11 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
         }
         Err(error) => return vec![wrong_key_file(&error)],
     };
-    let mut findings = if ring.needs_passphrase() { key_files(config, &ring) } else { vec![] };
+    // Stdin can be read only once, so the DA account may need the same passphrase.
+    let mut passphrase = None;
+    let mut findings =
+        if ring.needs_passphrase() { key_files(config, &ring, &mut passphrase) } else { vec![] };
+    findings.extend(account_file(config, passphrase.as_ref()));
     findings.extend(ring.external().map(|entry| match entry.open(None) {
         Ok(key) => test(config, entry, &*key),
         Err(error) => Finding::failure(CHECK, error, REMEDY),
@@ -51,7 +57,8 @@ fn missing_proposer(config: &Config, ring: &Keyring) -> Option<Finding> {
     })
 }
 
-fn key_files(config: &Config, ring: &Keyring) -> Vec<Finding> {
+/// Tests the key files, and leaves their passphrase in `read`.
+fn key_files(config: &Config, ring: &Keyring, read: &mut Option<Passphrase>) -> Vec<Finding> {
     let is_flag = matches!(config.settings.setting(table::SIGNER_PASSPHRASE_FILE).source, Source::Flag(_));
     let Some(file) = config.passphrase_file.as_deref().filter(|file| is_flag || *file != Path::new("-"))
     else {
@@ -61,12 +68,46 @@ fn key_files(config: &Config, ring: &Keyring) -> Vec<Finding> {
     };
     let entries = ring.entries().iter().filter(|entry| entry.source == keys::Source::File);
     let tested = keys::read_passphrase(file).map_err(ExitError::from).and_then(|passphrase| {
-        entries.map(|entry| Ok(test(config, entry, &*entry.open(Some(&passphrase))?))).collect()
+        let passphrase = &*read.insert(passphrase);
+        entries.map(|entry| Ok(test(config, entry, &*entry.open(Some(passphrase))?))).collect()
     });
     match tested {
         Ok(tested) => [vec![Finding::ok("passphrase", "it decrypts the sequencer's key")], tested].concat(),
         Err(error) => vec![wrong_key_file(&error)],
     }
+}
+
+/// Decrypts the DA account. `of_signer` is the content of `signer.passphrase_file`, if that has been read.
+fn account_file(config: &Config, of_signer: Option<&Passphrase>) -> Option<Finding> {
+    let settings = &config.settings;
+    if !settings.value(table::DA_TX_SIGNER_ENABLED) {
+        return None;
+    }
+    let root = config.files.root();
+    let is_flag = [table::SIGNER_PASSPHRASE_FILE, table::DA_TX_SIGNER_PASSPHRASE_FILE]
+        .into_iter()
+        .any(|key| matches!(settings.setting(key).source, Source::Flag(_)));
+    let source = da_account::passphrase_file(root, settings).ok();
+    let opened = match (of_signer, &source) {
+        (Some(passphrase), _) if source == config.passphrase_file => {
+            da_account::decrypt(&da_account::file(root, settings), passphrase)
+        }
+        (_, Some(file)) if is_flag || file.as_path() != Path::new("-") => da_account::open(root, settings),
+        _ => {
+            let found = "the DA account is not checked: no passphrase file is set";
+            return Some(Finding::warning(
+                "passphrase",
+                found,
+                "pass --signer.passphrase_file, as for the start",
+            ));
+        }
+    };
+    Some(match opened {
+        Ok(_) => Finding::ok("passphrase", "it decrypts the DA account"),
+        Err(error) => {
+            Finding::failure("passphrase", error, "use this member's account file and its passphrase")
+        }
+    })
 }
 
 fn wrong_key_file(error: &ExitError) -> Finding {
