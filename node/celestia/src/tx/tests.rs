@@ -1,6 +1,7 @@
 use proptest::collection::vec;
 use proptest::prelude::{any, proptest};
 use proptest::sample::Index;
+use serde_json::Value;
 
 use super::*;
 
@@ -13,6 +14,36 @@ fn example(data: Vec<u8>) -> Signed {
 
 fn is_valid(bytes: Vec<u8>) -> bool {
     Decoded::new(&bytes.into()).is_ok_and(|tx| tx.is_signed_for("private", 5))
+}
+
+/// celestia-app 9.0.8 has computed the vectors, with its `pkg/user.Signer`.
+#[test]
+fn transactions_have_the_bytes_of_celestia_app() {
+    let vectors: Vec<Value> = serde_json::from_str(include_str!("vectors.json")).unwrap();
+    assert!(!vectors.is_empty());
+    let bytes = |value: &Value| hex::decode(value.as_str().unwrap()).unwrap();
+    for vector in vectors {
+        let number = |name: &str| vector[name].as_u64().unwrap();
+        let key = AccountKey::from_bytes(&bytes(&vector["private_key"])).unwrap();
+        assert_eq!(vector["address"], key.address().to_string());
+        let blobs = vector["blobs"].as_array().unwrap().iter().map(|blob| Blob {
+            namespace: Namespace(bytes(&blob["namespace"]).try_into().unwrap()),
+            data: bytes(&blob["data"]).into(),
+        });
+        let terms = Terms {
+            sequence: number("sequence"),
+            gas: number("gas"),
+            fee_utia: number("fee"),
+            granter: vector["granter"].as_str().map(|text| text.parse().unwrap()),
+            timeout_height: number("timeout_height"),
+        };
+        let chain_id = vector["chain_id"].as_str().unwrap();
+        let signed = sign(&key, chain_id, number("account_number"), terms, &blobs.collect::<Vec<_>>());
+        assert_eq!(vector["tx"], hex::encode(BlobTx::decode(signed.bytes.clone()).unwrap().tx));
+        assert_eq!(vector["hash"], hex::encode_upper(signed.hash.0));
+        assert_eq!(vector["blob_tx_sha256"], Hash::of(&signed.bytes).to_string());
+        assert!(Decoded::new(&signed.bytes).unwrap().is_signed_for(chain_id, number("account_number")));
+    }
 }
 
 #[test]

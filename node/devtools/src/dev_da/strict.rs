@@ -212,3 +212,6 @@ pub(super) async fn call(
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

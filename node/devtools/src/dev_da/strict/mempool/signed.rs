@@ -16,8 +16,8 @@ use crate::dev_da::strict::{CHAIN_ID, address};
 
 /// Number of transactions whose outcome is kept.
 const MAX_OUTCOMES: usize = 10_000;
-/// Gas that a fee grant adds.
-const GAS_PER_GRANT: u64 = 15_000;
+/// Gas beyond Celestia's formula for an account's first transaction, if a grant pays for it.
+const GAS_PER_FIRST_GRANT: u64 = 6_000;
 /// The code of the codespace `feegrant` for a fee above the spend limit.
 const FEE_LIMIT_EXCEEDED: u32 = 2;
 
@@ -132,7 +132,8 @@ impl Mempool {
         let blobs: Vec<StoredBlob> = blobs.collect();
         let number = self.check_state(&record, height)?.account_number;
         let pricing = Pricing { gas_price: None, gas_limit: Some(terms.gas) };
-        let extra_gas = if record.payer == record.signer { 0 } else { GAS_PER_GRANT };
+        let extra_gas =
+            if record.payer != record.signer && record.sequence == 0 { GAS_PER_FIRST_GRANT } else { 0 };
         self.check_tx(&blobs, bytes, &record.payer, pricing, record.fee, extra_gas)
             .map_err(|(code, log)| refusal(code.into(), log))?;
         if !tx.is_signed_for(CHAIN_ID, number) {
@@ -215,7 +216,7 @@ impl Mempool {
         Ok(account)
     }
 
-    fn waiting(&self) -> impl Iterator<Item = &Record> {
+    pub fn waiting(&self) -> impl Iterator<Item = &Record> {
         self.pending.iter().filter_map(|tx| match &tx.origin {
             Origin::Client(record) => Some(record),
             Origin::Node(_) => None,
