@@ -140,7 +140,8 @@ fn restore_unconfirmed(reader: &Reader, lane: Lane, pool_blocks: u64) -> Option<
         Submitting::Unknown => return Some(Unconfirmed::new(Target::Next, None, pool_blocks)),
         Submitting::Since(began) => (Target::Next, began),
         Submitting::AgainSince(began) => {
-            let &(from, to) = notes.lost.first()?;
+            // Pruned blocks stay lost, so the submission began above them.
+            let (from, to) = reader.first_lost(lane).ok().flatten().or(notes.lost.first().copied())?;
             (Target::Lost(from, to), began)
         }
     };
