@@ -153,6 +153,45 @@ theft() {
 }
 full_node_has() { [[ $(curl -s http://10.0.0.9:7331/status) =~ \"executed\":([0-9]+) ]] && ((BASH_REMATCH[1] > $1)); }
 
+strict_da=http://10.0.0.100:26659 treasury=celestia1zzzzzzzzzzzzzzzzzzzzzzzzzzzzzzzz8m0p4r
+strict() { curl -fsS --json "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"$1\",\"params\":[${2:-}]}" $strict_da | grep '"result"'; }
+account_of() { baton da account show --home cluster/chain --da.tx_signer.key_name "$1"; }
+grant() { strict dev.SetGrant "\"$treasury\", \"$(account_of "$1")\", 100000000"; }
+submissions() { strict dev.Transactions | awk '{ print gsub(/"signer"/, "") }'; }
+has_more_submissions() { (($(submissions) > $1)); }
+
+# Follows the members' Celestia accounts through a launch, a replacement, a new passphrase and a total loss.
+celestia_accounts() {
+    local host
+    baton da --strict --listen "${strict_da#http://}" --block-time 1s >"$STAGE/strict.log" 2>&1 &
+    until_true strict dev.Fund "\"$treasury\", 1000000000"
+    make_host node4
+    sed -i "s|$DA|$strict_da|; s/, mempool_ttl: 1//" cluster.yaml
+    printf '%s\n' "da.tx_signer: { enabled: true, grpc_address: '$strict_da' }" \
+        "da.submit_options: '{\"fee_granter_address\":\"$treasury\"}'" >>cluster.yaml
+    refuses 'FAIL +posting.*celestia1' launch
+    for host in node{1..3}; do grant "$host"; done
+    launch
+    grep 'all members read DA from 10.0.0.100' said
+    until_true has_more_submissions 0
+
+    sed -i 's/node3: 10.0.0.3/node4: 10.0.0.4/' cluster.yaml
+    baton cluster plan cluster.yaml --insecure-fast-kdf
+    grant node4
+    script replace node3
+    grep "revoke the fee grant of node3's Celestia account $(account_of node3)" said
+    grep 'warn *da provider' said
+    lose node3
+    script rotate --keep-key
+    until_true has_archived
+    script drill
+
+    lose node{1,2,4}
+    restore
+    until_true has_more_submissions "$(submissions)"
+    for host in node{1,2,4}; do [ "$(sh cluster/host.sh "$host" baton da account show)" = "$(account_of "$host")" ]; done
+}
+
 # Compares contrib/environment.sh with systemd on random files, and lets the sandbox refuse an archive. Needs machines.sh.
 real_units() {
     local pieces=(V_a V_b $'\nV_c=' $'\nV_d = ' $'\nV_e=' '=' ' ' $'\t' $'\n' $'\r\n' '"' "'" "\\" '#' $'\n;' '$' '`' x é) text round count

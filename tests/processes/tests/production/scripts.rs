@@ -49,3 +49,9 @@ fn a_thief_who_signs_loses_key_users_and_new_homes() {
 fn checks_have_the_units_variables_and_sandbox() {
     trial("checks_have_the_units_variables_and_sandbox", Stage::real, "real_units");
 }
+
+#[test]
+#[ignore = "takes several minutes"]
+fn celestia_accounts_outlive_every_script() {
+    trial("celestia_accounts_outlive_every_script", Stage::new, "celestia_accounts");
+}
