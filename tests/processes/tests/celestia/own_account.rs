@@ -5,14 +5,43 @@ use std::sync::Arc;
 
 use serde_json::json;
 use sim::process::{DaNetwork, Members, baton};
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 
 use super::{FUNDS_UTIA, finalize, wish};
+
+/// Forwards connections to the network after a handshake. Returns the address, and the task that owns all sockets.
+async fn relay<F, S>(
+    network: &DaNetwork,
+    handshake: impl Fn(TcpStream) -> F + Send + 'static,
+) -> (String, JoinHandle<()>)
+where
+    F: Future<Output = std::io::Result<S>> + Send + 'static,
+    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = listener.local_addr().expect("an address").to_string();
+    let upstream = network.url.trim_start_matches("http://").to_owned();
+    let task = tokio::spawn(async move {
+        let mut connections = JoinSet::new();
+        while let Ok((socket, _)) = listener.accept().await {
+            socket.set_nodelay(true).expect("an open socket");
+            let client = handshake(socket);
+            let server = TcpStream::connect(upstream.clone());
+            connections.spawn(async move {
+                let mut server = server.await?;
+                server.set_nodelay(true)?;
+                tokio::io::copy_bidirectional(&mut client.await?, &mut server).await
+            });
+        }
+    });
+    (address, task)
+}
 
 /// Returns the address of a proxy that terminates TLS, as a provider's does, and its certificate.
 async fn tls_proxy(network: &DaNetwork) -> (String, String) {
@@ -26,21 +55,7 @@ async fn tls_proxy(network: &DaNetwork) -> (String, String) {
         .expect("a matching key");
     config.alpn_protocols = vec![b"h2".to_vec()];
     let acceptor = TlsAcceptor::from(Arc::new(config));
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let address = listener.local_addr().expect("an address").to_string();
-    let upstream = network.url.trim_start_matches("http://").to_owned();
-    tokio::spawn(async move {
-        while let Ok((socket, _)) = listener.accept().await {
-            socket.set_nodelay(true).expect("an open socket");
-            let handshake = acceptor.accept(socket);
-            let connection = TcpStream::connect(upstream.clone());
-            tokio::spawn(async move {
-                let mut server = connection.await?;
-                server.set_nodelay(true)?;
-                tokio::io::copy_bidirectional(&mut handshake.await?, &mut server).await
-            });
-        }
-    });
+    let (address, _) = relay(network, move |socket| acceptor.accept(socket)).await;
     (address, identity.cert.pem())
 }
 
@@ -116,4 +131,26 @@ async fn an_imported_key_keeps_its_address_and_is_not_replaced() {
         let printed = String::from_utf8_lossy(if code == 0 { &output.stdout } else { &output.stderr });
         assert!(output.status.code() == Some(code) && printed.contains(text), "{words}: {output:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_consensus_node_is_down_hands_over() {
+    let network = DaNetwork::strict().await;
+    let endpoint = format!("--da.tx_signer.grpc_address={}", network.url);
+    let flags = ["--da.tx_signer.enabled", endpoint.as_str(), "--da.request_timeout=3s"];
+    let mut members = Members::on(&network, wish(&network, 3, &flags)).await;
+    let mut relays = vec![];
+    for number in 0..members.count() {
+        let (_, address) = members.command(number, &["da", "account", "create", "--insecure-fast-kdf"]).await;
+        network.fund(address.trim(), FUNDS_UTIA).await;
+        let (address, task) = relay(&network, |socket| std::future::ready(Ok(socket))).await;
+        members.set_flags(number, &["--da.tx_signer.grpc_address", &format!("http://{address}")]);
+        relays.push(task);
+    }
+    members.start_all().await;
+    finalize(&members).await;
+    let first = members.leader().await;
+    relays[first].abort();
+    finalize(&members).await;
+    assert_ne!(members.leader().await, first);
 }
