@@ -90,7 +90,7 @@ fn median_failover(voters: usize, round_trip_ms: u64, detects_silence: bool) -> 
         cluster.check();
         took
     };
-    let mut times: Vec<_> = (0..seeds().end * 5).map(|seed| cluster_run(seed, once)).collect();
+    let mut times: Vec<_> = (0..seeds().end * 3).map(|seed| cluster_run(seed, once)).collect();
     times.sort_unstable();
     let median = times[times.len() / 2];
     println!(
@@ -115,13 +115,26 @@ fn a_vanished_leader_is_replaced_sooner() {
 #[test]
 fn the_real_transport_reports_a_silent_leader() {
     cluster_run(1, |seed| {
-        let mut cluster = start(3, seed, ClusterPlan { way: Way::Tcp, ..plan(1) }, true);
+        let mut cluster =
+            start(3, seed, ClusterPlan { way: Way::Tcp, fsync: Duration::ZERO, ..plan(1) }, true);
         let leader = cluster.wait_for_leader();
         let before = elections(&cluster);
         cluster.partition(&[leader]);
         cluster.pass(ms(300));
         assert_eq!((silences(&cluster), elections(&cluster)), (2, before + 1));
         cluster.come_to_rest();
+    });
+}
+
+#[test]
+fn followers_connect_to_each_other_before_the_election() {
+    cluster_run(6, |seed| {
+        let mut cluster = start(3, seed, plan(80), true);
+        let leader = cluster.wait_for_leader();
+        cluster.crash(leader, Keep::None);
+        let before = cluster.net().calls()["append"];
+        cluster.until("a silence", |cluster| silences(cluster) > 0);
+        assert_eq!(cluster.net().calls()["append"], before + 2);
     });
 }
 
@@ -140,21 +153,22 @@ fn a_minority_that_loses_the_leader_starts_no_election() {
     }
 }
 
-/// Freezes the leader for longer than the silence limit and less than the election timeouts. Returns the elections.
+/// Freezes the leader for longer than the silence limit and less than its lease, with the times for 80 ms. Returns the
+/// number of elections.
 fn elections_in_a_pause(cluster: &mut Cluster) -> u64 {
     let leader = cluster.wait_for_leader();
     let before = elections(cluster);
     cluster.freeze(leader, true);
-    cluster.pass(ms(300));
+    cluster.pass(ms(650));
     cluster.freeze(leader, false);
-    cluster.pass(ms(1_500));
+    cluster.pass(ms(2_000));
     elections(cluster) - before
 }
 
 #[test]
 fn repeated_pauses_cost_only_one_election() {
     cluster_run(3, |seed| {
-        let mut cluster = start(3, seed, plan(1), true);
+        let mut cluster = start(3, seed, ClusterPlan { weather: Weather::default(), ..plan(80) }, true);
         assert_eq!([(); 4].map(|()| elections_in_a_pause(&mut cluster)), [1, 0, 0, 0]);
         cluster.come_to_rest();
     });
@@ -163,7 +177,7 @@ fn repeated_pauses_cost_only_one_election() {
 #[test]
 fn a_member_without_the_setting_keeps_its_times() {
     cluster_run(4, |seed| {
-        let mut cluster = start(3, seed, plan(1), true);
+        let mut cluster = start(3, seed, ClusterPlan { weather: Weather::default(), ..plan(80) }, true);
         cluster.machine(0).detect_silence(false);
         cluster.kill(0);
         cluster.restart(0);

@@ -63,6 +63,8 @@ macro_rules! questions {
 questions! {
     // Membership and elections.
     identify() -> Identity = Bulk(Request::Identify), Answer::Identity(reply) => reply;
+    open_append_link() -> () = Append(Request::Identify), Answer::Identity(_) => ();
+    open_bulk_link() -> () = Bulk(Request::Identify), Answer::Identity(_) => ();
     join(member: Member) -> Result<(), JoinRefusal> =
         Bulk(Request::Join { member }), Answer::Join(reply) => reply;
     status(report: Condition, is_typed: bool) -> Option<(Denial, String)> =

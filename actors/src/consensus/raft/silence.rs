@@ -15,6 +15,7 @@ use tracing::info;
 
 use super::Raft;
 use super::succession::Loss;
+use crate::consensus::members::question;
 use crate::consensus::members::shared::LeaderLink;
 use detector::Detector;
 
@@ -84,6 +85,16 @@ impl Raft {
         self.other_voters_as(Role::Follower).find(|(id, _)| *id == leader).map(|(_, member)| member.clone())
     }
 
+    /// Opens the connections that the next leader and its followers will need. Each takes three round trips, which
+    /// would otherwise follow the election.
+    fn open_links(&self, leader: MemberId) {
+        for (_, member) in self.other_voters_as(Role::Follower).filter(|(id, _)| *id != leader) {
+            for request in [question::open_append_link(), question::open_bulk_link()] {
+                self.shared.notify(member.clone(), &request, drop);
+            }
+        }
+    }
+
     fn check_silence(&mut self, ctx: &mut Context<Self>) {
         let followed = self.followed_leader();
         let Some(SilenceWatch { detector, leader: observed }) = &mut self.silence else { return };
@@ -110,6 +121,9 @@ impl Raft {
             info!(leader = leader.name, limit = ?check.limit, "no data from the leader: supporting an early election");
             self.metrics.leader_silences.inc();
             self.begin_succession(id, Loss::Silent, ctx);
+        }
+        if check.became_overdue {
+            self.open_links(id);
         }
         ctx.run_later(check.next_in, Self::check_silence);
     }

@@ -19,6 +19,8 @@ const CHECKS_PER_LIMIT: u32 = 25;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Check {
     pub(super) is_silent: bool,
+    /// Whether beacons are overdue, and were not at the previous check.
+    pub(super) became_overdue: bool,
     /// Whether beacons are overdue, but for less than the election timeouts.
     pub(super) may_be_delay: bool,
     /// The limit in force.
@@ -76,8 +78,10 @@ impl Detector {
         } else {
             overdue_after
         };
+        let was_overdue = self.previous.is_some_and(|previous| previous.silent_for >= overdue_after);
+        let became_overdue = may_be_delay && !was_overdue;
         self.previous = Some(Previous { last_byte: silence.since, silent_for, next_at: now + next_in });
-        Check { is_silent: silent_for >= limit, may_be_delay, limit, next_in }
+        Check { is_silent: silent_for >= limit, became_overdue, may_be_delay, limit, next_in }
     }
 
     fn record_delays(&mut self, now: Instant, last_byte: Instant) {
