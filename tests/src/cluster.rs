@@ -314,6 +314,21 @@ impl Cluster {
         cluster
     }
 
+    /// Replaces all machines with one that continues the chain from a backup, and starts it.
+    #[must_use]
+    pub fn restored(mut self, machine: Machine) -> Self {
+        let checks = std::mem::take(&mut self.checks).after_restore();
+        let (seed, plan, elapsed) = (self.seed, self.plan.clone(), self.elapsed());
+        // A thread has only one runtime at a time.
+        drop(self);
+        let mut cluster = Self::of(1, seed, plan);
+        cluster.advance(elapsed);
+        cluster.remount(0, machine);
+        cluster.checks = checks;
+        cluster.restart(0);
+        cluster
+    }
+
     /// Adds an empty machine without starting it, and returns its index.
     pub fn add_machine(&mut self, bootstrap: Bootstrap) -> usize {
         let index = self.hosts.len();

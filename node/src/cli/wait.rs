@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::admin::history::describe;
 use crate::admin::protocol::{Answer, Command, Kind};
-use crate::admin::status::behind;
+use crate::admin::status::{Status, behind};
 use crate::cli::running::{RunningNodeArgs, reply, unexpected_reply};
 use crate::exit::{ExitCode, ExitError};
 use crate::logging::print;
@@ -78,6 +78,14 @@ async fn obstacle(args: &WaitArgs) -> Result<Option<String>, ExitError> {
     if args.can_stop { check(args, Command::CanStop).await } else { Ok(None) }
 }
 
+/// Describes the old blocks that the node still fetches. It can lead without them, but the next change of the
+/// membership may need its copy.
+fn backfill(status: &Status) -> Option<String> {
+    let own = status.members.iter().find(|line| Some(&line.id) == status.member_id.as_ref())?.first_body?;
+    let lowest = status.members.iter().filter_map(|line| line.first_body).min()?;
+    (own > lowest.max(1)).then(|| format!("fetching the blocks below {own}"))
+}
+
 /// Checks one condition, and returns the reason if it is unmet. An unreachable node counts as an unmet
 /// condition rather than an error, because the node may be restarting.
 async fn check(args: &WaitArgs, command: Command) -> Result<Option<String>, ExitError> {
@@ -85,7 +93,7 @@ async fn check(args: &WaitArgs, command: Command) -> Result<Option<String>, Exit
         Ok(Answer::Status(status)) => {
             let lacking = status.history.as_ref().filter(|view| args.history && view.left() > 0);
             let lacking = lacking.map(|view| format!("history {}", describe(view)));
-            Ok(behind(&status).map(|behind| behind.to_string()).or(lacking))
+            Ok(behind(&status).map(|behind| behind.to_string()).or_else(|| backfill(&status)).or(lacking))
         }
         Ok(Answer::CanStop) => Ok(None),
         Ok(Answer::Refused(refusal)) => match refusal.kind {

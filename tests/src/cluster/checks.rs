@@ -136,6 +136,22 @@ const COUNTS: usize = 4;
 const ROLLBACK_CHECK_INTERVAL_MS: u64 = 250;
 
 impl Checks {
+    /// Keeps the observations of the chain, and forgets those of the members and their log.
+    pub(super) fn after_restore(self) -> Self {
+        let Self { committed, signed, txs, posted, checked_replies, gossiped, verifies_inclusions, .. } =
+            self;
+        Self {
+            committed,
+            signed,
+            txs,
+            posted,
+            checked_replies,
+            gossiped,
+            verifies_inclusions,
+            ..Self::default()
+        }
+    }
+
     /// Checks every running host.
     pub(super) fn step(&mut self, now_ms: u64, hosts: &[Rc<Host>]) {
         tracing::trace!(now_ms, "checking");

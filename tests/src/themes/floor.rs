@@ -70,7 +70,6 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
 }
 
 struct Driver {
-    seed: u64,
     rng: SeededRng,
     plan: ClusterPlan,
     cluster: Cluster,
@@ -102,7 +101,7 @@ impl Driver {
         if rng.percent(75) {
             cluster.machine(0).prune_headers();
         }
-        Self { seed, rng, plan, cluster, keep, floor: Height(1) }
+        Self { rng, plan, cluster, keep, floor: Height(1) }
     }
 
     fn members(&self) -> Vec<usize> {
@@ -192,9 +191,6 @@ impl Driver {
             self.cluster.kill(index);
         }
         let old = self.cluster.machine(leader);
-        let elapsed = self.cluster.elapsed();
-        drop(self.cluster);
-
         let mut machine = old.another(0);
         machine.disk = old.disk.copy();
         machine.guard.replace(old.guard.slots());
@@ -207,10 +203,7 @@ impl Driver {
             .expect("a restore");
         drop(writer);
 
-        self.cluster = Cluster::of(1, self.seed, self.plan.clone());
-        self.cluster.advance(elapsed);
-        self.cluster.remount(0, machine);
-        self.cluster.restart(0);
+        self.cluster = self.cluster.restored(machine);
         self.require_eligibility();
         let learners = vec![name(self.join()), name(self.join())];
         self.cluster.change_at_leader(&MemberChange::Promote(learners));
