@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::{hex, keccak256};
 
+use crate::client::Connection;
 use crate::figures::Table;
 use crate::homes::{Homes, Node, da_address, sequencer_flags};
 use crate::process::{Process, baton};
@@ -59,6 +60,15 @@ fn is_table(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "sst" || extension == "blob")
 }
 
+/// Returns whether the node serves its last final block, but not this block.
+fn is_pruned(node: Node, height: u64) -> bool {
+    let Ok(mut connection) = Connection::to(&node.rpc()) else { return false };
+    let mut has = |height: u64| {
+        connection.call("GetBlock", &format!(r#"{{"height":"{height}"}}"#))["block"].is_object()
+    };
+    has(node.number("/da/included")) && !has(height)
+}
+
 fn await_production(homes: &Homes, node: Node, process: &mut Process) {
     homes.until(process, "production", || client::json(&node.rpc(), "/raft/node")["producing"] == true);
     // The term of the tip shows that this start has made a block.
@@ -94,7 +104,7 @@ fn prepare(homes: &Homes, blocks: u64, init: &str, contents: &str) {
     homes.until(&mut node, "snapshots", || FIRST.number("/tip/height") > goal);
     node.kill();
     let mut node = start("");
-    homes.until(&mut node, "pruning", || FIRST.number("/cluster/members/0/first_body") > blocks);
+    homes.until(&mut node, "pruning", || is_pruned(FIRST, blocks));
     let mut last_change = (0, Instant::now());
     homes.until(&mut node, "compaction", || {
         let size = bytes(&directory.join("node1"), is_table);

@@ -71,7 +71,7 @@ fn run() -> Result<(), String> {
         rows: env::var("ROWS").unwrap_or_default(),
         kills: number("KILLS", 100)?,
         minutes: number("MINUTES", 10)?,
-        blocks: number("BLOCKS", 20_000)?,
+        blocks: number("BLOCKS", 10_000)?,
         stores: Stores::new(env::var_os("STORES").filter(|path| !path.is_empty()).map(Into::into)),
     };
     let parts = env::var("PARTS").unwrap_or_else(|_| "table stages".to_owned());
