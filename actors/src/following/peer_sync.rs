@@ -22,6 +22,7 @@ use baton_messages::types::{DaHeight, Height};
 use baton_messages::wire::validate::{Invalid, Payload};
 use baton_ports::p2p::network::LONGEST_REPLY;
 use baton_storage::Reader;
+use futures::future::LocalBoxFuture;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tracing::{debug, info};
@@ -122,6 +123,8 @@ struct Plan {
     last_range_empty: bool,
     /// Whether the last range was long, and had no transactions.
     is_idle: bool,
+    /// Number of complete blocks in the last range.
+    last_whole: u64,
 }
 
 impl Plan {
@@ -146,6 +149,12 @@ impl Plan {
         if after_pause && !grew && self.requested <= tip { Next::Head } else { Next::Nothing }
     }
 
+    /// Returns the start of the range after this one, if it exists and ranges of this length arrive complete.
+    fn range_after(&self, from: Height, count: u64) -> Option<Height> {
+        let next = from.0.checked_add(count)?;
+        (self.last_whole >= count && next.checked_add(count)? <= self.highest.0).then_some(Height(next))
+    }
+
     /// Records that the proposer has signed a header at this height, so all blocks up to it exist.
     fn saw(&mut self, height: Height) {
         self.highest = self.highest.max(height);
@@ -158,6 +167,7 @@ impl Plan {
     fn on_range_reply(&mut self, from: Height, headers: u64, whole: u64) {
         let last = Height(from.0.saturating_add(whole)).previous();
         self.requested = self.requested.max(last);
+        self.last_whole = whole;
         self.last_range_empty = headers == 0;
         if headers == 0 {
             // No peer has these blocks, so stop assuming that the chain extends beyond the local tip.
@@ -178,6 +188,13 @@ enum Round {
     Received { from: Height, headers: u64, whole: u64, data: u64, wrong: u64, seen: Height, is_idle: bool },
 }
 
+/// A request for headers that has been sent.
+struct HeaderRequest {
+    from: Height,
+    count: u64,
+    reply: LocalBoxFuture<'static, Result<Fetched<P2pSignedHeader>, Error>>,
+}
+
 #[derive(Debug)]
 pub struct PeerSync {
     config: Config,
@@ -196,7 +213,8 @@ impl PeerSync {
         Self { config, links, metrics, reader, plan: Plan::default(), busy: false, pause: None }
     }
 
-    fn begin_round(&mut self, after_pause: bool, ctx: &mut Context<Self>) {
+    /// Starts a round. `early` is a request that the previous round has sent for it.
+    fn begin_round(&mut self, after_pause: bool, early: Option<HeaderRequest>, ctx: &mut Context<Self>) {
         if self.busy {
             return;
         }
@@ -208,17 +226,29 @@ impl PeerSync {
         // A snapshot's block needs its data even if it is empty, for the hash of the previous data.
         let expects_empty = self.plan.is_idle && self.reader.expected_base().is_none();
         let task = RoundTask { config: self.config.clone(), links: self.links.clone() };
-        let round: futures::future::LocalBoxFuture<'static, Result<Round, Error>> =
+        let mut ahead = None;
+        let round: LocalBoxFuture<'static, Result<Round, Error>> =
             match self.plan.next(tip, first, self.config.count, after_pause) {
-                Next::Range(from, count) => Box::pin(task.range(from, count, expects_empty)),
+                Next::Range(from, count) => {
+                    let early = early.filter(|early| early.from == from && early.count == count);
+                    let request = early.unwrap_or_else(|| task.request_headers(from, count));
+                    // Peers serve the next headers while the signatures of these are verified.
+                    ahead = self.plan.range_after(from, count).map(|next| task.request_headers(next, count));
+                    Box::pin(task.range(request, expects_empty))
+                }
                 Next::Head => Box::pin(task.heads()),
                 Next::Nothing => return self.start_pause(ctx),
             };
         self.busy = true;
-        ctx.spawn(round.into_actor(self).map(|round, this, ctx| this.end_round(round, ctx)));
+        ctx.spawn(round.into_actor(self).map(move |round, this, ctx| this.end_round(round, ahead, ctx)));
     }
 
-    fn end_round(&mut self, round: Result<Round, Error>, ctx: &mut Context<Self>) {
+    fn end_round(
+        &mut self,
+        round: Result<Round, Error>,
+        ahead: Option<HeaderRequest>,
+        ctx: &mut Context<Self>,
+    ) {
         self.busy = false;
         match round {
             Ok(Round::Heads { highest, seen }) => {
@@ -230,7 +260,7 @@ impl PeerSync {
                     );
                     self.plan.highest = highest;
                     self.metrics.highest.set(i64::try_from(seen.0).unwrap_or(i64::MAX));
-                    return self.begin_round(false, ctx);
+                    return self.begin_round(false, None, ctx);
                 }
             }
             Ok(Round::Received { from, headers, whole, data, wrong, seen, is_idle }) => {
@@ -246,7 +276,7 @@ impl PeerSync {
                 }
                 // Continue immediately only after a fully valid reply. Otherwise retry after a pause.
                 if whole > 0 && wrong == 0 {
-                    return self.begin_round(false, ctx);
+                    return self.begin_round(false, ahead, ctx);
                 }
             }
             Err(error) => {
@@ -260,7 +290,7 @@ impl PeerSync {
     fn start_pause(&mut self, ctx: &mut Context<Self>) {
         let timer = Timer::start(ctx, self.config.pause, |this: &mut Self, ctx| {
             this.pause = None;
-            this.begin_round(true, ctx);
+            this.begin_round(true, None, ctx);
         });
         self.pause = Some(timer);
     }
@@ -270,7 +300,7 @@ impl Actor for PeerSync {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        self.begin_round(true, ctx);
+        self.begin_round(true, None, ctx);
     }
 }
 
@@ -279,7 +309,7 @@ impl Handler<PeerChanged> for PeerSync {
 
     fn handle(&mut self, message: PeerChanged, ctx: &mut Context<Self>) {
         if message.connected {
-            self.begin_round(true, ctx);
+            self.begin_round(true, None, ctx);
         }
     }
 }
@@ -303,13 +333,17 @@ impl RoundTask {
         Ok(Round::Heads { highest: highest.unwrap_or_default().max(seen), seen })
     }
 
-    async fn fetch_headers(&self, from: Height, count: u64) -> Result<Fetched<P2pSignedHeader>, Error> {
+    /// Sends the request at once, before its reply is awaited.
+    fn request_headers(&self, from: Height, count: u64) -> HeaderRequest {
         let within = self.config.reply_within + LONGEST_REPLY;
-        let headers = self.links.headers.send(FetchHeaders { from, count }).timeout(within).await;
-        match headers.map_err(|source| Error::NoReply { callee: "peer-to-peer actor", source })? {
-            Err(FetchError::NotFound { .. }) => Ok(vec![]),
-            headers => Ok(headers?),
-        }
+        let sent = self.links.headers.send(FetchHeaders { from, count }).timeout(within);
+        let reply = async move {
+            match sent.await.map_err(|source| Error::NoReply { callee: "peer-to-peer actor", source })? {
+                Err(FetchError::NotFound { .. }) => Ok(vec![]),
+                headers => headers.map_err(Error::Fetch),
+            }
+        };
+        HeaderRequest { from, count, reply: Box::pin(reply) }
     }
 
     async fn fetch_data(&self, request: Option<FetchData>) -> Result<Fetched<P2pData>, Error> {
@@ -322,9 +356,10 @@ impl RoundTask {
     }
 
     /// Fetches a range and offers it. If `expects_empty`, the headers decide which data is requested.
-    async fn range(self, from: Height, count: u64, expects_empty: bool) -> Result<Round, Error> {
+    async fn range(self, request: HeaderRequest, expects_empty: bool) -> Result<Round, Error> {
+        let HeaderRequest { from, count, reply } = request;
         let checked = async {
-            let headers = self.fetch_headers(from, count).await?;
+            let headers = reply.await?;
             self.check(&headers).await.map(|checked| (headers, checked))
         };
         let early = self.fetch_data((!expects_empty).then_some(FetchData { from, count }));
@@ -516,6 +551,16 @@ mod tests {
         assert_eq!(plan.next(Height(9), FIRST, 10, false), Next::Range(Height(25), 1));
         plan.on_range_reply(Height(25), 1, 1);
         assert_eq!(plan.next(Height(9), FIRST, 10, false), Next::Nothing, "all of it was asked for");
+    }
+
+    #[test]
+    fn headers_are_requested_ahead_only_after_a_complete_range() {
+        let mut plan = Plan { highest: Height(35), ..Plan::default() };
+        plan.on_range_reply(Height(1), 10, 10);
+        assert_eq!(plan.range_after(Height(11), 10), Some(Height(21)));
+        assert_eq!(plan.range_after(Height(21), 10), None, "the chain ends");
+        plan.on_range_reply(Height(11), 10, 3);
+        assert_eq!(plan.range_after(Height(14), 10), None);
     }
 
     /// A data reply is limited to 64 MiB, so it may cover only a few large blocks. The header reply for the
