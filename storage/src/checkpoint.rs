@@ -91,11 +91,9 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// Returns an error if `to` exists or cannot be written, which does not mark the store as failed. Also fails if
-    /// the store does.
+    /// Returns an error if `to` exists or cannot be written. The store is not marked as failed.
     pub fn checkpoint(&self, to: &Path) -> Result<(), StoreError> {
-        self.inner.flush_held()?;
-        write_checkpoint(&*self.inner.backend, to)
+        self.trouble().map_or_else(|| write_checkpoint(&*self.inner.backend, to), Err)
     }
 
     /// Like [`Store::checkpoint`], for the closed store in `from`. This does not count as a boot.
@@ -194,8 +192,6 @@ impl Store {
         signatures: Vec<HeaderSignature>,
     ) -> Result<(), StoreError> {
         let (inner, reader) = (&*self.inner, self.reader());
-        // Otherwise closing would write held additions over the converted state.
-        inner.flush_held()?;
         let mut batch = Batch::default();
         for key in CLUSTER_RECORDS {
             batch.delete(Family::Meta, *key);

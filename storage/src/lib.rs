@@ -20,7 +20,6 @@ pub mod follow;
 mod founding;
 pub mod head;
 mod headers;
-mod held;
 mod jobs;
 mod log;
 mod log_store;

@@ -145,17 +145,7 @@ impl QueueStore {
         if let Some(trouble) = self.inner.jobs.trouble() {
             return Err(trouble);
         }
-        let stored = self.inner.report_err(read(&*self.inner.backend, Bound::Unbounded))?;
-        Ok(self.with_applied_shared(stored, 0, usize::MAX))
-    }
-
-    /// Replaces the shared transactions in `txs` with those in memory, because the disk lacks held additions.
-    fn with_applied_shared(&self, mut txs: Vec<(u64, Tx)>, from: u64, limit: usize) -> Vec<(u64, Tx)> {
-        txs.retain(|(number, _)| *number < FIRST_SHARED);
-        let room = limit.saturating_sub(txs.len());
-        let chain = self.inner.chain.read().unwrap_or_else(PoisonError::into_inner);
-        txs.extend(chain.shared_queue.starting_at(from).take(room));
-        txs
+        self.inner.report_err(read(&*self.inner.backend, Bound::Unbounded))
     }
 
     /// Returns the shared transactions in order, and the number that were ever added. Later changes are collected for
@@ -187,8 +177,8 @@ impl QueueStore {
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn page(&self, from: u64, limit: usize) -> Result<Vec<(u64, Tx)>, StoreError> {
-        let first = number_key(from);
-        let range = (Bound::Included(&first[..]), Bound::Unbounded);
+        let from = number_key(from);
+        let range = (Bound::Included(&from[..]), Bound::Unbounded);
         let read = || {
             let found = self.inner.backend.scan(Family::Queue, range, Direction::Forward, limit)?;
             let entry = |(key, value): &(bytes::Bytes, bytes::Bytes)| {
@@ -196,7 +186,7 @@ impl QueueStore {
             };
             found.iter().map(entry).collect()
         };
-        self.inner.report_err(read()).map(|stored| self.with_applied_shared(stored, from, limit))
+        self.inner.report_err(read())
     }
 
     /// Returns the checked height, or `None` if none is stored.

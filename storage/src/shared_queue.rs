@@ -96,11 +96,6 @@ impl SharedQueue {
         self.txs.get(&number).map(|(hash, tx)| SharedTx { number, hash: *hash, tx: tx.clone() })
     }
 
-    /// Returns the transactions with numbers from `from` on, in order.
-    pub(crate) fn starting_at(&self, from: u64) -> impl Iterator<Item = (u64, Tx)> {
-        self.txs.range(from..).map(|(number, (_, tx))| (*number, tx.clone()))
-    }
-
     /// Returns all transactions in order, and begins to collect changes.
     pub(crate) fn read_all(&mut self) -> Vec<SharedTx> {
         self.unread = Some((Vec::new(), 0));
@@ -125,7 +120,7 @@ impl SharedQueue {
         self.txs.insert(number, (hash, tx));
     }
 
-    /// Applies a draft that has been written or held.
+    /// Applies a draft that has been written.
     pub(crate) fn apply(&mut self, draft: SharedDraft) {
         self.position = draft.position.unwrap_or(self.position);
         for number in &draft.removed {

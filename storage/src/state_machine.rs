@@ -53,7 +53,7 @@ impl StateMachine {
         if let Some(last) = entries.last() {
             self.until_logged(last.log_id.index).await?;
         }
-        self.writer.commit_or_hold(entries)
+        self.writer.commit(entries)
     }
 }
 
@@ -80,8 +80,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok((chain.applied.log.map(Into::into), chain.membership.clone()))
     }
 
-    /// The changes are visible on return but not synced. Additions to the shared queue may not be written yet.
-    /// See `Writer::commit_or_hold`.
+    /// The changes are visible on return but not synced. See `Writer::commit`.
     async fn apply<Strm>(&mut self, entries: Strm) -> Result<(), io::Error>
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,

@@ -21,7 +21,6 @@ use crate::backend::{Backend, Batch, Direction, Family, ReadMeta, ReadView, Stor
 use crate::chain::Chain;
 use crate::checkpoint::CHECKPOINT_MARK;
 use crate::filler::Filler;
-use crate::held::HeldWrites;
 use crate::jobs::{Completion, Jobs, Kind};
 use crate::log::Log;
 use crate::log_store::LogStore;
@@ -154,8 +153,8 @@ pub(crate) struct Inner {
     pub(crate) sequence: Sequence,
     pub(crate) genesis: Genesis,
     pub(crate) identity: Identity,
-    /// Serializes changes to the chain, and guards those that are not written yet.
-    pub(crate) chain_lock: Mutex<HeldWrites>,
+    /// Serializes changes to the chain.
+    pub(crate) chain_lock: Mutex<()>,
     /// Serializes changes that await the disk, such as snapshot installation and backfill.
     pub(crate) maintenance_lock: tokio::sync::Mutex<()>,
     /// The newest command version that this node can apply.
@@ -450,9 +449,6 @@ impl Store {
 
     /// Waits until all earlier writes are durable.
     ///
-    /// The state machine's latest additions to the shared queue may be durable only as log entries. `rests_on` covers
-    /// them too.
-    ///
     /// # Errors
     ///
     /// Returns an error if the device fails.
@@ -483,7 +479,6 @@ impl Store {
         if applied.is_none_or(|applied| applied.index < id.index) {
             return Ok(false);
         }
-        self.inner.flush_held()?;
         self.inner.make_head_durable().await?;
         Ok(true)
     }
@@ -598,11 +593,9 @@ impl Store {
 
     fn reopen_now(&self) -> Result<(), OpenError> {
         let inner = &self.inner;
-        let mut held = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         // Make concurrent writes fail before they reach the device.
         inner.jobs.report(&StoreError::reopening());
-        // The reopen may lose the writes that the held ones build on.
-        *held = HeldWrites::default();
         inner.backend.reopen(&|read| inner.verify_identity(read))?;
         staging::recover(&*inner.backend)?;
         let chain = Chain::load(&*inner.backend, &inner.genesis)?;
@@ -631,11 +624,6 @@ impl Store {
     ///
     /// Blocks until done. All later calls on any handle fail.
     pub fn close(&self) {
-        let mut held = self.inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
-        held.is_closed = true;
-        // A failure is already reported, and the log still has the entries.
-        let _ = held.flush(&self.inner);
-        drop(held);
         self.inner.jobs.close();
     }
 }

@@ -30,7 +30,6 @@ use crate::chain::{self, Chain};
 use crate::da_notes::DaNotes;
 use crate::follow::{self, FollowRecord};
 use crate::head::{Head, HeadError};
-use crate::held::HeldWrites;
 use crate::jobs::Kind;
 use crate::raft_types::{Entry, StoredMembership};
 use crate::records::{
@@ -112,14 +111,6 @@ impl std::fmt::Debug for Writer {
     }
 }
 
-/// The way in which an apply reaches the disk.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Mode {
-    Write,
-    WriteWithBodies,
-    HoldAdditions,
-}
-
 /// The changes from a batch of entries, collected in memory before they are written.
 struct Draft<'a> {
     inner: &'a Inner,
@@ -164,12 +155,7 @@ impl Writer {
     ///
     /// Returns an error if the device fails. No entry is applied in that case.
     pub fn commit(&self, entries: &[Entry]) -> Result<Vec<Verdict>, StoreError> {
-        self.inner.jobs.counters().apply.on(|| self.apply(entries, Mode::Write))
-    }
-
-    /// Like `commit`, but entries that only add to the shared queue may be written later (see the `held` module).
-    pub(crate) fn commit_or_hold(&self, entries: &[Entry]) -> Result<Vec<Verdict>, StoreError> {
-        self.inner.jobs.counters().apply.on(|| self.apply(entries, Mode::HoldAdditions))
+        self.inner.jobs.counters().apply.on(|| self.apply(entries, false))
     }
 
     /// Like `commit`, but also writes the block bodies. Used for entries that are not in this store's log.
@@ -178,16 +164,15 @@ impl Writer {
     ///
     /// Fails like `commit`.
     pub fn import(&self, entries: &[Entry]) -> Result<Vec<Verdict>, StoreError> {
-        self.apply(entries, Mode::WriteWithBodies)
+        self.apply(entries, true)
     }
 
-    fn apply(&self, entries: &[Entry], mode: Mode) -> Result<Vec<Verdict>, StoreError> {
+    fn apply(&self, entries: &[Entry], with_bodies: bool) -> Result<Vec<Verdict>, StoreError> {
         let Some(last) = entries.last() else { return Ok(vec![]) };
         let inner = &*self.inner;
-        let mut chain_lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
-        let outcome = self
-            .draft_and_write(entries, mode, &mut chain_lock)
-            .inspect_err(|error| inner.jobs.report(error))?;
+        let chain_lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let outcome =
+            self.draft_and_write(entries, with_bodies).inspect_err(|error| inner.jobs.report(error))?;
         drop(chain_lock);
         let (verdicts, tip) = outcome;
         let refused = entries.iter().zip(&verdicts).filter_map(|(entry, verdict)| match verdict {
@@ -211,8 +196,7 @@ impl Writer {
     fn draft_and_write(
         &self,
         entries: &[Entry],
-        mode: Mode,
-        held: &mut HeldWrites,
+        with_bodies: bool,
     ) -> Result<(Vec<Verdict>, Tip), StoreError> {
         let inner = &*self.inner;
         if let Some(trouble) = inner.jobs.trouble() {
@@ -236,7 +220,7 @@ impl Writer {
             blocks: vec![],
             places: BTreeMap::new(),
             headers: BTreeMap::new(),
-            with_bodies: mode == Mode::WriteWithBodies,
+            with_bodies,
             command_version,
             pause: None,
             equal_times: false,
@@ -261,13 +245,9 @@ impl Writer {
         if let Some(da_notes) = &da_notes {
             batch.put(Family::Meta, meta::DA_NOTES, encode(da_notes));
         }
-        let may_hold = mode == Mode::HoldAdditions && entries.iter().zip(&verdicts).all(only_adds);
-        let is_held = may_hold && held.try_hold(&mut batch);
-        if !is_held {
-            fail_point!("storage.before_apply");
-            held.write_with(&*inner.backend, batch)?;
-            fail_point!("storage.after_apply");
-        }
+        fail_point!("storage.before_apply");
+        inner.backend.write(batch)?;
+        fail_point!("storage.after_apply");
         let mut chain = self.chain();
         chain.applied = applied;
         chain.command_version = command_version;
@@ -382,8 +362,8 @@ impl Writer {
     pub fn build_head(&self) -> Result<Head, StoreError> {
         // Mark the store as failed on an error. The build may be the only reader of a corrupt record. Unless
         // the failure is reported here, the build is retried forever.
-        let mut held = self.inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
-        self.make_head(&mut held).inspect_err(|error| self.inner.jobs.report(error))
+        let _lock = self.inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        self.make_head().inspect_err(|error| self.inner.jobs.report(error))
     }
 
     /// Returns the snapshot to send to another member, or `None` if none was built or installed yet.
@@ -395,21 +375,20 @@ impl Writer {
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn whole_head(&self) -> Result<Option<Head>, StoreError> {
-        let mut held = self.inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = self.inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(stored) = self.current_head()? else { return Ok(None) };
         let shared_queue =
             self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).shared_queue.contents();
         if shared_queue.is_none() {
             return Ok(Some(stored));
         }
-        let head = self.make_head(&mut held).inspect_err(|error| self.inner.jobs.report(error))?;
+        let head = self.make_head().inspect_err(|error| self.inner.jobs.report(error))?;
         Ok(Some(Head { shared_queue, ..head }))
     }
 
-    fn make_head(&self, held: &mut HeldWrites) -> Result<Head, StoreError> {
+    /// The caller must hold the chain lock.
+    fn make_head(&self) -> Result<Head, StoreError> {
         let inner = &*self.inner;
-        // A stored snapshot omits the shared queue, so it must never be ahead of the stored queue.
-        held.flush(inner)?;
         let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
         let (applied, command_version) = (chain.applied, chain.command_version);
         let membership = MembershipRecord::from(&chain.membership);
@@ -479,7 +458,7 @@ impl Writer {
 
     fn write_head(&self, head: &Head, shared_queue: Option<&Contents>) -> Result<(), HeadError> {
         let inner = &*self.inner;
-        let mut held = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let (tip, mut missing) = {
             let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
             (chain.tip(), chain.missing.clone())
@@ -531,7 +510,7 @@ impl Writer {
             None => batch.delete(Family::Meta, meta::SETTINGS),
         }
         put_keys(&mut batch, &head.keys);
-        held.write_with(&*inner.backend, batch).inspect_err(|error| inner.jobs.report(error))?;
+        inner.backend.write(batch).inspect_err(|error| inner.jobs.report(error))?;
         let mut chain = self.chain();
         chain.applied = applied;
         chain.membership = membership;
@@ -708,13 +687,6 @@ impl Writer {
             format!("the parent of block {} is {parent}, but this store has {found}", block.height());
         Err(BackfillError::Store(StoreError::Corrupt(reason)))
     }
-}
-
-/// Returns `true` if the entry was accepted and at most adds to the shared queue. A drop does not qualify, because an
-/// operator's drop must be stored when it is confirmed.
-fn only_adds((entry, verdict): (&Entry, &Verdict)) -> bool {
-    *verdict == Verdict::Recorded
-        && matches!(&entry.payload, EntryPayload::Normal(Command::Queue(change)) if change.dropped.is_empty())
 }
 
 /// Checks that the entries directly follow the last applied entry, without gaps or repeats. Otherwise this

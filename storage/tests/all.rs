@@ -10,7 +10,6 @@ mod crash;
 mod floor;
 mod from_memory;
 mod headers;
-mod held;
 mod log;
 mod opening;
 mod openraft_suite;

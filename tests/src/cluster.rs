@@ -416,7 +416,7 @@ impl Cluster {
             HostRuntime::Shared(shared) => {
                 let until = shared.elapsed() + Duration::from_millis(1);
                 loop {
-                    let reached = shared.run(until, || host::applied_entries(&self.hosts));
+                    let reached = shared.run(until);
                     let now = u64::try_from(shared.elapsed().as_millis()).unwrap_or(u64::MAX);
                     if reached {
                         self.checks.notes.now_ms = now;

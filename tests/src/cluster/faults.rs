@@ -168,7 +168,7 @@ impl Cluster {
     pub(crate) fn run_until(&mut self, until: Duration) {
         match &mut self.runtime {
             HostRuntime::Shared(shared) => {
-                let reached = shared.run(until, || super::host::applied_entries(&self.hosts));
+                let reached = shared.run(until);
                 let now = u64::try_from(shared.elapsed().as_millis()).unwrap_or(u64::MAX);
                 self.checks.notes.now_ms = now;
                 if !reached {

@@ -524,12 +524,6 @@ impl Host {
     }
 }
 
-/// Returns the sum of the running hosts' applied indexes.
-#[inline(never)]
-pub(super) fn applied_entries(hosts: &[Rc<Host>]) -> u64 {
-    hosts.iter().filter_map(|host| host.node()?.reader().applied()).map(|(index, _)| index.0).sum()
-}
-
 fn announce_damage(node: &Node) {
     node.announce_alarm("damaged");
     node.announce_alarm("checksum");

@@ -88,13 +88,10 @@ impl SharedRuntime {
 
     /// Runs all hosts until the next effect or the time `until`. Returns whether that time was reached.
     ///
-    /// A change of `applied` counts as an effect, because an apply may write nothing.
-    ///
     /// # Panics
     ///
     /// Panics if a task of a host panics.
-    pub(super) fn run(&mut self, until: Duration, applied: impl Fn() -> u64) -> bool {
-        let applied_before = applied();
+    pub(super) fn run(&mut self, until: Duration) -> bool {
         let Self { runtime, started, hosts, touched } = self;
         let runtime = runtime.as_ref().expect("it is there until the end");
         let deadline = *started + until;
@@ -109,7 +106,7 @@ impl SharedRuntime {
                     let _ = Pin::new(&mut host.tasks).poll(cx);
                 }
                 set_current_node(None);
-                if touched.take() || applied() != applied_before {
+                if touched.take() {
                     return Poll::Ready(false);
                 }
                 time.as_mut().poll(cx).map(|()| true)

@@ -7,7 +7,6 @@ use baton_messages::command::SHARED_VERSION;
 use baton_messages::relay::Acknowledging;
 use baton_messages::sequencer::{DropTxs, GetQueueView, QueueView, Receipt, SubmitError, SubmitTxs};
 use baton_messages::types::{Hash, Tx};
-use baton_storage::memory::Keep;
 use bytes::Bytes;
 use sim::history::Tuning;
 use sim::{Cluster, ClusterPlan, cluster_run, name};
@@ -96,23 +95,6 @@ fn an_acknowledgement_survives_the_leaders_machine() {
         until_mined_once(&mut cluster, &["first=1", "second=1"]);
         cluster.come_to_rest();
     });
-}
-
-#[test]
-fn held_additions_survive_a_crash_of_all_members() {
-    for keep in [Keep::None, Keep::All] {
-        cluster_run(1, move |seed| {
-            let (mut cluster, leader, follower) = paused(seed, plan(Tuning::ALL_NODES));
-            post(&mut cluster, follower, "first=1").unwrap();
-            post(&mut cluster, leader, "second=1").unwrap();
-            (0..3).for_each(|index| cluster.crash(index, keep));
-            (0..3).for_each(|index| cluster.restart(index));
-            cluster.wait_for_leader();
-            resume(&mut cluster);
-            until_mined_once(&mut cluster, &["first=1", "second=1"]);
-            cluster.come_to_rest();
-        });
-    }
 }
 
 #[test]

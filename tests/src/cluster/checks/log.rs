@@ -39,8 +39,8 @@ pub(super) struct LogState {
     /// The term of each entry, by index.
     terms: BTreeMap<u64, u64>,
     applied: u64,
-    /// The disk's write count and the applied index at the last check. A held apply changes only the index.
-    progress: Option<(u64, Option<u64>)>,
+    /// The disk's write count at the last check.
+    writes: Option<u64>,
     may_go_back: bool,
 }
 
@@ -48,7 +48,7 @@ impl LogState {
     /// Resets the state after a restart, in which unsynced entries may have been lost.
     pub(super) fn restarted(&mut self) {
         self.may_go_back = true;
-        self.progress = None;
+        self.writes = None;
         self.terms.clear();
     }
 }
@@ -57,12 +57,11 @@ impl Logs {
     pub(super) fn step(&mut self, host: &Host, hosts: &[Rc<Host>], tracked: &mut LogState) {
         let Some(node) = host.node() else { return };
         let writes = host.with_machine(|machine| machine.disk.writes());
-        let reader = node.reader();
-        let progress = Some((writes, reader.applied().map(|(index, _)| index.0)));
-        if tracked.progress == progress {
+        if tracked.writes == Some(writes) {
             return;
         }
-        tracked.progress = progress;
+        tracked.writes = Some(writes);
+        let reader = node.reader();
         if let Some((_, last)) = reader.last_log() {
             self.matching(host, last.0, tracked);
         }

@@ -135,30 +135,9 @@ impl Restarted<'_> {
         });
     }
 
-    /// Returns the store after it has applied the entries that the running member holds in memory. Checks that they
-    /// only add to the shared queue.
-    fn with_held_entries(&self, running: &Reader) -> Store {
-        let next = |reader: &Reader| reader.applied().map_or(0, |(index, _)| index.0 + 1);
-        let held = next(&self.store.reader())..next(running);
-        if held.is_empty() {
-            return self.store.clone();
-        }
-        let entries = self.store.log().try_get_log_entries(held).now_or_never();
-        let entries = entries.expect("a store in memory does not wait").expect("the copy is not damaged");
-        for entry in &entries {
-            let only_adds = matches!(&entry.payload, Payload::Normal(Command::Queue(change)) if change.dropped.is_empty());
-            self.require(only_adds, "P4", || format!("has not stored the result of entry {}", entry.log_id));
-        }
-        // The other checks need the disk as the crash left it.
-        let store = Store::in_memory_knowing(&self.disk.copy(), self.host.machine().options(), u8::MAX)
-            .expect("the same disk has opened before");
-        store.writer(Box::new(|_| {})).commit(&entries).expect("the copy is not damaged");
-        store
-    }
-
-    /// Checks that the state in memory equals the state on disk, with the held entries applied from the log.
+    /// Checks that the state in memory equals the state on disk.
     fn check_state(&self, running: &Reader) {
-        let reader = self.with_held_entries(running).reader();
+        let reader = self.store.reader();
         let difference = running.replicated().difference(&reader.replicated());
         self.require(difference.is_none(), "P4", || {
             format!("has another state than in memory: {}", difference.clone().unwrap_or_default())
