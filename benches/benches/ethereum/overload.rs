@@ -56,6 +56,9 @@ pub fn print(options: &Options, genesis: &Genesis) {
             let capacity = load::run(&start(), &probe, options.window, options.connections);
             capacity.log(&format!("{}, capacity", system.name));
             table.add("capacity, tx/s", &system.name, capacity.rate);
+            // These rows show whether a lower capacity comes from more work or from waiting.
+            table.add("at capacity: CPU per transaction, µs", &system.name, capacity.micros);
+            table.add("at capacity: busy cores", &system.name, capacity.rate * capacity.micros / 1e6);
 
             let period = Duration::from_secs_f64((ALL_SENDERS * BATCH) as f64 / (2.0 * capacity.rate));
             let count = (options.time.div_duration_f64(period) as usize + 1) * BATCH;
@@ -64,7 +67,8 @@ pub fn print(options: &Options, genesis: &Genesis) {
             unmined += measure(&network, &senders, period, options.time, &mut table, &system.name);
             workload.check(genesis, &mut network.client(0), &senders);
         }
-        table.print(&format!("Twice the capacity for {:?} ({})", options.time, workload.name()));
+        let title = format!("Twice the capacity for {:?} ({})", options.time, workload.name());
+        table.with_ratios(&options.comparisons()).print(&title);
         assert_eq!(unmined, 0, "accepted transactions were not mined");
     }
 }
