@@ -186,7 +186,7 @@ impl Barrier {
         self.metrics.rounds.inc();
         let index = self.links.read_index.send(GetReadIndex).timeout(self.config.timeout);
         ctx.spawn(index.into_actor(self).map(move |index, this, ctx| {
-            this.end_round(round, index.unwrap_or(Err(ReadError::RaftStopped)), ctx);
+            this.end_round(round, now, index.unwrap_or(Err(ReadError::RaftStopped)), ctx);
         }));
     }
 
@@ -208,12 +208,18 @@ impl Barrier {
         }
     }
 
-    fn end_round(&mut self, round: u64, index: Result<LogIndex, ReadError>, ctx: &mut Context<Self>) {
+    fn end_round(
+        &mut self,
+        round: u64,
+        began: Instant,
+        index: Result<LogIndex, ReadError>,
+        ctx: &mut Context<Self>,
+    ) {
         self.rounds.remove(&round);
         match if self.is_doubted { Err(ReadError::NoQuorum) } else { index } {
             Ok(index) => {
                 self.round_error = ReadError::NoLeader;
-                self.pacing.on_success(Instant::now(), self.waiters.without_index());
+                self.pacing.on_success(began, Instant::now(), self.waiters.without_index());
                 self.waiters.on_round(round, index);
                 self.release(ctx);
                 self.begin_round(ctx);
