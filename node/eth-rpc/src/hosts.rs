@@ -10,14 +10,21 @@ use axum::response::{IntoResponse, Response};
 
 /// Middleware that rejects requests whose host name is not allowed.
 pub(super) async fn check(State(hosts): State<Arc<[String]>>, request: Request, next: Next) -> Response {
+    match refusal(&hosts, &request) {
+        Some(refusal) => refusal,
+        None => next.run(request).await,
+    }
+}
+
+/// Returns the response to a request whose host name is not allowed.
+pub(super) fn refusal(hosts: &[String], request: &Request) -> Option<Response> {
     let header = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     // HTTP/2 carries the host in the URI authority instead of a header.
     let host = header.or_else(|| request.uri().authority().map(|authority| authority.as_str()));
-    if host.is_none_or(|host| allows(&hosts, host)) {
-        next.run(request).await
-    } else {
-        (StatusCode::FORBIDDEN, "invalid host specified: eth.hosts does not name it\n").into_response()
+    if allows(hosts, host?) {
+        return None;
     }
+    Some((StatusCode::FORBIDDEN, "invalid host specified: eth.hosts does not name it\n").into_response())
 }
 
 /// Returns whether `host` is an IP address, `localhost` or a configured name. The port is ignored.

@@ -9,7 +9,7 @@ use axum::extract::{ConnectInfo, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{get, post};
 use axum::{Router, middleware};
 use baton_evm_engine::pool::Pool;
 use baton_evm_engine::rules::senders::Senders;
@@ -48,11 +48,13 @@ impl Server {
     /// the node's own, and have no limits per client.
     pub fn router(self) -> Router {
         let names: Arc<[String]> = self.config().hosts.clone().into();
-        Router::new()
-            .route("/", get(upgrade).post(post).options(preflight))
+        let others = Router::new()
+            .route("/", get(upgrade).options(preflight))
             .layer(middleware::from_fn_with_state(names, hosts::check))
             .layer(middleware::map_response_with_state(self.capacity().clone(), count))
-            .with_state(self)
+            .with_state(self.clone());
+        // Each layer clones and boxes the route and its state for every request, so the busy route has none.
+        Router::new().route("/", post(serve_post)).with_state(Arc::new(self)).merge(others)
     }
 
     pub(super) fn config(&self) -> &Config {
@@ -200,7 +202,16 @@ async fn preflight(State(server): State<Server>, headers: HeaderMap) -> Response
     response
 }
 
-async fn post(State(server): State<Server>, request: Request) -> Response {
+async fn serve_post(State(server): State<Arc<Server>>, request: Request) -> Response {
+    let response = match hosts::refusal(&server.config().hosts, &request) {
+        Some(refusal) => refusal,
+        // The future is large, and axum would move it several times.
+        None => Box::pin(answer_post(Server::clone(&server), request)).await,
+    };
+    count(State(server.capacity().clone()), response).await
+}
+
+async fn answer_post(server: Server, request: Request) -> Response {
     let (request, body) = request.into_parts();
     let (server, headers) = (server.for_request(&request).stamped(&request.headers), &request.headers);
     // Accept only JSON. A browser sends cross-origin JSON only after a CORS preflight, so a page from a
