@@ -100,7 +100,11 @@ fn start(count: usize, ids: Option<[&'static str; 2]>, plan: ClusterPlan) -> (Cl
     let networks = Rc::new(Networks { ids: Cell::new(ids), ..Networks::default() });
     (0..300).for_each(|_| networks.second.make_block());
     let shared = networks.clone();
-    let adjust = move |index, wiring: &mut sim::prelude::Wiring| {
+    let own_adjust = plan.adjust.clone();
+    let adjust = move |index: usize, wiring: &mut sim::prelude::Wiring| {
+        if let Some(adjust) = &own_adjust {
+            adjust(index, wiring);
+        }
         let second: Rc<dyn DaLayer> =
             Rc::new(FakeDa::new(shared.second.clone(), Default::default(), SECOND / 100));
         let layers = [wiring.parts.da.take().expect("it is no witness"), second];
@@ -368,4 +372,30 @@ fn forced_inclusion_continues_after_a_move() {
             assert_eq!([count(&cluster, &txs[0]), count(&cluster, &txs[1])], [1, 1]);
         });
     }
+}
+
+#[test]
+fn a_lower_network_confirms_the_tip_during_the_repost() {
+    cluster_run(1, |_| {
+        let adjust = |_, wiring: &mut sim::prelude::Wiring| wiring.settings.da_submitter.max_blobs = 2;
+        let plan = ClusterPlan { adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() };
+        let (mut cluster, networks) = start(1, Some(DEVELOPMENT), plan);
+        let machine = cluster.machine(0);
+        machine.confirm_tips(true, "");
+        cluster.reach(5);
+        (0..900).for_each(|_| machine.ledger.make_block());
+        cluster.reach(40);
+        finalize_on(&mut cluster, DEVELOPMENT[0]);
+        machine.ledger.set_away(true);
+        cluster.pass(SECOND * 2);
+        networks.on_second[0].set(true);
+        networks.second.set_late(SECOND);
+        machine.ledger.set_away(false);
+        cluster.until("the start of the repost", |_| networks.second.header(Height(4)).is_some());
+        let tip = highest_tip(&cluster);
+        cluster.kill(0);
+        cluster.restart(0);
+        cluster.reach(tip.0 + 3);
+        assert_eq!(networks.second.header(Height(40)), None, "the repost is not complete");
+    });
 }
