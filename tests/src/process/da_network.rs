@@ -180,7 +180,8 @@ impl DaNetwork {
 
     /// Gives a fee grant from one of [`Self::accounts`], with a limit in utia. `None` revokes it.
     pub async fn grant(&self, granter: &str, grantee: &str, limit: Option<u64>) {
-        let options = json!({ "signer_address": granter, "gas": 200_000 });
+        // celestia-node panics if it has to estimate gas or price for an account that it has not used yet.
+        let options = json!({ "signer_address": granter, "gas": 200_000, "gas_price": 0.004, "is_gas_price_set": true });
         if self.validators.is_empty() {
             self.get("dev.SetGrant", json!([granter, grantee, limit])).await;
         } else if let Some(utia) = limit {

@@ -19,7 +19,8 @@ const EMPTY_BLOCKS: u64 = 5;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_with_fee_grants_survive_the_strict_mode() {
-    survive(DaNetwork::strict().await).await;
+    // A leader without funds hands over after this timeout.
+    survive(DaNetwork::strict().await, &["--da.request_timeout=3s"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -27,12 +28,12 @@ async fn members_with_fee_grants_survive_the_strict_mode() {
 async fn members_with_fee_grants_survive_the_real_celestia() {
     let test = "celestia::granted::members_with_fee_grants_survive_the_real_celestia";
     if let Some(network) = DaNetwork::real(test).await {
-        survive(network).await;
+        survive(network, &[]).await;
     }
 }
 
-async fn survive(network: DaNetwork) {
-    let mut trial = Trial::start(network).await;
+async fn survive(network: DaNetwork, flags: &[&str]) {
+    let mut trial = Trial::start(network, flags).await;
     let load = Load::over(&trial.members.kv_urls(), &trial.members.oracle, 1, 2 * trial.network.block_time);
     trial.settle("start").await;
     trial.settle("no fault").await;
@@ -86,13 +87,14 @@ struct Trial {
 }
 
 impl Trial {
-    async fn start(network: DaNetwork) -> Self {
+    async fn start(network: DaNetwork, flags: &[&str]) -> Self {
         let treasury = network.accounts[0].clone();
         network.fund(&treasury, FUNDS_UTIA).await;
         let proxy = LossyProxy::to(network.grpc_address()).await;
-        let mut wish =
-            wish(&network, MEMBERS, &["--da.tx_signer.enabled", "--da.batching_strategy=immediate"]);
+        let mut wish = wish(&network, MEMBERS, flags);
         wish.flags.extend([
+            "--da.tx_signer.enabled".to_owned(),
+            "--da.batching_strategy=immediate".to_owned(),
             format!("--da.tx_signer.grpc_address=http://{}", proxy.address),
             format!("--da.submit_options={}", json!({ "fee_granter_address": treasury })),
         ]);
