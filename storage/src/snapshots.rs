@@ -335,6 +335,10 @@ impl Snapshots {
             return Ok(None);
         }
         let next = reader.signed_header(height.next(), signer)?;
+        if next.is_none() && height < reader.pruned() {
+            // The header will never arrive, and a pending snapshot prevents all later ones.
+            self.remove(height)?;
+        }
         // Without the public key, no other node could verify the header.
         let Some(next) = next.filter(|next| !next.signer.pub_key.is_empty()) else { return Ok(None) };
         let Some(manifest) = self.manifest(height)? else {

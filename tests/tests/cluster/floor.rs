@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::cluster::MemberChange;
@@ -10,7 +11,7 @@ use baton_messages::control::KeyEntry;
 use baton_messages::floor::FLOOR_KEY;
 use baton_messages::types::Height;
 use baton_storage::memory::Keep;
-use baton_storage::{Namespaces, Reader};
+use baton_storage::{Namespaces, Reader, Snapshots};
 use futures::executor::block_on;
 use sim::{Cluster, ClusterPlan, KeyPlan, P2pNet, Rotation, cluster_run, name};
 
@@ -95,6 +96,25 @@ fn every_member_prunes_after_a_move_to_another_namespace() {
         }
         let tip = highest_tip(&cluster);
         until_all(&mut cluster, "further pruning", |reader| reader.pruned() > tip);
+    });
+}
+
+#[test]
+fn a_member_prunes_again_after_an_outage_that_began_at_a_snapshot() {
+    cluster_run(7, |seed| {
+        let mut cluster = Cluster::start_with(3, seed, plan());
+        cluster.elect(0);
+        cluster.until("a snapshot without its next header", |cluster| {
+            let machine = cluster.machine(2);
+            let snapshots = Snapshots::open(Arc::new(machine.snapshots.clone()), machine.genesis.hash(), 2);
+            snapshots.expect("memory can be read").pending() == Some(cluster.reader(2).tip().height)
+        });
+        cluster.kill(2);
+        let tip = highest_tip(&cluster);
+        until_all(&mut cluster, "pruning", |reader| reader.floor().0 > tip.0 + 100);
+        cluster.restart(2);
+        let tip = highest_tip(&cluster);
+        until_all(&mut cluster, "further pruning", |reader| reader.pruned().0 > tip.0 + 100);
     });
 }
 
