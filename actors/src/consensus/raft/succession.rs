@@ -109,7 +109,12 @@ impl Raft {
         let conditions = self.shared.conditions();
         let can_lead = |id: &MemberId| conditions.get(id).is_some_and(|(report, _)| report.is_eligible());
         let first = membership.voter_ids().filter(|id| *id < own && *id != gone && can_lead(id)).count();
-        let turn = STAGGER * u32::try_from(first).unwrap_or(u32::MAX);
+        let stagger = match loss {
+            Loss::Ended => STAGGER,
+            // The voters have received their last bytes at different times, up to one beacon interval apart.
+            Loss::Silent => STAGGER.max(self.config.heartbeat_interval / 2),
+        };
+        let turn = stagger * u32::try_from(first).unwrap_or(u32::MAX);
         let beats = super::third_vote::record_of(&view).map_or(0, |_| RECORD_DELAY_BEATS);
         let election = Succession {
             shared: self.shared.clone(),
