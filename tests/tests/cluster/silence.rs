@@ -90,7 +90,7 @@ fn median_failover(voters: usize, round_trip_ms: u64, detects_silence: bool) -> 
         cluster.check();
         took
     };
-    let mut times: Vec<_> = (0..seeds().end * 3).map(|seed| cluster_run(seed, once)).collect();
+    let mut times: Vec<_> = (0..seeds().end * 5).map(|seed| cluster_run(seed, once)).collect();
     times.sort_unstable();
     let median = times[times.len() / 2];
     println!(
@@ -195,7 +195,7 @@ fn a_member_without_the_setting_keeps_its_times() {
 
 /// Runs three healthy members for 20 s per seed, and calls `disturb` every 10 ms with the number of the call.
 fn assert_no_more_elections(condition: &str, disturb: fn(&mut Cluster, &mut StdRng, u64)) {
-    let [without, with] = [false, true].map(|detects_silence| {
+    let [(without, _), (with, suspicions)] = [false, true].map(|detects_silence| {
         let count = move |seed| {
             let mut rng = StdRng::seed_from_u64(seed);
             let mut cluster = start(3, seed, plan(1), detects_silence);
@@ -204,12 +204,19 @@ fn assert_no_more_elections(condition: &str, disturb: fn(&mut Cluster, &mut StdR
                 disturb(&mut cluster, &mut rng, step);
                 cluster.pass(ms(10));
             }
-            elections(&cluster) - before
+            (elections(&cluster) - before, silences(&cluster))
         };
-        seeds().map(|seed| cluster_run(seed, count)).sum::<u64>()
+        seeds()
+            .map(|seed| cluster_run(seed, count))
+            .fold((0_u64, 0_u64), |sum, run| (sum.0 + run.0, sum.1 + run.1))
     });
-    println!("{condition}, {} s: {without} elections without detection, {with} with it", seeds().end * 20);
-    assert!(with <= without);
+    println!(
+        "{condition}, {} s: {without} elections without detection, {with} with it; {suspicions} silences",
+        seeds().end * 20
+    );
+    // If the timeouts cause elections, the two runs diverge, and their counts differ by chance.
+    assert!(with <= without + 2 * without.isqrt());
+    assert!(suspicions <= without.min(3 * seeds().end), "a voter raises its limit after one mistake");
 }
 
 /// Each member stalls for half of the time, on average for 80 ms. Unlike a real overload, that stops its beacons too.
