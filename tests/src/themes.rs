@@ -83,7 +83,7 @@ impl Theme {
     const fn cost_ms(self) -> u64 {
         match self {
             Self::Da => 200,
-            Self::Posting => 800,
+            Self::Posting => 450,
             Self::Sick => 2_500,
             Self::Spare => 3_000,
             Self::Overload => 800,

@@ -227,7 +227,9 @@ impl Posting {
         let began = tokio::time::Instant::now();
         let mut sent = None;
         let da_height = if blobs.is_empty() {
-            self.reader.last_da_height()?
+            let da_height = self.reader.last_da_height()?;
+            self.note_idle(da_height).await?;
+            da_height
         } else {
             let submission = sent.insert(Sent { since: None, first, last: to, blobs: count, bytes });
             self.send(blobs, submission, terms).await?

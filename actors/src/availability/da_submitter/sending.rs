@@ -9,6 +9,7 @@ use baton_messages::control::KeyEntry;
 use baton_messages::da::{Blob, DaReceipt, SubmitBlobs, SubmitFailure, SubmitUntil};
 use baton_messages::da_deadline::{DaDeadline, Fee, TIMEOUT_BLOCKS};
 use baton_messages::types::{DaHeight, Height};
+use baton_storage::Submitting;
 use futures::future::{FutureExt, LocalBoxFuture, TryFutureExt};
 use tracing::debug;
 
@@ -123,6 +124,16 @@ impl Posting {
         let stale = DaDeadline::of(&self.reader.idempotency_keys(), self.lane, self.block_before(), since);
         if stale.is_some() {
             self.record(Command::Key(KeyEntry::Release(DaDeadline::key(self.lane)))).await?;
+        }
+        Ok(())
+    }
+
+    /// Gives a lane that has had only empty blocks its first note, which the next range closes. A successor would
+    /// otherwise assume that the chain's first data was sent without a timeout height.
+    pub(super) async fn note_idle(&self, at: DaHeight) -> Result<(), Error> {
+        let is_unknown = self.reader.da_notes(self.lane).submitting == Submitting::Unknown;
+        if is_unknown && self.submit_until.is_some() && self.can_be_noted() {
+            self.announce(at, Some(at)).await?;
         }
         Ok(())
     }
