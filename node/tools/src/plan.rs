@@ -199,8 +199,10 @@ fn lock(out: &Path) -> Result<File, ExitError> {
 
 fn next_steps(args: &PlanArgs, out: &Path, chain: &ChainFiles) -> String {
     let [launch, upgrade, replace] = ["launch", "upgrade", "replace"].map(|name| script(args, out, name));
+    let has_key_file = chain.key.files.contains_key(keys::layout::KEY_FILE);
     let secrets = match chain.key.passphrase {
-        Some(_) => "the chain's key and its passphrase",
+        Some(_) if has_key_file => "the chain's key and its passphrase",
+        Some(_) => "the members' Celestia accounts and the cluster's certificate authority",
         None => "the cluster's certificate authority",
     };
     match chain.change {
