@@ -10,6 +10,13 @@ use crate::proto::{BroadcastResponse, code};
 const TOO_LARGE: [u32; 3] = [11_138, 11_139, 11_142];
 /// The texts of a request above the size limit of a gRPC server, and of an HTTP proxy.
 const REQUEST_TOO_LARGE: [&str; 3] = ["received message larger than max", "status code 413", "status: 413"];
+/// The SDK's words for an unusable fee grant, and their meanings.
+const GRANT_FAULTS: [(&str, &str); 4] = [
+    ("fee-grant not found", "it was never given, or is revoked, used up or expired"),
+    ("fee limit exceeded", "the fee exceeds the rest of its limit"),
+    ("fee allowance expired", "it has expired"),
+    ("message not allowed", "it does not allow MsgPayForBlobs"),
+];
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
@@ -48,7 +55,10 @@ pub(crate) fn of_reply(reply: BroadcastResponse) -> Verdict {
         }
         (_, code) if TOO_LARGE.contains(&code) => DaError::TooBig(text),
         ("feegrant", _) | ("sdk", code::NOT_FOUND) => {
-            DaError::Rejected(format!("insufficient funds: renew this account's fee grant: {text}"))
+            // The SDK's own text has both addresses as raw bytes.
+            let cause = GRANT_FAULTS.iter().find(|(words, _)| text.contains(*words));
+            let cause = cause.map_or(text.as_str(), |(_, cause)| *cause);
+            DaError::Rejected(format!("insufficient funds: renew this account's fee grant: {cause}"))
         }
         _ => DaError::Rejected(text),
     })
@@ -71,6 +81,19 @@ mod tests {
         assert!(matches!(of_reply(BroadcastResponse::default()), Verdict::Unknown(_)));
         let large = Status::resource_exhausted("grpc: received message larger than max (9 vs. 4)");
         assert!(matches!(of_failure(&node, &large), Verdict::Refused(error) if error.limit() == Some(4)));
+    }
+
+    #[test]
+    fn a_used_up_grant_is_explained_without_raw_addresses() {
+        let raw_log =
+            b"\x86Z does not allow to pay fees for ;\xc2: basic allowance: fee limit exceeded".to_vec();
+        let tx_response = Some(TxResponse { codespace: "feegrant".to_owned(), code: 2, raw_log });
+        let text =
+            "insufficient funds: renew this account's fee grant: the fee exceeds the rest of its limit";
+        assert_eq!(
+            of_reply(BroadcastResponse { tx_response }),
+            Verdict::Refused(DaError::Rejected(text.to_owned()))
+        );
     }
 
     proptest::proptest! {
