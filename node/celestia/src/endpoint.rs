@@ -163,6 +163,14 @@ impl Endpoint {
         Ok(reply)
     }
 
+    /// Connects, and returns the node's network.
+    pub(crate) async fn network(&self) -> Result<String, Status> {
+        let connection = within(CALL_TIMEOUT, self.connect()).await?;
+        let network = connection.network.clone();
+        *self.idle() = Some(connection);
+        Ok(network)
+    }
+
     /// Converts the failure of a call. The error says nothing about earlier broadcasts.
     pub(crate) fn error(&self, status: &Status) -> DaError {
         let causes = std::iter::successors(status.source(), |cause| (*cause).source());

@@ -2,10 +2,11 @@
 
 use baton_messages::da::DaError;
 use baton_messages::types::DaHeight;
+use futures::future::join_all;
 use tonic::{Code, Response};
 
 use crate::address::Address;
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, Target};
 use crate::proto::{
     AccountInfoRequest, AccountInfoResponse, AllowanceRequest, AllowanceResponse, AllowedMsgAllowance, Any,
     BalanceRequest, BalanceResponse, BasicAllowance, Coin, DENOM, HEIGHT_HEADER, PeriodicAllowance, method,
@@ -96,6 +97,33 @@ pub async fn read(
         .and_then(|grant| granted(grant.allowance?))
         .ok_or_else(|| malformed(node, "fee grant"))?;
     Ok(Funds { utia: grant.utia.min(balance), ..grant })
+}
+
+/// Returns the end of a fee grant in seconds since the Unix epoch, if it has one.
+///
+/// The earliest end on any node counts, so a node that lags or is on another network cannot hide it.
+///
+/// # Errors
+///
+/// Returns an error if every node fails.
+pub async fn grant_end(
+    targets: &[Target],
+    signer: &Address,
+    granter: &Address,
+) -> Result<Option<i64>, DaError> {
+    let nodes = targets.iter().cloned().map(Endpoint::new);
+    let mut replies = join_all(nodes.map(|node| read_on_its_network(node, signer, granter))).await;
+    if replies.iter().all(Result::is_err)
+        && let Some(Err(error)) = replies.pop()
+    {
+        return Err(error);
+    }
+    Ok(replies.into_iter().flatten().filter_map(|funds| funds.expires).min())
+}
+
+async fn read_on_its_network(node: Endpoint, signer: &Address, granter: &Address) -> Result<Funds, DaError> {
+    let network = node.network().await.map_err(|status| node.error(&status))?;
+    read(&node, &network, signer, Some(granter)).await
 }
 
 /// Returns the total that a grant still allows for blobs. A limit per period renews itself, so it does not count.

@@ -3,17 +3,21 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use baton_celestia::endpoint::Target;
+use baton_celestia::funds;
 use baton_ports::http::{self, Proxy};
 use baton_ports::world::World;
 use baton_signers::Expiry;
 use baton_transport::control::client_config;
 use baton_transport::validity;
-use baton_web::deadlines::Deadline;
+use baton_web::deadlines::{Deadline, Kind};
 use reqwest::Url;
 
 use crate::cluster::tls::{self, Files};
 use crate::config::control::Control;
+use crate::config::tx_signer::poster_config;
 use crate::config::{Config, table};
+use crate::da_account::{self, Address};
 use crate::expiry::{self, Reading, Trend};
 use crate::keys::{self, Keyring};
 use crate::record;
@@ -35,6 +39,7 @@ enum Place {
     RecordCredentials(record::Settings),
     RecordServer(record::Settings, usize, Trend),
     DaServer(Url),
+    FeeGrant { targets: Vec<Target>, signer: Address, granter: Address },
     Fixed(Deadline),
 }
 
@@ -67,7 +72,16 @@ pub fn sources(config: &Config, world: &World) -> Vec<Source> {
             token.and_then(|token| expiry::of_token(table::DA_AUTH_TOKEN.name, token)).map(Place::Fixed),
         );
     }
+    if has_keys {
+        places.extend(fee_grant(config));
+    }
     places.into_iter().map(Source).collect()
+}
+
+fn fee_grant(config: &Config) -> Option<Place> {
+    let signing = poster_config(&config.settings).ok()??;
+    let signer = da_account::address(&da_account::file(config.files.root(), &config.settings)).ok()?;
+    Some(Place::FeeGrant { targets: signing.targets, signer, granter: signing.granter? })
 }
 
 impl Source {
@@ -81,6 +95,7 @@ impl Source {
             Place::SignerCertificates(_) | Place::SignerToken(_) => "signer",
             Place::RecordCredentials(_) | Place::RecordServer(..) => "record",
             Place::DaServer(_) | Place::Fixed(_) => "da",
+            Place::FeeGrant { .. } => "da-grant",
         }
     }
 
@@ -125,6 +140,10 @@ impl Source {
                 let client = http::builder(Proxy::UnlessLocal(url)).tls_info(true).build()?;
                 // The rest of the URL may hold a secret.
                 expiry::of_server(name, &client.head(url.origin().ascii_serialization()).send().await?, &[])
+            }
+            Place::FeeGrant { targets, signer, granter } => {
+                let end = funds::grant_end(targets, signer, granter).await?;
+                Vec::from_iter(end.map(|end| Deadline::new(Kind::Funds, name, 0..end)))
             }
             Place::Fixed(deadline) => vec![deadline.clone()],
         })

@@ -176,6 +176,10 @@ impl Strict {
                 let (granter, grantee, utia) = request.params(3)?;
                 mempool.set_grant(granter, grantee, utia).map_err(RpcError::application)?;
             }
+            "dev.ReportGrantEnd" => {
+                let (end,): (Option<i64>,) = request.params(1)?;
+                mempool.ledger.grant_end = end;
+            }
             "dev.Fund" => {
                 let (address, utia): (String, u64) = request.params(2)?;
                 mempool.fund(&address, utia).map_err(RpcError::application)?;

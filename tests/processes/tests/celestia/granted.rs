@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use serde_json::{Value, json};
-use sim::process::{DaNetwork, Load, Members, Scrape};
+use sim::process::{DaNetwork, Load, Members, Scrape, free_ports};
 
 use super::lossy::{Loss, LossyProxy};
 use super::{FUNDS_UTIA, finalize, wish};
@@ -30,6 +30,28 @@ async fn members_with_fee_grants_survive_the_real_celestia() {
     if let Some(network) = DaNetwork::real(test).await {
         survive(network, &[]).await;
     }
+}
+
+#[tokio::test]
+async fn the_end_of_a_fee_grant_is_a_deadline() {
+    let network = DaNetwork::strict().await;
+    let treasury = &network.accounts[0];
+    // The first endpoint is down.
+    let endpoints = format!("--da.tx_signer.grpc_address=http://127.0.0.1:{},{}", free_ports(1), network.url);
+    let options = format!("--da.submit_options={}", json!({ "fee_granter_address": treasury }));
+    let mut members =
+        Members::on(&network, wish(&network, 1, &["--da.tx_signer.enabled", &endpoints, &options])).await;
+    let output = succeed(&members, 0, &["da", "account", "create", "--insecure-fast-kdf"]).await;
+    network.grant(treasury, output.lines().next().expect("an address"), Some(GRANT_UTIA)).await;
+    let now = UNIX_EPOCH.elapsed().expect("the clock is set").as_secs();
+    network.get("dev.ReportGrantEnd", json!([now + 1800])).await;
+    members.start(0, &[]);
+    let pages = || async {
+        let status = members.status(0).await.unwrap_or_default();
+        let deadlines = status["deadlines"].as_array().cloned().unwrap_or_default();
+        deadlines.iter().any(|deadline| deadline["subject"] == "da-grant" && deadline["urgency"] == "page")
+    };
+    members.until("the grant's deadline", pages).await;
 }
 
 async fn survive(network: DaNetwork, flags: &[&str]) {

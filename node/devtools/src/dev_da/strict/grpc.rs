@@ -152,7 +152,8 @@ fn query(mempool: &Mempool, path: &str, request: Bytes) -> Result<Vec<u8>, Statu
             let proto::AllowanceRequest { granter, grantee } = decode(request)?;
             let left = mempool.ledger.grant(&granter, &grantee);
             let left = left.ok_or_else(|| Status::internal("fee-grant not found: not found"))?;
-            let basic = proto::BasicAllowance { spend_limit: vec![Coin::of(left)], expiration: None };
+            let expiration = mempool.ledger.grant_end.map(|seconds| proto::Timestamp { seconds });
+            let basic = proto::BasicAllowance { spend_limit: vec![Coin::of(left)], expiration };
             let grant = proto::Grant { allowance: Some(Any::pack(type_url::BASIC_ALLOWANCE, &basic)) };
             proto::AllowanceResponse { grant: Some(grant) }.encode_to_vec()
         }

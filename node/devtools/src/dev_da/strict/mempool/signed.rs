@@ -45,6 +45,8 @@ pub struct Ledger {
     pub evictions: u64,
     /// Number of further broadcasts whose reply is lost.
     pub lost_replies: u64,
+    /// The end that queries report for every grant, in seconds since the Unix epoch.
+    pub grant_end: Option<i64>,
 }
 
 impl Ledger {
