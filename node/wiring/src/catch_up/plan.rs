@@ -226,6 +226,10 @@ impl Plan {
         self.still = Some(begun);
         waits.extend(chain_waits(seen));
         waits.extend(guard_wait(seen));
+        // The remedy for an empty chain deletes the home, so it must not appear while blocks may still be found.
+        if waits.iter().any(may_bring_blocks) {
+            waits.retain(|wait| *wait != Wait::NoBlock);
+        }
         let still = now.saturating_sub(begun.since);
         if waits.is_empty() && still < self.quiet {
             waits.push(Wait::NotIdle { idle: still.as_secs(), quiet: self.quiet.as_secs() });
@@ -237,6 +241,13 @@ impl Plan {
         }
         if waits.is_empty() { Decision::Ready } else { Decision::Waits(waits) }
     }
+}
+
+const fn may_bring_blocks(wait: &Wait) -> bool {
+    matches!(
+        wait,
+        Wait::NoDa(_) | Wait::ReadingDa { .. } | Wait::PeerAhead { .. } | Wait::SignedBlockMissing(_)
+    )
 }
 
 fn source_waits(seen: &Observation) -> Vec<Wait> {
@@ -412,6 +423,8 @@ mod tests {
         let no_peers = Observation { peers: Ok(Heads::default()), ..caught_up(7) };
         assert_eq!(waits(&no_peers), [Wait::NoHeader]);
         assert_eq!(waits(&caught_up(0)), [Wait::NoBlock], "there is no chain to continue");
+        let unread = Observation { da: Err("away".to_owned()), ..caught_up(0) };
+        assert_eq!(waits(&unread), [Wait::NoDa("away".to_owned())], "DA may have the chain");
     }
 
     #[test]
