@@ -25,13 +25,17 @@ use baton_storage::Reader;
 use futures::future::LocalBoxFuture;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 
+use crate::support::log_throttle::LogThrottle;
 use crate::support::rules::is_empty;
 use crate::support::timer::Timer;
 
 /// After a range of at least this many blocks without a transaction, the next range is expected to need no data.
 const IDLE_RANGE_BLOCKS: usize = 256;
+
+/// Number of requests without a block, at one tip, after which the operator is warned.
+const UNSERVED_BEFORE_WARNING: u64 = 10;
 
 /// Peer sync settings.
 #[derive(Clone, Debug)]
@@ -125,6 +129,8 @@ struct Plan {
     is_idle: bool,
     /// Number of complete blocks in the last range.
     last_whole: u64,
+    /// Number of range requests that returned nothing since the tip last grew.
+    unserved: u64,
 }
 
 impl Plan {
@@ -132,6 +138,9 @@ impl Plan {
     fn next(&mut self, tip: Height, first: Height, count: u64, after_pause: bool) -> Next {
         let grew = tip > self.tip;
         self.tip = tip;
+        if grew {
+            self.unserved = 0;
+        }
         // The tip has stalled, so request the blocks above it again.
         if after_pause && !grew {
             self.requested = tip;
@@ -172,6 +181,7 @@ impl Plan {
         if headers == 0 {
             // No peer has these blocks, so stop assuming that the chain extends beyond the local tip.
             self.highest = self.tip;
+            self.unserved += 1;
         }
     }
 }
@@ -204,13 +214,23 @@ pub struct PeerSync {
     plan: Plan,
     busy: bool,
     pause: Option<Timer>,
+    throttle: LogThrottle,
 }
 
 impl PeerSync {
     /// Creates the actor. It sends no requests until it is started.
     #[must_use]
     pub fn new(config: Config, links: Links, metrics: Metrics, reader: Reader) -> Self {
-        Self { config, links, metrics, reader, plan: Plan::default(), busy: false, pause: None }
+        Self {
+            config,
+            links,
+            metrics,
+            reader,
+            plan: Plan::default(),
+            busy: false,
+            pause: None,
+            throttle: LogThrottle::default(),
+        }
     }
 
     /// Starts a round. `early` is a request that the previous round has sent for it.
@@ -253,11 +273,7 @@ impl PeerSync {
         match round {
             Ok(Round::Heads { highest, seen }) => {
                 if highest > self.plan.highest {
-                    info!(
-                        highest = highest.0,
-                        tip = self.plan.tip.0,
-                        "peers have newer blocks: fetching them"
-                    );
+                    self.log_newer_blocks(highest);
                     self.plan.highest = highest;
                     self.metrics.highest.set(i64::try_from(seen.0).unwrap_or(i64::MAX));
                     return self.begin_round(false, None, ctx);
@@ -285,6 +301,21 @@ impl PeerSync {
             }
         }
         self.start_pause(ctx);
+    }
+
+    fn log_newer_blocks(&mut self, highest: Height) {
+        let tip = self.plan.tip.0;
+        if self.plan.unserved == 0 {
+            info!(highest = highest.0, tip, "peers have newer blocks: fetching them");
+        } else if self.plan.unserved >= UNSERVED_BEFORE_WARNING && self.throttle.should_log("unserved") {
+            warn!(
+                highest = highest.0,
+                tip,
+                "peers have newer blocks, but none serves the next one: if they have pruned it, this node needs a \
+                 snapshot (snapshot.join_blocks, and snapshot.trusted_proposer after a key rotation), archive.url, or a \
+                 peer with old blocks"
+            );
+        }
     }
 
     fn start_pause(&mut self, ctx: &mut Context<Self>) {

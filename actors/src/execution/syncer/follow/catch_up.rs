@@ -117,6 +117,14 @@ impl CatchUp {
         change
     }
 
+    /// Leaves the blocks up to a snapshot out of the rate and of the time left.
+    pub(super) fn skip_to(&mut self, tip: Height) {
+        self.marks = None;
+        if let Some(began) = &mut self.began {
+            began.tip = tip;
+        }
+    }
+
     /// Returns whether a catch-up is in progress.
     #[must_use]
     pub const fn is_on(&self) -> bool {
@@ -169,6 +177,18 @@ mod tests {
         assert_eq!(update(40, 999), (Change::Done(999, second(40)), None));
         assert_eq!(update(41, 1000), (Change::None, None));
         assert_eq!((Change::rate(999, second(40)), Change::rate(500, Duration::ZERO)), (24, 500_000));
+    }
+
+    #[test]
+    fn the_blocks_below_a_snapshot_do_not_count() {
+        let mut catch_up = CatchUp::default();
+        let at = |tip| (Height(tip), Height(1_000));
+        catch_up.look(Trigger::Now, second(0), at(0), None);
+        catch_up.skip_to(Height(900));
+        catch_up.look(Trigger::Now, second(1), at(900), None);
+        catch_up.look(Trigger::Now, second(2), at(910), None);
+        assert_eq!(catch_up.view().and_then(|view| view.seconds_left), Some(9));
+        assert_eq!(catch_up.look(Trigger::Now, second(11), at(1_000), None), Change::Done(100, second(11)));
     }
 
     #[test]

@@ -218,6 +218,7 @@ impl Following {
         let record = self.update_record();
         let tip = self.writer.follow_base(&block, ready.signed.signature.clone(), &record)?;
         self.last_data = Some((height, last_data));
+        self.catch_up.skip_to(height);
         info!(height = height.0, "the chain continues from the snapshot: older blocks count as pruned");
         Ok(Some(tip))
     }
