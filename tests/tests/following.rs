@@ -87,7 +87,13 @@ fn a_new_full_node_finds_the_chain_on_a_restarted_network() {
     assert_eq!(included(&follower), Height(0), "a DA node with an old head may only lag");
 
     machine.ledger.make_block_at(machine.genesis.start_time.plus(Duration::from_secs(1)));
-    follow(FollowPlan::on(follower.clone(), Power::default()), included(&machine));
+    let plan = FollowPlan::on(follower.clone(), Power::default());
+    sim_run(3, move || async move {
+        let node = FollowingNode::start(&plan).await.expect("the power stays on");
+        tokio::time::sleep(Duration::from_secs(20)).await;
+        assert_eq!(node.observer().await.reasons, [""; 0]);
+    });
+    assert!(included(&follower) >= included(&machine));
     assert_eq!(follower.open().reader().moved_after(), Ok(Some(Height(0))));
 }
 

@@ -27,7 +27,7 @@ use baton_messages::da_network::is_far_below;
 use baton_messages::follow::{Candidate, DaHint, DaPruned, DaRead, Offer, Origin, Piece, RetrievalChanged};
 use baton_messages::genesis::Genesis;
 use baton_messages::supervisor::Shutdown;
-use baton_messages::types::{DaHeight, Hash, Timestamp};
+use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -153,7 +153,7 @@ impl DaRetriever {
             Decoder::new(config.chain_id.clone(), config.proposer.clone(), config.max_blob).any_key();
         // DA heights start at 1.
         let first = config.from.max(DaHeight(1));
-        let (skip, restart, held, checked, head, polls, failing) = Default::default();
+        let (skip, restart, gap_above, held, checked, head, polls, failing) = Default::default();
         let reading = Reading {
             config,
             links,
@@ -161,6 +161,7 @@ impl DaRetriever {
             decoder,
             skip,
             restart,
+            gap_above,
             first,
             held,
             checked,
@@ -205,6 +206,14 @@ impl DaRetriever {
             genesis_time: genesis.start_time,
             from: from.max(DaHeight(1)),
         });
+        self
+    }
+
+    /// Treats a former DA network like pruned blocks, if the first header on this one is above the given block.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_gap_above(mut self, height: Option<Height>) -> Self {
+        self.reading.gap_above = height;
         self
     }
 
@@ -289,6 +298,9 @@ struct Reading {
     decoder: Decoder,
     skip: Option<Skip>,
     restart: Option<Restart>,
+    /// Set until the first header on a network to which the chain has moved. If that header is above this block, the
+    /// node may need blobs that only the former network had.
+    gap_above: Option<Height>,
     /// The chain's first DA height.
     first: DaHeight,
     /// The newest header found on DA, and whether DA is known to have it still.
@@ -412,6 +424,7 @@ impl Reading {
                 "the genesis has the height of another DA network: reading this one from its start"
             );
             self.first = from;
+            self.gap_above = Some(Height(0));
             scan.seek(from);
         }
     }
@@ -440,6 +453,7 @@ impl Reading {
                 Err(Gap::Unreadable(error)) => return Err(error.into()),
             };
             let candidates = self.decode(height, blobs);
+            self.report_move(height, &candidates).await.inspect_err(|_| scan.seek(height))?;
             let newest = candidates.iter().rev().find_map(|candidate| match &candidate.piece {
                 Piece::Header(signed) => Some((height, signed.header.hash())),
                 Piece::Checked(_) | Piece::Data(_) | Piece::Posted { .. } => None,
@@ -461,6 +475,26 @@ impl Reading {
             return Ok(self.config.da_block_time.max(REREAD_PAUSE));
         }
         Ok(Duration::ZERO)
+    }
+
+    /// Reports the time at which the chain appeared on this network. A move does not post pruned blocks again.
+    async fn report_move(&mut self, at: DaHeight, candidates: &[Candidate]) -> Result<(), Error> {
+        let (Some(gap_above), Some((header, syncer))) = (self.gap_above, &self.skip) else { return Ok(()) };
+        let first = candidates.iter().find_map(|candidate| match &candidate.piece {
+            Piece::Header(signed) => Some(signed.header.height),
+            Piece::Checked(_) | Piece::Data(_) | Piece::Posted { .. } => None,
+        });
+        let Some(first) = first else { return Ok(()) };
+        if first > gap_above {
+            let block = header.send(GetDaHeader(at)).timeout(self.config.reply_within).await;
+            let time = block.map_err(|_| da_reader::silent())??.time;
+            syncer
+                .send(DaPruned(DaHead { height: DaHeight(1), time }))
+                .timeout(self.config.taken_within)
+                .await?;
+        }
+        self.gap_above = None;
+        Ok(())
     }
 
     /// Continues at the DA node's oldest height, once the syncer knows it.

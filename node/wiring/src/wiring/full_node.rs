@@ -18,7 +18,7 @@ use baton_actors::retention::history::{self, History};
 use baton_messages::chain::Signer;
 use baton_messages::follow::DaHint;
 use baton_messages::p2p::FetchHead;
-use baton_messages::types::DaHeight;
+use baton_messages::types::{DaHeight, Height};
 use baton_storage::{FollowError, Reader, StoreError};
 
 use super::start::{Builder, StartedEngine, context, start_blocking, start_da};
@@ -282,6 +282,16 @@ impl Following {
         let resumed = if self.settings.follow.headers_only && cursor < first { cursor } else { DaHeight(0) };
         let retriever =
             retriever.with_restarted_network(reader.genesis(), self.settings.retriever.from.max(resumed));
+        let included = reader.da_progress().included;
+        let gap_above = match reader.moved_after()? {
+            // A new node may find all headers, but not the data of pruned blocks.
+            Some(Height(0)) if included == Height(0) || Some(cursor) <= reader.da_arrival()? => {
+                Some(Height(0))
+            }
+            Some(last) if last >= included => Some(included.next()),
+            Some(_) | None => None,
+        };
+        let retriever = retriever.with_gap_above(gap_above);
         Ok(retriever.held(first, held).skipping_pruned(port(da), port(&actors.syncer)))
     }
 

@@ -1,4 +1,5 @@
-//! Finality across the *gap*: the DA blocks that the DA node had pruned before this node read them.
+//! Finality across the *gap*: the DA blocks that the DA node had pruned before this node read them. A former DA
+//! network is a gap below height 1.
 //!
 //! Nobody can show any more that a block was posted there. A stored block that is old enough counts as included once
 //! a later header is on DA, because that header commits to it. Its DA height is recorded as zero. Newer blocks must be
@@ -51,7 +52,8 @@ impl Following {
 
     fn open_gap(&mut self, DaHead { height: tail, time }: DaHead) {
         let from = self.gap.map_or(self.record.cursor, |gap| gap.from);
-        if self.gap.is_none() {
+        let tail = self.gap.map_or(tail, |gap| gap.tail.max(tail));
+        if self.gap.is_none() && tail > DaHeight(1) {
             info!(
                 from = from.0,
                 tail = tail.0,
@@ -89,10 +91,14 @@ impl Following {
         let Some(gap) = self.gap else { return Ok(()) };
         let crossing = self.crossing(gap)?;
         let reason = (crossing == Crossing::Unconfirmed).then(|| {
+            let cause = if gap.tail > DaHeight(1) {
+                format!("the DA node has pruned its blocks below {}, and no later one", gap.tail)
+            } else {
+                "the chain has changed its DA network, and no block of the new one".to_owned()
+            };
             format!(
-                "the DA node has pruned its blocks below {}, and no later one confirms this node's chain yet: old blocks \
-                 must come from p2p.peers, archive.url, or a DA node that keeps them (docs/operate/archive.md#if-da-has-forgotten-the-chain)",
-                gap.tail
+                "{cause} confirms this node's chain yet: old blocks \
+                 must come from p2p.peers, archive.url, or a DA node that keeps them (docs/operate/archive.md#if-da-has-forgotten-the-chain)"
             )
         });
         self.gap_subscriber.iter().for_each(|subscriber| subscriber.do_send(DaGapChanged(reason.clone())));
