@@ -13,6 +13,7 @@
 mod moving;
 mod owed;
 mod pruned;
+mod restart;
 pub mod stream;
 mod switching;
 
@@ -119,6 +120,8 @@ pub struct Inbox {
     network: ForcedNetwork,
     /// The first position on that network, for as long as the log's is on a former one.
     arrival: Option<ForcedPosition>,
+    sample: Option<restart::Sample>,
+    restart: Option<restart::Restart>,
     stream: Stream,
     /// The position after the last batch given to the executor.
     shown: ForcedPosition,
@@ -157,6 +160,8 @@ impl Inbox {
             world,
             network,
             arrival: None,
+            sample: None,
+            restart: None,
             stream,
             shown: ForcedPosition::default(),
             skipped: None,
@@ -263,7 +268,8 @@ impl Inbox {
     }
 
     fn follow_head(&mut self, DaHead { height, time }: DaHead) {
-        if self.follow_network().and_then(|()| self.arrive(height)).is_err() {
+        let followed = self.follow_network().and_then(|()| self.detect_restart(height));
+        if followed.and_then(|()| self.arrive(height)).is_err() {
             return;
         }
         if self.head.is_none() {

@@ -338,19 +338,19 @@ fn only_a_development_server_is_replaced_without_a_move() {
 #[test]
 fn forced_inclusion_continues_after_a_move() {
     // The second network begins at height 300.
-    for first_height in [0, 900] {
+    for (first_height, ids) in [(0, DEVELOPMENT), (900, DEVELOPMENT), (900, ["private"; 2])] {
         cluster_run(1, move |_| {
-            let (mut cluster, networks) = start(3, Some(DEVELOPMENT), forcing());
+            let (mut cluster, networks) = start(3, Some(ids), forcing());
             let machine = cluster.machine(0);
             (0..first_height + 40).for_each(|_| machine.ledger.make_block());
-            finalize_on(&mut cluster, DEVELOPMENT[0]);
+            finalize_on(&mut cluster, ids[0]);
             cluster
                 .until("the position", |cluster| cluster.reader(0).forced().da_height.0 > first_height + 1);
             machine.ledger.set_away(true);
             cluster.pass(SECOND * 2);
             networks.on_second.iter().for_each(|is_moved| is_moved.set(true));
             machine.ledger.set_away(false);
-            finalize_on(&mut cluster, DEVELOPMENT[1]);
+            finalize_on(&mut cluster, ids[1]);
 
             let txs = ["first=1", "second=2"].map(sim::tx);
             let count = |cluster: &Cluster, tx| {
@@ -367,7 +367,7 @@ fn forced_inclusion_continues_after_a_move() {
                 (0..3).for_each(|index| cluster.kill(index));
                 (0..3).for_each(|index| cluster.restart(index));
                 cluster.pass(SECOND);
-                finalize_on(&mut cluster, DEVELOPMENT[1]);
+                finalize_on(&mut cluster, ids[1]);
             }
             assert_eq!([count(&cluster, &txs[0]), count(&cluster, &txs[1])], [1, 1]);
         });

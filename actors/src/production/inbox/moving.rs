@@ -18,11 +18,14 @@ impl Inbox {
     /// Forgets everything about the former network, if the chain has moved.
     pub(super) fn follow_network(&mut self) -> Result<(), StoreError> {
         let network = self.reader.forced_network(self.reader.forced())?;
+        self.restart.take_if(|restart| restart.before != network);
+        let network = self.restart.map_or(network, |restart| restart.after);
         if network == self.network {
             return Ok(());
         }
         self.network = network;
         self.arrival = None;
+        self.sample = None;
         self.skipped = None;
         self.head = None;
         self.switched_at = DaHeight(0);
@@ -40,7 +43,8 @@ impl Inbox {
             return Ok(());
         }
         let epochs = self.network.epochs;
-        let mut from = self.reader.da_arrival()?.map_or(head, |arrival| arrival.min(head));
+        let first_posted = self.restart.map(|restart| restart.at).or(self.reader.da_arrival()?);
+        let mut from = first_posted.map_or(head, |arrival| arrival.min(head));
         if forced_switch::is_off(self.reader.forced()) {
             from = from.max(forced_switch::look_back(epochs, self.reader.last_da_height()?.min(head)));
         }
