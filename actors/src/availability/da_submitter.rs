@@ -44,7 +44,7 @@ use baton_messages::da_limit::{DaLimit, GetDaLimit};
 use baton_messages::engine::GetPosition;
 use baton_messages::raft::{Applied, Record};
 use baton_messages::report::{DaReport, Outcome, Submission};
-use baton_messages::signer::{SignData, SignEnvelope};
+use baton_messages::signer::{SignData, SignEnvelope, SignError};
 use baton_messages::types::{DaHeight, Grant, Height};
 use baton_storage::Reader;
 use baton_storage::backend::StoreError;
@@ -55,6 +55,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
+use crate::support::log_throttle::LogThrottle;
 use crate::support::patience::Patience;
 use crate::world::World;
 use batching::{Batching, PendingBlocks, Reason, Strategy};
@@ -170,6 +171,8 @@ const MIN_BLOCK_LIMIT: usize = 16 << 10;
 /// Retry interval for a blob that DA refused as too large, in DA block times. A retry can succeed if DA's
 /// size limit has been raised.
 const TOO_BIG_RETRY_BLOCKS: u32 = 10;
+/// Retry interval for old blocks whose key this member lacks, in DA block times. The signer logs every refusal.
+const MISSING_KEY_RETRY_BLOCKS: u32 = 100;
 
 #[derive(Debug)]
 pub struct DaSubmitter {
@@ -183,6 +186,7 @@ pub struct DaSubmitter {
     /// The DA error that was last published with `DaStateChanged`.
     da_error: Option<String>,
     outage: Outage,
+    unsigned_log: LogThrottle,
     /// Limit on the transaction bytes of new blocks. Set while DA refuses a block as too large.
     max_block_bytes: Option<usize>,
     /// The last observed DA height, and the time of the observation.
@@ -225,6 +229,7 @@ impl DaSubmitter {
             lanes: BTreeMap::from(lanes),
             da_error: None,
             outage: Outage::default(),
+            unsigned_log: LogThrottle::default(),
             max_block_bytes: None,
             head: None,
             last_blob: last_blob::LastBlob::default(),
@@ -571,6 +576,19 @@ impl DaSubmitter {
                 self.lane(lane).busy = true;
                 self.resume_after(pause, lane, ctx);
             }
+            // A retired key must not hold up the finality of new blocks.
+            Err(Failed { error: Error::Sign(SignError::Invalid(reason)), .. }) if target != Target::Next => {
+                if self.unsigned_log.should_log("unsigned") {
+                    warn!(%lane, what = ?target, %reason,
+                        "cannot post old blocks again: new blocks continue; add their key with `baton keys add`");
+                }
+                let retry_at = Instant::now() + self.config.da_block_time * MISSING_KEY_RETRY_BLOCKS;
+                let state = self.lane(lane);
+                state.unconfirmed = None;
+                state.repost_suspended = true;
+                state.repost_not_before = retry_at;
+                self.resume_after(Duration::ZERO, lane, ctx);
+            }
             Err(failed) => self.end_in_failure(lane, target, &failed, ctx),
         }
     }
@@ -760,7 +778,9 @@ impl Actor for DaSubmitter {
         self.begin_limit_check(ctx);
         self.poll_lanes(ctx);
         ctx.run_interval(self.config.interval, |this, ctx| {
-            this.lanes.values_mut().for_each(|lane| lane.repost_suspended = false);
+            this.lanes
+                .values_mut()
+                .for_each(|lane| lane.repost_suspended = Instant::now() < lane.repost_not_before);
             this.begin_limit_check(ctx);
             this.poll_lanes(ctx);
         });

@@ -6,7 +6,7 @@ use baton_actors::availability::da_network;
 use baton_core::this_thread;
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::da_network::{DaNetworkSeen, Standing, is_far_below};
-use baton_messages::types::DaHeight;
+use baton_messages::types::{DaHeight, Height};
 use baton_storage::{Namespaces, Reader, Store};
 use clap::Subcommand;
 use futures::executor::block_on;
@@ -104,6 +104,7 @@ fn move_store(yes: bool, place: &StoppedNode, store: &Store) -> Result<(), ExitE
     }
     let on = network.map(|seen| format!(" on the DA network {:?}", seen.id)).unwrap_or_default();
     let target = format!("{}{on}", describe_namespaces(&to));
+    warn_of_missing_keys(place, &reader)?;
     if !yes {
         note(&format!(
             "The chain will continue in {target}. Change the settings and run this command on every member and every full node. The \
@@ -124,6 +125,38 @@ fn move_store(yes: bool, place: &StoppedNode, store: &Store) -> Result<(), ExitE
         block_on(store.allow_da_move(&seen.id))?;
     }
     print(&format!("the chain continues in {target}\n"))
+}
+
+/// Names the keys that have signed stored blocks, and that this member no longer has.
+fn warn_of_missing_keys(place: &StoppedNode, reader: &Reader) -> Result<(), ExitError> {
+    if reader.follow().is_some() || place.settings.value(table::RAFT_WITNESS) {
+        return Ok(());
+    }
+    // The start reports unreadable keys.
+    let Ok(ring) = place.keyring() else { return Ok(()) };
+    let mut first = reader.first_header().max(reader.initial_height());
+    while let Some(header) = reader.header(first)? {
+        let key = header.proposer_address;
+        // A key signs consecutive blocks, so a binary search finds its last one.
+        let mut last = first;
+        let mut beyond = reader.tip().height.next();
+        while last.next() < beyond {
+            let middle = Height(last.0.midpoint(beyond.0));
+            if reader.header(middle)?.is_some_and(|header| header.proposer_address == key) {
+                last = middle;
+            } else {
+                beyond = middle;
+            }
+        }
+        if !ring.entries().iter().any(|entry| entry.address().to_bytes() == key) {
+            note(&format!(
+                "warning: this member lacks the key of blocks {first} to {last}, so it posts only new blocks: \
+                 add that key with `baton keys add` to post the stored ones too"
+            ));
+        }
+        first = last.next();
+    }
+    Ok(())
 }
 
 /// Returns the head of `da.address`, and judges its network.

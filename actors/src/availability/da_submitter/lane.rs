@@ -58,6 +58,8 @@ pub(super) struct LaneState {
     pub(super) loss_monitor: LossMonitor,
     /// Whether reposting of lost blocks is suspended until the submitter's next tick. New blocks are still posted.
     pub(super) repost_suspended: bool,
+    /// The time before which no tick ends that suspension.
+    pub(super) repost_not_before: Instant,
 }
 
 /// A lane's next step.
@@ -98,6 +100,7 @@ impl LaneState {
             resubmissions: Resubmissions::default(),
             loss_monitor: LossMonitor::restore(reader, lane),
             repost_suspended: false,
+            repost_not_before: Instant::now(),
         }
     }
 
