@@ -110,7 +110,7 @@ pub async fn check(layer: &dyn DaLayer, reader: &Reader, headers: Namespace) -> 
 fn refusal(DaNetworkSeen { id, standing }: &DaNetworkSeen, reader: &Reader) -> Option<String> {
     let remedy = match standing {
         Standing::Holds | Standing::Unknown => return None,
-        Standing::Destination => "unless most voters move there too, correct da.address",
+        Standing::Destination => "the chain moves there once the leader and most voters use that network",
         Standing::Foreign => "correct da.address, or run `baton da move` on every node to move the chain",
     };
     let chain = match reader.da_network().ok().flatten() {

@@ -54,7 +54,13 @@ impl Spending {
         };
         self.days_left = days.and_then(Number::from_f64);
         let low = days.filter(|days| *days < LOW_FUNDS_DAYS);
-        self.warning = low.map(|days| format!("DA funds run out in {days:.1} days"));
+        self.warning = low.map(|days| {
+            if days > 0.0 {
+                format!("DA funds run out in {days:.1} days")
+            } else {
+                "this member has no DA funds".to_owned()
+            }
+        });
     }
 }
 
@@ -78,9 +84,9 @@ impl fmt::Display for Spending {
         }
         match (float(&self.balance_tia), float(&self.days_left)) {
             (Some(balance), Some(days)) => {
-                writeln!(f, "da funds {} TIA, {days:.1} days left", amount(balance))
+                writeln!(f, "da funds {} TIA for this member, {days:.1} days left", amount(balance))
             }
-            (Some(balance), None) => writeln!(f, "da funds {} TIA", amount(balance)),
+            (Some(balance), None) => writeln!(f, "da funds {} TIA for this member", amount(balance)),
             (None, _) => {
                 writeln!(f, "da funds unknown: {}", self.balance_unknown.as_deref().unwrap_or_default())
             }
@@ -184,7 +190,7 @@ mod tests {
     #[test]
     fn the_text_names_the_window_and_an_assumed_price() {
         let expected = "da cost  2.50 TIA a day at an assumed 0.004 utia per gas, from the last 1h\n\
-                        fees     0.000123 ETH a day\nda funds 1000 TIA, 400.0 days left\n";
+                        fees     0.000123 ETH a day\nda funds 1000 TIA for this member, 400.0 days left\n";
         assert_eq!(spending(Some(2.5), Some(1_000.0)).to_string(), expected);
     }
 
