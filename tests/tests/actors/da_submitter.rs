@@ -762,3 +762,27 @@ fn the_block_limit_ends_when_da_accepts_the_refused_block() {
         assert_eq!((reported.trouble, reported.max_block_bytes), (None, None));
     });
 }
+
+#[test]
+fn a_retired_key_does_not_hold_up_new_blocks() {
+    sim_run(1, || async {
+        let mut rig = Rig::new(5, 5, 5);
+        let submitter = rig.start();
+        pass(5_000).await;
+        submitter.stop().await;
+        rig.on_da.borrow_mut().iter_mut().for_each(Vec::clear);
+        let (with_new_key, _) = probe(|asked: &SignEnvelope| {
+            if asked.signed.header.height <= Height(5) {
+                return Err(baton_messages::signer::SignError::Invalid("no such key".to_owned()));
+            }
+            Ok(Bytes::from(vec![8; 64]))
+        });
+        rig.links.sign_envelope = with_new_key;
+        let _submitter = rig.start();
+        pass(5_000).await;
+        rig.grow(3);
+        pass(1_000).await;
+        assert_eq!(header_notes(&rig).lost, [(Height(1), Height(5))]);
+        assert_eq!(rig.stage.reader().da_progress().included, Height(8));
+    });
+}

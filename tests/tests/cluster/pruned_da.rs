@@ -117,3 +117,29 @@ fn an_old_chain_begins_to_force_above_the_tail() {
     assert_eq!(txs.iter().filter(|tx| tx.0.starts_with(b"forced")).count(), 2);
     sim_run(4, move || async move { FollowingNode::start(&plan).await.expect("on").reach(goal).await });
 }
+
+#[test]
+fn a_new_full_node_finalizes_after_the_move_of_a_pruned_chain() {
+    let machine = chain(9);
+    let goal = produce(&machine, true, 2);
+    // The members had pruned all data, and perhaps the first headers.
+    for pruned_headers in [0, 20] {
+        let mut full = machine.another(1);
+        full.ledger = sim::Ledger::default();
+        let namespace = Namespace::of("headers");
+        for (data, _) in machine.ledger.places_of(namespace).into_iter().skip(pruned_headers) {
+            full.ledger.append(vec![Blob { namespace, data }]);
+        }
+        (0..100).for_each(|_| full.ledger.make_block());
+        {
+            let store = full.open();
+            futures::executor::block_on(store.writer(Box::new(|_| {})).begin_follow(DaHeight(1))).unwrap();
+            futures::executor::block_on(store.allow_da_move("mocha-5")).unwrap();
+        }
+        let plan = checking(&full);
+        sim_run(9, move || async move {
+            let node = FollowingNode::start(&plan).await.expect("on");
+            node.reach(goal).await;
+        });
+    }
+}
