@@ -60,7 +60,7 @@ async fn only_an_earlier_nonce_needs_a_slot() {
 #[tokio::test]
 async fn a_long_call_moves_to_a_slot() {
     let (api, store) = counted(&Node::at(0));
-    let endless = request("eth_call", json!([{ "input": "0x5b5f56", "gas": "0x1000000" }]));
+    let endless = request("eth_call", json!([{ "input": "0x5b5f56", "gas": "0x400000" }]));
     let server = Server::Embedded(api.clone());
     assert_eq!(exchange(&server, 1, &endless).await["error"]["message"], "out of gas");
     assert!(store.take_reads() > 0);
