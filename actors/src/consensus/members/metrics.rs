@@ -68,7 +68,7 @@ crate::metrics! {
             pub rebuilt: Counter => "rebuilt",
                 "Restarts of the Raft instance, after a failed leadership transfer or repeated failed elections";
             pub patience: Gauge => "election_timeout_factor",
-                "Factor on the configured election time-outs, raised after repeated failed elections";
+                "Factor on the configured election timeouts, raised after repeated failed elections";
             pub elections: Counter => "elections", "Elections that this node started as a candidate";
             pub leader_silences: Counter
                 => "leader_silences", "Times the leader sent this voter no data for the silence limit";

@@ -175,7 +175,7 @@ settings! {
     .doc("Attempts per round.");
     DA_FORCED_OMISSION = own("da.forced_omission", Text, "stop").rule(Rule::OneOf(&["stop", "wait"])).doc("A full node's reaction to forced transactions that miss their deadline: `stop` accepts no further block, as ev-node does; `wait` follows the chain, and holds finality until a later block has them."),
         recommended("wait", Nodes::Checkers, "an outage of DA or a slow block does not stop this node for good");
-    DA_REQUEST_TIMEOUT = same("da.request_timeout", Duration, "60s").rule(Rule::Positive).doc("Time-out of a DA call.");
+    DA_REQUEST_TIMEOUT = same("da.request_timeout", Duration, "60s").rule(Rule::Positive).doc("Timeout of a DA call.");
     DA_BATCHING_STRATEGY = translated(
         "da.batching_strategy",
         Text,
@@ -256,7 +256,7 @@ settings! {
         scope(Fixed, EXECUTORS).with(&["kv"]).hashed(UnlessDefault(4, ""));
     ENGINE_KV_POOL = own("engine.kv_pool", Bool, "false").doc("Keep transactions posted to `kv` in an in-memory pool, like ev-node's testapp. The leader moves them to the queue every `node.scrape_interval`. The pool is lost when the node stops, and followers refuse posts. The `queue` limits apply to the pool too."),
         scope(Shared, PRODUCERS).with(&["kv"]);
-    ENGINE_CALL_TIMEOUT = own("engine.call_timeout", Duration, "10s").rule(Rule::Positive).doc("Time-out of an engine call, counted from the last sign of work on a block. After it, the engine counts as down.");
+    ENGINE_CALL_TIMEOUT = own("engine.call_timeout", Duration, "10s").rule(Rule::Positive).doc("Timeout of an engine call, counted from the last sign of work on a block. After it, the engine counts as down.");
     // eth
     ETH_ADDRESS = own("eth.address", Text, "127.0.0.1:8545").rule(Rule::ListenOrOff).doc("Ethereum JSON-RPC over HTTP and WebSocket; empty: off. Default with `engine-api`: `127.0.0.1:8547`, because the client uses 8545.");
     ETH_PUBLIC_URL = own("eth.public_url", Text, "").rule(Rule::Url).doc("JSON-RPC URL that the page's *Add to wallet* publishes, with `evm`; empty: the page's host with the port of `eth.address`.");
@@ -482,11 +482,11 @@ settings! {
     RAFT_TRAILING_LOGS = same("raft.trailing_logs", Count, "200").doc("Log entries kept after a Raft snapshot; 0: 10240.");
     RAFT_HEARTBEAT_INTERVAL = own("raft.heartbeat_interval", Duration, "0s").doc("Time between heartbeats; 0: 1/5 of `raft.heartbeat_timeout`."),
         scope(Shared, VOTERS);
-    RAFT_ELECTION_TIMEOUT_MIN = own("raft.election_timeout_min", Duration, "0s").doc("Minimum election time-out; 0: 3/5 of `raft.heartbeat_timeout`."),
+    RAFT_ELECTION_TIMEOUT_MIN = own("raft.election_timeout_min", Duration, "0s").doc("Minimum election timeout; 0: 3/5 of `raft.heartbeat_timeout`."),
         scope(Shared, VOTERS);
-    RAFT_ELECTION_TIMEOUT_MAX = own("raft.election_timeout_max", Duration, "0s").doc("Maximum election time-out, and the leader's lease; 0: `raft.heartbeat_timeout`."),
+    RAFT_ELECTION_TIMEOUT_MAX = own("raft.election_timeout_max", Duration, "0s").doc("Maximum election timeout, and the leader's lease; 0: `raft.heartbeat_timeout`."),
         scope(Shared, VOTERS);
-    RAFT_DETECT_SILENCE = own("raft.detect_silence", Bool, "false").doc("Replace a leader whose machine has vanished without waiting for the election time-outs. The leader and a majority of the voters need it. `baton init` sets it."),
+    RAFT_DETECT_SILENCE = own("raft.detect_silence", Bool, "false").doc("Replace a leader whose machine has vanished without waiting for the election timeouts. The leader and a majority of the voters need it. `baton init` sets it."),
         recommended("true", Nodes::Members, "a leader whose machine vanishes is replaced sooner");
     // raft.tls
     RAFT_TLS_CA = own("raft.tls.ca", Text, "").doc("PEM file with the cluster's certificate authorities. Changed `raft.tls` files are reloaded.");
