@@ -56,6 +56,7 @@ impl Evm {
             Ok(())
         };
         add(&mut head)?;
+        state::checkpoints::prune(backend.as_ref(), &mut batch, &head, last + 1 - first)?;
         // The store returns the space of a deleted range, however few keys it has. Many ranges would slow reads down.
         if last / BLOCKS_PER_BATCH > (first - 1) / BLOCKS_PER_BATCH {
             for key in [Key::Block, Key::Receipts] {

@@ -234,6 +234,22 @@ impl Interval {
     }
 }
 
+/// Removes records of states that are gone, as many as the execution of `blocks` blocks would. New blocks alone would
+/// take as long to remove a backlog as the chain took to build it.
+pub(crate) fn prune(
+    backend: &dyn Backend,
+    batch: &mut Batch,
+    head: &Head,
+    blocks: u64,
+) -> Result<(), StoreError> {
+    let Some(coverage) = Coverage::read(backend)? else { return Ok(()) };
+    let stored = coverage.first;
+    let first = (head.oldest + 1).min(coverage.last).clamp(stored, stored + PRUNED_PER_BLOCK * blocks);
+    (stored..first).try_for_each(|old| forget(backend, batch, old))?;
+    Coverage { first, ..coverage }.write(batch);
+    Ok(())
+}
+
 /// Counts the changes in a block's batch. The block itself is one, because a proof reads its undo record.
 fn changes(batch: &Batch) -> Result<usize, StoreError> {
     let undo = batch.operations.iter().find_map(|operation| match operation {

@@ -62,3 +62,20 @@ fn checkpoints_stay_out_of_a_snapshot_and_begin_at_it() {
     now(engine.with_checkpoints(ENABLED).execute_block(rig.block(vec![transfer(0, 1, 1, 1)]))).unwrap();
     assert_eq!(prove(), before);
 }
+
+#[test]
+fn pruning_removes_checkpoints_without_a_new_block() {
+    let mut rig = Rig::new();
+    rig.engine = rig.engine.with_checkpoints(Some(checkpoints::Config { keep_blocks: 0, max_changes: 0 }));
+    for _ in 0..300 {
+        rig.execute(vec![]);
+    }
+    assert_eq!(stored(rig.engine.backend.as_ref())[0], format!("63{:016x}=", 1));
+    now(rig.engine.set_final(Height(300))).unwrap();
+    now(rig.engine.prune(Height(40))).unwrap();
+    assert_eq!(
+        stored(rig.engine.backend.as_ref())[0],
+        format!("63{:016x}=", 42),
+        "block 41 is the oldest checkpoint"
+    );
+}
