@@ -27,6 +27,10 @@ const KEYS: u64 = 10_000;
 /// The store counts as compacted once its tables have kept their size for this time.
 const SETTLE_TIME: Duration = Duration::from_secs(20);
 
+/// A new member reads the chain's first DA blocks. These limits make them equally full on both chains, although each
+/// chain is posted at once.
+const SIZE_LIMITS: &str = "--da.max_blob_bytes 300000 --block.max_bytes 200000";
+
 /// Each chain's name, and its flags for `init` and `store generate`.
 const CHAINS: [(&str, &str, &str); 3] = [
     ("kv", "--node.prune_headers", "--txs-from ./txs"),
@@ -78,8 +82,13 @@ fn await_production(homes: &Homes, node: Node, process: &mut Process) {
 
 fn prepare(homes: &Homes, blocks: u64, init: &str, contents: &str) {
     let directory = homes.directory;
-    let tx =
-        |key: u64| format!("1 0x{}\n", hex::encode(format!("key{key}={}", keccak256(key.to_be_bytes()))));
+    let tx = |key: u64| {
+        format!(
+            "{} 0x{}\n",
+            1 + key / 1_000,
+            hex::encode(format!("key{key}={}", keccak256(key.to_be_bytes())))
+        )
+    };
     fs::write(directory.join("txs"), (0..KEYS).map(tx).collect::<String>()).expect("the disk has room");
     for name in ["archive", "key"] {
         fs::create_dir(directory.join(name)).expect("the disk has room");
@@ -89,7 +98,7 @@ fn prepare(homes: &Homes, blocks: u64, init: &str, contents: &str) {
         "--node.keep_blocks {KEEP_BLOCKS} --sequencer.replay_window 100 --snapshot.interval {SNAPSHOT_INTERVAL_BLOCKS} \
          --archive.snapshot_interval 1s"
     );
-    homes.init(FIRST, &format!("{retention} {init}"));
+    homes.init(FIRST, &format!("{retention} {SIZE_LIMITS} {init}"));
     fs::copy(directory.join("node1/config/signer.json"), directory.join("key/signer.json"))
         .expect("there is a key");
     homes.run(&format!("store generate --home ./node1 --blocks {blocks} {contents}"));
