@@ -561,7 +561,7 @@ impl P2p {
         match &answer {
             Some(items) => {
                 self.metrics.served.get_or_create(&of).inc_by(items.len() as u64);
-                self.peers.was_answered(peer, items.iter().map(|item| item.body.len()).sum());
+                self.peers.was_served(peer, items.len(), items.iter().map(|item| item.body.len()).sum());
             }
             None => {
                 self.metrics.refused.get_or_create(&of).inc();

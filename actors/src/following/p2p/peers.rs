@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use baton_messages::p2p::{PeerId, PeerView, Verdict};
+use baton_messages::wire::exchange::MAX_AMOUNT;
 use baton_messages::wire::p2p::Service;
 pub use baton_ports::p2p::PeerLimits as Config;
 use tokio::time::Instant;
@@ -16,6 +17,11 @@ use tokio::time::Instant;
 pub const WORST: i32 = -100;
 /// The maximum score.
 pub const BEST: i32 = 100;
+
+/// The share of a request that a full range of small items counts as, and the largest size of such a reply. At the
+/// whole price, the default limit would hold a node that catches up to 3 200 blocks per second.
+const SMALL_RANGE_COST: f64 = 0.25;
+const SMALL_RANGE_BYTES: usize = 256 << 10;
 
 /// A peer behaviour that affects its score.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -229,6 +235,17 @@ impl Peers {
     pub fn was_answered(&mut self, peer: &PeerId, bytes: usize) {
         if let Some(known) = self.connected.get_mut(peer) {
             known.questions.left -= (bytes >> 20) as f64;
+        }
+    }
+
+    /// Like [`Self::was_answered`], for a reply with headers or data. A full range of small items is cheaper.
+    pub(super) fn was_served(&mut self, peer: &PeerId, items: usize, bytes: usize) {
+        self.was_answered(peer, bytes);
+        if items as u64 == MAX_AMOUNT
+            && bytes <= SMALL_RANGE_BYTES
+            && let Some(known) = self.connected.get_mut(peer)
+        {
+            known.questions.left += 1.0 - SMALL_RANGE_COST;
         }
     }
 
@@ -605,6 +622,21 @@ mod tests {
         });
         assert_eq!(asked.count(), per_second.div_ceil(5) as usize);
         assert!(peers.may_ask(&a, now + Duration::from_secs(1)), "it may go on");
+    }
+
+    #[test]
+    fn only_a_full_range_of_small_items_counts_as_a_quarter() {
+        // A request needs a whole token, so three quarters stay unused.
+        for (items, bytes, expected) in [(64, 20_000, 397), (63, 20_000, 100), (64, 300_000, 100)] {
+            let (mut peers, now) = table(&["a"]);
+            let a = PeerId::from("a");
+            let mut served = 0;
+            while peers.may_ask(&a, now) {
+                peers.was_served(&a, items, bytes);
+                served += 1;
+            }
+            assert_eq!(served, expected, "{items} items of {bytes} bytes");
+        }
     }
 
     #[test]
