@@ -27,7 +27,7 @@ use baton_messages::da_network::is_far_below;
 use baton_messages::follow::{Candidate, DaHint, DaPruned, DaRead, Offer, Origin, Piece, RetrievalChanged};
 use baton_messages::genesis::Genesis;
 use baton_messages::supervisor::Shutdown;
-use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
+use baton_messages::types::{DaHeight, Hash, Timestamp};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -153,7 +153,7 @@ impl DaRetriever {
             Decoder::new(config.chain_id.clone(), config.proposer.clone(), config.max_blob).any_key();
         // DA heights start at 1.
         let first = config.from.max(DaHeight(1));
-        let (skip, restart, gap_above, held, checked, head, polls, failing) = Default::default();
+        let (skip, restart, held, checked, head, polls, failing) = Default::default();
         let reading = Reading {
             config,
             links,
@@ -161,7 +161,7 @@ impl DaRetriever {
             decoder,
             skip,
             restart,
-            gap_above,
+            has_unreported_move: false,
             first,
             held,
             checked,
@@ -209,11 +209,11 @@ impl DaRetriever {
         self
     }
 
-    /// Treats a former DA network like pruned blocks, if the first header on this one is above the given block.
+    /// Treats a former DA network like pruned blocks, for a node that was created after the chain had left it.
     #[doc(hidden)]
     #[must_use]
-    pub const fn with_gap_above(mut self, height: Option<Height>) -> Self {
-        self.reading.gap_above = height;
+    pub const fn with_former_network(mut self, has_one: bool) -> Self {
+        self.reading.has_unreported_move = has_one;
         self
     }
 
@@ -298,9 +298,8 @@ struct Reading {
     decoder: Decoder,
     skip: Option<Skip>,
     restart: Option<Restart>,
-    /// Set until the first header on a network to which the chain has moved. If that header is above this block, the
-    /// node may need blobs that only the former network had.
-    gap_above: Option<Height>,
+    /// Whether the syncer has yet to learn that old blocks may be only on a former network.
+    has_unreported_move: bool,
     /// The chain's first DA height.
     first: DaHeight,
     /// The newest header found on DA, and whether DA is known to have it still.
@@ -387,7 +386,7 @@ impl Reading {
     }
 
     /// Waits for the next announcement, or polls the head.
-    async fn await_head(&mut self, scan: &mut Scan) -> Result<Duration, DaError> {
+    async fn await_head(&mut self, scan: &mut Scan) -> Result<Duration, Error> {
         let Config { header_namespace: namespace, da_block_time, reply_within, .. } = self.config;
         let mut announced = None;
         if self.head.is_some() && !self.polls {
@@ -405,6 +404,7 @@ impl Reading {
             _ => (da_reader::head(&self.links.head, reply_within).await?, da_block_time),
         };
         self.follow_restart(scan, head);
+        self.report_move(head).await?;
         let head = head.height;
         // Either DA was reset, or a lagging node behind the same address has replied.
         self.checked &= head.0.saturating_add(1) >= scan.position().0;
@@ -424,7 +424,7 @@ impl Reading {
                 "the genesis has the height of another DA network: reading this one from its start"
             );
             self.first = from;
-            self.gap_above = Some(Height(0));
+            self.has_unreported_move = true;
             scan.seek(from);
         }
     }
@@ -453,7 +453,6 @@ impl Reading {
                 Err(Gap::Unreadable(error)) => return Err(error.into()),
             };
             let candidates = self.decode(height, blobs);
-            self.report_move(height, &candidates).await.inspect_err(|_| scan.seek(height))?;
             let newest = candidates.iter().rev().find_map(|candidate| match &candidate.piece {
                 Piece::Header(signed) => Some((height, signed.header.hash())),
                 Piece::Checked(_) | Piece::Data(_) | Piece::Posted { .. } => None,
@@ -477,23 +476,19 @@ impl Reading {
         Ok(Duration::ZERO)
     }
 
-    /// Reports the time at which the chain appeared on this network. A move does not post pruned blocks again.
-    async fn report_move(&mut self, at: DaHeight, candidates: &[Candidate]) -> Result<(), Error> {
-        let (Some(gap_above), Some((header, syncer))) = (self.gap_above, &self.skip) else { return Ok(()) };
-        let first = candidates.iter().find_map(|candidate| match &candidate.piece {
-            Piece::Header(signed) => Some(signed.header.height),
-            Piece::Checked(_) | Piece::Data(_) | Piece::Posted { .. } => None,
-        });
-        let Some(first) = first else { return Ok(()) };
-        if first > gap_above {
-            let block = header.send(GetDaHeader(at)).timeout(self.config.reply_within).await;
-            let time = block.map_err(|_| da_reader::silent())??.time;
+    /// Reports that blocks from before this head may be missing, because a move does not post pruned blocks again.
+    ///
+    /// The first header on this network cannot date the move: anyone can post one earlier, even a genuine one.
+    async fn report_move(&mut self, head: DaHead) -> Result<(), MailboxError> {
+        if self.has_unreported_move
+            && let Some((_, syncer)) = &self.skip
+        {
             syncer
-                .send(DaPruned(DaHead { height: DaHeight(1), time }))
+                .send(DaPruned(DaHead { height: DaHeight(1), ..head }))
                 .timeout(self.config.taken_within)
                 .await?;
+            self.has_unreported_move = false;
         }
-        self.gap_above = None;
         Ok(())
     }
 

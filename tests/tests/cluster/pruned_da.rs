@@ -127,6 +127,11 @@ fn a_new_full_node_finalizes_after_the_move_of_a_pruned_chain() {
         let mut full = machine.another(1);
         full.ledger = sim::Ledger::default();
         let namespace = Namespace::of("headers");
+        // A stranger has posted a genuine header there, long before the move.
+        let replayed = machine.ledger.places_of(namespace).remove(0).0;
+        let at = full.ledger.append(vec![Blob { namespace, data: replayed }]);
+        full.ledger.prune(at, Timestamp(1));
+        full.ledger.make_block_at(machine.open().reader().tip().time);
         for (data, _) in machine.ledger.places_of(namespace).into_iter().skip(pruned_headers) {
             full.ledger.append(vec![Blob { namespace, data }]);
         }

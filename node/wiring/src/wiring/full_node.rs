@@ -283,15 +283,9 @@ impl Following {
         let retriever =
             retriever.with_restarted_network(reader.genesis(), self.settings.retriever.from.max(resumed));
         let included = reader.da_progress().included;
-        let gap_above = match reader.moved_after()? {
-            // A new node may find all headers, but not the data of pruned blocks.
-            Some(Height(0)) if included == Height(0) || Some(cursor) <= reader.da_arrival()? => {
-                Some(Height(0))
-            }
-            Some(last) if last >= included => Some(included.next()),
-            Some(_) | None => None,
-        };
-        let retriever = retriever.with_gap_above(gap_above);
+        // The cursor stays at the start until the node has passed the blocks that may be missing.
+        let is_new = included == Height(0) || Some(cursor) <= reader.da_arrival()?;
+        let retriever = retriever.with_former_network(is_new && reader.moved_after()? == Some(Height(0)));
         Ok(retriever.held(first, held).skipping_pruned(port(da), port(&actors.syncer)))
     }
 

@@ -52,6 +52,12 @@ impl Following {
 
     fn open_gap(&mut self, DaHead { height: tail, time }: DaHead) {
         let from = self.gap.map_or(self.record.cursor, |gap| gap.from);
+        let newest = match time {
+            Timestamp(0) => self.world.wall().plus(CLOCK_MARGIN),
+            // The time is the present, so a margin would cover blocks that are yet to be made.
+            _ if tail == DaHeight(1) => time,
+            _ => time.plus(CLOCK_MARGIN),
+        };
         let tail = self.gap.map_or(tail, |gap| gap.tail.max(tail));
         if self.gap.is_none() && tail > DaHeight(1) {
             info!(
@@ -60,7 +66,7 @@ impl Following {
                 "the DA node has pruned old blocks: reading from its oldest one"
             );
         }
-        let newest = if time == Timestamp(0) { self.world.wall() } else { time }.plus(CLOCK_MARGIN);
+        let newest = self.gap.map_or(newest, |gap| gap.newest.max(newest));
         self.gap = Some(Gap { from, tail, newest });
         self.reread_from = self.reread_from.map(|from| from.max(tail));
         if let Some(check) = &mut self.check {
