@@ -60,6 +60,7 @@ fn add_member(registrar: &mut Registrar<'_>) {
     baton_actors::leadership::tip_verifier::Metrics::default().add_to(registrar);
     baton_actors::retention::archiver::Metrics::default().add_to(registrar);
     baton_actors::production::da_meter::Metrics::default().add_to(registrar);
+    baton_actors::availability::da_submitter::fees::Metrics::default().add_to(registrar);
     admin::Metrics::default().add_to(registrar);
     baton_web::spending::Metrics::default().add_to(registrar);
     baton_web::control::Metrics::default().add_to(registrar);
