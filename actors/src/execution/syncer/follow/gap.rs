@@ -51,7 +51,9 @@ impl Following {
     }
 
     fn open_gap(&mut self, DaHead { height: tail, time }: DaHead) {
-        let from = self.gap.map_or(self.record.cursor, |gap| gap.from);
+        // A new node's cursor may still be a height of the former network.
+        let cursor = if tail == DaHeight(1) { tail } else { self.record.cursor };
+        let from = self.gap.map_or(cursor, |gap| gap.from);
         let newest = match time {
             Timestamp(0) => self.world.wall().plus(CLOCK_MARGIN),
             // The time is the present, so a margin would cover blocks that are yet to be made.
