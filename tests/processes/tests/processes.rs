@@ -8,6 +8,7 @@ mod any_language;
 mod backup;
 mod catch_up_node;
 mod celestia;
+mod clean_stop;
 mod cluster_faults;
 mod cluster_kill;
 mod cluster_long;
