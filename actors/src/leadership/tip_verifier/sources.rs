@@ -74,6 +74,8 @@ pub(super) struct Cursor {
     has_slow_gap: bool,
     /// Whether the last search reached the head. Until then, production may wait for the next one.
     is_at_head: bool,
+    /// Whether the store has had no block at the start of any search so far.
+    is_of_empty_store: bool,
     /// The first DA height with a finding, and the gravest header since. Once the chain has that header, the search
     /// returns to that height, because the key that counts may have changed.
     pub(super) found: Option<(DaHeight, SignedHeader)>,
@@ -160,7 +162,20 @@ impl Sources {
 
     /// Returns the cursor of a new search.
     pub(super) fn first_cursor(&self) -> Cursor {
-        Cursor { next: self.first_unsearched(), last_posted: self.last_posted(), ..Cursor::default() }
+        Cursor {
+            next: self.first_unsearched(),
+            last_posted: self.last_posted(),
+            is_of_empty_store: self.store.reader().tip().height == Height(0),
+            ..Cursor::default()
+        }
+    }
+
+    /// Returns whether the store has received a Raft snapshot since it was empty for `cursor`.
+    fn has_joined(&self, cursor: &Cursor) -> bool {
+        let reader = self.store.reader();
+        cursor.is_of_empty_store
+            && reader.tip().height > Height(0)
+            && matches!(reader.hash(reader.initial_height()), Ok(None))
     }
 
     /// Saves that DA has no unknown header below `next`, if that spares a restart a whole search.
@@ -254,6 +269,13 @@ impl Sources {
         }
         let da = DaReader::new(&self.blobs, &[self.namespace], REPLY_WITHIN);
         let cursor = &mut search.cursor;
+        if self.store.reader().tip().height > Height(0) {
+            // A new member has no old headers to compare. It continues where it would after a restart.
+            if self.has_joined(cursor) {
+                cursor.next = cursor.next.max(self.last_posted());
+            }
+            cursor.is_of_empty_store = false;
+        }
         if cursor.next.0 == 0 {
             // The genesis has no DA height. Its age bounds the search, because no public layer has a block per second.
             let age = now.max(head.time).distance(self.store.reader().genesis().start_time);
@@ -279,6 +301,7 @@ impl Sources {
             if is_urgent { IN_FLIGHT } else { (heights.clone().count() / BLOCKS_PER_CONNECTION).max(1) };
         let mut blocks = da.blocks(heights, in_flight);
         while !search.finding.refutes(logged)
+            && !self.has_joined(&search.cursor)
             && let Some((height, blobs)) = blocks.next().await
         {
             let blobs = match blobs {
