@@ -35,7 +35,7 @@ impl ForcedNetwork {
     }
 
     /// Returns the network with this id, for a chain that has left its first one. The stamp stays if it names that id
-    /// already, or cannot rise any more.
+    /// already, or has reached its maximum.
     #[must_use]
     pub fn moved_to(self, id: &str) -> Self {
         let hash = Hash::of(id.as_bytes()).0;

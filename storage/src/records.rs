@@ -90,7 +90,7 @@ pub(crate) mod meta {
     pub(crate) const PRUNED_BODIES: &[u8] = b"pruned_bodies";
     /// A height, as a big-endian `u64`. Lower headers are deleted. Older versions ignore this key.
     pub(crate) const FIRST_HEADER: &[u8] = b"first_header";
-    /// A height, as a big-endian `u64`. Bodies from there on count as pruned, but are not deleted yet, because they lie
+    /// A height, as a big-endian `u64`. Bodies from there on count as pruned, but are not deleted yet, because they are
     /// below an abandoned gap. Older versions ignore this key.
     pub(crate) const LEFT_BODIES: &[u8] = b"left_bodies";
     /// The headers that adjoin a key rotation, as a list of `SignedHeader`s. Older versions ignore this key.

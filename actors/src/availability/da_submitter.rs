@@ -416,7 +416,7 @@ impl DaSubmitter {
             patience: self.patience.clone(),
             permits: self.drain.permits.clone(),
             submit_until: self.submit_until.clone(),
-            // A predecessor's fee says nothing about the price that this member's DA node chooses.
+            // A predecessor's fee does not predict the price that this member's DA node chooses.
             last_fee: if self.submit_until.is_some() { last_fee } else { None },
         };
         self.lane(lane).step_started_at = Instant::now();

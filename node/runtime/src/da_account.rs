@@ -104,7 +104,7 @@ pub fn open(root: &Path, settings: &Settings) -> Result<AccountKey, ExitError> {
     }
 }
 
-/// Makes a client post from the account, if the settings ask for that.
+/// Makes a client post from the account, if `da.tx_signer.enabled` is set.
 ///
 /// # Errors
 ///
