@@ -1,7 +1,6 @@
 //! The RocksDB backend. All column families share one write-ahead log, which is never disabled (P4).
 
 mod reclaim;
-mod sizes;
 mod synced;
 
 use std::collections::BTreeSet;

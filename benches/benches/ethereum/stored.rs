@@ -5,7 +5,7 @@ use std::{fs, io};
 
 use baton_benches::place;
 use baton_storage::Family;
-use baton_storage::rocks::Rocks;
+use rocksdb::{BottommostLevelCompaction, Cache, CompactOptions, DB, Env};
 
 use crate::genesis::Genesis;
 use crate::load;
@@ -18,6 +18,8 @@ use crate::txs::{self, ALL_SENDERS, SENDERS, Workload};
 
 /// Number of recent blocks whose state geth keeps in memory, and in a journal while it is stopped.
 const GETH_UNWRITTEN_BLOCKS: usize = 128;
+
+const CACHE_BYTES: usize = 16 << 20;
 
 pub fn print(options: &Options, genesis: &Genesis) {
     let mut table = Table::default();
@@ -50,17 +52,38 @@ pub fn print(options: &Options, genesis: &Genesis) {
 /// Returns the size of a store without Raft's log, which keeps a bounded number of entries.
 fn baton_bytes(site: &Site<'_>) -> u64 {
     let path = site.home(0).join("data/baton");
-    assert!(Rocks::exists(&path), "{} holds no store", path.display());
-    let rocks = Rocks::open(&path).expect("the node has stopped");
+    let db = open_with_stored_options(&path).expect("the node has left a store");
     let mut total = 0;
     for family in Family::ALL {
-        let bytes = rocks.compacted_bytes(family).expect("the disk has room");
+        let bytes = compacted_bytes(&db, family).expect("the disk has room");
         eprintln!("    {}: {bytes} bytes", family.name());
         if family != Family::Log {
             total += bytes;
         }
     }
     total
+}
+
+/// Opens a database with the options of its last run, so that a compaction writes the same files as the node's.
+fn open_with_stored_options(path: &Path) -> Result<DB, rocksdb::Error> {
+    let cache = Cache::new_lru_cache(CACHE_BYTES);
+    let (options, families) = rocksdb::Options::load_latest(path, Env::new()?, false, cache)?;
+    DB::open_cf_descriptors(&options, path, families)
+}
+
+/// Rewrites a whole column family, and returns the bytes in its table and blob files.
+fn compacted_bytes(db: &DB, family: Family) -> Result<u64, rocksdb::Error> {
+    let handle = db.cf_handle(family.name()).expect("the node creates every family");
+    db.flush_cf(handle)?;
+    let mut options = CompactOptions::default();
+    // Otherwise RocksDB only moves a lone file down, with its deleted records.
+    options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
+    db.compact_range_cf_opt(handle, None::<&[u8]>, None::<&[u8]>, &options);
+    let mut bytes = 0;
+    for property in ["rocksdb.live-sst-files-size", "rocksdb.live-blob-file-size"] {
+        bytes += db.property_int_value_cf(handle, property)?.unwrap_or_default();
+    }
+    Ok(bytes)
 }
 
 /// Moves the workload's state into geth's database: runs geth without a write buffer, and adds small blocks.
