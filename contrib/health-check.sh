@@ -1,6 +1,6 @@
 #!/bin/sh
 # The image's health check: succeeds if the node in $BATON_HOME answers. It passes without a quorum, because a restart
-# would not help. With `exec`, the engine's time-out leaves no process behind.
+# would not help. With `exec`, the engine's timeout leaves no process behind.
 
 # A member's socket works with any listen address.
 if [ -S "$BATON_HOME/admin.sock" ]; then exec baton cluster status; fi

@@ -26,7 +26,7 @@ groups:
           summary: "Chain {{ $labels.chain_id }} has no leader"
           description: "No majority of the voters is connected, or none can become leader. Check network and machines."
       - alert: BatonTwoLeaders
-        # Two members may report leadership for one election time-out; only one can commit.
+        # Two members may report leadership for one election timeout; only one can commit.
         expr: sum by (chain_id) (evnode_node_leader) > 1
         for: 30s
         labels: { severity: page }
@@ -40,7 +40,7 @@ groups:
         annotations:
           runbook: "docs/operate/failures.md#leadership-changes-often"
           summary: "Leadership of chain {{ $labels.chain_id }} changes often"
-          description: "The Raft time-outs are too short for network or disks, or two members have problems. Run `baton cluster timing`."
+          description: "The Raft timeouts are too short for network or disks, or two members have problems. Run `baton cluster timing`."
       - alert: BatonPaused
         expr: baton:paused
         for: 10m
@@ -270,7 +270,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           runbook: "docs/operate/failures.md#leadership-changes-often"
-          summary: "{{ $labels.instance }}: repeated elections failed, and time-outs are longer. Check the disks; a leader keeps the longer time-outs until `baton handoff`"
+          summary: "{{ $labels.instance }}: repeated elections failed, and timeouts are longer. Check the disks; a leader keeps the longer timeouts until `baton handoff`"
       - alert: BatonEngineAway
         expr: evnode_engine_healthy == 0
         for: 30s

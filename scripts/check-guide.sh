@@ -11,7 +11,7 @@ set -euo pipefail
 
 begin_work
 export PORT=${BASE_PORT:-28500}
-# Short blocks make the run fast, and a long time-out prevents unplanned elections on a busy machine.
+# Short blocks make the run fast, and a long timeout prevents unplanned elections on a busy machine.
 export BATON_NODE_BLOCK_TIME=100ms BATON_RAFT_HEARTBEAT_INTERVAL=150ms BATON_RAFT_HEARTBEAT_TIMEOUT=2s
 
 # Waits between two command blocks until every running node is healthy, as a reader would.

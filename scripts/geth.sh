@@ -10,7 +10,7 @@ place=$cache/geth-$version
 if [ ! -x "$place/geth" ]; then
     if [ "${1:-}" = --built ]; then exit 1; fi
     command -v go >/dev/null || die "Go is missing: install it, or name a geth in BATON_GETH"
-    say "geth: building $version once (8 minutes of processor time), kept in $place"
+    say "geth: building $version once (8 minutes of CPU time), kept in $place"
     work=$(mktemp -d)
     trap 'rm -rf "$work"' EXIT
     (cd "$work" && GOBIN=$work GOFLAGS=-mod=mod go install "github.com/ethereum/go-ethereum/cmd/geth@$version") >&2

@@ -23,7 +23,7 @@ step() {
     return "$status"
 }
 
-# Installs missing tools, and builds `baton` with a cargo profile. The second argument is the processor time of a first
+# Installs missing tools, and builds `baton` with a cargo profile. The second argument is the CPU time of a first
 # build in minutes (docs/internals/ci.md), from which the expected duration is computed. Further arguments go to cargo.
 build_baton() {
     local profile=$1 cores exports quick=()

@@ -39,7 +39,7 @@ remount_cgroups() {
 remove_cgroups() {
     local cgroup
     for cgroup in "${cgroups[@]}"; do
-        if [ -e "$cgroup/cpuacct.usage" ]; then say "processor time: $(($(<"$cgroup/cpuacct.usage") / 1000000000)) s"; fi
+        if [ -e "$cgroup/cpuacct.usage" ]; then say "CPU time: $(($(<"$cgroup/cpuacct.usage") / 1000000000)) s"; fi
         find "$cgroup" -type d -delete
     done
 }

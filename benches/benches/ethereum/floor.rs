@@ -16,7 +16,7 @@ use crate::txs::Sender;
 /// Maximum number of timed recoveries. Their cost does not depend on the state.
 const RECOVERIES: usize = 5_000;
 
-/// Processor time per transaction, in µs.
+/// CPU time per transaction, in µs.
 pub struct Floor {
     pub recovery: f64,
     pub execution: f64,

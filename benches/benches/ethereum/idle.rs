@@ -1,4 +1,4 @@
-//! Measures the processor time of members that produce empty blocks.
+//! Measures the CPU time of members that produce empty blocks.
 
 use std::time::Instant;
 

@@ -37,9 +37,9 @@ pub struct Run {
     pub txs: f64,
     /// Transactions per second.
     pub rate: f64,
-    /// Processor time of all nodes per transaction, in µs.
+    /// CPU time of all nodes per transaction, in µs.
     pub micros: f64,
-    /// Processor time of each node's threads.
+    /// CPU time of each node's threads.
     pub threads: Vec<Threads>,
     counts: Counts,
     pub blocks: RangeInclusive<u64>,

@@ -140,7 +140,7 @@ impl Network {
         height
     }
 
-    /// Returns the total processor time of the nodes, excluding the DA server.
+    /// Returns the total CPU time of the nodes, excluding the DA server.
     pub fn cpu(&self) -> Duration {
         self.nodes.iter().map(|node| process::cpu(node.pid())).sum()
     }

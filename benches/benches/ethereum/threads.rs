@@ -1,4 +1,4 @@
-//! Reads the processor time and the wake-ups of single threads from the scheduler's statistics.
+//! Reads the CPU time and the wake-ups of single threads from the scheduler's statistics.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,7 +9,7 @@ fn micros(task: &Path) -> Option<f64> {
     Some(stat.split(' ').next()?.parse::<f64>().ok()? / 1e3)
 }
 
-/// Returns the processor time of the calling thread, in µs.
+/// Returns the CPU time of the calling thread, in µs.
 pub fn own_micros() -> f64 {
     // Yielding updates the statistics, which otherwise lag by up to a tick.
     std::thread::yield_now();

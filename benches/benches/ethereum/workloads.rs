@@ -1,4 +1,4 @@
-//! Compares throughput and processor time of each system with the floor.
+//! Compares throughput and CPU time of each system with the floor.
 
 use crate::floor::Floor;
 use crate::genesis::Genesis;
@@ -52,7 +52,7 @@ pub fn print(options: &Options, genesis: &Genesis) {
         table.with_ratios(&options.comparisons()).print(&title);
     }
     figures.print("The floor");
-    ratios.print("Ratios of processor time, within each round");
+    ratios.print("Ratios of CPU time, within each round");
 }
 
 fn add_ratios(table: &mut Table, column: &str, floor: &Floor, runs: &[(&System, Run)]) {

@@ -117,7 +117,7 @@ pub fn print(options: &Options) {
             "ev-node is not measured: BATON_EVNODE does not name its testapp (docs/internals/interop.md)"
         );
     }
-    println!("median (least to most) of {} runs of {:?}", options.rounds, options.time);
+    println!("median (range) of {} runs of {:?}", options.rounds, options.time);
     println!("{:<53} {:>24} {:>26} {:>9} {:>7}", "", "ev-node", "Baton", "floor", "ratio");
     for row in rows {
         let ev_node = ev_node.as_ref().filter(|_| !matches!(row.work, Work::Spread(_)));

@@ -37,7 +37,7 @@ async fn the_proposal_covers_a_delay_and_can_be_applied() {
     let flags: Vec<_> = settings.keys().map(|key| format!("--{key}={}", value(key))).collect();
     members.set_flags(2, &flags.iter().map(String::as_str).collect::<Vec<_>>());
     members.start(2, &[]);
-    let in_use = format!("maximum election time-out {}.", value("raft.election_timeout_max"));
+    let in_use = format!("maximum election timeout {}.", value("raft.election_timeout_max"));
     let has_them = || async { members.command(2, &MEASURE).await.1.contains(&in_use) };
     members.until("the proposed times on the member", has_them).await;
 }

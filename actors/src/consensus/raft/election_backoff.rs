@@ -99,10 +99,10 @@ impl Raft {
         self.config.election_timeout_max = longest * factor;
         self.metrics.patience.set(factor.into());
         let why = match factor {
-            1 => "elections succeed again: using the configured election time-outs",
+            1 => "elections succeed again: using the configured election timeouts",
             _ => {
                 let longest = self.config.election_timeout_max;
-                warn!(factor, ?longest, "elections fail repeatedly: using longer election time-outs");
+                warn!(factor, ?longest, "elections fail repeatedly: using longer election timeouts");
                 "elections fail, as if disks took longer to sync than raft.election_timeout_min"
             }
         };

@@ -392,7 +392,7 @@ fn check_raft(config: &Config) -> Result<(), ConfigError> {
     let s = &config.settings;
     if min <= interval {
         let rule = format!(
-            "the minimum election time-out ({min:?}) must be longer than the heartbeat interval ({interval:?})"
+            "the minimum election timeout ({min:?}) must be longer than the heartbeat interval ({interval:?})"
         );
         return Err(contradiction(
             s,
@@ -403,7 +403,7 @@ fn check_raft(config: &Config) -> Result<(), ConfigError> {
     }
     if max <= min {
         let rule =
-            format!("the maximum election time-out ({max:?}) must be longer than the minimum ({min:?})");
+            format!("the maximum election timeout ({max:?}) must be longer than the minimum ({min:?})");
         return Err(contradiction(
             s,
             table::RAFT_ELECTION_TIMEOUT_MAX,
@@ -413,7 +413,7 @@ fn check_raft(config: &Config) -> Result<(), ConfigError> {
     }
     if max <= interval * 3 {
         let rule = format!(
-            "the maximum election time-out ({max:?}) must be longer than three heartbeat intervals ({interval:?})"
+            "the maximum election timeout ({max:?}) must be longer than three heartbeat intervals ({interval:?})"
         );
         return Err(contradiction(
             s,

@@ -142,7 +142,7 @@ fn summary(members: &[MemberTiming], proposal: &Proposal) -> Vec<String> {
     let current: BTreeSet<_> =
         current.map(|it| (it.heartbeat_interval_ms, it.election_timeout_max_ms)).collect();
     let current = current.into_iter().map(|(heartbeat, max)| {
-        format!("In use: heartbeat interval {}, maximum election time-out {}.", show(heartbeat), show(max))
+        format!("In use: heartbeat interval {}, maximum election timeout {}.", show(heartbeat), show(max))
     });
     let (round_trip, sync) = (millis(proposal.slowest.round_trip), millis(proposal.slowest.sync));
     let [earliest, latest] = proposal.failover().map(setting);

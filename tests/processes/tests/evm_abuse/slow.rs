@@ -197,7 +197,7 @@ async fn no_abuse_of_gas_halts_a_chain_before_osaka() {
     }
 }
 
-/// The simulation cannot show that real processor time counts as work.
+/// The simulation cannot show that real CPU time counts as work.
 #[tokio::test]
 async fn an_endless_loop_outlasts_the_timeouts_and_is_logged() {
     let workload =

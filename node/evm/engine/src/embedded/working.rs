@@ -1,6 +1,6 @@
 //! Notes the engine's work on a block, so that the node does not take a slow block for a hang.
 //!
-//! Gas bounds the work, so an engine that uses processor time will finish. One that waits for a dead disk uses none.
+//! Gas bounds the work, so an engine that uses CPU time will finish. One that waits for a dead disk uses none.
 
 use std::cell::Cell;
 use std::future::ready;
@@ -69,7 +69,7 @@ pub(super) fn thread_name() -> Arc<str> {
     std::fs::read_to_string("/proc/thread-self/comm").unwrap_or_default().trim_end_matches('\n').into()
 }
 
-/// Returns the processor time of this process's threads with this name, or `None` if none can be read.
+/// Returns the CPU time of this process's threads with this name, or `None` if none can be read.
 fn processor_ticks(name: &str) -> Option<u64> {
     let ticks = |thread: std::fs::DirEntry| {
         let stat = std::fs::read_to_string(thread.path().join("stat")).ok()?;

@@ -1,7 +1,7 @@
 //! Runs parts of a computation on threads that outlast the call.
 //!
 //! Each calling thread has its own workers, as many as it has used at once, and they end with it. They inherit its
-//! name, by which the engine's processor time is observed, and its priority. A block never waits behind a client's
+//! name, by which the engine's CPU time is observed, and its priority. A block never waits behind a client's
 //! signatures (P11).
 
 use std::cell::RefCell;
