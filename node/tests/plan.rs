@@ -360,12 +360,14 @@ fn a_plan_takes_the_fees_and_admins_of_init() {
 
 #[test]
 fn an_existing_chain_gets_no_later_recommendation() {
-    let plan = format!("{HEAD}{HOSTS}");
+    let chain =
+        HEAD.replace("one", &format!("one\n  eth_chain_id: 726001\n  fund: ['0x{}=1']", "11".repeat(20)));
+    let plan = format!("{chain}engine: evm\n{HOSTS}");
     let site = Site::planned(&plan);
-    for expected in ["wait", "try"] {
+    let keys = ["node.confirm_tip", "raft.detect_silence", "eth.max_tx_tip", "rpc.reads", "eth.order"];
+    for expected in [["wait", "true", "1", "consistent", "tip"], ["try", "false", "0", "consistent", "tip"]] {
         site.plan(&plan).unwrap();
-        let values = ["node.confirm_tip", "rpc.reads"].map(|key| site.setting("out/hosts/a/home", key));
-        assert_eq!(values, [expected, "consistent"]);
+        assert_eq!(keys.map(|key| site.setting("out/hosts/a/home", key)), expected);
         // The chain of an earlier release lacks this file.
         site.run("rm", &["-f", "out/chain/recommended.txt"]).unwrap();
     }

@@ -39,14 +39,20 @@ const ADVICE: &str = "recommended.txt";
 pub(super) const KEEP_BLOCKS: &str = "keep_blocks";
 /// The file with the `node.trusted_block` of the last theft or restore.
 pub(super) const TRUSTED_BLOCK: &str = "trusted_block";
-/// The recommendations that a chain without that file never had.
-const LATER_ADVICE: [&str; 6] = [
-    table::NODE_PRUNE_HEADERS.name,
-    table::RAFT_DETECT_SILENCE.name,
-    table::RAFT_ROSTER.name,
-    table::NODE_CONFIRM_TIP.name,
-    table::DA_FORCED_OMISSION.name,
-    table::ETH_MAX_TX_GAS.name,
+/// The recommendations of a chain that is older than the file [`ADVICE`]. This list never grows.
+const FIRST_ADVICE: [&str; 12] = [
+    table::DA_BATCHING_STRATEGY.name,
+    table::DA_BATCH_MAX_DELAY.name,
+    table::RPC_READS.name,
+    table::ETH_CLIENT_RATE.name,
+    table::ETH_CLIENT_CONCURRENCY.name,
+    table::ETH_EXEMPT_CLIENTS.name,
+    table::ETH_ORDER.name,
+    table::ETH_MIN_TIP.name,
+    table::ETH_SENDER_TXS.name,
+    table::ETH_CLIENT_FILTERS.name,
+    table::SEQUENCER_ACKNOWLEDGE.name,
+    table::AUDIT_EMPTY_BLOCKS_PER_LINE.name,
 ];
 
 /// Maximum size of the small files, in bytes.
@@ -146,7 +152,7 @@ fn advised() -> impl Iterator<Item = &'static str> {
 pub(super) fn advice(out: &Path) -> Result<Vec<&'static str>, ExitError> {
     let (root, all) = (out.join(DIRECTORY), advised());
     if !root.join(ADVICE).exists() {
-        return Ok(all.filter(|key| !root.exists() || !LATER_ADVICE.contains(key)).collect());
+        return Ok(all.filter(|key| !root.exists() || FIRST_ADVICE.contains(key)).collect());
     }
     let names = files::read_public(&root.join(ADVICE), MAX_BYTES).map_err(ExitError::config)?;
     let names = String::from_utf8_lossy(&names);
