@@ -77,6 +77,16 @@ runbook() {
     # shellcheck source=/dev/null
     . <(awk '/^```$/ && open { exit } open; /^```sh$/ { open = 1 }' "${guide%/*}/$1")
 }
+# Runs one `sh` block of a section, counted from 1.
+runbook_step() { # page, heading, number
+    local commands
+    commands=$(awk -v heading="## $2" -v number="$3" '
+        /^## / { inside = $0 == heading }
+        /^ *```$/ && open { exit }
+        open
+        inside && /^ *```sh$/ { open = ++count == number }' "${guide%/*}/$1")
+    eval "${commands:?}"
+}
 has_voters() { [ "$(baton cluster status | awk '$2 ~ /^(leader|voter)$/ { print $1 }' | xargs)" = "$*" ]; }
 field() { sed -E "s/.*\"$1\":\"?([^\",}]*).*/\1/"; }
 full_block() { URL=http://10.0.0.9:8545 rpc eth_getBlockByNumber "\"$1\", false"; }
@@ -201,6 +211,21 @@ worst_day() { # what is lost: members or everything
     old_secrets_open_nothing
     refuses 'former authority' sh before/host.sh node1 install
     kill "$thief"
+}
+
+lost_majority() {
+    local kept HEIGHT step
+    full_node_follows
+    # The guide recovers node2, and a leader has the longest log.
+    until_true baton handoff --to node2
+    lose node1 node{4..6}
+    runbook_step recovery.md 'A majority is lost' 1
+    kept=$(full_block latest)
+    HEIGHT=$(($(field number <<<"$kept")))
+    for step in 2 3 4; do runbook_step recovery.md 'A majority is lost' $step; done
+    until_true has_voters node{1..5}
+    [ "$(rpc eth_getBlockByNumber "\"$(printf 0x%x $HEIGHT)\", false" | field hash)" = "$(field hash <<<"$kept")" ]
+    full_node_follows
 }
 
 processes() { cat "$STAGE"/{node{1..4},node{6,7},full1}/run/units/baton/pid; }

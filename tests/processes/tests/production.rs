@@ -141,6 +141,12 @@ fn a_restore_keeps_the_last_block_of_a_full_node() {
     launch_and_run("a_restore_keeps_the_last_block_of_a_full_node", Stage::new, "worst_day members");
 }
 
+#[test]
+#[ignore = "takes several minutes"]
+fn the_runbook_recovers_from_a_lost_majority() {
+    launch_and_run("the_runbook_recovers_from_a_lost_majority", Stage::real, "lost_majority");
+}
+
 /// Needs HAProxy and Prometheus. `BATON_QUIET_SECONDS` sets the time without an election.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes a quarter of an hour"]
