@@ -56,8 +56,6 @@ async fn engine_alone(site: &Site, blocks: u64) -> f64 {
 /// Compares two rates in the same run: a full node that catches up, and an engine that executes the same
 /// blocks without a node. The full node must reach at least a tenth of the engine's rate. The threshold is
 /// low because the machine may be busy.
-///
-/// The printed figures are the benchmark result in `docs/reference/benchmarks.md`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_node_far_behind_catches_up_with_bounded_memory() {
     let behind = number("BATON_BEHIND").unwrap_or(BEHIND);

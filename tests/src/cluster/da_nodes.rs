@@ -85,8 +85,9 @@ impl DaCluster {
     fn start_on(signs: &[bool], ttl_blocks: u64, seed: u64, waits: bool, mut plan: ClusterPlan) -> Self {
         let count = signs.len();
         let own_adjust = plan.adjust.take();
+        // The last DA node is for a member that joins.
         let (network, nodes) =
-            (Rc::<Network>::default(), (0..count).map(|_| Rc::default()).collect::<Vec<Rc<Control>>>());
+            (Rc::<Network>::default(), (0..=count).map(|_| Rc::default()).collect::<Vec<Rc<Control>>>());
         for (node, signs) in nodes.iter().zip(signs) {
             node.signs.set(*signs);
         }

@@ -4,13 +4,14 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use baton_messages::cluster::MemberChange;
 use baton_messages::da::Namespace;
 use baton_messages::types::Hash;
 use sim::DaState::{
     self, Away, CatchingUp, Current, Foreign, Hangs, LacksBlock, Lagging, Pruned, RateLimited, Slow, Stuck,
 };
 use sim::history::da::{DaHistory, SITUATIONS};
-use sim::{DaCluster, cluster_run, listed_seeds};
+use sim::{ClusterPlan, DaCluster, cluster_run, listed_seeds, name};
 
 /// The states that show the blocks after the power cut, and those that do not.
 const SEEING: [DaState; 5] = [Current, RateLimited, Pruned, LacksBlock, Slow];
@@ -164,6 +165,38 @@ fn a_restart_continues_the_search_of_a_paused_leader() {
         sim.pass(40);
         let requests = sim.take_requests(0);
         assert!((60..700).contains(&requests), "{requests} requests");
+    });
+}
+
+#[test]
+fn a_new_member_skips_old_da_blocks_but_sees_a_new_fork() {
+    cluster_run(1, |seed| {
+        let plan = ClusterPlan {
+            snapshots_every: Some(20),
+            keep_blocks: Some(24),
+            replay_window: 10,
+            snapshot_after: 20,
+            keep_entries: 10,
+            ..ClusterPlan::default()
+        };
+        let mut sim = DaCluster::start_with(3, seed, true, plan);
+        sim.pass(400);
+        sim.cluster.machine(0).prune_headers();
+        sim.cluster.kill(2);
+        let new = sim.cluster.join();
+        sim.pass(20);
+        let requests = sim.take_requests(new);
+        assert!(requests < 150, "{requests} requests, for a chain in {} DA blocks", sim.head());
+
+        sim.pass(40);
+        sim.cluster.change_at_leader(&MemberChange::Replace { old: name(2), new: name(new) });
+        sim.cluster.elect(new);
+        sim.finalize();
+        let forked = sim.cluster.reader(new).tip().height;
+        sim.continue_elsewhere(forked);
+        sim.pass(20);
+        let evidence = sim.cluster.reader(new).evidence();
+        assert_eq!(evidence.first().map(|fork| fork.height), Some(forked), "P13");
     });
 }
 
