@@ -131,7 +131,10 @@ impl Following {
             height <= up_to
                 && reader.header(height).ok().flatten().is_some_and(|header| header.time <= gap.newest)
         };
-        self.inclusion.presume(&reader.da_progress(), reader.initial_height(), unread, is_old)
+        // A former network's gap includes the newest blocks. If their sequencer was lost before it posted their data,
+        // the restored one must post it. So the wait for data counts only while headers keep arriving.
+        let now = if gap.tail == DaHeight(1) { self.inclusion.last_header_place() } else { unread };
+        self.inclusion.presume(&reader.da_progress(), reader.initial_height(), unread, now, is_old)
     }
 }
 

@@ -89,7 +89,8 @@ impl Inclusion {
     }
 
     /// Gives up on the next blobs if DA has pruned them. Every blob below `unread` has been seen, and `is_old` tells
-    /// whether a block can have been posted in the pruned range.
+    /// whether a block can have been posted in the pruned range. Missing data is overdue if `now` is far above its
+    /// header.
     ///
     /// Returns the commands for the blocks below the first header that was seen. If there are none, marks pruned data.
     pub(super) fn presume(
@@ -97,6 +98,7 @@ impl Inclusion {
         progress: &DaProgress,
         first: Height,
         unread: DaHeight,
+        now: DaHeight,
         is_old: impl Fn(Height) -> bool,
     ) -> Vec<Command> {
         let unread = self.refused.map_or(unread, |refused| refused.min(unread));
@@ -117,8 +119,9 @@ impl Inclusion {
         let later = later.map(|(height, _)| *height);
         for (height, places) in self.seen.range_mut(next..).take(SCAN_LIMIT) {
             if places.data.is_none() && !places.empty {
-                let is_overdue =
-                    places.header.is_some_and(|at| at.0.saturating_add(DATA_DELAY_BLOCKS) < unread.0);
+                let is_overdue = places
+                    .header
+                    .is_some_and(|at| at.0.saturating_add(DATA_DELAY_BLOCKS) < now.min(unread).0);
                 if !((is_overdue || later > Some(*height)) && is_old(*height)) {
                     break;
                 }
@@ -126,6 +129,11 @@ impl Inclusion {
             }
         }
         vec![]
+    }
+
+    /// Returns the DA height of the highest block's header that was seen, or zero.
+    pub(super) fn last_header_place(&self) -> DaHeight {
+        self.seen.values().rev().find_map(|places| places.header).unwrap_or_default()
     }
 
     /// Returns the DA height at which a block is complete, or `None` if its header or data has not been seen.
@@ -196,6 +204,18 @@ mod tests {
         let expected = [range(Lane::Header, 1, 9), range(Lane::Data, 1, 7), Command::Included(Height(1))];
         assert_eq!(inclusion.take(&at(0), Height(9)), expected);
         assert_eq!(inclusion.lowest_da(), None);
+    }
+
+    #[test]
+    fn the_last_data_of_a_lost_sequencer_is_not_overdue() {
+        let mut inclusion = Inclusion::new(10);
+        inclusion.saw(Lane::Header, Height(1), DaHeight(7), false);
+        for (height, posted_at, is_awaited) in [(2, 8, true), (3, 56, false)] {
+            inclusion.saw(Lane::Header, Height(height), DaHeight(posted_at), true);
+            let now = inclusion.last_header_place();
+            inclusion.presume(&at(0), Height(1), DaHeight(1_000), now, |_| true);
+            assert_eq!(inclusion.lacks_data(Height(1)), is_awaited);
+        }
     }
 
     #[test]
