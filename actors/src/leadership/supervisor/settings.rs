@@ -138,6 +138,11 @@ impl Supervisor {
                         "the cluster's record lacks a rule of this node, as expected during a rollout or a replay of the log"
                     )
                 }
+                Some(Conflict { from: Timestamp(u64::MAX), difference }) => warn!(
+                    rule = %difference.name,
+                    "this node's rules differ from the cluster's: it will neither produce nor execute blocks from that \
+                     block on, unless it gets the cluster's rule"
+                ),
                 Some(Conflict { from, difference }) => warn!(
                     %difference, %from,
                     "this node's rules differ from the cluster's: it will neither produce nor execute blocks from that \

@@ -166,7 +166,9 @@ enum Note {
     History(String),
     #[error("settings differ: {0}")]
     Difference(String),
-    #[error("members differ in settings that must be the same: compare `baton config show`")]
+    #[error(
+        "members differ in settings that must be the same: compare `baton config show` and the genesis files"
+    )]
     Settings,
 }
 
