@@ -316,9 +316,15 @@ fn choose_snapshot<'a>(
         let shared = profile.settings.get(key.name).filter(|_| !given.setting(key).is_set());
         shared.and_then(|value| value.parse().ok()).unwrap_or(given.value(key))
     });
+    let has_all_blocks = head.first <= profile.genesis.initial_height;
+    let min_gain = given.value(table::SNAPSHOT_JOIN_BLOCKS);
     let snapshot = match head.snapshots_below(keep).next().filter(|_| keep > 0) {
+        // The node would not download this snapshot.
+        Some(snapshot) if has_all_blocks && (min_gain == 0 || snapshot.height.0 < min_gain) => {
+            return Ok(None);
+        }
         Some(snapshot) => snapshot,
-        None if head.first <= profile.genesis.initial_height => return Ok(None),
+        None if has_all_blocks => return Ok(None),
         None => {
             let needed = window.saturating_mul(2).max(1);
             let oldest = head.snapshots_below(needed).last().ok_or_else(|| {
