@@ -202,14 +202,37 @@ impl Store {
     /// Returns an error if the device fails.
     #[doc(hidden)]
     pub async fn allow_da_move(&self, id: &str) -> Result<(), StoreError> {
-        let (mut record, mut batch) = (self.reader().follow(), Batch::default());
+        let mut batch = Batch::default();
+        batch.put(Family::Meta, meta::DA_DESTINATION, encode(&id));
+        self.read_da_anew(batch).await
+    }
+
+    /// Durably records that the chain had left its first network before this following node was created. Does nothing
+    /// if the node knows of a move, or has found blocks on DA. The store must not be in use concurrently.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails or a record is damaged.
+    #[doc(hidden)]
+    pub async fn note_former_da_network(&self) -> Result<(), StoreError> {
+        let reader = self.reader();
+        if reader.moved_after()?.is_some() || reader.da_progress().headers >= reader.initial_height() {
+            return Ok(());
+        }
+        let mut batch = Batch::default();
+        batch.put(Family::Meta, meta::DA_MOVED, encode(&Height(0)));
+        self.read_da_anew(batch).await
+    }
+
+    /// Writes `batch`, and has a full node read DA from the start.
+    async fn read_da_anew(&self, mut batch: Batch) -> Result<(), StoreError> {
+        let mut record = self.reader().follow();
         if let Some(record) = &mut record {
             record.cursor = DaHeight(0);
             record.strict_from = record.strict_from.and(Some(DaHeight(0)));
             batch.put(Family::Meta, meta::DA_MOVED, encode(&self.reader().da_progress().headers));
             follow::put(&mut batch, record);
         }
-        batch.put(Family::Meta, meta::DA_DESTINATION, encode(&id));
         self.inner.jobs.run(Kind::Other, batch, true).await?;
         self.inner.chain.write().unwrap_or_else(PoisonError::into_inner).follow = record;
         Ok(())

@@ -114,6 +114,9 @@ pub struct Head {
     /// The former DA namespaces that do not show yet that the chain has moved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moved: Vec<String>,
+    /// Whether the chain has left its first DA network, so that the present one may lack old blocks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_former_network: bool,
     /// Oldest first.
     pub snapshots: Vec<Listed>,
     #[serde(default)]

@@ -88,12 +88,12 @@ fn move_store(yes: bool, place: &StoppedNode, store: &Store) -> Result<(), ExitE
             ));
             (DaHeight(0), None)
         });
-    // A full node that was created after the move has the former network's height in its genesis.
+    // A full node that was created after the move waits for blocks that only the former network had.
     let reader = store.reader();
     let finds_nothing = before.as_ref() == Some(&to)
         && reader.follow().is_some_and(|record| !record.headers_only)
         && reader.da_progress().included < reader.initial_height()
-        && reader.first_da_height()?.0 > 1;
+        && reader.moved_after()?.is_none();
     // An earlier release has recorded the new network on a full node, but kept the former one's heights.
     let is_stranded = reader.follow().is_some() && is_far_below(head, reader.last_da_height()?);
     let network = seen.as_ref().filter(|seen| {

@@ -198,7 +198,8 @@ impl Following {
     ) -> Result<Self, FollowError> {
         let writer = store.writer(Box::new(|_| {}));
         let reader = store.reader();
-        let from = reader.genesis().da_start_height;
+        let from =
+            if reader.moved_after()?.is_some() { DaHeight(0) } else { reader.genesis().da_start_height };
         let record = if config.headers_only {
             writer.begin_follow_headers(from).await?
         } else {

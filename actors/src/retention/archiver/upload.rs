@@ -79,6 +79,8 @@ impl Task {
         head.revoked = self.revoked();
         head.idle_seconds = self.idle_seconds(last);
         head.moved = (self.setup.moved)();
+        // A member that has joined after the move has no record of it.
+        head.has_former_network |= matches!(self.reader.moved_after(), Ok(Some(_)));
         head.included = head.included.max(self.reader.da_progress().included).min(last);
         for done in done {
             match done {
@@ -98,6 +100,7 @@ impl Task {
         if is_resumed
             || rewrites
             || (&head.revoked, &head.moved) != (&old.revoked, &old.moved)
+            || head.has_former_network != old.has_former_network
             || (&head.snapshots, &head.profile, head.first, &head.check.gap)
                 != (&old.snapshots, &old.profile, old.first, &old.check.gap)
         {

@@ -50,6 +50,7 @@ pub(super) fn writing(resources: &mut Resources) -> Result<Option<Setup>, ExitEr
 }
 
 /// Returns the archive of a node that follows the chain. Lowers `snapshot.join_blocks` if its next block is gone there.
+/// A new node also learns whether the chain has changed its DA network.
 pub(super) async fn reading(
     config: &mut Config,
     store: &Store,
@@ -64,6 +65,9 @@ pub(super) async fn reading(
         if head.first > reader.next_height() {
             config.snapshot.join_blocks =
                 config.snapshot.join_blocks.min(head.first.0 - reader.next_height().0);
+        }
+        if head.has_former_network {
+            store.note_former_da_network().await?;
         }
     }
     let purpose = if config.node.aggregator || config.files.root().join(crate::backup::DRILL_MARK).exists() {

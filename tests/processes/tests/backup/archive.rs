@@ -23,7 +23,7 @@ pub(super) const SHORT_HISTORY: [&str; 7] = [
 /// A node that gets all but its ports from the archive.
 pub(super) struct Newcomer {
     directory: TempDir,
-    port: u16,
+    pub(super) port: u16,
 }
 
 impl Newcomer {
@@ -39,7 +39,7 @@ impl Newcomer {
         node
     }
 
-    fn home(&self) -> std::path::PathBuf {
+    pub(super) fn home(&self) -> std::path::PathBuf {
         self.directory.path().join("home")
     }
 

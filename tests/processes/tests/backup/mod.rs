@@ -5,6 +5,7 @@ mod archive;
 mod bucket;
 mod ethereum;
 mod files;
+mod moved;
 mod queue;
 mod takeover;
 mod verdicts;

@@ -7,14 +7,15 @@ use baton_actors::retention::archive::{Error, Head};
 use baton_messages::command::{Command, Lane, Submitted};
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::roster::Roster;
-use baton_messages::types::DaHeight;
-use baton_storage::{RestorePoint, Store};
+use baton_messages::types::{DaHeight, Hash, Height};
+use baton_storage::{Reader, RestorePoint, Store, StoreError};
 
 use crate::archive;
 use crate::config::Config;
 use crate::config::celestia::celestia_config;
 use crate::config::cluster::first_roster;
 use crate::exit::ExitError;
+use crate::keys::layout;
 use crate::namespaces::signpost;
 
 async fn head(config: &Config, store: &Store) -> Result<Head, ExitError> {
@@ -61,7 +62,10 @@ fn with_revoked(roster: Roster, words: &str, own: &str) -> Result<Roster, String
     roster.edited(&others.map(|word| format!("revoke {word}")).collect::<Vec<_>>())
 }
 
-/// Records the blocks that were on DA before it pruned them, so that the node does not pay for the whole chain again.
+/// Records final blocks that DA no longer shows, if the node should not or cannot post them again.
+///
+/// Posting blocks that DA has pruned would pay for the whole chain again. A block of a retired key cannot be posted,
+/// and would hold up the finality of all later ones.
 pub(super) async fn adopt_inclusion(config: &Config, store: &Store) -> Result<(), ExitError> {
     let reader = store.reader();
     let (to, progress) = (head(config, store).await?.included.min(reader.tip().height), reader.da_progress());
@@ -72,10 +76,11 @@ pub(super) async fn adopt_inclusion(config: &Config, store: &Store) -> Result<()
     let da = Celestia::new(celestia_config(config)?).map_err(ExitError::config)?;
     // The cursor alone does not tell, because `da.start_height` moves it past the pruned blocks.
     let unread = record.cursor.min(reader.last_da_height()?.max(reader.first_da_height()?));
-    if matches!(da.header(unread.max(DaHeight(1))).await, Err(DaError::Pruned(_)))
+    let is_pruned = matches!(da.header(unread.max(DaHeight(1))).await, Err(DaError::Pruned(_)))
         && da.head().await.is_ok()
-        && da_network::check(&da, &reader, Namespace::of(&config.da.namespace)).await.is_ok()
-    {
+        && da_network::check(&da, &reader, Namespace::of(&config.da.namespace)).await.is_ok();
+    let to = if is_pruned { to } else { last_without_key(config, &reader, to)? };
+    if to > progress.included {
         let lanes = [(Lane::Header, progress.headers), (Lane::Data, progress.data)].into_iter();
         let ranges = lanes.filter(|(_, done)| *done < to).map(|(lane, done)| {
             Command::Submitted(Submitted {
@@ -90,6 +95,20 @@ pub(super) async fn adopt_inclusion(config: &Config, store: &Store) -> Result<()
             .follow(&ranges.chain([Command::Included(to)]).collect::<Vec<_>>(), &record)?;
     }
     Ok(())
+}
+
+/// Returns the highest block up to `to` that is not included yet and whose key the home lacks, or zero.
+fn last_without_key(config: &Config, reader: &Reader, to: Height) -> Result<Height, StoreError> {
+    let mut held = None;
+    for height in (reader.da_progress().included.0 + 1..=to.0).rev().map(Height) {
+        let Some(header) = reader.header(height)? else { break };
+        let Ok(key) = <[u8; 32]>::try_from(&header.proposer_address[..]).map(Hash) else { break };
+        if held != Some(key) && !layout::holds(&config.files, key) {
+            return Ok(height);
+        }
+        held = Some(key);
+    }
+    Ok(Height(0))
 }
 
 #[cfg(test)]
@@ -126,5 +145,7 @@ mod tests {
         assert_eq!(serde_json::to_value(&head).unwrap().get("revoked"), None);
         (head.revoked, head.moved) = ("a b".to_owned(), vec!["old".to_owned()]);
         assert!(serde_json::to_string(&head).unwrap().contains(r#""revoked":"a b","moved":["old"]"#));
+        head.has_former_network = true;
+        assert!(serde_json::to_string(&head).unwrap().contains(r#""has_former_network":true"#));
     }
 }
