@@ -214,10 +214,10 @@ worst_day() { # what is lost: members or everything
 }
 
 lost_majority() {
-    local kept HEIGHT step
+    local kept HEIGHT KEEP=node3 step
     full_node_follows
-    # The guide recovers node2, and a leader has the longest log.
-    until_true baton handoff --to node2
+    # A leader has the longest log.
+    until_true baton handoff --to $KEEP
     lose node1 node{4..6}
     runbook_step recovery.md 'A majority is lost' 1
     kept=$(full_block latest)
