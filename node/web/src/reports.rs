@@ -9,7 +9,7 @@ use tracing::info;
 
 use crate::admin::status::status as cluster_status;
 use crate::rpc::{Condition, Report};
-use crate::service::Manager;
+use crate::service::{Manager, await_confirmation};
 
 /// Interval between summaries in the log.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(60);
@@ -28,9 +28,12 @@ impl Reports {
         let mut tasks = vec![tokio::spawn(log(name, source, engine)).abort_handle()];
         let manager = Manager::of_process().map(Arc::new);
         if let Some(manager) = manager.clone() {
-            manager.ready();
             let (name, source) = (node.to_owned(), condition.clone());
-            let watch = async move { manager.watch(&name, &source).await };
+            let watch = async move {
+                await_confirmation(&name, &source).await;
+                manager.ready();
+                manager.watch(&name, &source).await;
+            };
             tasks.push(tokio::spawn(watch).abort_handle());
         }
         Self { manager, tasks }

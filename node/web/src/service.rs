@@ -1,8 +1,8 @@
 //! Notifications to systemd through the `sd_notify` protocol, one datagram per message.
 //!
-//! With `Type=notify`, startup is complete once the node serves its ports, and `systemctl status` shows the
-//! node's state. With `WatchdogSec=`, systemd restarts a node whose actors hang. Nothing is sent unless
-//! `NOTIFY_SOCKET` is set.
+//! With `Type=notify`, startup is complete once the node serves its ports, and a single sequencer accepts
+//! transactions. `systemctl status` shows the node's state. With `WatchdogSec=`, systemd restarts a node whose actors
+//! hang. Nothing is sent unless `NOTIFY_SOCKET` is set.
 
 use std::io;
 use std::os::linux::net::SocketAddrExt;
@@ -10,8 +10,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
+use baton_messages::reason::Kind;
 use baton_messages::types::Role;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tracing::{debug, warn};
 
 use crate::admin::status::status as cluster_status;
@@ -20,6 +21,9 @@ use crate::rpc::{Condition, Report};
 
 /// Interval between status checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum time for which the confirmation of the last block delays a start, and the interval of its checks.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
+const CONFIRMATION_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A handle to the service manager that started this process.
 #[derive(Debug)]
@@ -101,6 +105,30 @@ impl Manager {
             }
         }
     }
+}
+
+/// Waits until a sole voter has confirmed its last block, because it refuses transactions before that.
+///
+/// The wait is bounded, so that an outage of DA does not fail the start.
+pub(crate) async fn await_confirmation(node: &str, condition: &Condition) {
+    let confirmed = async {
+        while condition.ask().await.is_none_or(|report| confirms_alone(node, &report)) {
+            sleep(CONFIRMATION_INTERVAL).await;
+        }
+    };
+    if timeout(CONFIRMATION_TIMEOUT, confirmed).await.is_err() {
+        debug!("the last block is not confirmed yet: completing the start");
+    }
+}
+
+/// Returns whether the node is confirming its last block, and needs no other member for that. A script may start the
+/// other members only after this one.
+fn confirms_alone(node: &str, report: &Report) -> bool {
+    let Some(supervisor) = &report.status.supervisor else { return report.status.follow.is_none() };
+    let status = cluster_status(node, &report.status);
+    let is_alone =
+        status.waits_for.is_none() && status.members.iter().filter(|member| member.voter).count() <= 1;
+    is_alone && Kind::all_of(&supervisor.eligibility.reasons).any(|kind| kind == Kind::Takeover)
 }
 
 /// Parses the watchdog timeout. Returns `None` if the watchdog is disabled or applies to another process.

@@ -53,6 +53,7 @@ mod kill;
 mod light_node;
 mod malformed_input;
 mod metrics;
+mod notified_start;
 mod one_url;
 mod operator;
 mod page;

@@ -1,0 +1,38 @@
+//! Tests the moment at which a node reports its start to systemd.
+
+use sim::process::{Child, PATIENCE, Site};
+use tokio::net::UnixDatagram;
+
+/// Starts the node, and returns when `systemctl start` would.
+async fn start_as_service(site: &Site) -> Child {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let path = directory.path().join("notify");
+    let systemd = UnixDatagram::bind(&path).expect("the path is free");
+    let node = site.start(&[("NOTIFY_SOCKET", path.display().to_string())]);
+    let mut message = [0; 256];
+    let length =
+        tokio::time::timeout(PATIENCE, systemd.recv(&mut message)).await.expect("the start completes");
+    assert_eq!(&message[..length.expect("the socket works")], b"READY=1");
+    node
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_started_single_node_accepts_a_transaction() {
+    let site = Site::new(&["--node.confirm_tip", "wait"]).await;
+    for start in 0..3 {
+        let node = start_as_service(&site).await;
+        let (code, reply) = site.post(&format!("start={start}"), "accepted").await;
+        assert!((200..300).contains(&code), "{code}: {reply}");
+        node.kill().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_completes_during_an_outage_of_da() {
+    let mut site = Site::new(&["--node.confirm_tip", "wait"]).await;
+    site.started().await.kill().await;
+    site.take_da().kill().await;
+    let _node = start_as_service(&site).await;
+    let reasons = site.unready().await;
+    assert!(reasons.contains("takeover"), "{reasons}");
+}
