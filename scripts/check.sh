@@ -28,6 +28,14 @@ workflows() {
     fi
 }
 
+plot() {
+    if command -v python3 >/dev/null; then
+        scripts/plot.py --check
+    else
+        say "note: python3 is not installed, the benchmarks' plot was not checked"
+    fi
+}
+
 deny() {
     if ! command -v cargo-deny >/dev/null; then
         say "note: cargo-deny is not installed, licences and sources were not checked (deny.toml)"
@@ -76,6 +84,7 @@ check "step runner" scripts/check-steps.sh
 check "workflows" workflows
 check "chart settings" scripts/chart/settings.sh --check
 check "hazards" scripts/check-hazards.sh
+check "plot" plot
 check "links" scripts/check-links.sh
 
 if ((${#failed[@]} > 0)); then
