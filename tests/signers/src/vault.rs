@@ -19,6 +19,11 @@ path "transit/sign/+" { capabilities = ["update"] }
 path "auth/token/renew-self" { capabilities = ["update"] }
 "#;
 
+/// The directory of the tokens' leases.
+const LEASES: &str = "data/sys/expire/id/auth/token/create";
+/// Length of a lease's file name: `_h` and a SHA-256 HMAC in hex.
+const LEASE_NAME_BYTES: usize = 66;
+
 /// An unsealed Vault with the transit engine at the mount `transit`.
 pub struct Vault {
     program: PathBuf,
@@ -110,8 +115,22 @@ impl Vault {
     /// Kills the server if it runs, starts it on the same ports, and unseals it.
     pub fn restart(&mut self) {
         self.kill();
+        self.remove_unfinished_leases();
         self.spawn();
         self.unseal();
+    }
+
+    /// Removes the temporary files that a kill during a token's renewal leaves behind.
+    ///
+    /// The file storage names such a file like its lease, with digits appended. Vault would load it as another lease,
+    /// fail to decrypt it, and seal itself.
+    fn remove_unfinished_leases(&self) {
+        for entry in fs::read_dir(self.path(LEASES)).expect("the node's token has a lease") {
+            let entry = entry.expect("the directory is readable");
+            if entry.file_name().len() > LEASE_NAME_BYTES {
+                fs::remove_file(entry.path()).expect("the file is removable");
+            }
+        }
     }
 
     /// Restarts the server with another certificate and key. Its TLS port then requires a certificate from `ca`.
