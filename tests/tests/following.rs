@@ -98,6 +98,42 @@ fn a_new_full_node_finds_the_chain_on_a_restarted_network() {
 }
 
 #[test]
+fn unposted_data_is_not_included_after_a_move() {
+    let machine = produced(2, 12);
+    let goal = included(&machine);
+    let first_with_txs = (1..=goal.0).find(|height| !block(&machine, *height).data().txs.is_empty());
+    let unposted = Height(first_with_txs.expect("there are transactions"));
+    let blobs = |name| {
+        let namespace = Namespace::of(name);
+        machine
+            .ledger
+            .places_of(namespace)
+            .into_iter()
+            .map(|(data, _)| Blob { namespace, data })
+            .collect::<Vec<_>>()
+    };
+    // The sequencer was lost after it had posted only the headers. The new network has grown since.
+    let mut follower = machine.another(1);
+    follower.ledger = sim::Ledger::default();
+    follower.ledger.append(blobs("headers"));
+    let later = machine.genesis.start_time.plus(Duration::from_secs(60));
+    (0..200).for_each(|_| follower.ledger.make_block_at(later));
+    futures::executor::block_on(follower.open().note_former_da_network()).unwrap();
+    let data = blobs("data");
+    sim_run(3, move || async move {
+        let node =
+            FollowingNode::start(&FollowPlan::on(follower.clone(), Power::default())).await.expect("on");
+        give(&node, &Neighbours::of(machine.open().reader(), machine.signer(), None), goal.0).await;
+        tokio::time::sleep(Duration::from_secs(20)).await;
+        assert!(node.tip().height >= goal);
+        assert_eq!(node.reader().da_progress().included.0, unposted.0 - 1);
+
+        follower.ledger.append(data);
+        assert!(node.until("finality", |node| node.reader().da_progress().included >= goal).await);
+    });
+}
+
+#[test]
 fn a_full_node_follows_a_node_while_it_produces() {
     let machine = Machine::new(2);
     let second = machine.another(1);
