@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use baton_messages::cluster::HandOff;
+use baton_messages::cluster::{HandOff, PrepareStop, StopRefused};
 use baton_messages::command::Lane;
 use baton_messages::supervisor::Shutdown;
 use baton_storage::Submitting;
@@ -35,6 +35,17 @@ fn lose_submission(sim: &mut DaCluster) {
     sim.set(0, Fails(DaCall::Submit), sim.head());
     sim.pass(4);
     sim.set(0, Current, sim.head());
+}
+
+fn begin_slow_submission(sim: &mut DaCluster) {
+    sim.set(0, Slow, sim.head());
+    sim.cluster.pass(DA_BLOCK * 4);
+    let reader = sim.cluster.reader(0);
+    let before = reader.da_progress().headers;
+    sim.seal(false);
+    sim.cluster.until("the next announcement", |_| {
+        reader.da_progress().headers > before && reader.da_notes(Lane::Header).submitting != Submitting::No
+    });
 }
 
 /// Requires that the tip reaches DA within this number of DA blocks, and that no blob was paid twice.
@@ -99,19 +110,31 @@ fn a_successor_inherits_the_deadline() {
 fn a_clean_stop_sends_the_announced_submission() {
     cluster_run(5, |seed| {
         let mut sim = started(seed);
-        sim.set(0, Slow, sim.head());
-        sim.cluster.pass(DA_BLOCK * 4);
-        let reader = sim.cluster.reader(0);
-        let before = reader.da_progress().headers;
-        sim.seal(false);
-        sim.cluster.until("the next announcement", |_| {
-            reader.da_progress().headers > before
-                && reader.da_notes(Lane::Header).submitting != Submitting::No
-        });
+        begin_slow_submission(&mut sim);
         let stopped = sim.cluster.ask(0, async |node| node.ports().shutdown[0].send(Shutdown).await);
         assert_eq!(stopped, Some(Ok(())));
         sim.cluster.kill(0);
         assert_posted_within(&mut sim, 8);
+    });
+}
+
+#[test]
+fn no_follower_can_stop_while_the_leader_drains() {
+    cluster_run(5, |seed| {
+        let mut sim = started(seed);
+        begin_slow_submission(&mut sim);
+        let can_stop = |sim: &mut DaCluster| {
+            sim.cluster
+                .ask(1, async |node| node.ports().prepare_stop.send(PrepareStop { force: false }).await)
+        };
+        assert_eq!(can_stop(&mut sim), Some(Ok(Ok(()))));
+
+        let tip = sim.tip();
+        let stopped = sim.cluster.begin(0, async |node| node.ports().shutdown[0].send(Shutdown).await);
+        sim.cluster.reach_everywhere(tip.0 + 2);
+        assert!(stopped.borrow().is_none(), "the leader produces until its submission ends");
+        let needed = StopRefused::NoQuorum { left: 1, voters: 3, quorum: 2 };
+        assert_eq!(can_stop(&mut sim), Some(Ok(Err(needed))));
     });
 }
 

@@ -14,7 +14,7 @@ impl Handler<PlanHandOff> for Supervisor {
 
     fn handle(&mut self, PlanHandOff { to }: PlanHandOff, _: &mut Context<Self>) -> Self::Result {
         let term = self.may_hand_off()?;
-        if self.shutdown.has_begun() {
+        if self.shutdown.is_closing() {
             return Err(HandOffError::InProgress);
         }
         let voter = |name: String| {

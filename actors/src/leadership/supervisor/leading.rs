@@ -255,7 +255,7 @@ impl Supervisor {
         let was_finishing = self.hand_offs.is_last_block_requested();
         self.hand_offs.forget_last_block();
         let actions = match &end {
-            _ if self.shutdown.has_begun() => self.plan.close(),
+            _ if self.shutdown.is_closing() => self.plan.close(),
             Ok(_) | Err(HandOffError::Failed(_)) => self.plan.handed_over(),
             Err(_) => {
                 if was_finishing && !self.producers.running().is_empty() {
@@ -292,7 +292,7 @@ impl Handler<HandOff> for Supervisor {
                 None => Err(HandOffError::NoTarget(format!("{name}: {}", Unfit::NotVoter))),
             },
         };
-        if self.shutdown.has_begun() {
+        if self.shutdown.is_closing() {
             return ready(Err(HandOffError::InProgress));
         }
         let to = match to {

@@ -11,17 +11,34 @@ use super::handoff::HandOffCause;
 use super::{Supervisor, log_target};
 use crate::leadership::child::Child;
 
+/// The phases of a shutdown, in order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Running,
+    /// The producers complete their requests to other services, and blocks continue.
+    Draining,
+    /// The node hands off leadership and stops its producers.
+    Closing,
+}
+
 /// The progress of a shutdown.
 #[derive(Debug, Default)]
 pub(super) struct ShutdownState {
-    has_begun: bool,
+    phase: Phase,
     /// Reply channels of pending shutdown requests.
     replies: Vec<oneshot::Sender<()>>,
 }
 
 impl ShutdownState {
+    /// Returns whether the node is going to exit. No member may rely on it from then on.
     pub(super) fn has_begun(&self) -> bool {
-        self.has_begun
+        self.phase != Phase::Running
+    }
+
+    /// Returns whether the node gives up production.
+    pub(super) fn is_closing(&self) -> bool {
+        self.phase == Phase::Closing
     }
 }
 
@@ -39,7 +56,7 @@ impl Supervisor {
 
     /// Hands off leadership first if this node leads and another member can take over.
     fn begin_shutdown(&mut self, ctx: &mut Context<Self>) -> ResponseActFuture<Self, ()> {
-        if !self.shutdown.has_begun
+        if !self.shutdown.is_closing()
             && !self.peers.is_sole_voter()
             && let Err(needed) = self.can_be_spared()
         {
@@ -48,11 +65,12 @@ impl Supervisor {
                 "stopping although this node is needed, restart it soon: {needed}"
             );
         }
-        let may_hand_off = !self.shutdown.has_begun && !self.hand_offs.is_active() && self.leads().is_some();
+        let may_hand_off =
+            !self.shutdown.is_closing() && !self.hand_offs.is_active() && self.leads().is_some();
         if may_hand_off && let Err(error) = self.begin_hand_off(None, HandOffCause::Shutdown, ctx) {
             info!(target: log_target::HANDLERS, "stopping without a hand-off: {error}");
         }
-        self.shutdown.has_begun = true;
+        self.shutdown.phase = Phase::Closing;
         let (ended, end) = oneshot::channel();
         self.shutdown.replies.push(ended);
         self.review(ctx);
@@ -70,7 +88,7 @@ impl Supervisor {
     /// Continues a shutdown, and replies to the shutdown requests once the hand-off and all producers have
     /// ended.
     pub(super) fn end_shutdown(&mut self, ctx: &mut Context<Self>) {
-        if !self.shutdown.has_begun || self.hand_offs.is_active() {
+        if !self.shutdown.is_closing() || self.hand_offs.is_active() {
             return;
         }
         let actions = self.plan.close();
@@ -108,6 +126,10 @@ impl Handler<Shutdown> for Supervisor {
         let drains: Vec<_> = links.map(|link| link.send(Drain).timeout(self.config.stop_within)).collect();
         if drains.is_empty() {
             return self.begin_shutdown(ctx);
+        }
+        if !self.shutdown.has_begun() {
+            self.shutdown.phase = Phase::Draining;
+            self.review(ctx);
         }
         Box::pin(join_all(drains).into_actor(self).then(|_, this, ctx| this.begin_shutdown(ctx)))
     }

@@ -82,7 +82,7 @@ impl Supervisor {
         let impairment = self.impairment();
         let unfit = self.leads().is_some()
             && impairment != Impairment::NONE
-            && !self.shutdown.has_begun()
+            && !self.shutdown.is_closing()
             && self.peers.own().is_some()
             && !self.peers.is_sole_voter();
         self.metrics.caretaker.set(i64::from(unfit && impairment.is_grave() && self.plan.grant().is_none()));

@@ -2,12 +2,24 @@
 
 use std::collections::BTreeMap;
 
+use sim::process::DaNetwork;
+
 use super::*;
 
 /// Waits for a condition with `baton cluster wait`.
 async fn wait(members: &Members, number: usize, until: &str) {
     let (code, output) = members.command(number, &["cluster", "wait", until, "--timeout", "60s"]).await;
     assert_eq!(code, Some(0), "n{number} {until}: {output}");
+}
+
+/// Sends SIGTERM to all members at once, and waits for their exits.
+async fn stop_all(members: &mut Members) {
+    for number in 0..members.count() {
+        members.signal(number, Signal::TERM);
+    }
+    for number in 0..members.count() {
+        assert_eq!(members.ended(number, PATIENCE).await, Some(0), "{}", members.tail(number));
+    }
 }
 
 /// Returns the warnings and errors from all members' logs.
@@ -31,18 +43,29 @@ async fn planned_restarts_and_stops_log_no_warning() {
     let leader = members.leader().await;
     let (code, output) = members.command(leader, &["handoff"]).await;
     assert_eq!(code, Some(0), "{output}");
-    for number in 0..3 {
-        members.signal(number, Signal::TERM);
-    }
-    for number in 0..3 {
-        assert_eq!(members.ended(number, PATIENCE).await, Some(0), "{}", members.tail(number));
-    }
+    stop_all(&mut members).await;
     for number in 0..3 {
         members.start(number, &[]);
     }
     for number in 0..3 {
         wait(&members, number, "--caught-up").await;
     }
+    let troubles = troubles(&members);
+    assert!(troubles.is_empty(), "{}", troubles.join("\n"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stop_of_all_during_a_submission_logs_no_warning() {
+    let mut network = DaNetwork::strict().await;
+    // The members' timeouts are multiples of this time, and must outlast the halt.
+    network.block_time = Duration::from_secs(2);
+    let mut members = Members::on(&network, Wish::of(3, &TIMES)).await;
+    members.start_all().await;
+    members.drain().await;
+    network.halt().await;
+    // The next submission begins within a DA block time. It keeps the leader running after the others have exited.
+    members.reach(members.height().await + 25).await;
+    stop_all(&mut members).await;
     let troubles = troubles(&members);
     assert!(troubles.is_empty(), "{}", troubles.join("\n"));
 }
