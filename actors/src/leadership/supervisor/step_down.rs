@@ -127,7 +127,7 @@ impl Supervisor {
             None => self.step_down.obstacle_log.is_over(),
             // Do not warn yet, because other members may still be starting.
             Some(_) if now.saturating_sub(since) < STARTUP_GRACE => {}
-            Some(_) if !impairment.is_grave() => {}
+            Some(_) if !impairment.is_grave() || self.shutdown.has_begun() => {}
             Some(reason) if self.step_down.obstacle_log.should_log(reason) => {
                 warn!(
                     target: log_target::LEADING,

@@ -156,6 +156,8 @@ impl From<&LeaderHint> for Leader {
 
 /// Age in milliseconds after which a member's last report is stale. It spans many heartbeat intervals.
 pub(crate) const SILENT_MS: u64 = MIN_SILENCE.as_secs() * 1_000;
+/// The reason shown for a member that has reported its shutdown.
+const SHUTTING_DOWN: &str = "shutting down";
 
 /// The known state of one member, shown as one row of the member table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -361,11 +363,7 @@ fn spare_voters(members: &[Line], silent_after_ms: u64) -> Option<usize> {
     let voters = members.iter().filter(|line| line.voter);
     let quorum = voters.clone().count() / 2 + 1;
     let reachable = voters.filter(|line| line.told_ms_ago.is_some_and(|ms| ms <= silent_after_ms));
-    // A voter can send reports although its disk hangs, or although a new leader could not connect to it.
-    let voting = reachable
-        .clone()
-        .filter(|line| !Kind::all_of(&line.reasons).any(|kind| kind.has(Effect::Votes)))
-        .count();
+    let voting = reachable.clone().filter(|line| line.has_reliable_vote()).count();
     let producers = reachable.clone().filter(|line| !line.witness && line.defect().is_none()).count();
     (reachable.count() >= quorum).then(|| voting.saturating_sub(quorum).min(producers.saturating_sub(1)))
 }
@@ -379,6 +377,13 @@ impl Line {
         } else {
             (!self.reasons.is_empty()).then(|| self.reasons.join("; "))
         }
+    }
+
+    /// Returns whether an election could use the member's vote. A voter can send reports although it is shutting
+    /// down, its disk hangs, or a new leader could not connect to it.
+    fn has_reliable_vote(&self) -> bool {
+        let is_stopping = self.reasons.iter().any(|reason| reason == SHUTTING_DOWN);
+        !is_stopping && !Kind::all_of(&self.reasons).any(|kind| kind.has(Effect::Votes))
     }
 
     /// Returns a reason why the member cannot take over until something is repaired.
@@ -471,7 +476,7 @@ fn split(reasons: &[String]) -> (Vec<String>, Vec<String>) {
 fn reasons(condition: &Condition) -> Vec<String> {
     let (mut reasons, _) = split(&condition.reasons);
     if condition.closing {
-        reasons.push("shutting down".to_owned());
+        reasons.push(SHUTTING_DOWN.to_owned());
     }
     reasons
 }
@@ -615,6 +620,9 @@ pub(crate) mod tests {
         assert_eq!(spare(&[&here, &here, &silent, &learner]), Some(0), "a learner does not vote");
         assert_eq!(spare(&[&here, &silent, &silent]), None);
         assert_eq!(spare(&[&here]), Some(0));
+        let closing = Condition { closing: true, ..Condition::default() };
+        let stopping = Line { reasons: reasons(&closing), ..here.clone() };
+        assert_eq!(spare(&[&here, &here, &stopping]), Some(0), "its vote is about to end");
     }
 
     #[test]
