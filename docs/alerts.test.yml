@@ -272,3 +272,30 @@ tests:
     promql_expr_test:
       - { expr: *firing, eval_time: 3m, exp_samples: [{ labels: '{alertname="BatonMemberSick"}', value: 1 }] }
       - { expr: *firing, eval_time: 5m, exp_samples: [] }
+  - name: only a full node that reads DA and waits for finality alerts
+    interval: 1m
+    input_series:
+      - { series: 'evnode_node_executed_height{chain_id="c", instance="stuck"}', values: 10+10x40 }
+      - { series: 'evnode_node_da_included_height{chain_id="c", instance="stuck"}', values: 0+10x5 50x34 }
+      - { series: 'evnode_da_retriever_head{chain_id="c", instance="stuck"}', values: 9x40 }
+      - { series: 'evnode_node_executed_height{chain_id="c", instance="well"}', values: 10+10x40 }
+      - { series: 'evnode_node_da_included_height{chain_id="c", instance="well"}', values: 0+10x40 }
+      - { series: 'evnode_da_retriever_head{chain_id="c", instance="well"}', values: 9x40 }
+      - { series: 'evnode_node_executed_height{chain_id="c", instance="idle"}', values: 10x40 }
+      - { series: 'evnode_node_da_included_height{chain_id="c", instance="idle"}', values: 10x40 }
+      - { series: 'evnode_da_retriever_head{chain_id="c", instance="idle"}', values: 9x40 }
+      - { series: 'evnode_node_executed_height{chain_id="c", instance="light"}', values: 0x40 }
+      - { series: 'evnode_node_da_included_height{chain_id="c", instance="light"}', values: 0x40 }
+      - { series: 'evnode_da_retriever_head{chain_id="c", instance="light"}', values: 9x40 }
+      - { series: 'evnode_node_executed_height{chain_id="c", instance="without-da"}', values: 10+10x40 }
+      - { series: 'evnode_node_da_included_height{chain_id="c", instance="without-da"}', values: 0x40 }
+      - { series: 'evnode_da_retriever_head{chain_id="c", instance="without-da"}', values: 0x40 }
+    alert_rule_test:
+      - { eval_time: 30m, alertname: BatonFinalityStalls }
+      - eval_time: 36m
+        alertname: BatonFinalityStalls
+        exp_alerts:
+          - exp_labels: { chain_id: c, instance: stuck, severity: ticket }
+            exp_annotations:
+              runbook: "docs/operate/failures.md#a-full-node-finalizes-nothing"
+              summary: "stuck: this full node has finalized no block for half an hour"

@@ -288,6 +288,18 @@ groups:
         annotations:
           runbook: "docs/operate/failures.md#da-fails"
           summary: "Chain {{ $labels.chain_id }}: more than 500 blocks wait for the DA layer"
+      - alert: BatonFinalityStalls
+        # Only full nodes that read DA: they stay ready while peers supply their blocks.
+        expr: >-
+          evnode_node_executed_height > evnode_node_da_included_height
+          and changes(evnode_node_da_included_height[5m]) == 0
+          and evnode_da_retriever_head > 0
+          unless evnode_node_forced_left_out == 1
+        for: 25m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/failures.md#a-full-node-finalizes-nothing"
+          summary: "{{ $labels.instance }}: this full node has finalized no block for half an hour"
       - alert: BatonDaLimitsBlocks
         expr: max by (chain_id) (evnode_da_limit_bytes_per_second) > 0
         for: 5m
