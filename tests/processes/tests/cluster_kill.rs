@@ -36,11 +36,7 @@ async fn ends_of_leaders(count: usize, end: End) {
         let stalled = stalls.since(began);
         assert!(took < COARSE + stalled * 4, "no block for {took:?}, the machine stalled for {stalled:?}");
         members.start(leader, &[]);
-        members
-            .until("the member is level again", || async {
-                members.height_of(leader).await + 3 >= members.height().await
-            })
-            .await;
+        members.until("the member is level again", || members.is_caught_up(leader)).await;
         sleep(Duration::from_millis(rand::random::<u64>() % 300)).await;
     }
     load.stop().await;

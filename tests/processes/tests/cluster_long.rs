@@ -97,9 +97,8 @@ async fn an_upgrade_rolls_through_and_back_under_load() {
             members.set_program(number, program(new));
             members.start(number, &[]);
             members
-                .until("it is level", || async {
-                    members.height_of(number).await + 3 >= members.height().await
-                        && members.granted().await.is_some()
+                .until("the member to catch up", || async {
+                    members.is_caught_up(number).await && members.granted().await.is_some()
                 })
                 .await;
         }
@@ -125,9 +124,7 @@ async fn an_upgrade_rolls_through_and_back_under_load() {
         assert!(last_line(&members.log(2)).contains(&format!("version {in_force}")), "{}", members.tail(2));
         members.set_program(2, None);
         members.start(2, &[]);
-        members
-            .until("it is level", || async { members.height_of(2).await + 3 >= members.height().await })
-            .await;
+        members.until("the member to catch up", || members.is_caught_up(2)).await;
     }
     load.stop().await;
     let found = members.verify().await;

@@ -648,6 +648,13 @@ impl Members {
         self.status(number).await.and_then(|status| status["tip"]["height"].as_u64()).unwrap_or(0)
     }
 
+    /// Returns whether a member responds, and is at most three blocks behind the highest one.
+    pub async fn is_caught_up(&self, number: usize) -> bool {
+        let own = self.status(number).await.and_then(|status| status["tip"]["height"].as_u64());
+        let highest = self.height().await;
+        own.is_some_and(|own| own + 3 >= highest)
+    }
+
     /// Waits until any member reaches `height`.
     pub async fn reach(&self, height: u64) {
         self.until("a height", || async { self.height().await >= height }).await;

@@ -141,7 +141,7 @@ async fn running_members_find_members_that_moved_to_new_addresses() {
                         return false;
                     }
                 }
-                members.height_of(number).await + 3 >= members.height().await
+                members.is_caught_up(number).await
             })
             .await;
     }
@@ -162,9 +162,8 @@ async fn a_rolling_settings_change_of_all_members_loses_nothing() {
         members.set_flags(number, &["--sequencer.replay_window", "500"]);
         members.start(number, &[]);
         members
-            .until("it is level", || async {
-                members.height_of(number).await + 3 >= members.height().await
-                    && members.granted().await.is_some()
+            .until("the member to catch up", || async {
+                members.is_caught_up(number).await && members.granted().await.is_some()
             })
             .await;
         members

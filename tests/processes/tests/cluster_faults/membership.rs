@@ -63,11 +63,7 @@ async fn a_rolling_restart_under_load_loses_no_transactions() {
         for number in 0..3 {
             members.terminate(number).await;
             members.start(number, &[]);
-            members
-                .until("it is level", || async {
-                    members.height_of(number).await + 3 >= members.height().await
-                })
-                .await;
+            members.until("the member to catch up", || members.is_caught_up(number)).await;
         }
     }
     verify_recovery(members, load).await;
@@ -83,9 +79,7 @@ async fn a_witness_and_two_machines_survive_the_loss_of_either() {
         let next = successor(&members, leader).await;
         assert_ne!(next, 2, "a witness produces");
         members.start(leader, &[]);
-        members
-            .until("it is level", || async { members.height_of(leader).await + 3 >= members.height().await })
-            .await;
+        members.until("the member to catch up", || members.is_caught_up(leader)).await;
     }
     verify_recovery(members, load).await;
 }
@@ -115,9 +109,7 @@ async fn a_witness_with_the_last_entry_passes_it_on_without_producing() {
         let known = members.get(2, "/raft/node").await.expect("the witness answers");
         assert_eq!((&known["producing"], &known["eligible"]), (&false.into(), &false.into()), "{known}");
         members.start(leader, &[]);
-        members
-            .until("it is level", || async { members.height_of(leader).await + 3 >= members.height().await })
-            .await;
+        members.until("the member to catch up", || members.is_caught_up(leader)).await;
     }
     verify_recovery(members, load).await;
 }
