@@ -205,6 +205,12 @@ impl Driver {
         }
         if let Some(first) = first_block_in(name) {
             self.originals.insert(name.clone(), before.clone());
+            // After the loss of both heads, the leader uploads shorter runs beside one that members have read back.
+            let is_duplicate = contents.objects.iter().any(|(name, run)| {
+                first_block_in(name).is_some_and(|start| start <= due)
+                    && !contents.damage.contains(run)
+                    && holds_blocks_of(run, &before)
+            });
             if first <= due {
                 let names = contents.objects.keys().chain(self.originals.keys());
                 let next_run =
@@ -212,7 +218,7 @@ impl Driver {
                 // A run's length divides its first height.
                 let longest_end = Height(first.0 + (1 << first.0.trailing_zeros()));
                 self.released.push(first..next_run.map_or(longest_end, |next| next.min(longest_end)));
-            } else if !self.released.iter().any(|blocks| blocks.contains(&first)) {
+            } else if !self.released.iter().any(|blocks| blocks.contains(&first)) && !is_duplicate {
                 self.owed.insert(name.clone(), first);
             }
         }
@@ -265,6 +271,12 @@ impl Driver {
 
 fn first_block_in(name: &str) -> Option<Height> {
     name.strip_prefix("blocks/000000/")?.parse().ok().map(Height)
+}
+
+/// Returns whether an encoded run contains all blocks of another one.
+fn holds_blocks_of(run: &[u8], other: &[u8]) -> bool {
+    let blocks = &other[size_of::<Height>()..other.len() - size_of::<Hash>()];
+    run.windows(blocks.len()).any(|window| window == blocks)
 }
 
 /// Reads everything that the head lists, and starts a node from the archive alone.
