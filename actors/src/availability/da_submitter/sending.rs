@@ -128,11 +128,16 @@ impl Posting {
         Ok(())
     }
 
-    /// Gives a lane that has had only empty blocks its first note, which the next range closes. A successor would
-    /// otherwise assume that the chain's first data was sent without a timeout height.
+    /// Gives a range of empty blocks a note, which the range then closes. A successor without notes, on a new chain or
+    /// after a Raft snapshot, would otherwise assume that data was sent without a timeout height.
     pub(super) async fn note_idle(&self, at: DaHeight) -> Result<(), Error> {
-        let is_unknown = self.reader.da_notes(self.lane).submitting == Submitting::Unknown;
-        if is_unknown && self.submit_until.is_some() && self.can_be_noted() {
+        let is_useful = match self.reader.da_notes(self.lane).submitting {
+            Submitting::Unknown => true,
+            Submitting::No => self.logs_deadlines(),
+            // A note must not replace that of a real submission.
+            Submitting::Since(_) | Submitting::AgainSince(_) => false,
+        };
+        if is_useful && self.submit_until.is_some() && self.can_be_noted() {
             self.announce(at, Some(at)).await?;
         }
         Ok(())
