@@ -29,6 +29,9 @@ const PACKAGES: &[(&str, &[&str])] = &[
     ("tests", &["node/wiring", "node/transport"]),
 ];
 
+/// Peers for the tests of any package. They depend on no package of Baton.
+const FIXTURES: &[&str] = &["tests/gateway", "tests/signers"];
+
 /// The only top-level modules that import each other. Remove entries, and add none.
 const CYCLES: &[(&str, &str)] = &[
     ("messages", "cluster command commitment control da raft relay sequencer settings"),
@@ -191,12 +194,12 @@ fn packages_depend_only_on_lower_layers() {
     let paths = workspace.lines().filter_map(|line| line.split_once(" = { path = \""));
     let paths: BTreeMap<_, _> =
         paths.filter_map(|(name, rest)| Some((name, rest.split_once('"')?.0))).collect();
-    assert_eq!(paths.len(), PACKAGES.len() + 1, "every package but the signer fixtures has a layer");
+    assert_eq!(paths.len(), PACKAGES.len() + FIXTURES.len(), "every package but the fixtures has a layer");
     for (package, _) in PACKAGES {
         for line in read(&format!("{package}/Cargo.toml")).lines().filter(|line| line.starts_with("baton")) {
             let other = paths[line.split([' ', '.']).next().unwrap_or_default()];
             assert!(
-                other == "tests/signers" || is_above(package, other),
+                FIXTURES.contains(&other) || is_above(package, other),
                 "{package} must not depend on {other}"
             );
         }
