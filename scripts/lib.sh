@@ -27,7 +27,7 @@ step() {
 # build in minutes (docs/internals/ci.md), from which the expected duration is computed. Further arguments go to cargo.
 build_baton() {
     local profile=$1 cores exports quick=()
-    [ "$profile" = release ] || quick=(--unoptimised)
+    [ "$profile" = release ] || quick=(--quick)
     # The largest crates compile one after another, so more than four cores gain little.
     cores=$(nproc)
     if [ ! -e "${CARGO_TARGET_DIR:-$root/target}/$profile/baton" ]; then

@@ -2,10 +2,10 @@
 # Builds the RocksDB library of the `rocksdb` crate once, and stores it in the cache directory for every target
 # directory and clone. Prints the variables that make cargo link it:
 #
-#     eval "$(scripts/rocksdb.sh [--quick | --unoptimised] [TARGET])"
+#     eval "$(scripts/rocksdb.sh [--quick] [TARGET])"
 #
-# --quick optimises less, for tests; --unoptimised is for devnets. TARGET is a Rust target triple. CXX, CXXFLAGS and
-# RUSTFLAGS apply as they do in a cargo build, and each combination gets its own library.
+# --quick optimises less, for tests and devnets, unless a release's library is already there. TARGET is a Rust target
+# triple. CXX, CXXFLAGS and RUSTFLAGS apply as they do in a cargo build, and each combination gets its own library.
 #
 # The sources are the crate's, unchanged. This step only saves time: if it fails, the script prints no variables and
 # cargo builds the library itself.
@@ -17,10 +17,7 @@ give_up() { say "rocksdb: $*; cargo builds its own, which takes three times as l
 
 # RocksDB's own releases use level 2.
 level=2
-case ${1:-} in
-    --quick) level=1 && shift ;;
-    --unoptimised) level=0 && shift ;;
-esac
+if [ "${1:-}" = --quick ]; then level=1 && shift; fi
 triple=${1:-}
 
 if [ -n "${ROCKSDB_LIB_DIR:-}" ]; then
@@ -37,7 +34,10 @@ dependency=$(grep '^rocksdb = ' "$root/Cargo.toml")
 compiler=$(${CXX:-c++} --version 2>/dev/null) || give_up "there is no C++ compiler"
 flags=$(env | grep -E '^((TARGET_)?CXX(FLAGS)?(_[A-Za-z0-9_-]+)?|RUSTFLAGS)=' | sort || true)
 key=$(printf '%s\n' "$dependency" "$compiler" "$flags" | sha256sum | cut -c 1-12)
-place=$cache/rocksdb/$version-${triple:-$(uname -m)}-O$level-$key
+place_of() { echo "$cache/rocksdb/$version-${triple:-$(uname -m)}-O$1-$key"; }
+# A build keeps the library that it began with, because another path would make cargo compile Baton again.
+if [ ! -s "$(place_of "$level")/librocksdb.a" ] && [ -s "$(place_of 2)/librocksdb.a" ]; then level=2; fi
+place=$(place_of "$level")
 library=$place/librocksdb.a
 
 # Copies the crate and groups its source files into six units, like the unity build of RocksDB's Makefile. Headers
