@@ -20,7 +20,7 @@ packages: ## Build tarballs, .deb files and images into target/packages (for thi
 quick: ## Run unit tests, scenarios, 20 histories and ten process tests, or any tests by name (T=kill::)
 	@scripts/test.sh --quick $(T)
 
-test: ## Install missing tools and peers, build and run every test (T=filter)
+test: ## Install missing tools and peers, build and run every test, with a sample of each range of seeds (T=filter)
 	@scripts/test.sh $(T)
 
 nightly: ## Run the tests with many more seeds and kills; takes hours, and resumes an interrupted run (STEPS="histories kills", MINUTES=30)
@@ -50,9 +50,9 @@ shrink: ## Reduce a failing history to the shortest one with the same failure (S
 mutations: ## Plant each known bug and check that the simulation finds it
 	@scripts/sim.sh mutations
 
-bench: ## Run the benchmarks
+bench: ## Run the benchmarks (ARGS go to cargo bench)
 	@scripts/setup.sh
-	@scripts/cargo.sh bench --locked --package baton-benches
+	@scripts/cargo.sh bench --locked --package baton-benches $(ARGS)
 
 bench-failover: ## Time the failover from a vanished machine and count false elections (needs root; ARGS=--help)
 	@scripts/setup.sh

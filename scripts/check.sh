@@ -65,6 +65,9 @@ tests_check() {
     while read -r name; do
         grep -rq "fn $name(" tests/processes || { say "tests/quick.txt names $name, which does not exist" && status=1; }
     done < <(sed -n 's/^processes: //p' tests/quick.txt | tr ' ' '\n')
+    while read -r name; do
+        grep -rq "fn $name(" tests/processes || { say "tests/quiet.txt names $name, which does not exist" && status=1; }
+    done < <(grep -vE '^(#|$)' tests/quiet.txt)
     return "$status"
 }
 

@@ -33,5 +33,5 @@ fi
 place=$(cd "$place" && pwd)
 
 # Use the same flags as scripts/test.sh to reuse its build.
-BATON_ETHEREUM_TESTS=$place exec "$root/scripts/cargo.sh" test --locked --workspace --profile ci --features failpoints --lib \
+BATON_ETHEREUM_TESTS=$place exec "$root/scripts/cargo.sh" ci test --lib \
     -- --ignored --nocapture ethereums_public_tests_pass

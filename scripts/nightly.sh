@@ -62,7 +62,7 @@ define_step signers 45 'find_signers; run processes signers:: --include-ignored 
 define_step archive 30 'run processes backup::bucket'
 define_step celestia 60 'run processes real_celestia --include-ignored --test-threads 1'
 define_seeded ev-reth 30 3 50 'run processes ev_reth:: --test-threads 1'
-define_step upgrade 180 'for commit in ${UPGRADE_FROM:-3fd3fb4b fef9ebf8 80f2df9}; do scripts/upgrade.sh "$commit"; done'
+define_step upgrade 180 'for commit in ${UPGRADE_FROM:-45e7e7f1 3fd3fb4b fef9ebf8 80f2df9}; do scripts/upgrade.sh "$commit"; done'
 define_step released-guides 90 'BATON_BIN=${BATON_BIN:-$target/ci/baton} scripts/released-guides.sh'
 define_step year 180 'scripts/year.sh pairs'
 # The four steps after this one test its output.

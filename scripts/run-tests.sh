@@ -3,8 +3,9 @@
 #
 #     scripts/run-tests.sh DIRECTORY all|quick [ARGUMENTS OF THE TESTS]
 #
-# DIRECTORY holds cargo's messages, `build.json`, and receives the logs. Tests in real time mostly wait, and tests in
-# virtual time only compute. So the two kinds run side by side, and the second yields the processor to the first.
+# DIRECTORY holds cargo's messages, `build.json`, and receives the logs. Tests of processes mostly wait, so many run at
+# once, beside the unit tests. Those in tests/quiet.txt follow them. Tests in virtual time only compute: they run
+# throughout, and yield the processor to all others.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -34,11 +35,11 @@ logged() { # log, title, command...
     fi
 }
 
-# Runs the binaries whose names grep selects with these options.
-run() { # niceness, grep options...
+# Runs the binaries whose names grep selects with these options. `extra` holds further arguments of the tests.
+run() { # lane, niceness, grep options...
     local name directory binary selection options index
     while IFS=$'\t' read -r name directory binary; do
-        grep -q "${@:2}" <<<"$name" || continue
+        grep -q "${@:3}" <<<"$name" || continue
         selection=("")
         if [ "$tier" = quick ] && grep -q "^$name:" tests/quick.txt; then
             mapfile -t selection < <(sed -n "s/^$name: *//p" tests/quick.txt)
@@ -46,22 +47,35 @@ run() { # niceness, grep options...
         for index in "${!selection[@]}"; do
             read -r -a options <<<"${selection[index]}"
             # The harness of a stable compiler reports times only with RUSTC_BOOTSTRAP.
-            logged "${binary##*/}-$index" "$name" env -C "$directory" RUSTC_BOOTSTRAP=1 nice -n "$1" \
-                "$binary" -Z unstable-options --report-time "${options[@]}" "${arguments[@]}"
+            logged "${binary##*/}-$1-$index" "$name" env -C "$directory" RUSTC_BOOTSTRAP=1 nice -n "$2" \
+                "$binary" -Z unstable-options --report-time "${options[@]}" "${extra[@]}" "${arguments[@]}"
         done
     done < <(binaries)
 }
 
+# A selection of tests is small, so only the whole suite sets the quiet ones aside.
+is_whole() { [ "$tier" = all ] && ((${#arguments[@]} == 0)); }
+quiet=()
+if is_whole; then mapfile -t quiet < <(grep -vE '^(#|$)' tests/quiet.txt); fi
+
+extra=()
 virtual='simulated|outside_.*'
+processes() {
+    local extra=("${quiet[@]/#/--skip=}")
+    RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((3 * $(nproc) < 12 ? 3 * $(nproc) : 12))} run busy 0 -x processes
+}
+units() {
+    run units 0 -x year
+    run units 0 -vxE "$virtual|processes|year"
+}
 in_real_time() {
-    run 0 -vxE "$virtual|processes"
-    run 0 -x processes
+    { processes >&3 | units; } 3>&1
+    local extra=("${quiet[@]}")
+    if is_whole; then RUST_TEST_THREADS=1 run quiet 0 -x processes; fi
 }
 in_virtual_time() {
-    run 10 -xE "$virtual"
-    if [ "$tier" = all ] && ((${#arguments[@]} == 0)); then
-        logged doc "doc tests" nice -n 10 scripts/cargo.sh ci test --doc --no-fail-fast
-    fi
+    run virtual 10 -xE "$virtual"
+    if is_whole; then logged doc "doc tests" nice -n 10 scripts/cargo.sh ci test --doc --no-fail-fast; fi
 }
 
 # A pipeline, unlike a background job, ends with Ctrl-C.

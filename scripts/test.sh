@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Installs missing tools, builds everything with the `ci` profile and runs the tests.
 #
-#     scripts/test.sh [--quick] [FILTER...]
+#     scripts/test.sh [--quick | --full] [FILTER...]
 #
+# Without arguments every test runs, but plain ranges of seeds are shortened to a sample. --full runs them whole.
 # --quick installs no peers, and runs the selection in tests/quick.txt. A filter selects among all tests instead.
 #
 # A test that cannot run on this machine appends one line to the file $BATON_SKIPS:
@@ -29,6 +30,11 @@ if [ "${1:-}" = --quick ]; then
     shift
     with_peers=false
     (($# > 0)) || tier=quick
+elif [ "${1:-}" = --full ]; then
+    shift
+    unset BATON_SAMPLE
+elif (($# == 0)); then
+    export BATON_SAMPLE=1
 fi
 
 step "tools" scripts/setup.sh
@@ -40,20 +46,8 @@ export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 # No test may look for a cloud's metadata service.
 export AWS_EC2_METADATA_DISABLED=true
 
-status=0
-lint=0
-build() { scripts/cargo.sh ci test --no-run --message-format json-render-diagnostics >"$work/build.json"; }
-step "build tests" build || {
-    echo "the tests do not build"
-    echo "0 passed, 1 failed, 0 skipped"
-    exit 1
-}
-if [ -n "${BATON_LINT:-}" ]; then
-    step "clippy" deny_warnings || lint=1
-    export RUSTDOC=$root/scripts/rustdoc-lint.sh
-fi
-if "$with_peers"; then
-    # If crates.io is unreachable, the client's test is skipped.
+# Installs the tests' peers, and prints the commands that export their paths. A test whose peer is missing reports a skip.
+peers() {
     if [ -z "${BATON_EV_CLIENT:-}" ] && client=$(step "ev-node's Rust client" scripts/ev-client.sh); then
         export BATON_EV_CLIENT=$client
     fi
@@ -67,6 +61,23 @@ if "$with_peers"; then
     if [ -z "${BATON_PYTHON_ENGINE:-}" ] && engine=$(step "an engine in Python" scripts/engines.sh python); then export BATON_PYTHON_ENGINE=$engine; fi
     find_signers
     find_porcupine
+    declare -p "${!BATON_@}"
+}
+build() { scripts/cargo.sh ci test --no-run --message-format json-render-diagnostics >"$work/build.json"; }
+
+status=0
+lint=0
+# Downloads mostly wait, so they run during the build. A pipeline, unlike a background job, ends with Ctrl-C.
+if "$with_peers"; then peers; fi >"$work/peers" | step "build tests" build || {
+    echo "the tests do not build"
+    echo "0 passed, 1 failed, 0 skipped"
+    exit 1
+}
+# shellcheck source=/dev/null
+. "$work/peers"
+if [ -n "${BATON_LINT:-}" ]; then
+    step "clippy" deny_warnings || lint=1
+    export RUSTDOC=$root/scripts/rustdoc-lint.sh
 fi
 step "run tests" scripts/run-tests.sh "$work" "$tier" "$@" || status=$?
 cat "$work"/*.log >"$log"

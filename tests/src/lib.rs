@@ -103,7 +103,7 @@ pub use p2p_net::{P2pNet, Peering, Script as PeerScript};
 pub use power::{Cut, Power, Touched};
 pub use probe::{Probe, probe};
 pub use rate::Rate;
-pub use run::{SimClock, listed, listed_seeds, seeds, sim_run};
+pub use run::{SimClock, is_sampling, listed, listed_seeds, sample, seeds, sim_run};
 pub use skip::skip;
 pub use stage::{GRANT, Stage, root_of, tx};
 pub use vote_store::{FakeVoteStore, RECORD_ADDRESS, RecordFault};

@@ -93,6 +93,19 @@ pub fn listed_seeds(test: &str, usual: u64, check: impl Fn(u64)) {
     });
 }
 
+/// Returns how many seeds of a plain range to run: all, or one in eight if [`is_sampling`].
+#[must_use]
+pub fn sample(all: u64) -> u64 {
+    if is_sampling() { all.div_ceil(8) } else { all }
+}
+
+/// Returns whether plain ranges of seeds are shortened. `make test` sets `BATON_SAMPLE` for that, and `.ci/run` does
+/// not. A sample need not reach every situation.
+#[must_use]
+pub fn is_sampling() -> bool {
+    std::env::var_os("BATON_SAMPLE").is_some() && std::env::var_os("BATON_SEEDS").is_none()
+}
+
 /// Returns the seeds that `tests/seeds.txt` lists for `test`.
 ///
 /// # Panics

@@ -9,7 +9,7 @@ use sim::history::{
     Shape, Situation, Sources, What, Who,
 };
 use sim::kind::Kind;
-use sim::{listed, story};
+use sim::{is_sampling, listed, sample, story};
 
 /// Default number of histories. `make nightly` runs up to a thousand.
 const USUAL: u64 = 30;
@@ -178,7 +178,7 @@ fn no_history_of_leaders_that_sign_ahead_breaks_a_promise() {
     for (form, count) in [("1", 8), ("3", 24)] {
         for seed in 0..scaled(count).max(count) {
             // A small batch continues until it has reached the case that it is about.
-            if seed >= scaled(count) && signed_again > 0 {
+            if seed >= sample(scaled(count)) && signed_again > 0 {
                 break;
             }
             let history = History::with(form.parse().expect("a form"), seed);
@@ -197,14 +197,13 @@ fn no_history_with_1_to_7_voters_or_a_witness_breaks_a_promise() {
     let mut seeds = vec![];
     for (form, count) in OTHERS {
         let kind = Kind::new(form.parse().expect("a form"), false);
-        seeds.extend(
-            listed(&kind.listed_as()).into_iter().chain(0..scaled(count).max(count)).map(|seed| (kind, seed)),
-        );
+        let range = 0..sample(scaled(count).max(count));
+        seeds.extend(listed(&kind.listed_as()).into_iter().chain(range).map(|seed| (kind, seed)));
     }
     let batch = unbroken(&seeds);
     let reached = [Situation::HandedOff, Situation::SnapshotInstalled, Situation::LeaderInMinority];
     for situation in reached {
-        assert!(batch.coverage.count(situation) > 0, "no history came to: {situation}");
+        assert!(is_sampling() || batch.coverage.count(situation) > 0, "no history came to: {situation}");
     }
 }
 
@@ -220,7 +219,7 @@ fn no_history_breaks_a_promise_and_all_situations_are_covered() {
         None => {
             let first = number("BATON_FIRST_SEED").unwrap_or_default();
             let mut seen = BTreeSet::new();
-            let all = listed(story::HISTORIES).into_iter().chain(first..first + requested_count());
+            let all = listed(story::HISTORIES).into_iter().chain(first..first + sample(requested_count()));
             all.filter(|seed| seen.insert(*seed)).collect()
         }
     };
@@ -234,7 +233,7 @@ fn no_history_breaks_a_promise_and_all_situations_are_covered() {
 #[test]
 fn quick_batch_of_mixed_histories_breaks_no_promise() {
     // The other tests run the lowest seeds.
-    let seeds = COVERED..COVERED + QUICK.max(scaled(QUICK));
+    let seeds = COVERED..COVERED + sample(QUICK.max(scaled(QUICK)));
     unbroken(&Vec::from_iter(seeds.map(|seed| (Kind::mixed(seed), seed))));
 }
 
@@ -245,13 +244,14 @@ fn no_coin_is_lost_under_random_faults() {
         unbroken(&[(usual, seed)]);
         return;
     }
-    let mut seeds = BTreeSet::from_iter((0..ETHEREUM.max(requested_count() / 2)).map(|seed| (usual, seed)));
+    let count = sample(ETHEREUM.max(requested_count() / 2));
+    let mut seeds = BTreeSet::from_iter((0..count).map(|seed| (usual, seed)));
     let others = OTHERS.map(|(form, _)| Kind::new(form.parse().expect("a form"), true));
     for kind in others.into_iter().chain([usual]) {
         seeds.extend(listed(&kind.listed_as()).into_iter().map(|seed| (kind, seed)));
     }
     let batch = unbroken(&Vec::from_iter(seeds));
     for situation in Situation::OF_POOLS {
-        assert!(batch.coverage.count(situation) > 0, "no history reached: {situation}");
+        assert!(is_sampling() || batch.coverage.count(situation) > 0, "no history reached: {situation}");
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use sim::themes::Theme;
-use sim::{listed, listed_seeds};
+use sim::{listed, listed_seeds, sample};
 
 const SHARE: Duration = Duration::from_secs(30);
 
@@ -14,7 +14,7 @@ fn run(theme: Theme) {
         let report = theme.history(*seed).run();
         assert!(report.broken.is_some(), "seed {seed} passes: list it as `{theme}` in tests/seeds.txt");
     }
-    listed_seeds(&theme.to_string(), theme.seeds_in(SHARE), |seed| {
+    listed_seeds(&theme.to_string(), sample(theme.seeds_in(SHARE)), |seed| {
         if !known.contains(&seed) {
             let report = theme.history(seed).run();
             assert!(report.broken.is_none(), "`{}` fails:\n{report}", theme.replay_command(seed));

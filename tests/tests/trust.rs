@@ -3,30 +3,30 @@
 //! A seed must give the same run in any process. The simulation must also find every bug that the `mutations`
 //! feature plants on purpose.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use sim::history::History;
 
-const SEEDS: std::ops::Range<u64> = 0..20;
-
-/// Returns the digest of each seed's run. Runs two histories at a time.
+/// Returns the digest of each run of the seeds `0..count`. Runs two histories at a time.
 #[allow(clippy::disallowed_methods)] // Two histories run at once, each in its own thread.
-fn traces() -> BTreeMap<u64, String> {
+fn traces(count: u64) -> BTreeMap<u64, String> {
     let trace = |seed: u64| (seed, History::outcome_of(seed).trace.to_string());
     std::thread::scope(|scope| {
-        let even = scope.spawn(|| SEEDS.step_by(2).map(trace).collect::<Vec<_>>());
-        let odd: Vec<_> = SEEDS.skip(1).step_by(2).map(trace).collect();
+        let even = scope.spawn(|| (0..count).step_by(2).map(trace).collect::<Vec<_>>());
+        let odd: Vec<_> = (0..count).skip(1).step_by(2).map(trace).collect();
         even.join().expect("a history never panics").into_iter().chain(odd).collect()
     })
 }
 
 #[test]
 fn twenty_seeds_reproduce_their_histories_in_any_process() {
-    let here = traces();
-    assert_eq!(here.len(), 20);
-    assert_eq!(here.values().collect::<std::collections::BTreeSet<_>>().len(), 20, "no two are the same");
-    let other = Command::new(env!("CARGO_BIN_EXE_sim")).args(["traces", "--seeds", "0..20"]).output();
+    let count = sim::sample(20);
+    let here = traces(count);
+    assert_eq!(here.len() as u64, count);
+    assert_eq!(here.values().collect::<BTreeSet<_>>().len(), here.len(), "no two are the same");
+    let seeds = format!("0..{count}");
+    let other = Command::new(env!("CARGO_BIN_EXE_sim")).args(["traces", "--seeds", &seeds]).output();
     let other = other.expect("the program runs");
     assert!(other.status.success(), "{}", String::from_utf8_lossy(&other.stderr));
     let printed = String::from_utf8(other.stdout).expect("text");

@@ -2,11 +2,12 @@
 
 use std::fs::OpenOptions;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::ops::Range;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::FileExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal};
@@ -15,6 +16,9 @@ use tokio::time::timeout;
 
 use super::PATIENCE;
 use super::stacks::StacksOnPanic;
+
+/// The ports of tests.
+const PORTS: Range<u16> = 10_000..30_000;
 
 /// Returns the path of the binary under test: `BATON_BIN` if set, otherwise the `baton` in the tests' target
 /// directory.
@@ -55,24 +59,33 @@ pub(super) fn init_env() -> Vec<(&'static str, String)> {
 ///
 /// The kernel picks the local ports of outgoing connections from the ephemeral range. The returned ports are
 /// below that range, so an outgoing connection cannot occupy one while a killed process restarts. Concurrent
-/// tests get different ports.
+/// tests get different ports, also in different processes: a locked file holds the next port.
 ///
 /// # Panics
 ///
-/// Panics if no `count` consecutive ports are free.
+/// Panics if no `count` consecutive ports are free, or the temporary directory is not writable.
 #[must_use]
 pub fn free_ports(count: u16) -> u16 {
-    static NEXT: Mutex<Option<u16>> = Mutex::new(None);
     let in_use = |port: &u16| TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, *port))).is_err();
-    let mut next = NEXT.lock().unwrap_or_else(PoisonError::into_inner);
+    let path = std::env::temp_dir().join(format!("baton-test-ports-{}", rustix::process::getuid().as_raw()));
+    let counter = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path);
+    let counter = counter.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+    counter.lock().expect("the file can be locked");
+    let mut bytes = [0; 2];
+    let mut first = match counter.read_exact_at(&mut bytes, 0) {
+        Ok(()) => u16::from_le_bytes(bytes),
+        Err(_) => PORTS.start + rand::random::<u16>() % (PORTS.end - PORTS.start),
+    };
     for _ in 0..1_000 {
-        let first = next.unwrap_or_else(|| 10_000 + rand::random::<u16>() % 20_000);
-        let first = if first + count > 30_000 { 10_000 } else { first };
-        let taken = (first..first + count).find(in_use);
-        *next = Some(taken.map_or(first + count, |port| port + 1));
-        if taken.is_none() {
-            return first;
+        if !PORTS.contains(&first) || first + count > PORTS.end {
+            first = PORTS.start;
         }
+        if let Some(taken) = (first..first + count).find(in_use) {
+            first = taken + 1;
+            continue;
+        }
+        counter.write_all_at(&(first + count).to_le_bytes(), 0).expect("the file can be written");
+        return first;
     }
     panic!("there are no {count} free ports in a row");
 }
