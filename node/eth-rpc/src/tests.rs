@@ -15,6 +15,7 @@ mod freshness;
 mod front;
 mod full_nodes;
 mod fuzz;
+mod gateway_tests;
 mod gzip;
 mod history;
 mod like_geth;

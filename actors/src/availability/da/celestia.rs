@@ -562,4 +562,6 @@ fn to_event(event: SubscriptionJson) -> DaEvent {
 }
 
 #[cfg(test)]
+mod gateway_tests;
+#[cfg(test)]
 mod tests;

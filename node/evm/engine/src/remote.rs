@@ -16,6 +16,8 @@ pub mod driver;
 mod evolve;
 mod execution;
 mod filtering;
+#[cfg(test)]
+mod gateway_tests;
 pub mod hint;
 pub mod ledger;
 mod outcome;

@@ -77,3 +77,6 @@ impl Upstream {
         Ok(body)
     }
 }
+
+#[cfg(test)]
+mod gateway_tests;

@@ -1,6 +1,7 @@
 //! Tests the gRPC adapter against engines that lose state, drop responses or misbehave.
 
 mod fake;
+mod gateway_tests;
 
 use std::time::Duration;
 
