@@ -21,6 +21,7 @@ use rocksdb::{
     DBCompressionType, DBRecoveryMode, Error, ErrorKind, IngestExternalFileOptions, IteratorMode, Options,
     ReadOptions, ReadTier, Snapshot, SstFileWriter, WriteBatch, WriteOptions,
 };
+use rustix::process::{Resource, getrlimit};
 
 use self::reclaim::Reclaimer;
 use self::synced::SyncCounter;
@@ -238,6 +239,13 @@ fn families() -> [ColumnFamilyDescriptor; Family::ALL.len()] {
     Family::ALL.map(|family| ColumnFamilyDescriptor::new(family.name(), family_options(family, &cache)))
 }
 
+/// Returns the number of table and blob files that a database keeps open, given the process's limit of open files.
+#[doc(hidden)]
+#[must_use]
+pub fn max_open_files(limit: u64) -> usize {
+    usize::try_from(limit / 4).unwrap_or(usize::MAX).min(512)
+}
+
 fn options() -> Options {
     // Manual WAL flushes, insert hints and smaller write buffers are not used, because they give no
     // measurable gain.
@@ -248,7 +256,8 @@ fn options() -> Options {
     options.set_manual_wal_flush(false);
     options.set_max_total_wal_size(128 * MIB as u64);
     options.set_db_write_buffer_size(48 * MIB);
-    options.set_max_open_files(512);
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    options.set_max_open_files(i32::try_from(max_open_files(limit)).unwrap_or(i32::MAX));
     // One flush and one compaction. RocksDB starts a second compaction when it falls behind, as during a long one of
     // `reclaim`.
     options.set_max_background_jobs(3);

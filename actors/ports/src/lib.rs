@@ -11,6 +11,8 @@ pub mod da_cost;
 mod debug;
 pub mod engine;
 #[doc(hidden)]
+pub mod files;
+#[doc(hidden)]
 pub mod gathering;
 pub mod health;
 pub mod http;

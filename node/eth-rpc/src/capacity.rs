@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use baton_evm_engine::pool::PendingTx;
 use baton_evm_engine::workers::{BACKGROUND, INTAKE};
+use baton_ports::files::ClientFiles;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
@@ -298,9 +299,14 @@ impl Capacity {
 
     /// Counts a WebSocket connection. The last quarter of the connections is kept for clients that have few.
     pub(super) fn open_socket(&self) -> Option<Counted> {
-        let limit = self.resources.config.sockets;
+        let files = ClientFiles::of_process();
+        let limit = self.resources.config.sockets.min(files.split().sockets);
         let admits = |all, own| all < limit - limit / 4 || (all < limit && own < SOCKETS_WHEN_SCARCE);
-        self.resources.sockets.add(self.client(), admits)
+        let counted = self.resources.sockets.add(self.client(), admits);
+        if counted.is_none() {
+            files.record_refusal("web sockets");
+        }
+        counted
     }
 
     /// Counts a subscription.

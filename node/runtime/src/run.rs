@@ -42,6 +42,7 @@ use baton_actors::signing::signer;
 use baton_actors::signing::signer::guard::Progress;
 use baton_actors::support::journal::Journal;
 use baton_messages::control::Principal;
+use baton_ports::files::ClientFiles;
 use baton_storage::Reader;
 use control::ControlPort;
 use newcomer::Newcomer;
@@ -86,7 +87,9 @@ pub fn run(start: Start) -> Result<(), ExitError> {
     };
     let system = actix_rt::System::with_tokio_rt(runtime);
     let node = Box::pin(async move {
-        let limits = Limits::default().within(rpc::serve::raise_open_files());
+        // The store and the app size themselves by the limit, so this comes first.
+        ClientFiles::install(rpc::serve::raise_open_files());
+        let limits = Limits::default();
         let signals = Signals::listen()?;
         let (home, newcomer, role) = opening::open(start, &Mode::Real).await?;
         match role {

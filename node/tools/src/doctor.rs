@@ -24,6 +24,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use baton_actors::signing::signer::access;
+use baton_ports::files::Split;
 use clap::Args;
 use rustix::process::{Resource, getrlimit};
 
@@ -32,11 +33,13 @@ use crate::config::{Config, Env, config_file};
 use crate::exit::ExitError;
 use crate::logging::print;
 use crate::place::{self, NodeArgs, StoppedNode};
-use crate::rpc::Limits;
 use crate::this_thread;
 
 /// Limit of open files below which the store and the connections to other nodes may run out of them.
 const MIN_OPEN_FILES: u64 = 1024;
+
+/// Limit of open files below which a busy node is likely to refuse clients.
+const LOW_OPEN_FILES: u64 = 3904;
 
 /// Arguments of `doctor`.
 #[derive(Clone, Debug, Args)]
@@ -125,19 +128,18 @@ fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
 }
 
 fn open_files(limit: u64) -> Finding {
-    let (full, allowed) = (Limits::default().connections, Limits::default().within(limit).connections);
+    let Split { clients, sockets, .. } = Split::of(limit);
     let (check, found) = ("open files", format!("the limit is {limit}"));
     let remedy = "raise the hard limit to 65536; a service has its own, which contrib/baton.service sets with LimitNOFILE";
     if limit < MIN_OPEN_FILES {
         Finding::failure(check, format!("{found}, too low for the store and its peers"), remedy)
-    } else if allowed < full {
-        Finding::warning(
-            check,
-            format!("{found}, so each port takes {allowed} clients instead of {full}"),
-            remedy,
-        )
+    } else if limit < LOW_OPEN_FILES {
+        let found = format!(
+            "{found}, so all clients share {clients} connections, of which at most {sockets} are web sockets"
+        );
+        Finding::warning(check, found, remedy)
     } else {
-        Finding::ok(check, found)
+        Finding::ok(check, format!("{found}, of which clients share {clients}"))
     }
 }
 

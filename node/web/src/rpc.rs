@@ -6,11 +6,14 @@
 //! return an error and the readiness check reports the cause (P8).
 
 mod about;
+mod admission;
 pub(crate) mod connect;
+mod counted;
 mod da;
 pub mod handshake;
 mod health;
 mod index;
+mod overflow;
 mod page;
 mod probes;
 pub mod serve;

@@ -55,6 +55,7 @@ mod malformed_input;
 mod metrics;
 mod notified_start;
 mod one_url;
+mod open_files;
 mod operator;
 mod page;
 mod production;

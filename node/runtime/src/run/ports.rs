@@ -4,6 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use baton_ports::files::ClientFiles;
 use baton_web::da_limit::Meter;
 use baton_web::deadlines::Deadlines;
 use tokio::runtime::{Builder, Handle};
@@ -54,6 +55,8 @@ impl Ports {
         rpc: &rpc::Metrics,
         registry: &mut metrics::Builder,
     ) -> Result<Self, ExitError> {
+        let files = ClientFiles::of_process();
+        files.metrics().register(registry.registry());
         let (kv, metrics) = (rpc::serve::Metrics::default(), rpc::serve::Metrics::default());
         kv.register(registry.registry().sub_registry_with_prefix("kv_http"));
         metrics.register(registry.registry().sub_registry_with_prefix("metrics_http"));
@@ -65,13 +68,16 @@ impl Ports {
         };
         let rpc = Listener::bind(&config.rpc.address, limits, rpc.connections())
             .await
-            .map_err(unbound(table::RPC_ADDRESS.name))?;
+            .map_err(unbound(table::RPC_ADDRESS.name))?
+            .with_budget(files)
+            .with_health_checks();
         let metrics = match &config.metrics {
             Some(endpoint) => {
                 let limits =
                     Limits { connections: endpoint.max_connections.min(limits.connections), ..limits };
                 let bound = rpc::Server::listen_for_metrics(&endpoint.address, limits, metrics).await;
-                Some((bound.map_err(unbound(table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR.name))?, limits))
+                let listener = bound.map_err(unbound(table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR.name))?;
+                Some((listener.with_budget(files), limits))
             }
             None => None,
         };
@@ -128,7 +134,8 @@ impl Ports {
             info!(address = %listener.local_addr(), "serving the app");
             let _on_its_threads = threads.enter();
             let router = serve(intake);
-            servers.add(|closed| listener.with_fair_shares().with_short_send_queues().serve(router, closed));
+            let listener = listener.with_fair_shares().with_short_send_queues().with_health_checks();
+            servers.add(|closed| listener.serve(router, closed));
         }
         if let Some((listener, limits)) = self.metrics {
             let server = rpc::Server::for_metrics(listener, scraped, limits);
@@ -155,7 +162,8 @@ pub(super) async fn bind_on_own_threads(
     // A socket belongs to the runtime that created it.
     let address = address.to_owned();
     let bound = threads.spawn(async move { Listener::bind(&address, limits, metrics).await });
-    Ok((bound.await.map_err(ExitError::other)?.map_err(unbound(setting))?, threads))
+    let listener = bound.await.map_err(ExitError::other)?.map_err(unbound(setting))?;
+    Ok((listener.with_budget(ClientFiles::of_process()), threads))
 }
 
 /// Converts a failure to bind the address in `setting`.

@@ -2,10 +2,10 @@
 //!
 //! A connection above the limit gets a 503 response and is closed. Each connection has a short timeout for
 //! its first request and a longer timeout between requests. Slow or idle clients therefore occupy a bounded
-//! number of slots for a bounded time.
+//! number of slots for a bounded time. The listeners of a node also share one budget of file descriptors.
 
 use std::future::Future;
-use std::io::{self, Write};
+use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
@@ -17,21 +17,25 @@ use axum::body::Body;
 use axum::extract::ConnectInfo;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
+use baton_ports::files::{ClientFiles, HEALTH_CHECKS_PER_PORT, Share, Split};
 use futures::FutureExt;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tower::ServiceExt;
 use tracing::{debug, error, warn};
 
+use super::admission::{Admission, Admitted, Place};
+use super::counted::Counted;
 use super::handshake::{Handshake, IsRevoked, Stream, revoked};
-use super::slots::{Slot, Slots};
+use super::overflow::Overflow;
+use super::slots::Slots;
 use crate::body::{Budget, Unsent};
 
 /// Resource limits and timeouts of a listener.
@@ -82,19 +86,12 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// File descriptors reserved for other uses, such as the store and peer connections.
-    const OTHER_FILES: u64 = 832;
-    /// Number of ports that share the remaining descriptors: RPC, metrics and key-value.
-    const PORTS: u64 = 3;
-
     /// Lowers the connection limit to fit the process's limit of open files.
     ///
     /// The lower limit may cause clients to be rejected, but it leaves enough file descriptors for the store.
     #[must_use]
     pub fn within(self, open_files: u64) -> Self {
-        let each = open_files.saturating_sub(Self::OTHER_FILES) / Self::PORTS;
-        let each = usize::try_from(each).unwrap_or(usize::MAX).max(16);
-        Self { connections: self.connections.min(each), ..self }
+        Self { connections: self.connections.min(Split::of(open_files).per_port), ..self }
     }
 }
 
@@ -130,9 +127,6 @@ const MAX_UNREAD_TIME: Duration = Duration::from_secs(120);
 const IDLE_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Backoff after an accept error, such as running out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// The response to a connection above the limit.
-const FULL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-type: text/plain\r\n\
-    content-length: 21\r\n\r\ntoo many connections\n";
 
 baton_ports::metrics! {
     /// Connection metrics of a listener.
@@ -187,6 +181,9 @@ pub struct Listener {
     is_revoked: Option<IsRevoked>,
     /// Number of connections that are kept for peers with few connections.
     reserved: usize,
+    budget: Option<(&'static ClientFiles, Share)>,
+    /// Number of health checks that are answered at once while the port is full.
+    health_checks: usize,
 }
 
 impl Listener {
@@ -211,7 +208,28 @@ impl Listener {
             handshake: None,
             is_revoked: None,
             reserved: 0,
+            budget: None,
+            health_checks: 0,
         })
+    }
+
+    /// Counts each connection against the clients' budget until it closes, also after an upgrade.
+    ///
+    /// This may lower the connection limit, so call it before [`Self::with_fair_shares`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_budget(mut self, files: &'static ClientFiles) -> Self {
+        self.limits.connections = self.limits.connections.min(files.split().per_port);
+        self.budget = Some((files, files.for_port()));
+        self
+    }
+
+    /// Answers HTTP/1 requests for `/health/…` even while other connections are refused.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_health_checks(mut self) -> Self {
+        self.health_checks = HEALTH_CHECKS_PER_PORT;
+        self
     }
 
     /// Answers HTTP/1 requests even after the client has closed its sending side.
@@ -277,8 +295,14 @@ impl Listener {
     ///
     /// Each request carries the address of its peer as a `ConnectInfo<SocketAddr>`.
     pub async fn serve(self, router: Router, shutdown: impl Future<Output = ()>) {
-        let Self { listener, limits, metrics, half_close, handshake, is_revoked, reserved, .. } = self;
-        let slots = Slots::new(limits.connections, reserved, metrics.open.clone());
+        let Self { listener, limits, metrics, half_close, handshake, is_revoked, .. } = self;
+        let mut admission = Admission {
+            address: self.address,
+            slots: Slots::new(limits.connections, self.reserved, metrics.open),
+            budget: self.budget,
+            overflow: Overflow::new(self.health_checks),
+            refused: metrics.refused,
+        };
         let (stop, stopping) = watch::channel(false);
         let answers = Budget::new(limits.answers);
         let context =
@@ -286,33 +310,33 @@ impl Listener {
         let mut connections = JoinSet::new();
         tokio::pin!(shutdown);
         loop {
-            tokio::select! {
+            let admitted = tokio::select! {
                 biased;
                 () = &mut shutdown => break,
-                Some(ended) = connections.join_next() => report(ended),
+                Some(ended) = connections.join_next() => {
+                    report(ended);
+                    None
+                }
+                Some(excess) = admission.overflow.next_due() => admission.screen(excess),
                 accepted = listener.accept() => match accepted {
-                    Ok((stream, peer)) => match slots.take(peer.ip()) {
-                        Some(slot) => {
-                            connections.spawn(handle_connection(stream, peer, context.clone(), slot));
-                        }
-                        None => {
-                            debug!(%peer, "refused a connection: too many are open");
-                            metrics.refused.inc();
-                            refuse(stream);
-                        }
-                    },
+                    Ok((stream, peer)) => admission.admit(stream, peer),
                     Err(error) => {
                         warn!(%error, "cannot accept connections: trying again");
                         tokio::time::sleep(ACCEPT_PAUSE).await;
+                        None
                     }
                 },
+            };
+            if let Some(admitted) = admitted {
+                connections.spawn(handle_connection(admitted, context.clone()));
             }
         }
         // Also serve the connections that are already in the accept queue.
         while let Some(Ok((stream, peer))) = listener.accept().now_or_never() {
-            let Some(slot) = slots.take(peer.ip()) else { break };
-            connections.spawn(handle_connection(stream, peer, context.clone(), slot));
+            let Some(admitted) = admission.admit(stream, peer) else { break };
+            connections.spawn(handle_connection(admitted, context.clone()));
         }
+        drop(admission.overflow);
         drop(listener);
         stop.send_replace(true);
         let drained = async {
@@ -351,17 +375,9 @@ fn report(ended: Result<(), tokio::task::JoinError>) {
     }
 }
 
-/// Sends the 503 response with one best-effort write and closes the connection.
-fn refuse(stream: TcpStream) {
-    if let Ok(mut stream) = stream.into_std()
-        && let Err(error) = stream.write_all(FULL)
-    {
-        debug!(%error, "closed a connection without a reply");
-    }
-}
-
 /// Serves one connection until the client closes it, it times out, or the server shuts down.
-async fn handle_connection(stream: TcpStream, peer: SocketAddr, context: ConnectionContext, _slot: Slot) {
+async fn handle_connection(admitted: Admitted, context: ConnectionContext) {
+    let Admitted { stream, peer, place, permit } = admitted;
     let ConnectionContext { router, answers, limits, half_close, handshake, is_revoked, mut stopping } =
         context;
     // Disable Nagle's algorithm, which would delay a response until the previous one is acknowledged.
@@ -402,6 +418,7 @@ async fn handle_connection(stream: TcpStream, peer: SocketAddr, context: Connect
     // Disable hyper's header timeout, which needs one timer per request. `idle_timer` already limits the time
     // to read a header.
     builder.http1().header_read_timeout(None).max_buf_size(MAX_HEADER_BYTES).half_close(half_close);
+    builder.http1().keep_alive(matches!(place, Place::Client { .. }));
     builder
         .http2()
         .timer(TokioTimer::new())
@@ -409,7 +426,8 @@ async fn handle_connection(stream: TcpStream, peer: SocketAddr, context: Connect
         .max_header_list_size(u32::try_from(MAX_HEADER_BYTES).unwrap_or(u32::MAX))
         .keep_alive_interval(PING.0)
         .keep_alive_timeout(PING.1);
-    let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
+    let connection =
+        builder.serve_connection_with_upgrades(TokioIo::new(Counted::new(stream, permit)), service);
     let revoked = revoked(is_revoked, certificate.clone());
     tokio::pin!(connection, revoked);
     let mut last = None;

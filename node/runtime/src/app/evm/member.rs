@@ -5,6 +5,7 @@ use std::time::Duration;
 use baton_actors::availability::da::credentials;
 use baton_eth_rpc::forward::{Member, NoAnswer, Posted};
 use baton_eth_rpc::server::FORWARDED;
+use baton_ports::files::{ClientFiles, Share};
 use baton_ports::http::{self, Proxy};
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, Url};
@@ -23,6 +24,8 @@ pub(super) struct Upstream {
     url: Url,
     name: String,
     client: Client,
+    /// The connections count against the budget of the clients that cause them.
+    share: Share,
 }
 
 impl Upstream {
@@ -40,8 +43,10 @@ impl Upstream {
         // Close idle connections sooner than the server would. A request fails if it is sent on a connection
         // that the server has just closed.
         let client = client.timeout(ANSWER_WITHIN).pool_idle_timeout(DIAL_WITHIN);
+        let files = ClientFiles::of_process();
+        let client = client.pool_max_idle_per_host(files.split().per_upstream);
         let client = client.build().map_err(|error| refuse(&error))?;
-        Ok(Self { url, name, client })
+        Ok(Self { url, name, client, share: files.for_upstream() })
     }
 }
 
@@ -57,6 +62,10 @@ impl Member for Upstream {
 
 impl Upstream {
     async fn exchange(&self, request: Vec<u8>) -> Result<Vec<u8>, NoAnswer> {
+        let Some(_permit) = self.share.take(DIAL_WITHIN).await else {
+            ClientFiles::of_process().record_refusal("eth.forward");
+            return Err(NoAnswer::NotSent("too many connections".to_owned()));
+        };
         let lost = |error: reqwest::Error| NoAnswer::Lost(error.without_url().to_string());
         let request =
             self.client.post(self.url.clone()).header(CONTENT_TYPE, "application/json").body(request);

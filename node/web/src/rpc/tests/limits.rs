@@ -275,5 +275,28 @@ async fn shutdown_lets_an_in_flight_request_finish() {
 fn the_connection_limit_leaves_file_descriptors_for_the_store() {
     let of = |open_files| Limits::default().within(open_files).connections;
     assert_eq!((of(u64::MAX), of(20_000), of(4_096)), (1024, 1024, 1024));
-    assert_eq!((of(1_024), of(256), of(0)), (64, 16, 16));
+    assert_eq!((of(1_024), of(256), of(0)), (78, 18, 18));
+}
+
+#[tokio::test]
+async fn idle_clients_keep_no_health_check_from_a_full_port() {
+    let limits = Limits { connections: 0, ..Limits::default() };
+    let listener = Listener::bind("127.0.0.1:0", limits, Metrics::default()).await.unwrap();
+    let address = listener.local_addr();
+    // All connections are queued before the server starts, so that the later ones displace the health check.
+    let mut streams = Vec::new();
+    for number in 0..41 {
+        let mut stream = connect(address).await;
+        if number == 20 {
+            stream.write_all(b"GET /health/live HTTP/1.1\r\nhost: node\r\n\r\n").await.unwrap();
+        }
+        streams.push(stream);
+    }
+    let router = Router::new().route("/health/live", get(async || "OK"));
+    tokio::spawn(listener.with_health_checks().serve(router, std::future::pending()));
+    for (number, stream) in streams.iter_mut().enumerate() {
+        let (response, status) = (read_all(stream).await, if number == 20 { 200 } else { 503 });
+        assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{number}: {response}");
+        assert!(response.contains("connection: close"), "{number}: {response}");
+    }
 }
