@@ -54,3 +54,26 @@ async fn clearing_storage_alone_changes_the_state_root() {
     }
     assert_ne!(roots[0], roots[1]);
 }
+
+#[tokio::test]
+async fn a_call_replaces_an_overridden_slot_with_any_value() {
+    let (api, contract) = (Node::at(0).reads(), Address::repeat_byte(0x22));
+    let root = async |mut account: Value, stored: B256| {
+        // The code stores its input in slot 0.
+        account["code"] = json!("0x5f355f55");
+        let calls = json!([{ "to": contract, "input": stored }]);
+        let block = json!({ "stateOverrides": { contract.to_string(): account }, "calls": calls });
+        let blocks = api.answer("eth_simulateV1", json!([{ "blockStateCalls": [block] }])).await;
+        blocks.unwrap()[0]["stateRoot"].clone()
+    };
+    let extremes = [B256::ZERO, B256::with_last_byte(1), !B256::with_last_byte(1), !B256::ZERO];
+    for stored in extremes {
+        let expected = root(json!({}), stored).await;
+        for overridden in extremes {
+            for field in ["state", "stateDiff"] {
+                let account = json!({ field: { B256::ZERO.to_string(): overridden } });
+                assert_eq!(root(account, stored).await, expected, "{field} {overridden}, then {stored}");
+            }
+        }
+    }
+}
