@@ -13,9 +13,10 @@ use alloy_evm::eth::{EthBlockExecutionCtx, EthBlockExecutor, EthTxResult, NextEv
 use alloy_evm::overrides::{OverrideBlockHashes, apply_state_overrides};
 use alloy_evm::{Evm, EvmEnv};
 use alloy_hardforks::EthereumHardforks;
-use alloy_primitives::{Address, B256, Bloom, Log as Event};
+use alloy_primitives::{Address, B256, Bloom, Log as Event, U256};
 use alloy_rlp::Encodable;
 use alloy_rpc_types_eth::simulate::{SimCallResult, SimulateError, SimulatedBlock};
+use alloy_rpc_types_eth::state::StateOverride;
 use alloy_rpc_types_eth::{Block, BlockTransactions, Log, Transaction, TransactionRequest};
 use alloy_trie::root::ordered_trie_root_encoded;
 use baton_evm_engine::execution::machine::Machine;
@@ -150,15 +151,8 @@ impl Simulation<'_> {
         }
         let (_, ended) = executor.finish().map_err(internal)?;
         change.accounts = baton_evm_engine::execution::block::changes(self.take_bundle()).0;
-        // An account whose storage was only cleared is not among the changes, but has a new storage root.
-        for address in &change.emptied {
-            let account = self.state.basic(*address)?.filter(|info| !info.is_empty()).map(|info| Account {
-                nonce: info.nonce,
-                balance: info.balance,
-                code_hash: info.code_hash,
-                ..Account::EMPTY
-            });
-            change.accounts.entry(*address).or_insert(AccountChange { account, slots: BTreeMap::new() });
+        if let Some(state) = state {
+            self.add_overridden_storage(state, &mut change)?;
         }
         let state_root = self.roots.next(change)?;
         let extra_data = self.chain.extra_data(planned.number, |slot| {
@@ -171,6 +165,33 @@ impl Simulation<'_> {
         self.state.override_block_hashes(BTreeMap::from([(number, hash)]));
         (self.parent, self.parent_hash) = (header.clone(), hash);
         Ok(rpc_block(header, hash, withdrawals, done, self.full_txs))
+    }
+
+    /// Adds the present value of every overridden slot to a block's changes.
+    ///
+    /// The bundle can lack them. It has no account whose storage was only cleared. An override also claims that the
+    /// slot held the inverse of its value, so a call that stores that inverse seems to undo the change.
+    fn add_overridden_storage(
+        &mut self,
+        overrides: &StateOverride,
+        change: &mut Change,
+    ) -> Result<(), RpcError> {
+        for (address, overridden) in overrides {
+            let Some(slots) = overridden.state.as_ref().or(overridden.state_diff.as_ref()) else { continue };
+            let account = self.state.basic(*address)?.filter(|info| !info.is_empty()).map(|info| Account {
+                nonce: info.nonce,
+                balance: info.balance,
+                code_hash: info.code_hash,
+                ..Account::EMPTY
+            });
+            let changed =
+                change.accounts.entry(*address).or_insert(AccountChange { account, slots: BTreeMap::new() });
+            for slot in slots.keys() {
+                let slot = U256::from_be_bytes(slot.0);
+                changed.slots.insert(slot, self.state.storage(*address, slot)?);
+            }
+        }
+        Ok(())
     }
 
     /// Returns the state changes since the previous block.
@@ -304,7 +325,7 @@ fn rpc_block(
 ) -> SimulatedBlock {
     let size = size(&header, &withdrawals, &done);
     let mut header = alloy_rpc_types_eth::Header::new(header);
-    (header.hash, header.size) = (hash, Some(alloy_primitives::U256::from(size)));
+    (header.hash, header.size) = (hash, Some(U256::from(size)));
     let transactions = if full_txs {
         let txs = done.iter().enumerate().map(|(index, call)| Transaction {
             effective_gas_price: Some(call.tx.tx.effective_gas_price(header.base_fee_per_gas)),
