@@ -275,6 +275,9 @@ fn tls_connector() -> TlsConnector {
 }
 
 #[cfg(test)]
+mod gateway_tests;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 
