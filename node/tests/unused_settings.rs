@@ -44,6 +44,26 @@ fn other_unknown_keys_are_refused() {
 }
 
 #[test]
+fn an_import_accepts_unknown_keys_that_nobody_has_set() {
+    let home = tempfile::tempdir().unwrap();
+    let file = home.path().join("evnode.yaml");
+    let import = |yaml: &str| {
+        std::fs::write(&file, yaml).unwrap();
+        Config::load_evnode_file(&file, home.path(), &Flags::default(), &Env::default())
+    };
+    for zero in ["''", "0", "0.0", "0s", "false", "[]", "null", "{size: 0, name: ''}"] {
+        let yaml = format!("p2p: {{future: {zero}}}");
+        let (_, notes) = import(&yaml).unwrap();
+        assert!(matches!(&notes[..], [note] if note.to_string().contains("p2p.future")), "{yaml}: {notes:?}");
+        assert!(matches!(warnings(&yaml), Err(ConfigError::UnknownKey { .. })), "a start refuses {yaml}");
+    }
+    for chosen in ["a", "1", "1s", "true", "[a]", "{size: 0, name: a}"] {
+        let refusal = import(&format!("p2p: {{future: {chosen}}}")).err();
+        assert!(matches!(refusal, Some(ConfigError::UnknownKey { .. })), "{chosen}");
+    }
+}
+
+#[test]
 fn each_chosen_setting_of_another_engine_gets_a_warning() {
     let yaml = "engine: {options: x, kv_pool: true}\neth: {address: '', order: arrival, min_tip: 1}\nevm: {dialect: testing}";
     let warnings = warnings(yaml).unwrap();

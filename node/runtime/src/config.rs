@@ -450,6 +450,21 @@ impl Config {
         rules::build(home, Settings::gather(Some(file), flags, env)?)
     }
 
+    /// Like [`Config::load_file`], for an import of ev-node's file ([`Settings::gather_from_evnode`]).
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be read or a setting is invalid.
+    #[doc(hidden)]
+    pub fn load_evnode_file(
+        file: &Path,
+        home: &Path,
+        flags: &Flags,
+        env: &Env,
+    ) -> Result<(Self, Vec<Warning>), ConfigError> {
+        rules::build(home, Settings::gather_from_evnode(file, flags, env)?)
+    }
+
     /// Builds the configuration of a new home from the defaults, the environment and the flags.
     ///
     /// # Errors

@@ -174,7 +174,7 @@ impl OldHome {
                 file.display()
             )));
         }
-        let settings = Settings::gather(Some(&file), &Flags::default(), &Env::default())?;
+        let settings = Settings::gather_from_evnode(&file, &Flags::default(), &Env::default())?;
         // ev-node stores the signer path as it was passed to `init`, so the path may be relative to an
         // unknown directory. If there is no key at that path, look in the old home's `config` directory.
         let files = settings.files(from);
@@ -249,7 +249,7 @@ fn configure(root: &Path, old: &OldHome, args: &ImportArgs) -> Result<(Config, V
     }
     absolute_paths(&mut flags)?;
     let file = config_file(old.files.root());
-    let (config, warnings) = Config::load_file(&file, root, &flags, &Env::of_process())?;
+    let (config, warnings) = Config::load_evnode_file(&file, root, &flags, &Env::of_process())?;
     config.check_start()?;
     if config.da.forced_namespace.is_some() {
         return Err(forced());

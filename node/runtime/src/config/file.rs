@@ -109,6 +109,11 @@ impl Settings {
                         SettingOrigin { key: "unknown key", source: file.source(&path), value: written };
                     self.warnings.push(Warning { said, text: "the section has `enabled: false`".to_owned() });
                 }
+                (None, None) if self.is_from_evnode && is_zero(value) => {
+                    let said =
+                        SettingOrigin { key: "unknown key", source: file.source(&path), value: written };
+                    self.warnings.push(Warning { said, text: "its value is empty or zero".to_owned() });
+                }
                 (None, None) => return Err(file.unknown("", &written)),
             }
         }
@@ -237,6 +242,19 @@ fn is_disabled(section: &Yaml) -> bool {
         name.as_str().is_some_and(|name| name.eq_ignore_ascii_case("enabled"))
             && Value::parse(Kind::Bool, &text) == Ok(Value::Bool(false))
     })
+}
+
+/// Returns whether ev-node writes this value for a field that nobody has set.
+fn is_zero(value: &Yaml) -> bool {
+    match value {
+        Yaml::Null => true,
+        Yaml::Bool(is_on) => !is_on,
+        Yaml::Number(number) => number.as_f64() == Some(0.0),
+        Yaml::String(text) => matches!(text.as_str(), "" | "0" | "0s"),
+        Yaml::Sequence(items) => items.is_empty(),
+        Yaml::Mapping(entries) => entries.values().all(is_zero),
+        Yaml::Tagged(_) => false,
+    }
 }
 
 fn read_file(path: &Path) -> Result<String, ConfigError> {

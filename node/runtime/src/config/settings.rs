@@ -121,6 +121,8 @@ pub struct Settings {
     pub(super) misread: Vec<Warning>,
     pub(super) empty_file: Option<PathBuf>,
     pub(super) is_engine_inferred: bool,
+    /// Whether ev-node wrote the file. It lists all its keys, also those that nobody has set.
+    pub(super) is_from_evnode: bool,
 }
 
 impl Settings {
@@ -130,7 +132,22 @@ impl Settings {
     ///
     /// Returns an error if the file cannot be read, a key is unknown or a value is invalid.
     pub fn gather(file: Option<&Path>, flags: &Flags, env: &Env) -> Result<Self, ConfigError> {
-        let mut settings = Self::defaults();
+        Self::defaults().merge(file, flags, env)
+    }
+
+    /// Like [`Settings::gather`], for an import of ev-node's file. An unknown key with an empty or zero value causes
+    /// only a warning.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be read, an unknown key has another value, or a value is invalid.
+    #[doc(hidden)]
+    pub fn gather_from_evnode(file: &Path, flags: &Flags, env: &Env) -> Result<Self, ConfigError> {
+        Self { is_from_evnode: true, ..Self::defaults() }.merge(Some(file), flags, env)
+    }
+
+    fn merge(self, file: Option<&Path>, flags: &Flags, env: &Env) -> Result<Self, ConfigError> {
+        let mut settings = self;
         if let Some(path) = file {
             settings.add_file(path)?;
         }
@@ -154,7 +171,14 @@ impl Settings {
         let default =
             |key: &'static Key| Setting { key, value: key.default_value(), source: Source::Default };
         let values = KEYS.iter().map(|key| (key.name, default(key))).collect();
-        Self { values, warnings: vec![], misread: vec![], empty_file: None, is_engine_inferred: false }
+        Self {
+            values,
+            warnings: vec![],
+            misread: vec![],
+            empty_file: None,
+            is_engine_inferred: false,
+            is_from_evnode: false,
+        }
     }
 
     /// Replaces the value and the source of one key.
