@@ -67,6 +67,8 @@ struct Inner {
     mempool: Option<mempool::Mempool>,
     /// The lowest height that is not pruned, and its time.
     tail: DaHead,
+    /// The heights that are wrongly reported as empty.
+    hidden: BTreeSet<DaHeight>,
 }
 
 impl Inner {
@@ -165,6 +167,11 @@ impl Ledger {
     /// Hides the blocks below `height` from the nodes. `time` is that block's, or zero if the layer reports none.
     pub fn prune(&self, height: DaHeight, time: Timestamp) {
         self.lock().tail = DaHead { height, time };
+    }
+
+    /// Sets the heights for which a read succeeds, but wrongly finds no blobs.
+    pub fn set_hidden(&self, heights: impl IntoIterator<Item = DaHeight>) {
+        self.lock().hidden = heights.into_iter().collect();
     }
 
     /// Sets whether the DA layer is unavailable.
@@ -437,6 +444,9 @@ impl DaLayer for FakeDa {
         let index = usize::try_from(height.0).ok().and_then(|height| height.checked_sub(1));
         let block = index.and_then(|index| inner.blocks.get(index));
         let block = block.ok_or_else(|| DaError::FromTheFuture(height.to_string()))?;
+        if inner.hidden.contains(&height) {
+            return Ok(vec![]);
+        }
         Ok(block.iter().filter(|blob| namespaces.contains(&blob.namespace)).cloned().collect())
     }
 

@@ -105,7 +105,7 @@ crate::metrics! {
             pub heights: Counter => "heights", "DA heights read";
             pub blobs: Family<Kind, Counter> => "blobs", "Blobs read, by kind";
             pub failures: Counter => "failures", "Failed attempts to read";
-            /// Reading restarts when the syncer has no room, or when DA has lost blocks.
+            /// Reading restarts when the syncer has no room or misses a blob, or when DA has lost blocks.
             pub rereads: Counter => "rereads", "Times that reading restarted from an earlier DA height";
             pub hints: Counter => "hints", "DA heights read out of order, because a peer named them";
         }
@@ -463,6 +463,15 @@ impl Reading {
             let offered = self.offer(Offer { candidates, read: Some(read) }).await;
             let Some(reread) = offered.inspect_err(|_| scan.seek(from))? else { continue };
             self.metrics.rereads.inc();
+            let lowest = self.first.min(from);
+            if reread < lowest {
+                // The DA node may not serve heights below the configured start. The syncer repeats its request
+                // until the read has been at that height, so report them as empty.
+                scan.seek(lowest);
+                let read = Some(DaRead { next: reread, ..read });
+                self.offer(Offer { candidates: vec![], read }).await?;
+            }
+            let reread = reread.max(lowest);
             scan.seek(reread);
             if reread != from {
                 info!(from = reread.0, was = from.0, "reading DA again from an earlier height");

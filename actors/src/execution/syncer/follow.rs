@@ -16,6 +16,7 @@
 //! - `cursor` tracks the DA height from which a restarted node reads again. This is needed because a restart
 //!   loses the buffer.
 //! - `inclusion` tracks the stored blocks that are on DA, and `forced` checks them for forced transactions.
+//! - `missing` reads DA again for a piece that a wrongly empty reply has hidden.
 //! - `gap` continues finality above the blocks that DA has pruned.
 //! - `proposer` follows rotations of the proposer's key.
 //! - `forks` handles conflicting headers, and `skipped` those below a snapshot.
@@ -33,6 +34,7 @@ mod headers;
 mod hooks;
 pub mod inclusion;
 mod metrics;
+mod missing;
 mod offers;
 mod progress;
 mod proofs;
@@ -68,7 +70,8 @@ use standby::{DataSearch, Standby};
 use storing::Prepared;
 
 pub use metrics::{Metrics, Refused, Source};
-pub(super) use proofs::Proofs;
+#[doc(hidden)]
+pub use proofs::Proofs;
 
 /// Settings for following a chain.
 #[derive(Clone, Debug)]
@@ -133,6 +136,12 @@ pub struct Following {
     standby: Standby,
     /// The searches on DA for the data of the next block to store, and of the next block to include.
     searches: [DataSearch; 2],
+    /// The search for a piece that the DA read has passed without seeing it.
+    search: missing::Search,
+    /// The height and the DA height of a light node's last header from DA. Its store records no DA heights.
+    last_da_header: Option<(Height, DaHeight)>,
+    /// The DA node's oldest height, or zero if it has reported no pruning.
+    da_tail: DaHeight,
     /// Conflicting headers of the expected key, lowest first, until that key is confirmed for their height.
     conflicts: Vec<Evidence>,
     skipped: skipped::Skipped,
@@ -214,6 +223,9 @@ impl Following {
             candidates: Candidates::new(config.limits),
             standby: Standby::new(config.limits),
             searches: Default::default(),
+            search: missing::Search::default(),
+            last_da_header: None,
+            da_tail: DaHeight(0),
             conflicts: vec![],
             skipped: Default::default(),
             rewind: None,
@@ -347,15 +359,6 @@ impl Following {
 }
 
 impl Syncer {
-    /// Configures the syncer to follow the chain through DA and peers instead of Raft.
-    #[must_use]
-    pub fn following(mut self, following: Following) -> Self {
-        self.follow = Some(following);
-        // There is no Raft log to apply, so the stored tip is already up to date.
-        self.tip_is_known = true;
-        self
-    }
-
     /// Reopens the store and resumes from the state that survived.
     fn begin_reopen(&mut self, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };

@@ -2,6 +2,7 @@
 
 mod data_key;
 mod member;
+mod missing;
 mod rotation;
 mod runs;
 mod skipped;

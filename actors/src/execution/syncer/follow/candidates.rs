@@ -181,6 +181,13 @@ impl Candidates {
         (header, self.data.get(&height).into_iter().flatten().find_map(|data| data.da))
     }
 
+    /// Returns the DA height of a buffered header or a dropped piece above `height`, if it is below `unread`.
+    pub(super) fn header_above(&self, height: Height, unread: DaHeight) -> Option<DaHeight> {
+        let buffered = self.headers.range(height.next()..).filter_map(|(_, header)| header.da);
+        let dropped = self.dropped.filter(|dropped| dropped.height > height).map(|dropped| dropped.da);
+        buffered.chain(dropped).find(|place| *place < unread)
+    }
+
     /// Returns the number of buffered pieces.
     #[must_use]
     pub fn len(&self) -> usize {

@@ -127,7 +127,7 @@ impl Following {
         self.writer.follow(&commands, &record).map(|_| ())
     }
 
-    /// Schedules a DA reread if a dropped piece is now needed. The reread also covers all later DA heights.
+    /// Schedules a DA reread if a dropped or missing piece is needed. The reread also covers all later DA heights.
     ///
     /// If the next block's timestamp is in the future, the DA read normally keeps returning to that block
     /// until the clock reaches the timestamp. There is one exception: stored blocks may still wait for their
@@ -147,6 +147,9 @@ impl Following {
         // height, because that skips the unread heights below it.
         let behind = |from: &DaHeight| self.read.is_none_or(|read| *from < read.next);
         self.reread_from = wanted.filter(behind).chain(self.reread_from).min();
+        if self.reread_from.is_none() {
+            self.reread_from = self.reread_missing();
+        }
         // Rewind the read position now, so that a crash before the reread does not skip these heights.
         if let (Some(read), Some(from)) = (&mut self.read, self.reread_from) {
             read.next = read.next.min(from);

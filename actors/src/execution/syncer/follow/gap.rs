@@ -70,12 +70,24 @@ impl Following {
         }
         let newest = self.gap.map_or(newest, |gap| gap.newest.max(newest));
         self.gap = Some(Gap { from, tail, newest });
+        self.da_tail = tail;
         self.reread_from = self.reread_from.map(|from| from.max(tail));
         if let Some(check) = &mut self.check {
             check.await_recorded(&self.store.reader(), tail);
         }
         // A failing store is reported by the next write.
         let _ = self.review_gap();
+    }
+
+    /// Returns whether a block may have been posted in the gap, where no reread can find it.
+    pub(super) fn may_be_in_gap(&self, height: Height) -> bool {
+        let Some(gap) = self.gap else { return false };
+        if self.header_place(height.previous()).is_some_and(|parent| parent >= gap.tail) {
+            return false;
+        }
+        // A block that is not stored is at least as new as the tip.
+        let header = self.store.reader().header(height).ok().flatten();
+        header.map_or_else(|| self.tip().time, |header| header.time) <= gap.newest
     }
 
     fn crossing(&self, gap: Gap) -> Result<Crossing, StoreError> {

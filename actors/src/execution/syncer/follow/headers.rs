@@ -91,6 +91,9 @@ impl Following {
         self.candidates.passed(run.tip.height);
         let record = self.update_record();
         let tip = self.writer.follow_headers(&run.headers, &record)?;
+        if let Some(place) = run.from.last().and_then(Origin::da) {
+            self.last_da_header = Some((tip.height, place));
+        }
         self.count(&run);
         Ok(Some(tip))
     }

@@ -37,12 +37,19 @@ impl Inclusion {
 
     /// Records that a block's header or data was seen on DA.
     ///
-    /// If the tracker is full, it skips the blob and returns `false`. Once there is room again,
-    /// [`Self::reread`] returns the DA height of the skipped blob.
+    /// If the tracker is full, it skips its highest block, and returns `false` if that is this one. Once there is
+    /// room again, [`Self::reread`] returns the DA height of the skipped blobs.
     pub fn saw(&mut self, lane: Lane, height: Height, at: DaHeight, empty: bool) -> bool {
         if self.seen.len() >= self.most && !self.seen.contains_key(&height) {
-            self.refused = Some(self.refused.map_or(at, |refused| refused.min(at)));
-            return false;
+            // Only the lowest block can drain the tracker, so a lower block displaces a higher one.
+            let Some(highest) = self.seen.last_entry().filter(|highest| *highest.key() > height) else {
+                self.refuse(at);
+                return false;
+            };
+            let places = highest.remove();
+            for place in places.header.into_iter().chain(places.data).filter(|place| *place > UNKNOWN) {
+                self.refuse(place);
+            }
         }
         let places = self.seen.entry(height).or_default();
         places.empty |= empty;
@@ -53,6 +60,10 @@ impl Inclusion {
         // Keep the lowest DA height and ignore later duplicates.
         *place = Some(place.map_or(at, |known| known.min(at)));
         true
+    }
+
+    fn refuse(&mut self, at: DaHeight) {
+        self.refused = Some(self.refused.map_or(at, |refused| refused.min(at)));
     }
 
     /// Removes the next blocks that are complete on DA, and returns the commands that record their inclusion.
@@ -134,6 +145,19 @@ impl Inclusion {
     /// Returns the DA height of the highest block's header that was seen, or zero.
     pub(super) fn last_header_place(&self) -> DaHeight {
         self.seen.values().rev().find_map(|places| places.header).unwrap_or_default()
+    }
+
+    /// Returns the DA height at which a block's header was seen.
+    pub(super) fn header_place(&self, height: Height) -> Option<DaHeight> {
+        self.seen.get(&height)?.header
+    }
+
+    /// Returns the DA height of a header above `height` that was seen below the DA height `unread`.
+    pub(super) fn header_above(&self, height: Height, unread: DaHeight) -> Option<DaHeight> {
+        let places = self.seen.range(height.next()..).take(SCAN_LIMIT);
+        // Data alone can fill the scan, because the two lanes are posted independently.
+        let places = places.chain(self.seen.range(height.next()..).rev().take(SCAN_LIMIT));
+        places.filter_map(|(_, places)| places.header).find(|place| *place < unread)
     }
 
     /// Returns the DA height at which a block is complete, or `None` if its header or data has not been seen.
@@ -260,6 +284,16 @@ mod tests {
         assert_eq!(inclusion.take(&at(6), Height(9)), []);
         assert_eq!(inclusion.lowest_da(), Some(DaHeight(7)));
         assert_eq!((inclusion.reread(), inclusion.reread()), (Some(DaHeight(7)), None));
+    }
+
+    #[test]
+    fn a_full_tracker_accepts_the_block_that_it_waits_for() {
+        let mut inclusion = Inclusion::new(2);
+        for height in [6, 7, 5] {
+            assert!(inclusion.saw(Lane::Header, Height(height), DaHeight(height), true));
+        }
+        assert_eq!(inclusion.take(&at(4), Height(9)).last(), Some(&Command::Included(Height(6))));
+        assert_eq!(inclusion.reread(), Some(DaHeight(7)));
     }
 
     #[test]

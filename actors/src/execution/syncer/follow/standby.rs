@@ -154,6 +154,13 @@ impl Standby {
         self.at(height).filter_map(|(_, item)| header_of(&item.candidate))
     }
 
+    /// Returns the DA height of a buffered header above `height`, if it is below `unread`.
+    pub(super) fn header_above(&self, height: Height, unread: DaHeight) -> Option<DaHeight> {
+        let above = self.items.range((height.next(), Hash::default(), None)..);
+        let headers = above.filter(|(_, item)| header_of(&item.candidate).is_some());
+        headers.filter_map(|(key, _)| key.2).find(|place| *place < unread)
+    }
+
     /// Removes and returns the headers of a proposer, lowest first.
     pub(super) fn take_headers(&mut self, proposer: &[u8]) -> Vec<Candidate> {
         let is_wanted = |item: &Item| {
