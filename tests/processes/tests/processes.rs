@@ -39,6 +39,7 @@ mod evm_proofs;
 mod evm_reads;
 mod evm_tip_cap;
 mod follow;
+mod follow_gateway;
 mod follow_p2p;
 mod follow_snapshot;
 mod forced;
