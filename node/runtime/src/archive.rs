@@ -1,5 +1,7 @@
 //! Opens the archive of `archive.url`: a bucket or a directory through `object_store`, or a plain web server.
 
+#[cfg(test)]
+mod gateway_tests;
 mod pin;
 mod role;
 #[cfg(test)]

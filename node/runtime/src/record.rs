@@ -7,6 +7,8 @@ mod credentials;
 mod deadlines;
 mod etcd;
 mod failure;
+#[cfg(test)]
+mod gateway_tests;
 mod kubernetes;
 mod location;
 

@@ -2,6 +2,7 @@
 
 #[cfg(feature = "kms")]
 mod cloud;
+mod gateway_tests;
 mod lanes;
 mod pkcs11;
 mod vault;

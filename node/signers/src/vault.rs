@@ -4,6 +4,8 @@
 //! on the chain.
 
 mod confirmation;
+#[cfg(test)]
+mod gateway_tests;
 mod server;
 mod token_expiry;
 

@@ -282,6 +282,9 @@ fn refusal_kind(response: &Response) -> Option<Kind> {
 }
 
 #[cfg(test)]
+mod gateway_tests;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 

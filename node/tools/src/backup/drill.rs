@@ -354,6 +354,9 @@ fn failure(what: &str, log: &Path) -> String {
 }
 
 #[cfg(test)]
+mod gateway_tests;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 

@@ -149,3 +149,6 @@ async fn advance(node: &Client, raw: &Bytes, hash: B256) -> Result<Progress, Cal
         _ => Progress::Pending(reason),
     })
 }
+
+#[cfg(test)]
+mod gateway_tests;

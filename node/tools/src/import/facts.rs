@@ -333,4 +333,6 @@ pub fn cursor(reader: &baton_storage::Reader) -> Result<DaHeight, ExitError> {
 }
 
 #[cfg(test)]
+mod gateway_tests;
+#[cfg(test)]
 mod tests;
