@@ -1,9 +1,11 @@
 //! Opens the archive of `archive.url`: a bucket or a directory through `object_store`, or a plain web server.
 
+mod evidence;
 #[cfg(test)]
 mod gateway_tests;
 mod pin;
 mod role;
+mod site;
 #[cfg(test)]
 mod tests;
 mod web;
@@ -26,9 +28,10 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{
-    Attribute, Attributes, ObjectStore, ObjectStoreExt, RetryConfig, StaticCredentialProvider,
+    Attribute, Attributes, GetResult, ObjectStore, ObjectStoreExt, RetryConfig, StaticCredentialProvider,
 };
 
+use self::evidence::{NotFromBucket, ROLE_TOKEN_PATH, has_code};
 pub use self::pin::pinned;
 use crate::config::archive_url::ArchiveUrl;
 use crate::config::{Settings, table};
@@ -43,7 +46,7 @@ pub fn open(settings: &Settings) -> Result<Option<Archive>, ExitError> {
     let invalid = |error: &dyn std::fmt::Display| ExitError::config(format!("archive.url: {error}"));
     Ok(Some(Archive(match settings.archive_url() {
         None => return Ok(None),
-        Some(ArchiveUrl::Web(url)) => Arc::new(web::Site { url, clients: web::Clients::new()? }),
+        Some(ArchiveUrl::Web(url)) => Arc::new(site::Site { url, clients: web::Clients::new()? }),
         Some(ArchiveUrl::Directory(root)) => {
             let prefix = Path::from_absolute_path(&root).map_err(|error| invalid(&error))?;
             let store = PrefixStore::new(LocalFileSystem::new().with_fsync(true), prefix);
@@ -186,6 +189,26 @@ impl Store {
             _ => Ok(name.into()),
         }
     }
+
+    /// Returns whether the store itself reports a missing object. Status 404 alone may be a gateway's.
+    fn reports_missing(&self, error: &object_store::Error) -> bool {
+        matches!(error, object_store::Error::NotFound { .. })
+            && (self.root.is_some() || has_code(&error.to_string(), "NoSuchKey"))
+    }
+
+    /// Collects an object of at most `max_bytes`, unless it is a gateway's reply.
+    async fn content(&self, object: GetResult, max_bytes: usize) -> io::Result<Bytes> {
+        if self.root.is_none() && !evidence::has_validator(&object) {
+            return Err(io::Error::other(NotFromBucket));
+        }
+        let is_html = evidence::is_declared_html(&object);
+        let content = collect(object.into_stream().map_err(cause), max_bytes).await;
+        // A static error page has validators too.
+        if is_html && content.as_ref().map_or(true, |content| evidence::is_markup(content)) {
+            return Err(io::Error::other(NotFromBucket));
+        }
+        content
+    }
 }
 
 /// Reduces an error to its cause. A server's reply can quote the request, with its credentials, and the status is public.
@@ -197,7 +220,7 @@ fn cause(error: impl std::error::Error + 'static) -> io::Error {
     let words = text.split(['<', '{']).take(1).chain(code).flat_map(str::chars);
     // `object_store` exposes the status and the URL only as text.
     let status = text.split_once("status code: ").and_then(|(_, rest)| rest.get(..3)?.parse::<u16>().ok());
-    let lacks_role = error.to_string().contains("/latest/api/token");
+    let lacks_role = error.to_string().contains(ROLE_TOKEN_PATH);
     let kind = match status {
         Some(status) => kind_of(status),
         None if !lacks_role && is_unreachable(&error) => io::ErrorKind::ResourceBusy,
@@ -231,15 +254,16 @@ async fn next_part<T>(part: impl Future<Output = T>) -> io::Result<T> {
     Ok(tokio::time::timeout(Duration::from_secs(10), part).await?)
 }
 
+fn too_large(max_bytes: usize) -> io::Error {
+    io::Error::new(io::ErrorKind::FileTooLarge, format!("it has more than {max_bytes} bytes"))
+}
+
 /// Collects a body of at most `max_bytes`.
 async fn collect(body: impl Stream<Item = io::Result<Bytes>>, max_bytes: usize) -> io::Result<Bytes> {
     let (mut body, mut all) = (std::pin::pin!(body), vec![]);
     while let Some(part) = next_part(body.try_next()).await?? {
         if all.len() + part.len() > max_bytes {
-            return Err(io::Error::new(
-                io::ErrorKind::FileTooLarge,
-                format!("it has more than {max_bytes} bytes"),
-            ));
+            return Err(too_large(max_bytes));
         }
         all.extend_from_slice(&part);
     }
@@ -250,20 +274,16 @@ async fn collect(body: impl Stream<Item = io::Result<Bytes>>, max_bytes: usize) 
 impl Objects for Store {
     async fn get(&self, name: &str, max_bytes: usize) -> io::Result<Option<Bytes>> {
         match next_part(self.store.get(&self.path(name).await?)).await? {
-            Ok(object) => collect(object.into_stream().map_err(cause), max_bytes).await.map(Some),
-            Err(error @ object_store::Error::NotFound { .. })
-                if !error.to_string().contains("NoSuchBucket") =>
-            {
-                Ok(None)
-            }
-            Err(error) if error.to_string().contains("<Code>InvalidObjectState</Code>") => {
+            Ok(object) => self.content(object, max_bytes).await.map(Some),
+            Err(error) if self.reports_missing(&error) => Ok(None),
+            Err(error) if has_code(&error.to_string(), "InvalidObjectState") => {
                 Err(io::Error::other(ColdObject::default()))
             }
             // Without the right to list, S3 denies a missing key. Only blocks are looked for.
             Err(error @ object_store::Error::PermissionDenied { .. })
                 if self.is_reader
                     && name.starts_with("blocks/")
-                    && error.to_string().contains("AccessDenied") =>
+                    && has_code(&error.to_string(), "AccessDenied") =>
             {
                 Ok(None)
             }
@@ -289,7 +309,8 @@ impl Objects for Store {
 
     async fn delete(&self, name: &str) -> io::Result<()> {
         match self.store.delete(&self.path(name).await?).await {
-            Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
+            Ok(()) => {}
+            Err(error) if self.reports_missing(&error) => {}
             Err(error) => return Err(cause(error)),
         }
         if let Some((root, (folder, _))) = self.root.as_ref().zip(name.rsplit_once('/')) {

@@ -30,7 +30,12 @@ impl Fallback {
         signed: impl Future<Output = io::Result<T>>,
     ) -> io::Result<T> {
         if self.needs_role.load(Ordering::Relaxed) {
-            return signed.await;
+            let reply = signed.await;
+            // A gateway may have denied the anonymous request, so the choice must not be final.
+            if reply.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied) {
+                self.needs_role.store(false, Ordering::Relaxed);
+            }
+            return reply;
         }
         let denied = match anonymous.await {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => error,

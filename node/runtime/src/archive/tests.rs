@@ -35,6 +35,18 @@ fn has(headers: &HeaderMap, name: &str, part: &str) -> bool {
     headers.get(name).is_some_and(|value| value.to_str().unwrap().contains(part))
 }
 
+/// Issues a role, which may write only the object `private`. Anonymous requests may write only the others.
+fn role_for_private(path: &str, headers: &HeaderMap) -> (u16, &'static str) {
+    const ROLE: &str =
+        r#"{"AccessKeyId":"ROLE","SecretAccessKey":"s","Token":"t","Expiration":"2100-01-01T00:00:00Z"}"#;
+    match path {
+        "/latest/meta-data/iam/security-credentials/name" => (200, ROLE),
+        _ if path.starts_with("/latest/") => (200, "name"),
+        _ if has(headers, "authorization", "=ROLE/") == path.ends_with("private") => (200, ""),
+        _ => DENIED,
+    }
+}
+
 #[test]
 fn an_error_keeps_the_code_of_a_reply_and_not_the_quoted_request() {
     let reply = "403 Forbidden: <?xml?><Error><Code>InvalidToken</Code><Token-0>secret</Token-0></Error>";
@@ -76,16 +88,8 @@ async fn an_outage_differs_from_a_refusal() {
 
 #[tokio::test]
 async fn an_endpoint_gets_the_role_only_if_it_needs_one() {
-    const ROLE: &str =
-        r#"{"AccessKeyId":"ROLE","SecretAccessKey":"s","Token":"t","Expiration":"2100-01-01T00:00:00Z"}"#;
-    let reply: Reply = |path, headers| match path {
-        "/latest/meta-data/iam/security-credentials/name" => (200, ROLE),
-        _ if path.starts_with("/latest/") => (200, "name"),
-        _ if has(headers, "authorization", "=ROLE/") == path.ends_with("private") => (200, ""),
-        _ => DENIED,
-    };
     for has_no_role in [true, false] {
-        let objects = fake(&[], has_no_role, reply).await;
+        let objects = fake(&[], has_no_role, role_for_private).await;
         objects.put("public", Bytes::from_static(b"content")).await.unwrap();
         assert_eq!(objects.put("private", Bytes::from_static(b"content")).await.is_err(), has_no_role);
     }
@@ -106,5 +110,39 @@ async fn an_upload_shows_whether_the_bucket_keeps_versions() {
     for (name, keeps_versions) in [("versioned", true), ("suspended", false)] {
         objects.put(name, Bytes::from_static(b"content")).await.unwrap();
         assert_eq!(objects.keeps_versions(), keeps_versions);
+    }
+}
+
+#[tokio::test]
+async fn only_no_such_key_shows_a_missing_object() {
+    let objects = fake(&KEYS, true, |_, _| (404, "<Error><Code>NoSuchKey</Code></Error>")).await;
+    assert!(objects.get(HEAD, 1).await.unwrap().is_none());
+    objects.delete(HEAD).await.unwrap();
+    let objects = fake(&KEYS, true, |_, _| (404, "<Error><Code>NoSuchBucket</Code></Error>")).await;
+    assert!(objects.get(HEAD, 1).await.is_err() && objects.delete(HEAD).await.is_err());
+}
+
+#[tokio::test]
+async fn a_static_page_with_an_etag_is_no_object_or_upload() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let page = || async { ([("etag", "1")], axum::response::Html("<html>Maintenance</html>")) };
+    let router: axum::Router = axum::Router::new().fallback(page);
+    tokio::spawn(axum::serve(listener, router).into_future());
+    let settings =
+        Settings::gather(None, &Flags([("archive.endpoint", url)].into()), &Env::default()).unwrap();
+    let archive =
+        bucket(&settings, "bucket".to_owned(), &Path::from("chain"), AmazonS3Builder::new(), true).unwrap();
+    for max_bytes in [1, 99] {
+        assert!(matches!(archive.get(HEAD, max_bytes).await, Err(archive::Error::Unavailable { .. })));
+    }
+    assert!(archive.put(HEAD, Bytes::from_static(b"content")).await.is_err());
+}
+
+#[tokio::test]
+async fn a_denied_role_gives_way_to_anonymous_requests() {
+    let objects = fake(&[], false, role_for_private).await;
+    for (name, is_done) in [("private", true), ("public", false), ("public", true)] {
+        assert_eq!(objects.put(name, Bytes::from_static(b"content")).await.is_ok(), is_done, "{name}");
     }
 }
