@@ -57,6 +57,16 @@ impl Object {
         let value = annotations[ANNOTATION].as_str().unwrap_or_default().to_owned();
         Ok(Self { stored: Stored { value, version, uid }, json })
     }
+
+    /// Returns the record if this object is the reply to a write of `value`, and not a stored reply of a proxy.
+    fn confirm(self, value: &str) -> Result<Stored, VoteStoreError> {
+        if self.stored.value != value {
+            return Err(VoteStoreError::Unavailable(
+                "the reply to a write lacks the written record".to_owned(),
+            ));
+        }
+        Ok(self.stored)
+    }
 }
 
 impl Lease {
@@ -107,7 +117,7 @@ impl Lease {
         let metadata = json!({ "name": self.name.name, "annotations": { ANNOTATION: value } });
         let lease = json!({ "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata });
         match self.call(Method::POST, &self.collection(), Some(&lease)).await {
-            Ok(Some(object)) => Ok(object.stored),
+            Ok(Some(object)) => object.confirm(&value),
             Ok(None) | Err(VoteStoreError::Denied(_)) => Err(VoteStoreError::Denied(format!(
                 "the Lease does not exist, and this node may not create it: {CREATE_IT}"
             ))),
@@ -122,10 +132,10 @@ impl Lease {
             Some(object) => object,
             None => self.get().await?.filter(is_seen).ok_or(VoteStoreError::Conflict)?,
         };
-        json["metadata"]["annotations"][ANNOTATION] = value.into();
+        json["metadata"]["annotations"][ANNOTATION] = value.as_str().into();
         // The uid in the body also stops the request from creating a Lease that was deleted.
         let written = self.call(Method::PUT, &self.path(), Some(&json)).await?;
-        written.map(|object| object.stored).ok_or(VoteStoreError::Conflict)
+        written.ok_or(VoteStoreError::Conflict)?.confirm(&value)
     }
 }
 

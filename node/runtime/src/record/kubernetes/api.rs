@@ -118,21 +118,22 @@ impl Session {
     }
 }
 
-/// Interprets a reply. Only the API server's own `Status` proves that a Lease is missing or has changed: a proxy
-/// in front of it may use the same status codes.
+/// Interprets a reply. Only the API server's own `Status` proves that a Lease is missing or has changed, or that
+/// access is denied: a proxy in front of it may use the same status codes.
 pub(super) fn interpret(status: StatusCode, body: &[u8]) -> Result<Option<Value>, VoteStoreError> {
     let json: Value = serde_json::from_slice(body).unwrap_or_default();
-    let is_about_lease = json["kind"] == "Status" && json["details"]["kind"] == "leases";
+    let is_status = json["kind"] == "Status";
+    let is_about_lease = is_status && json["details"]["kind"] == "leases";
     let message = json["message"].as_str().map(failure::quote);
     let reason = message.map_or_else(|| status.to_string(), |message| format!("{status}: {message}"));
     match status.as_u16() {
-        200 | 201 => Ok(Some(json)),
+        200 | 201 if json["kind"] == "Lease" => Ok(Some(json)),
         404 if is_about_lease => Ok(None),
         409 if is_about_lease => Err(VoteStoreError::Conflict),
-        401 => {
+        401 if is_status => {
             Err(VoteStoreError::Denied("the API server does not accept the token or certificate".to_owned()))
         }
-        403 => Err(VoteStoreError::Denied(reason)),
+        403 if is_status => Err(VoteStoreError::Denied(reason)),
         408 | 429 | 500.. => Err(VoteStoreError::Unavailable(format!("the API server replied {reason}"))),
         _ => Err(VoteStoreError::Invalid(format!("unexpected reply from the API server: {reason}"))),
     }

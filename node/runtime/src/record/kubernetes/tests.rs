@@ -14,6 +14,7 @@ use super::*;
 
 const PATH: &str = "/apis/coordination.k8s.io/v1/namespaces/ns/leases/l";
 const EMPTY: &str = r#"{"kind":"Lease","metadata":{"uid":"u","resourceVersion":"7"}}"#;
+const UNAUTHORIZED: &str = r#"{"kind":"Status","status":"Failure","reason":"Unauthorized","code":401}"#;
 
 /// Serves `routes`, and returns a client with a service account in `directory`.
 async fn client_of(routes: Router, directory: &Path) -> Lease {
@@ -41,7 +42,7 @@ async fn read(lease: &Lease) -> Result<Option<Stored>, VoteStoreError> {
 async fn a_rotated_token_is_used_without_a_failed_call() {
     let reply = |headers: HeaderMap| async move {
         let is_new = headers["authorization"] == "Bearer new";
-        if is_new { EMPTY.into_response() } else { StatusCode::UNAUTHORIZED.into_response() }
+        if is_new { EMPTY.into_response() } else { (StatusCode::UNAUTHORIZED, UNAUTHORIZED).into_response() }
     };
     let directory = tempfile::tempdir().unwrap();
     let lease = client_of(Router::new().route(PATH, get(reply)), directory.path()).await;
