@@ -23,7 +23,7 @@ use self::sources::Sources;
 use crate::backend::Backend;
 use crate::cloud::host::Host;
 use crate::cloud::{Credentials, parse_spki};
-use crate::http::{Endpoint, decode, failure, malformed, parse_url, quote, request};
+use crate::http::{Endpoint, decode, failure, foreign, malformed, parse_url, quote, request};
 use crate::input::or_env;
 use crate::{Aws, Error, PublicKey};
 
@@ -115,6 +115,7 @@ impl Client {
             quote(reply.get("message").unwrap_or(&reply["Message"]), credential.session_token.as_deref());
         let cause = if message.is_empty() { code.to_owned() } else { format!("{code}: {message}") };
         Err(match code {
+            "" => foreign(status),
             "ThrottlingException" => {
                 Error::Throttled(format!("{cause}; raise the request quota or the block time"))
             }

@@ -99,6 +99,9 @@ impl<P: ProvideCredential<Credential: SigningCredential>> Credentials<P> {
                 Error::Unavailable(format!("{cause} ({failure}); {remedy}"))
             }
             Some(failure) => Error::Refused(format!("{cause} ({failure}); {remedy}")),
+            None if host.has_reply() => {
+                Error::Unavailable(format!("{cause} (the reply is not from an issuer); {remedy}"))
+            }
             None if is_invalid => Error::Settings(format!("{cause}; {remedy}")),
             None => Error::Refused(format!("{cause}; {remedy}")),
         })

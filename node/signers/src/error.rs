@@ -16,7 +16,7 @@ pub enum Error {
          or build with `--features kms`"
     )]
     NotBuilt,
-    /// The service is unreachable, slow or failing. Retried.
+    /// The service is unreachable, slow or failing, or the reply is not the service's. Retried.
     #[error("{0}")]
     Unavailable(String),
     /// The service limits the request rate. Retried, and background requests pause.

@@ -21,7 +21,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 
 use crate::backend::Backend;
 use crate::cloud::{Credentials, parse_spki};
-use crate::http::{Endpoint, decode, failure, malformed, parse_url, quote, request, secret_header};
+use crate::http::{Endpoint, decode, failure, foreign, malformed, parse_url, quote, request, secret_header};
 use crate::input::{self, is_segment, or_env};
 use crate::{Error, Gcp, PublicKey};
 
@@ -79,6 +79,7 @@ impl Client {
         let detail = quote(&reply["error"]["message"], Some(&token));
         let code = reply["error"]["status"].as_str().unwrap_or_default();
         Err(match code {
+            "" => foreign(status),
             // The next attempt requests a new access token.
             "UNAUTHENTICATED" => {
                 self.credentials.forget().await;

@@ -69,7 +69,8 @@ impl Client {
 #[async_trait]
 impl Backend for Client {
     async fn public_key(&self) -> Result<PublicKey, Error> {
-        let reply: GetPublicResponse = self.connection(Urgency::Header).await?.call(GET_PUBLIC, ()).await?;
+        let reply: GetPublicResponse =
+            self.connection(Urgency::Header).await?.call(GET_PUBLIC, ()).await.map_err(doubt)?;
         parse_public_key(&reply.public_key)
             .ok_or_else(|| Error::Refused("the service's key is not an Ed25519 key".into()))
     }
@@ -77,16 +78,32 @@ impl Backend for Client {
     async fn sign(&self, _: &PublicKey, message: Bytes, urgency: Urgency) -> Result<Bytes, Error> {
         if message.starts_with(PROBE) && self.handshake_tested.lock().await.elapsed() >= HANDSHAKE_INTERVAL {
             // The refusal of a client's certificate arrives only with the first reply.
-            let _: GetPublicResponse = self.open().await?.call(GET_PUBLIC, ()).await?;
+            let _: GetPublicResponse = self.open().await?.call(GET_PUBLIC, ()).await.map_err(doubt)?;
             *self.handshake_tested.lock().await = Instant::now();
         }
-        let reply: SignResponse = self.connection(urgency).await?.call(SIGN, SignRequest { message }).await?;
+        let reply: SignResponse =
+            self.connection(urgency).await?.call(SIGN, SignRequest { message }).await.map_err(doubt)?;
         // A stored signature must not keep the receive buffer alive.
         Ok(Bytes::copy_from_slice(&reply.signature))
     }
 
     async fn certificates(&self) -> Result<Vec<Deadline>, Error> {
         self.target.certificates().await
+    }
+}
+
+/// Makes a refusal transient if a gateway may have sent it.
+///
+/// Every signer service has both methods, so `Unimplemented` means a missing route. tonic reports only as text that it
+/// has derived a code from the HTTP status.
+fn doubt(error: Error) -> Error {
+    match error {
+        Error::Refused(text)
+            if text.starts_with("Unimplemented") || text.contains("grpc-status header missing") =>
+        {
+            Error::Unavailable(format!("{text}; check the address, and any proxy in front of the service"))
+        }
+        error => error,
     }
 }
 

@@ -1,4 +1,6 @@
 //! The HTTP client of all providers: bounded replies, no redirects, and errors without secrets.
+//!
+//! Only an error in the service's own format can be permanent. Any other reply may be a gateway's, and is retried.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -80,7 +82,7 @@ impl Endpoint {
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(lost)? {
             if body.len() + chunk.len() > MAX_REPLY_BYTES {
-                return Err(Error::Refused(format!(
+                return Err(Error::Unavailable(format!(
                     "the reply exceeds {MAX_REPLY_BYTES} bytes; check the address"
                 )));
             }
@@ -125,16 +127,26 @@ pub(crate) fn secret_header(token: &str) -> Result<HeaderValue, Error> {
     Ok(value)
 }
 
-/// Classifies a status that has no provider-specific meaning.
+/// Classifies an error of the service itself that has no provider-specific meaning.
 pub(crate) fn failure(status: StatusCode, detail: &str) -> Error {
     let cause = if detail.is_empty() { status.to_string() } else { format!("{status} ({detail})") };
     match status.as_u16() {
         429 => Error::Throttled(format!("{cause}; raise the request quota or the block time")),
         408 | 500..=599 => Error::Unavailable(format!("{cause}; check the service's health")),
-        300..=399 => {
-            Error::Refused(format!("{cause}; redirects are not followed, so configure the final address"))
-        }
         _ => Error::Refused(format!("{cause}; check the address and the key")),
+    }
+}
+
+/// Classifies a reply that is not in the service's format. The error is transient.
+pub(crate) fn foreign(status: StatusCode) -> Error {
+    match status.as_u16() {
+        408 | 429 | 500..=599 => failure(status, ""),
+        300..=399 => Error::Unavailable(format!(
+            "{status}; redirects are not followed, so configure the final address"
+        )),
+        _ => Error::Unavailable(format!(
+            "the reply ({status}) is not from the service; check the address, and any proxy in front of it"
+        )),
     }
 }
 
@@ -153,8 +165,9 @@ pub(crate) fn decode(text: Option<&str>, field: &str) -> Result<Vec<u8>, Error> 
     text.and_then(|text| BASE64_STANDARD.decode(text).ok()).ok_or_else(|| malformed(field))
 }
 
+/// Returns the transient error for a successful status without a field that the service always sends.
 pub(crate) fn malformed(field: &str) -> Error {
-    Error::Refused(format!("the reply has no valid {field}; check the address"))
+    Error::Unavailable(format!("the reply has no valid {field}; check the address"))
 }
 
 /// Returns advice for a failed connection. rustls hides the verifier's error type, so only the text shows the cause.

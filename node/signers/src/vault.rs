@@ -30,7 +30,7 @@ use tracing::{debug, warn};
 use self::confirmation::Confirmation;
 use self::server::Server;
 use crate::backend::Backend;
-use crate::http::{decode, failure, malformed, parse_url, quote, request, secret_header};
+use crate::http::{decode, failure, foreign, malformed, parse_url, quote, request, secret_header};
 use crate::input::{self, is_segment, or_env};
 use crate::{Error, PublicKey, Vault};
 
@@ -126,11 +126,13 @@ impl Client {
         let (status, reply) = endpoint.json(request(builder, body)?).await?;
         let detail = quote(&reply["errors"][0], Some(token.reveal()));
         Err(match status {
-            StatusCode::OK => return Ok(reply),
+            StatusCode::OK if reply["data"].is_object() || reply["auth"].is_object() => return Ok(reply),
             StatusCode::TEMPORARY_REDIRECT => Error::Unavailable(
                 "the server is a standby, and redirects are not followed; enable request forwarding, or use the \
                  address of the active server".into(),
             ),
+            // Each error of Vault has this list, which may be empty.
+            _ if status.is_success() || !reply["errors"].is_array() => foreign(status),
             StatusCode::FORBIDDEN if !has_token => Error::Refused(format!(
                 "access denied ({detail}); set `token_file` or VAULT_TOKEN, or use a Vault Agent with \
                  use_auto_auth_token whose policy allows `{capability}` on {path}"
@@ -160,8 +162,11 @@ impl Client {
         let reply =
             timeout(self.timeout, self.call(Method::POST, "auth/token/renew-self", "{}".into())).await;
         let reply = reply.map_err(|error| Error::Unavailable(error.to_string()))??;
-        let seconds = reply["auth"]["lease_duration"].as_u64().filter(|seconds| *seconds > 0);
-        seconds.map(Duration::from_secs).ok_or_else(|| malformed("lease duration"))
+        match reply["auth"]["lease_duration"].as_u64() {
+            Some(0) => Err(Error::Refused("the token has no lease to renew".into())),
+            Some(seconds) => Ok(Duration::from_secs(seconds)),
+            None => Err(malformed("lease duration")),
+        }
     }
 
     async fn keep_tokens_alive(&self) {

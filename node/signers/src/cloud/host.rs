@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::process::Stdio;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -13,6 +14,7 @@ use reqsign_core::{
 use ring::rand::SystemRandom;
 use ring::signature::{RSA_PKCS1_SHA256, RsaKeyPair};
 use ring::{digest, hmac};
+use serde_json::Value;
 use tokio::io::AsyncReadExt;
 use tokio::process::Command;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
@@ -27,6 +29,7 @@ const MAX_OUTPUT_BYTES: u64 = 64 * 1024;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Host {
     first_failure: Arc<OnceLock<Error>>,
+    has_reply: Arc<AtomicBool>,
 }
 
 impl Host {
@@ -42,6 +45,11 @@ impl Host {
     /// Returns the first failed request or command. Credential chains discard the errors of their sources.
     pub(crate) fn first_failure(&self) -> Option<&Error> {
         self.first_failure.get()
+    }
+
+    /// Returns whether a server has replied with a successful status.
+    pub(crate) fn has_reply(&self) -> bool {
+        self.has_reply.load(Ordering::Relaxed)
     }
 
     fn record(&self, error: Error) -> SignError {
@@ -66,13 +74,27 @@ impl HttpSend for Host {
             request.uri().to_string().parse().map_err(|_| SignError::config_invalid("a URL is invalid"))?;
         let endpoint = Endpoint::new(url, Vec::new()).map_err(|error| self.record(error))?;
         let reply = endpoint.send(request).await.map_err(|error| self.record(error))?;
-        if !reply.status().is_success() {
-            let kind =
-                if failure(reply.status(), "").is_transient() { Error::Unavailable } else { Error::Refused };
+        if reply.status().is_success() {
+            self.has_reply.store(true, Ordering::Relaxed);
+        } else {
+            let is_refusal = is_issuers_error(reply.body()) && !failure(reply.status(), "").is_transient();
+            let kind = if is_refusal { Error::Refused } else { Error::Unavailable };
             self.record(kind(format!("{} replied {}", endpoint.origin(), reply.status())));
         }
         Ok(reply)
     }
+}
+
+/// Returns whether a body has the error format of OAuth, of Google's APIs or of AWS STS.
+///
+/// The errors of metadata services have no such mark, so they count as outages.
+fn is_issuers_error(body: &[u8]) -> bool {
+    let json: Value = serde_json::from_slice(body).unwrap_or_default();
+    // Unlike the phrases of gateways, OAuth's codes are in snake case.
+    let is_oauth = json["error"].as_str().is_some_and(|code| code.contains('_'));
+    is_oauth
+        || json["error"]["status"].is_string()
+        || String::from_utf8_lossy(body).contains("<ErrorResponse")
 }
 
 impl CommandExecute for Host {
@@ -135,4 +157,23 @@ impl CryptoProvider for Ring {
 
 fn to_array<const N: usize>(digest: impl AsRef<[u8]>) -> Result<[u8; N]> {
     digest.as_ref().try_into().map_err(|_| SignError::unexpected("a digest has the wrong length"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_issuers_error_is_known_by_its_format() {
+        for (body, expected) in [
+            (r#"{"error":"invalid_grant"}"#, true),
+            (r#"{"error":{"code":403,"status":"PERMISSION_DENIED"}}"#, true),
+            (r#"<ErrorResponse xmlns="a"><Error><Code>AccessDenied</Code></Error></ErrorResponse>"#, true),
+            (r#"{"error":"Not Found"}"#, false),
+            (r#"{"error":{"code":403}}"#, false),
+            ("[]", false),
+        ] {
+            assert_eq!(is_issuers_error(body.as_bytes()), expected, "{body}");
+        }
+    }
 }

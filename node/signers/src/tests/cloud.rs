@@ -41,8 +41,8 @@ fn assert_handles_faults(kms: &Fake, settings: &Settings, permission: &str) {
         (Fault::Throttle, Error::Throttled as fn(String) -> Error, "quota", 2),
         (Fault::Fail, Error::Unavailable, "health", 2),
         (Fault::Deny, Error::Refused, permission, 1),
-        (Fault::Redirect, Error::Refused, "not followed", 1),
-        (Fault::Oversize, Error::Refused, "exceeds", 1),
+        (Fault::Redirect, Error::Unavailable, "not followed", 2),
+        (Fault::Oversize, Error::Unavailable, "exceeds", 2),
     ] {
         let before = kms.requests();
         kms.set_fault(fault);

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use http::{Request, Response};
 use reqwest::tls::TlsInfo;
 use reqwest::{Certificate, Identity, Url};
+use serde_json::Value;
 use tracing::warn;
 use zeroize::Zeroizing;
 
@@ -59,7 +60,9 @@ impl Server {
     }
 
     pub(super) async fn is_healthy(&self) -> bool {
-        health(&self.endpoint()).await.is_ok_and(|reply| reply.status().is_success())
+        let Ok(reply) = health(&self.endpoint()).await else { return false };
+        let report: Value = serde_json::from_slice(reply.body()).unwrap_or_default();
+        reply.status().is_success() && report["initialized"] == true && report["sealed"] == false
     }
 
     pub(super) async fn certificates(&self) -> Result<Vec<Deadline>, Error> {
