@@ -68,8 +68,9 @@ struct ShownPeer<'a> {
 /// Returns an error if the node does not respond or has p2p disabled.
 pub async fn run(args: NetInfoArgs) -> Result<(), ExitError> {
     let info: GetNetInfoResponse = call(&args, "GetNetInfo").await?;
+    // Any JSON object is a valid message without fields.
+    let info = info.net_info.ok_or_else(|| ExitError::retry_later("the reply is not from a node"))?;
     let peers: GetPeerInfoResponse = call(&args, "GetPeerInfo").await?;
-    let info = info.net_info.unwrap_or_default();
     print(&match args.output {
         Output::Text => text(&info, &peers.peers),
         Output::Json => json(&info, &peers.peers),

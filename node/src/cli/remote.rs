@@ -9,8 +9,9 @@ use baton_messages::wire::control::admin::{ExecuteRequest, ExecuteResponse};
 use baton_ports::http::{self, Proxy};
 use baton_transport::cluster::tls::Files;
 use baton_transport::control::{client_config, handshake_failure};
-use baton_web::control::{EXECUTE_PATH, REFUSAL_HEADER};
+use baton_web::control::{EXECUTE_PATH, REFUSAL_HEADER, download};
 use clap::Args;
+use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, RequestBuilder, Response, Url};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
@@ -263,6 +264,12 @@ async fn exchange(url: &str, request: RequestBuilder) -> Result<Result<Vec<u8>, 
         }
     }
     if response.status().is_success() {
+        // Other replies are parsed. A part of a backup is not, and a short one ends its file.
+        let is_binary =
+            response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind == "application/octet-stream");
+        if response.url().path() == download::PATH && !is_binary {
+            return Err(Failure::NoReply(format!("{url}: the reply is not from a node")));
+        }
         return Ok(Ok(body));
     }
     let error: Value = serde_json::from_slice(&body).unwrap_or_default();
@@ -270,7 +277,8 @@ async fn exchange(url: &str, request: RequestBuilder) -> Result<Result<Vec<u8>, 
     let message: String = error["message"].as_str().unwrap_or(text.trim()).chars().take(2_000).collect();
     match refusal_kind(&response) {
         Some(kind) => Ok(Err(Refusal::new(kind, message))),
-        None if response.status().is_client_error() => {
+        // Without Connect's error code, the reply may be a gateway's, which proves nothing about the command.
+        None if response.status().is_client_error() && error["code"].is_string() => {
             Ok(Err(Refusal::new(Kind::BadRequest, format!("{url}: {message}"))))
         }
         None => Err(Failure::NoReply(format!("{url}: {}: {message}", response.status()))),

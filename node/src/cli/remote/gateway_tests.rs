@@ -1,6 +1,5 @@
 //! Runs the commands that query a node over HTTP through the replies of a gateway.
 
-use baton_web::control::download;
 use gateway::{Gateway, table};
 
 use super::*;

@@ -204,7 +204,9 @@ async fn rehearse(
 /// Refuses a `node.trusted_block` that is not in the live chain, unless the node has pruned its child.
 async fn check_branch(settings: &Settings, rpc: &str, tip: u64) -> Result<(), ExitError> {
     let Some((Height(height), hash)) = settings.trusted_block()? else { return Ok(()) };
-    if height > tip || header(rpc, height + 1).await.is_ok_and(|child| child.last_header_hash != hash.0) {
+    if height > tip
+        || find_header(rpc, height + 1).await?.is_some_and(|child| child.last_header_hash != hash.0)
+    {
         return Err(ExitError::config(format!(
             "node.trusted_block {height}:{hash} is not in the live chain: correct it"
         )));
@@ -218,27 +220,45 @@ fn loss_warning((from, to): (Height, Height)) -> String {
     )
 }
 
+/// Returns the JSON of a reply, whatever its status. The callers require fields that only a node sends.
 async fn request(rpc: &str, path: &str, body: Option<Value>) -> reqwest::Result<Value> {
     let client =
         baton_ports::http::builder(baton_ports::http::Proxy::Never).tls_built_in_root_certs(false).build()?;
     let url = format!("http://{rpc}/{path}");
     let request = body.map_or_else(|| client.get(&url), |body| client.post(&url).json(&body));
-    request.timeout(REQUEST_TIMEOUT).send().await?.error_for_status()?.json().await
+    request.timeout(REQUEST_TIMEOUT).send().await?.json().await
 }
 
 /// Returns a node's `/status`.
-pub(crate) async fn status(rpc: &str) -> reqwest::Result<Value> {
-    request(rpc, "status", None).await
+pub(crate) async fn status(rpc: &str) -> Result<Value, ExitError> {
+    let status = request(rpc, "status", None).await.map_err(ExitError::retry_later)?;
+    if !status["ready"].is_boolean() {
+        return Err(ExitError::retry_later(format!("the reply of {rpc} is not a node's status")));
+    }
+    Ok(status)
 }
 
 /// Returns a node's header at `height`, or its newest for zero.
 async fn header(rpc: &str, height: u64) -> Result<Header, ExitError> {
-    let reply =
-        request(rpc, "evnode.v1.StoreService/GetBlock", Some(json!({ "height": height.to_string() }))).await;
-    let reply = reply.map_err(|error| {
-        ExitError::retry_later(format!("cannot read a block from the node at {rpc}: {error}"))
-    })?;
-    Header::deserialize(&reply["block"]["header"]["header"]).map_err(ExitError::other)
+    find_header(rpc, height).await?.ok_or_else(|| {
+        ExitError::retry_later(format!("cannot read a block from the node at {rpc}: it lacks block {height}"))
+    })
+}
+
+/// Like [`header`], but returns `None` if the node itself reports that it lacks the block.
+async fn find_header(rpc: &str, height: u64) -> Result<Option<Header>, ExitError> {
+    let unreadable = |cause: String| {
+        ExitError::retry_later(format!("cannot read a block from the node at {rpc}: {cause}"))
+    };
+    let body = json!({ "height": height.to_string() });
+    let reply = request(rpc, "evnode.v1.StoreService/GetBlock", Some(body)).await;
+    let reply = reply.map_err(|error| unreadable(error.to_string()))?;
+    // As in ev-node, a missing block has this code.
+    if reply["code"] == "internal" {
+        return Ok(None);
+    }
+    let header = Header::deserialize(&reply["block"]["header"]["header"]);
+    header.map(Some).map_err(|_| unreadable("the reply has no header".to_owned()))
 }
 
 /// The running time of a drill, across interruptions.

@@ -113,8 +113,9 @@ async fn deliver(
             Ok(Progress::Dropped(reason)) => {
                 return Err(ExitError::other(format!("transaction {hash} was dropped: {reason}")));
             }
-            Err(error) if is_temporary(&error) => *obstacle = error.to_string(),
-            Err(error) => return Err(failed(error)),
+            Err(error @ CallError::Rpc { .. }) if !is_temporary(&error) => return Err(failed(error)),
+            // Only the node can refuse. After a gateway's reply, the transaction may still be mined.
+            Err(error) => *obstacle = error.to_string(),
         }
         sleep(POLL_INTERVAL).await;
     }

@@ -82,8 +82,9 @@ pub enum Old {
 /// Probes the health endpoint at the old sequencer's RPC address.
 pub async fn old_sequencer(address: &str) -> Old {
     // Separate timeouts distinguish an unreachable server from one that accepts a connection but never
-    // replies.
-    let client = http::for_tool(REQUEST_WITHIN * 2).connect_timeout(REQUEST_WITHIN).build();
+    // replies. A redirect is not followed, because a refusal at its target would look like a stop.
+    let client =
+        http::builder(http::Proxy::Never).timeout(REQUEST_WITHIN * 2).connect_timeout(REQUEST_WITHIN).build();
     let client = match client {
         Ok(client) => client,
         Err(error) => return Old::Unknown(error.to_string()),
