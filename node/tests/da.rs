@@ -204,9 +204,13 @@ where
     P: FnMut(HeaderMap) -> (StatusCode, String) + Clone + Send + Sync + 'static,
 {
     type Upgrade = Result<WebSocketUpgrade, WebSocketUpgradeRejection>;
-    let handler = async move |upgrade: Upgrade, headers: HeaderMap| match upgrade {
+    let handler = async move |upgrade: Upgrade, headers: HeaderMap, request: Bytes| match upgrade {
         Ok(upgrade) => on_socket(upgrade, headers).into(),
-        Err(_) => on_post(headers).into_response(),
+        Err(_) => {
+            let request: serde_json::Value = serde_json::from_slice(&request).unwrap();
+            let (status, body) = on_post(headers);
+            (status, body.replace(r#""id":1"#, &format!(r#""id":{}"#, request["id"]))).into_response()
+        }
     };
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

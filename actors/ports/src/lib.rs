@@ -17,7 +17,11 @@ pub mod gathering;
 pub mod health;
 pub mod http;
 pub mod journal;
+#[doc(hidden)]
+pub mod jsonrpc;
 pub mod key;
+#[doc(hidden)]
+pub mod listen;
 pub mod metrics;
 pub mod p2p;
 #[doc(hidden)]

@@ -225,7 +225,7 @@ pub async fn bind_with(config: DevDaConfig, mode: StrictConfig) -> Result<DevDa,
     check(&config)?;
     let store = Store::open(config.home.as_deref())?;
     let listen = |source| DevDaError::Listen { address: config.listen, source };
-    let listener = TcpListener::bind(config.listen).await.map_err(listen)?;
+    let listener = TcpListener::bind(baton_ports::listen::supported(config.listen)).await.map_err(listen)?;
     let address = listener.local_addr().map_err(listen)?;
     let (stop, stopped) = watch::channel(false);
     let shared = Arc::new(ServerState {
@@ -398,7 +398,11 @@ async fn post(shared: &Arc<ServerState>, permission: Permission, body: Body) -> 
             return respond(StatusCode::PAYLOAD_TOO_LARGE, response(None, &Err(error)));
         }
     };
-    let (id, answer) = answer(shared, permission, text).await;
+    let (id, answer) = match strict::check_size(&text) {
+        // go-jsonrpc checks the size before it reads the id.
+        Err(error) if shared.strict.is_some() => (None, Err(error)),
+        _ => answer(shared, permission, text).await,
+    };
     let status = answer.as_ref().err().map_or(200, RpcError::status);
     let status = StatusCode::from_u16(status).expect("the statuses of errors are valid");
     if id.is_none() && answer.is_ok() {

@@ -43,6 +43,7 @@ mod follow_gateway;
 mod follow_p2p;
 mod follow_snapshot;
 mod forced;
+mod gateway_old_disk;
 mod go_client;
 mod guide;
 mod idle;

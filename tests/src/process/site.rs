@@ -224,6 +224,14 @@ impl Site {
         Child::start("node", &self.args("start"), env, &self.log())
     }
 
+    /// Starts the node with another `da.address`, without waiting for it to become ready.
+    #[must_use]
+    pub fn start_with_da(&self, url: &str) -> Child {
+        let replace = |arg: String| if arg == self.da_url() { url.to_owned() } else { arg };
+        let args: Vec<String> = self.args("start").into_iter().map(replace).collect();
+        Child::start("node", &args, &[], &self.log())
+    }
+
     /// Starts the node with its output redirected to `log`, which may be a pipe.
     #[must_use]
     pub fn start_into(&self, log: OwnedFd, env: &[(&str, String)]) -> Child {

@@ -5,6 +5,7 @@
 //! 0005).
 
 mod balance;
+mod reply;
 mod signed;
 
 use std::fmt;
@@ -29,9 +30,10 @@ use tokio::time::{Instant, timeout};
 use tokio_tungstenite::tungstenite::Utf8Bytes;
 use zeroize::Zeroizing;
 
+use self::reply::{Purpose, Response};
 use crate::availability::da::accounts::{self, Accounts, Outcome, Payers};
 use crate::availability::da::json::{
-    BlobJson, CommitmentJson, HeaderJson, NamespaceJson, SubmissionJson, SubscriptionJson, is_object,
+    BlobJson, CommitmentJson, HeaderJson, NamespaceJson, SubmissionJson, SubscriptionJson,
 };
 use crate::availability::da::socket::{Channel, DIAL_WITHIN, NoAnswer, Socket};
 use crate::availability::da::{DaLayer, Proof, credentials, rpc};
@@ -199,19 +201,19 @@ impl Celestia {
         &self,
         method: &'static str,
         params: &impl Serialize,
-        repeat: Repeat,
+        purpose: Purpose,
     ) -> Result<T, DaError> {
-        self.send(method, self.write(method, params)?, repeat).await
+        self.send(method, self.write(method, params)?, purpose).await
     }
 
     async fn send<T: DeserializeOwned>(
         &self,
         method: &'static str,
         (id, text): (u64, Utf8Bytes),
-        repeat: Repeat,
+        purpose: Purpose,
     ) -> Result<T, DaError> {
-        let answer = self.in_time(method, self.exchange(id, text, repeat)).await?;
-        rpc::response(method, &answer)
+        let response = self.in_time(method, self.exchange(id, text, purpose)).await?;
+        response.decode((id, method), purpose, self.auth_token.as_ref())
     }
 
     /// Submits blobs. Hashing and encoding run on another thread. On the actors' thread, encoding a few
@@ -223,7 +225,7 @@ impl Celestia {
         let text = blocking(Completion::Thread, write).await?;
         // Never resend the request here: if only the response was lost, the blobs may already be on DA. The
         // DA submitter searches for the blobs before it retries.
-        self.send(METHOD, (id, text.into()), Repeat::Never).await
+        self.send(METHOD, (id, text.into()), Purpose::Submit).await
     }
 
     fn next_id(&self) -> u64 {
@@ -246,18 +248,18 @@ impl Celestia {
     }
 
     /// Sends a request over the WebSocket, and falls back to HTTP if necessary.
-    async fn exchange(&self, id: u64, text: Utf8Bytes, repeat: Repeat) -> Result<Bytes, DaError> {
+    async fn exchange(&self, id: u64, text: Utf8Bytes, purpose: Purpose) -> Result<Response, DaError> {
         if let Some(socket) = &self.socket {
-            match (socket.call(id, text.clone()).await, repeat) {
-                (Ok(answer), _) => return Ok(answer.into()),
-                (Err(NoAnswer::Lost(why)), Repeat::Never) => return Err(DaError::Unavailable(why)),
-                (Err(NoAnswer::Lost(_)), Repeat::Freely) | (Err(NoAnswer::NotSent(_)), _) => {}
+            match (socket.call(id, text.clone()).await, purpose) {
+                (Ok(answer), _) => return Ok(Response { status: StatusCode::OK, body: answer.into() }),
+                (Err(NoAnswer::Lost(why)), Purpose::Submit) => return Err(DaError::Unavailable(why)),
+                (Err(NoAnswer::Lost(_) | NoAnswer::NotSent(_)), _) => {}
             }
         }
         self.post(text.into()).await
     }
 
-    async fn post(&self, text: Bytes) -> Result<Bytes, DaError> {
+    async fn post(&self, text: Bytes) -> Result<Response, DaError> {
         let away = |error: reqwest::Error| DaError::Unavailable(describe(&error.without_url()));
         let sent = self.http.post(self.url.clone()).body(text).send().await;
         let mut response = sent.map_err(|error| {
@@ -267,6 +269,10 @@ impl Celestia {
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(away)? {
             if body.len() + chunk.len() > self.max_answer {
+                if !status.is_success() {
+                    // The status of a long error page is enough.
+                    break;
+                }
                 return Err(DaError::Other(format!(
                     "the response exceeds {} bytes (da.max_response_bytes)",
                     self.max_answer
@@ -274,8 +280,7 @@ impl Celestia {
             }
             body.extend_from_slice(&chunk);
         }
-        check_status(status, &body, self.auth_token.as_ref())?;
-        Ok(body.into())
+        Ok(Response { status, body: body.into() })
     }
 }
 
@@ -285,13 +290,6 @@ impl Celestia {
 /// queries its peers for a minute and then returns the same empty result. Only the duration distinguishes the
 /// two cases.
 const SLOW_EMPTY_RESULT: Duration = Duration::from_secs(45);
-
-/// Whether a request may be sent again when its outcome is unknown.
-#[derive(Clone, Copy)]
-enum Repeat {
-    Freely,
-    Never,
-}
 
 fn parse_address(address: &str) -> Result<Url, ConfigError> {
     let refused = |reason: String| ConfigError::Address { address: credentials::shown(address), reason };
@@ -323,30 +321,6 @@ fn http_client(url: &Url, authorization: Option<HeaderValue>) -> Result<reqwest:
     // fail.
     let builder = builder.pool_idle_timeout(Duration::from_secs(10));
     builder.connect_timeout(DIAL_WITHIN).build().map_err(ConfigError::Http)
-}
-
-/// The body with which celestia-node refuses a request above its concurrency limit, before any handler runs.
-const TOO_MANY_REQUESTS: &[u8] = b"server busy, try again later";
-
-/// Maps an HTTP status to an error. Returns `Ok` for status 400 or 500 with a JSON body, because go-jsonrpc,
-/// the server's library, sends JSON-RPC errors that way.
-fn check_status(status: StatusCode, body: &[u8], token: Option<&AuthToken>) -> Result<(), DaError> {
-    match status.as_u16() {
-        200..=299 => Ok(()),
-        400 | 500 if is_object(body) => Ok(()),
-        401 | 403 => Err(DaError::Other(format!("{status}: {}", credentials::advice(token)))),
-        413 => Err(DaError::TooBig(status.to_string())),
-        // A rate limiter refuses a request before the DA node handles it.
-        429 => Err(DaError::NotSent(status.to_string())),
-        // A proxy also sends 503 after it has forwarded a request, so only celestia-node's own text is proof.
-        503 if body.trim_ascii() == TOO_MANY_REQUESTS => {
-            Err(DaError::NotSent(format!("{status}: server busy")))
-        }
-        300..=499 if status != StatusCode::REQUEST_TIMEOUT => {
-            Err(DaError::Other(format!("{status}; check the DA address")))
-        }
-        _ => Err(DaError::Unavailable(status.to_string())),
-    }
 }
 
 /// Formats an error with its chain of causes, because the outermost error alone is rarely informative.
@@ -416,7 +390,7 @@ impl DaLayer for Celestia {
         }
         let namespaces: Vec<NamespaceJson> = namespaces.iter().copied().map(NamespaceJson::from).collect();
         let started = Instant::now();
-        let answer = self.call("blob.GetAll", &(height.0, namespaces), Repeat::Freely).await;
+        let answer = self.call("blob.GetAll", &(height.0, namespaces), Purpose::Read).await;
         let blobs: Option<Vec<BlobJson>> = unless_not_found(answer)?.flatten();
         if blobs.as_ref().is_none_or(Vec::is_empty) && started.elapsed() >= SLOW_EMPTY_RESULT {
             let took = started.elapsed();
@@ -434,7 +408,7 @@ impl DaLayer for Celestia {
         commitment: Hash,
     ) -> Result<Option<Blob>, DaError> {
         let params = (height.0, NamespaceJson::from(namespace), CommitmentJson::from(commitment));
-        let answer = self.call("blob.Get", &params, Repeat::Freely).await;
+        let answer = self.call("blob.Get", &params, Purpose::Read).await;
         let Some(blob): Option<Blob> =
             unless_not_found::<Option<BlobJson>>(answer)?.flatten().and_then(BlobJson::into_blob)
         else {
@@ -453,7 +427,7 @@ impl DaLayer for Celestia {
         commitment: Hash,
     ) -> Result<Option<Proof>, DaError> {
         let params = (height.0, NamespaceJson::from(namespace), CommitmentJson::from(commitment));
-        let answer = self.call("blob.GetProof", &params, Repeat::Freely).await;
+        let answer = self.call("blob.GetProof", &params, Purpose::Read).await;
         Ok(unless_not_found(answer)?.map(Proof))
     }
 
@@ -466,12 +440,12 @@ impl DaLayer for Celestia {
     ) -> Result<bool, DaError> {
         let namespace = NamespaceJson::from(namespace);
         let params = (height.0, namespace, &proof.0, CommitmentJson::from(commitment));
-        let answer = self.call("blob.Included", &params, Repeat::Freely).await;
+        let answer = self.call("blob.Included", &params, Purpose::Read).await;
         Ok(unless_not_found(answer)?.unwrap_or(false))
     }
 
     async fn head(&self) -> Result<DaHead, DaError> {
-        let header: HeaderJson = self.call("header.NetworkHead", &[(); 0], Repeat::Freely).await?;
+        let header: HeaderJson = self.call("header.NetworkHead", &[(); 0], Purpose::Head).await?;
         self.has_mempool.store(header.has_commit(), Ordering::Relaxed);
         // A server without an id gets the empty one, so that it cannot pass for a network that has one.
         *self.network.lock().unwrap_or_else(PoisonError::into_inner) =
@@ -488,7 +462,7 @@ impl DaLayer for Celestia {
     }
 
     async fn header(&self, height: DaHeight) -> Result<DaHead, DaError> {
-        let header: HeaderJson = self.call("header.GetByHeight", &(height.0,), Repeat::Freely).await?;
+        let header: HeaderJson = self.call("header.GetByHeight", &(height.0,), Purpose::Read).await?;
         Ok(header.head())
     }
 

@@ -2,21 +2,18 @@
 //! Independent of the transport.
 
 use baton_messages::da::DaError;
-use serde::de::{DeserializeOwned, IgnoredAny};
-use serde::{Deserialize, Serialize};
+use baton_ports::jsonrpc::{self, Answer, ErrorObject};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-use crate::availability::da::json::is_object;
-
-/// The error object of a response.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub struct RpcError {
-    /// 1 for application errors, otherwise an error code of the JSON-RPC library.
-    #[serde(default)]
-    pub code: i64,
-    /// The error text.
-    #[serde(default)]
-    pub message: String,
-}
+/// The code of every error that a method of the DA node returns.
+const APPLICATION: i64 = 1;
+/// The code of a panic in a method.
+const PANIC: i64 = 0;
+/// The code for a request that go-jsonrpc cannot read.
+const PARSE_ERROR: i64 = -32700;
+/// The codes with which go-jsonrpc refuses a request before it calls the method.
+const NOT_CALLED: [i64; 4] = [PARSE_ERROR, -32600, -32601, -32602];
 
 /// Encodes a request with positional parameters.
 ///
@@ -35,36 +32,40 @@ pub fn request(id: u64, method: &str, params: &impl Serialize) -> Result<String,
         .map_err(|error| DaError::Other(format!("cannot encode the parameters of {method}: {error}")))
 }
 
-/// Decodes the response to a call of `method`. A missing result is treated as `null`.
+/// Decodes the frame that the web socket has matched to a call of `method`.
 ///
 /// # Errors
 ///
-/// Returns the server's error, classified, or `Other` if `text` is not a valid response.
+/// Returns the errors of [`judge`].
 pub fn response<T: DeserializeOwned>(method: &str, text: &[u8]) -> Result<T, DaError> {
-    #[derive(Deserialize)]
-    struct Failure {
-        #[serde(default)]
-        error: Option<RpcError>,
-        #[serde(default)]
-        #[allow(dead_code, reason = "only checks that it is a response")]
-        result: Option<IgnoredAny>,
+    judge(method, jsonrpc::routed_reply(text))
+}
+
+/// Converts the reply to a call of `method`.
+///
+/// # Errors
+///
+/// Returns the DA node's error, classified, `Other` for a result of another type, and `Unavailable` for a reply that
+/// is not the DA node's.
+pub fn judge<T>(method: &str, reply: Result<Answer<T>, jsonrpc::Error>) -> Result<T, DaError> {
+    match reply {
+        Ok(answer) => answer.map_err(|error| classify(&error)),
+        // serde's message quotes the result, and callers search the text of `Other`.
+        Err(jsonrpc::Error::Undecodable(error)) => {
+            tracing::debug!(method, error = %shorten(&error.to_string()), "cannot decode a result of the DA node");
+            Err(DaError::Other(format!(
+                "cannot decode the response to {method} at column {}",
+                error.column()
+            )))
+        }
+        Err(jsonrpc::Error::Unaddressed(error)) if is_oversized_request(&error) => Err(classify(&error)),
+        Err(error) => Err(DaError::Unavailable(shorten(&format!("{method}: {error}")))),
     }
-    #[derive(Deserialize)]
-    struct Success<T> {
-        result: T,
-    }
-    let unreadable = |error| DaError::Other(format!("cannot decode the response to {method}: {error}"));
-    if !is_object(text) {
-        return Err(DaError::Other(format!("the response to {method} is not JSON-RPC")));
-    }
-    let failure: Failure = serde_json::from_slice(text).map_err(unreadable)?;
-    if let Some(error) = failure.error {
-        return Err(classify(&error));
-    }
-    if failure.result.is_none() {
-        return serde_json::from_str("null").map_err(unreadable);
-    }
-    serde_json::from_slice::<Success<T>>(text).map(|success| success.result).map_err(unreadable)
+}
+
+/// Returns whether go-jsonrpc has refused a request for its size. It does so before it reads the id.
+fn is_oversized_request(error: &ErrorObject) -> bool {
+    error.code == PARSE_ERROR && error.message.starts_with("request bigger than maximum")
 }
 
 /// The server's error text for a missing blob.
@@ -76,11 +77,13 @@ pub fn is_not_found(error: &DaError) -> bool {
     matches!(error, DaError::Other(message) if message.contains(NOT_FOUND))
 }
 
-/// Classifies an error by its text, as ev-node does. The codes do not distinguish the causes.
+/// Classifies an error by its text, as ev-node does, because all errors of a method have one code.
+///
+/// A code that go-jsonrpc does not use is a gateway's. Its text proves nothing.
 #[must_use]
-pub fn classify(error: &RpcError) -> DaError {
+pub fn classify(error: &ErrorObject) -> DaError {
     type Kind = fn(String) -> DaError;
-    const KINDS: [(&str, Kind); 14] = [
+    const KINDS: [(&str, Kind); 13] = [
         ("given height is from the future", DaError::FromTheFuture),
         ("blob: over size limit", DaError::TooBig),
         // celestia-app has three size limits: for a transaction, for the total size of a transaction's blobs,
@@ -90,9 +93,8 @@ pub fn classify(error: &RpcError) -> DaError {
         ("total blob size too large", DaError::TooBig),
         ("blob(s) too large", DaError::TooBig),
         ("Tx too large", DaError::TooBig),
-        // The DA node's size limits: for its gRPC connection to the network, and for an incoming request.
+        // The size limit of the DA node's gRPC connection to the network.
         ("message larger than max", DaError::TooBig),
-        ("request bigger than maximum", DaError::TooBig),
         ("timed out waiting for tx to be included in a block", DaError::NotIncluded),
         ("tx already in mempool", DaError::AlreadyInMempool),
         ("incorrect account sequence", DaError::AccountSequence),
@@ -103,13 +105,17 @@ pub fn classify(error: &RpcError) -> DaError {
         ("syncing in progress", DaError::Unavailable),
     ];
     let message = shorten(&error.message);
-    if is_too_large(&error.message) {
-        return DaError::TooBig(message);
-    }
-    match KINDS.iter().find(|(words, _)| error.message.contains(words)) {
-        Some((_, kind)) => kind(message),
-        None if error.code == 1 => DaError::Other(message),
-        None => DaError::Other(format!("{message} (code {})", error.code)),
+    match error.code {
+        APPLICATION if is_too_large(&error.message) => DaError::TooBig(message),
+        APPLICATION => match KINDS.iter().find(|(words, _)| error.message.contains(words)) {
+            Some((_, kind)) => kind(message),
+            None => DaError::Other(message),
+        },
+        _ if is_oversized_request(error) => DaError::TooBig(message),
+        code if code == PANIC || NOT_CALLED.contains(&code) => {
+            DaError::Other(format!("{message} (code {code})"))
+        }
+        code => DaError::Unavailable(format!("{message} (code {code})")),
     }
 }
 
@@ -122,10 +128,10 @@ fn is_too_large(text: &str) -> bool {
 /// Prefix of celestia-node's error for a transaction that failed the mempool's admission check.
 const REFUSED: &str = "broadcast tx error";
 
-/// Returns whether the error text proves that the submission did not reach any mempool.
+/// Returns whether the text of the DA node's error proves that the submission did not reach any mempool.
 #[must_use]
 pub fn was_never_sent(text: &str) -> bool {
-    const WORDS: [&str; 12] = [
+    const WORDS: [&str; 9] = [
         REFUSED,
         "was rejected by the node",
         "insufficient",
@@ -135,12 +141,9 @@ pub fn was_never_sent(text: &str) -> bool {
         "missing permission",
         "exceeds max gas price",
         "fee-grant not found",
-        // Errors from the JSON-RPC library and from HTTP.
-        "(code -",
-        "401 Unauthorized",
-        "403 Forbidden",
     ];
     WORDS.iter().any(|words| text.contains(words))
+        || NOT_CALLED.iter().any(|code| text.ends_with(&format!("(code {code})")))
 }
 
 /// Returns whether a mempool refused the submission because its gas limit is too low.
@@ -165,7 +168,7 @@ mod tests {
     use super::*;
 
     fn classified(message: &str) -> DaError {
-        classify(&RpcError { code: 1, message: message.to_owned() })
+        classify(&ErrorObject { code: 1, message: message.to_owned(), data: None })
     }
 
     #[test]
@@ -202,7 +205,6 @@ mod tests {
             "missing permission to invoke 'Submit' (need 'write')",
             "state: estimated gas price exceeds max gas price in tx config",
             "rpc error: code = Unknown desc = codespace sdk code 38: not found: fee-grant not found:",
-            "401 Unauthorized: set BATON_DA_AUTH_TOKEN to the DA node's token",
         ] {
             assert!(was_never_sent(text), "{text}");
         }
@@ -213,6 +215,18 @@ mod tests {
             "rpc error: code = Unavailable desc = dial tcp: connect: connection refused"
         ));
         assert!(matches!(classified("broadcast tx error: hash 6F error: no code: 210"), DaError::Other(_)));
+    }
+
+    #[test]
+    fn the_words_of_a_json_rpc_gateway_prove_nothing() {
+        for code in [-32603, -32005, -32000, 429] {
+            for message in
+                [NOT_FOUND, "insufficient credits", "is below Tail", "Tx too large", "upstream timeout"]
+            {
+                let error = classify(&ErrorObject { code, message: message.to_owned(), data: None });
+                assert!(matches!(error, DaError::Unavailable(_)), "{code}: {error:?}");
+            }
+        }
     }
 
     #[test]
@@ -234,7 +248,10 @@ mod tests {
     fn a_response_is_a_result_or_an_error() {
         assert_eq!(response::<u64>("m", br#"{"id":1,"jsonrpc":"2.0","result":7}"#), Ok(7));
         assert_eq!(response::<Option<u64>>("m", br#"{"id":1,"jsonrpc":"2.0","result":null}"#), Ok(None));
-        assert_eq!(response::<Option<u64>>("m", br#"{"id":1,"jsonrpc":"2.0"}"#), Ok(None));
+        let no_result = response::<Option<u64>>("m", br#"{"id":1,"jsonrpc":"2.0"}"#);
+        assert!(matches!(no_result, Err(DaError::Unavailable(_))), "{no_result:?}");
+        let quoted = response::<u64>("m", br#"{"id":1,"jsonrpc":"2.0","result":"blob: not found"}"#);
+        assert!(!is_not_found(&quoted.unwrap_err()));
         let error = br#"{"id":1,"jsonrpc":"2.0","error":{"code":-32601,"message":"method 'm' not found"}}"#;
         assert_eq!(
             response::<u64>("m", error),

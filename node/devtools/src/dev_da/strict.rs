@@ -194,15 +194,21 @@ fn unreadable(request: &Request<'_>, cause: &str) -> RpcError {
     RpcError::parse(format!("unmarshaling params for '{}': {cause}", request.method))
 }
 
+/// Refuses a request above celestia-node's size limit.
+pub(super) fn check_size(text: &[u8]) -> Result<(), RpcError> {
+    if text.len() > MAX_REQUEST_BYTES {
+        return Err(RpcError::parse(format!("request bigger than maximum {MAX_REQUEST_BYTES} allowed")));
+    }
+    Ok(())
+}
+
 /// Executes a request, and waits for a block where celestia-node does.
 pub(super) async fn call(
     shared: &Arc<ServerState>,
     strict: &Arc<Strict>,
     text: Bytes,
 ) -> Result<String, RpcError> {
-    if text.len() > MAX_REQUEST_BYTES {
-        return Err(RpcError::parse(format!("request bigger than maximum {MAX_REQUEST_BYTES} allowed")));
-    }
+    check_size(&text)?;
     let mut blocks = shared.store.subscribe();
     loop {
         let (worker, strict, text) = (shared.clone(), strict.clone(), text.clone());

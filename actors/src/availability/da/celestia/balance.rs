@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use baton_messages::da::DaError;
 use serde::Deserialize;
 
-use super::{Celestia, Config, Repeat};
+use super::{Celestia, Config, Purpose};
 
 /// The suffix that `rpc::classify` gives to JSON-RPC's error for an unknown method.
 const METHOD_NOT_FOUND: &str = "(code -32601)";
@@ -66,11 +66,11 @@ impl Celestia {
             return self.balance_of(signer.as_ref()).await.map_err(BalanceError::Failed);
         }
         match &self.funds {
-            Funds::DefaultAccount => utia(self.call("state.Balance", &[(); 0], Repeat::Freely).await),
+            Funds::DefaultAccount => utia(self.call("state.Balance", &[(); 0], Purpose::Read).await),
             Funds::Addresses(addresses) => {
                 let mut total = 0_u64;
                 for address in addresses {
-                    let reply = self.call("state.BalanceForAddress", &(address,), Repeat::Freely).await;
+                    let reply = self.call("state.BalanceForAddress", &(address,), Purpose::Read).await;
                     total = total.saturating_add(utia(reply)?);
                 }
                 Ok(total)
@@ -96,7 +96,10 @@ mod tests {
 
     #[test]
     fn only_an_amount_of_utia_is_a_balance() {
-        let read = |text: &str| utia(response("state.Balance", text.as_bytes()));
+        let read = |text: &str| {
+            let text = text.replacen('{', r#"{"jsonrpc":"2.0","id":1,"#, 1);
+            utia(response("state.Balance", text.as_bytes()))
+        };
         assert_eq!(read(r#"{"result":{"denom":"utia","amount":"42"}}"#), Ok(42));
         assert_eq!(read(r#"{"result":{"denom":"utia","amount":"-1"}}"#), Err(BalanceError::Malformed));
         assert_eq!(read(r#"{"result":{"denom":"wei","amount":"42"}}"#), Err(BalanceError::Malformed));

@@ -1,4 +1,4 @@
-//! Tests the Celestia client's handling of addresses, tokens and HTTP statuses.
+//! Tests the Celestia client's handling of addresses and tokens.
 
 use super::*;
 
@@ -44,35 +44,8 @@ fn the_token_is_trimmed_checked_and_never_shown() {
 }
 
 #[test]
-fn http_statuses_map_to_da_errors() {
-    let fate = |status: u16, body: &str| {
-        let status = StatusCode::from_u16(status).unwrap();
-        check_status(status, body.as_bytes(), None).map_err(|error| error.reason())
-    };
-    assert_eq!(fate(200, ""), Ok(()));
-    assert_eq!(fate(400, "{}"), Ok(()));
-    assert_eq!(fate(500, " {}"), Ok(()));
-    assert_eq!(fate(500, "<html>"), Err("timeout"));
-    assert_eq!(fate(503, "{}"), Err("timeout"));
-    assert_eq!(fate(429, ""), Err("timeout"));
-    assert!(matches!(check_status(StatusCode::TOO_MANY_REQUESTS, b"", None), Err(DaError::NotSent(_))));
-    assert_eq!(fate(413, ""), Err("too_big"));
-    assert_eq!(fate(401, ""), Err("unauthorized"));
-    assert_eq!(fate(403, ""), Err("unauthorized"));
-    assert_eq!(fate(307, ""), Err("unknown"));
-    assert_eq!(fate(404, ""), Err("unknown"));
-}
-
-#[test]
 fn only_local_addresses_bypass_the_proxy() {
     let local = |address: &str| is_local(&Url::parse(address).unwrap());
     assert!(local("http://localhost:1") && local("http://127.0.0.1:1") && local("http://[::1]:1"));
     assert!(!local("http://da.example:1") && !local("http://10.0.0.1:1"));
-}
-
-#[test]
-fn only_the_503_of_celestia_node_has_a_known_outcome() {
-    let fate = |body: &str| check_status(StatusCode::SERVICE_UNAVAILABLE, body.as_bytes(), None);
-    assert!(matches!(fate("server busy, try again later\n"), Err(DaError::NotSent(_))));
-    assert!(matches!(fate("upstream connect error or disconnect"), Err(DaError::Unavailable(_))));
 }
