@@ -1,13 +1,12 @@
 //! Forwards requests to cluster members from a full node, which has no transaction queue.
 
-use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use baton_ports::jsonrpc::{self, ErrorObject};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::error::RpcError;
@@ -46,6 +45,8 @@ pub struct Forward {
     preferred: AtomicUsize,
     /// Whether the warning "no reply from any member" has already been logged during the current outage.
     all_down: AtomicBool,
+    /// The next request id.
+    next_id: AtomicU64,
 }
 
 impl std::fmt::Debug for Forward {
@@ -64,43 +65,22 @@ pub(super) struct Answer {
     pub(super) repeated: bool,
 }
 
-#[derive(Deserialize)]
-struct Reply {
-    id: Option<usize>,
-    #[serde(default, deserialize_with = "present")]
-    result: Option<Value>,
-    #[serde(default)]
-    error: Option<RpcError>,
-}
-
-/// Distinguishes a `null` result from a missing `result` field.
-fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
-    Value::deserialize(deserializer).map(Some)
-}
-
-/// Encodes the requests with these indexes, which become their ids. Several form a batch.
-fn write(method: &str, params: &[Value], ids: &[usize]) -> Vec<u8> {
-    let request = |id: &usize| json!({ "jsonrpc": "2.0", "id": id, "method": method, "params": params[*id] });
-    let body: Value = if let [id] = ids { request(id) } else { ids.iter().map(request).collect() };
+/// Encodes the requests with these indexes and ids. Several form a batch.
+fn write(method: &str, params: &[Value], indexes: &[usize], ids: &[u64]) -> Vec<u8> {
+    let request = |(index, id): (&usize, &u64)| json!({ "jsonrpc": "2.0", "id": id, "method": method, "params": params[*index] });
+    let mut requests: Vec<Value> = indexes.iter().zip(ids).map(request).collect();
+    let body = if requests.len() == 1 { requests.remove(0) } else { Value::Array(requests) };
     body.to_string().into_bytes()
 }
 
-/// Parses a response body into one result per id. A body that lacks one counts as a lost response.
-fn read(body: &[u8], ids: &[usize]) -> Result<Vec<Result<Value, RpcError>>, NoAnswer> {
-    let result = |reply: Reply| reply.error.map(Err).or(reply.result.map(Ok));
-    let results = match serde_json::from_slice::<Vec<Reply>>(body) {
-        Ok(replies) => {
-            let mut by_id: BTreeMap<_, _> = replies.into_iter().map(|reply| (reply.id, reply)).collect();
-            ids.iter().map(|id| by_id.remove(&Some(*id)).and_then(result)).collect()
-        }
-        // A member can refuse a whole batch with one error.
-        Err(_) => serde_json::from_slice(body)
-            .ok()
-            .and_then(result)
-            .filter(|only| ids.len() == 1 || only.is_err())
-            .map(|only| vec![only; ids.len()]),
+/// Parses a response body into one result per id.
+fn read(body: &[u8], ids: &[u64]) -> Result<Vec<Result<Value, RpcError>>, jsonrpc::Error> {
+    let answers: Vec<jsonrpc::Answer<Value>> = match ids {
+        [id] => vec![jsonrpc::reply(body, *id)?],
+        _ => jsonrpc::batch(body, ids)?,
     };
-    results.ok_or_else(|| NoAnswer::Lost("the reply is not JSON-RPC".to_owned()))
+    let convert = |ErrorObject { code, message, data }| RpcError { code, message, data };
+    Ok(answers.into_iter().map(|answer| answer.map_err(convert)).collect())
 }
 
 impl Forward {
@@ -108,7 +88,7 @@ impl Forward {
     #[must_use]
     pub fn new(members: Vec<Box<dyn Member>>) -> Self {
         let (preferred, all_down) = (AtomicUsize::new(0), AtomicBool::new(false));
-        Self { members, preferred, all_down }
+        Self { members, preferred, all_down, next_id: AtomicU64::new(0) }
     }
 
     /// Returns whether no member is configured.
@@ -123,7 +103,7 @@ impl Forward {
     /// tried, and the first response counts.
     ///
     /// A member that replies with the error code `RpcError::UNAVAILABLE` is skipped. Any other JSON-RPC error
-    /// is returned as the member's response.
+    /// is returned as the member's response. A body that is not a reply to this request counts as a lost response.
     ///
     /// # Errors
     ///
@@ -149,24 +129,37 @@ impl Forward {
         let mut attempts = FuturesUnordered::new();
         loop {
             attempts.extend(untried.next().map(|index| {
-                let ids: Vec<usize> = (0..params.len()).filter(|id| answers[*id].is_err()).collect();
-                let posted = self.members[index].post(write(method, params, &ids));
-                async move { (index, ids, posted.await) }
+                let open: Vec<usize> = (0..params.len()).filter(|call| answers[*call].is_err()).collect();
+                let ids: Vec<u64> =
+                    open.iter().map(|_| self.next_id.fetch_add(1, Ordering::Relaxed)).collect();
+                let posted = self.members[index].post(write(method, params, &open, &ids));
+                async move { (index, open, posted.await.map(|body| read(&body, &ids))) }
             }));
-            let (index, ids, response) = match tokio::time::timeout(HEDGE_AFTER, attempts.next()).await {
+            let (index, open, response) = match tokio::time::timeout(HEDGE_AFTER, attempts.next()).await {
                 Ok(Some(attempt)) => attempt,
                 Ok(None) => break,
                 Err(_) => continue,
             };
-            let member = &self.members[index];
-            let results = response.and_then(|body| read(&body, &ids)).unwrap_or_else(|error| {
-tracing::debug!(member = member.name(), %error, "no reply from a member: trying the next one");
-is_lost |= matches!(error, NoAnswer::Lost(_));
-Vec::new()
-});
-            for (id, result) in ids.into_iter().zip(results) {
-                answers[id] = match result {
-                    _ if answers[id].is_ok() => continue,
+            let results = match response {
+                Ok(Ok(results)) => Ok(results),
+                // A member or a gateway has failed the whole request. The client gets the reason if no other member
+                // replies.
+                Ok(Err(jsonrpc::Error::Unaddressed(error))) => {
+                    is_lost = true;
+                    Ok(vec![Err(RpcError::unavailable(error.message)); open.len()])
+                }
+                Ok(Err(error)) => Err(NoAnswer::Lost(error.to_string())),
+                Err(error) => Err(error),
+            };
+            let results = results.unwrap_or_else(|error| {
+                let member = self.members[index].name();
+                tracing::debug!(member, %error, "no reply from a member: trying the next one");
+                is_lost |= matches!(error, NoAnswer::Lost(_));
+                Vec::new()
+            });
+            for (call, result) in open.into_iter().zip(results) {
+                answers[call] = match result {
+                    _ if answers[call].is_ok() => continue,
                     Err(error) if error.code == RpcError::UNAVAILABLE => Err(error),
                     result => Ok(Answer { result, repeated: is_lost || !attempts.is_empty() }),
                 };
@@ -206,6 +199,24 @@ mod tests {
         requests: usize,
     }
 
+    /// Completes a scripted reply. Its id is the position of its request in the batch, by default the first.
+    fn addressed(mut reply: Value, request: &Value) -> Value {
+        match &mut reply {
+            Value::Array(replies) => {
+                return replies.drain(..).map(|reply| addressed(reply, request)).collect();
+            }
+            Value::Object(members) => {
+                let position = members.get("id").map_or(Some(0), Value::as_u64);
+                let id =
+                    position.map(|position| request.get(position as usize).unwrap_or(request)["id"].clone());
+                members.insert("id".to_owned(), json!(id));
+                members.insert("jsonrpc".to_owned(), json!("2.0"));
+            }
+            _ => {}
+        }
+        reply
+    }
+
     impl Member for Fake {
         fn name(&self) -> &str {
             "fake"
@@ -213,11 +224,12 @@ mod tests {
 
         fn post(&self, request: Vec<u8>) -> Posted<'_> {
             let request: Value = serde_json::from_slice(&request).unwrap();
-            let request = request.get(0).unwrap_or(&request);
-            assert_eq!((&request["method"], &request["params"]), (&json!("m"), &json!([7])));
+            let first = request.get(0).unwrap_or(&request);
+            assert_eq!((&first["method"], &first["params"]), (&json!("m"), &json!([7])));
             let mut script = self.0.lock().unwrap();
             script.requests += 1;
-            let answer = script.answer.clone().map(|answer| answer.to_string().into_bytes());
+            let answer =
+                script.answer.clone().map(|answer| addressed(answer, &request).to_string().into_bytes());
             Box::pin(std::future::ready(answer))
         }
     }
@@ -289,7 +301,11 @@ mod tests {
         };
         assert_eq!(results().await, [Ok(json!("a")), Ok(json!("b"))]);
         scripts[2].lock().unwrap().answer = Ok(json!({ "id": null, "error": RpcError::no_memory() }));
-        assert_eq!(results().await, vec![Err(RpcError::no_memory()); 2]);
+        let refusal = Err(RpcError::unavailable(RpcError::no_memory().message));
+        let answers = forward.send_batch("m", &[json!([7]), json!([7])]).await;
+        assert_eq!(answers[0], Ok(Answer { result: Ok(json!("a")), repeated: true }));
+        scripts[1].lock().unwrap().answer = not_sent();
+        assert_eq!(forward.send_batch("m", &[json!([7]), json!([7])]).await, vec![refusal; 2]);
     }
 
     /// A member that responds with its delay in seconds, after that delay.
@@ -300,10 +316,11 @@ mod tests {
             "slow"
         }
 
-        fn post(&self, _: Vec<u8>) -> Posted<'_> {
-            Box::pin(async {
+        fn post(&self, request: Vec<u8>) -> Posted<'_> {
+            let request: Value = serde_json::from_slice(&request).unwrap();
+            Box::pin(async move {
                 tokio::time::sleep(Duration::from_secs(self.0)).await;
-                Ok(json!({ "result": self.0 }).to_string().into_bytes())
+                Ok(addressed(json!({ "result": self.0 }), &request).to_string().into_bytes())
             })
         }
     }

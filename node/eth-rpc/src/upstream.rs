@@ -50,7 +50,12 @@ impl Api {
     async fn settle(&self, members: &Forward, tx: PendingTx, answer: Answer) -> Result<B256, RpcError> {
         let hash = tx.hash;
         let result = match answer.result {
-            Ok(_) => Ok(hash),
+            Ok(result) if B256::deserialize(&result).is_ok_and(|named| named == hash) => Ok(hash),
+            Ok(_) => {
+                return Err(RpcError::unavailable(
+                    "a member's reply does not name the transaction, try again",
+                ));
+            }
             // After a lost response, the earlier attempt has succeeded.
             Err(error) if Duplicate::decode(&error.message) == Some(Duplicate::Pending) => {
                 answer.repeated.then_some(hash).ok_or(error)

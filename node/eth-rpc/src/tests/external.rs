@@ -56,7 +56,10 @@ pub(super) async fn external(config: Config, shared: RemoteHandle) -> (Server, R
     let handler = async move |Json(request): Json<Value>| {
         let method = request["method"].as_str().unwrap();
         log.lock().unwrap().push(method.to_owned());
-        Json(answer(method, &request["params"]))
+        let mut reply = answer(method, &request["params"]);
+        reply["jsonrpc"] = json!("2.0");
+        reply["id"] = request["id"].clone();
+        Json(reply)
     };
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());

@@ -2,14 +2,16 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use baton_messages::engine::EngineError;
 use baton_ports::da::credentials;
 use baton_ports::engine::BlockTimeout;
 use baton_ports::http::{self, Proxy};
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use baton_ports::jsonrpc::{self, Answer, ErrorObject};
+use serde::Serialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 use super::token::Secret;
@@ -35,6 +37,8 @@ pub mod code {
     pub(crate) const INTERNAL: i64 = -32603;
     /// geth has given up on a request that outlasted its HTTP write timeout.
     pub const TIMED_OUT: i64 = -32002;
+    /// A rate limit or quota is exceeded (EIP-1474).
+    pub(crate) const LIMIT_EXCEEDED: i64 = -32005;
     /// The payload is unknown.
     pub const UNKNOWN_PAYLOAD: i64 = -38001;
     /// The fork choice state is inconsistent.
@@ -46,7 +50,7 @@ pub mod code {
 /// Reason why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// The connection failed or the request timed out.
+    /// The connection failed, the request timed out, or the response is not a reply to this request.
     #[error("no reply from {url} to {method}: {reason}")]
     NoAnswer { url: String, method: String, reason: String },
     /// The server returned an HTTP error status.
@@ -68,7 +72,7 @@ pub enum CallError {
         /// The error's optional `data` member.
         data: Option<Value>,
     },
-    /// The response is too large or cannot be parsed.
+    /// The response is too large, or its result has another type.
     #[error("cannot read the reply of {url} to {method}: {reason}")]
     Unreadable { url: String, method: String, reason: String },
 }
@@ -96,6 +100,18 @@ impl CallError {
             Self::NoAnswer { .. } | Self::Http { .. } | Self::Unreadable { .. } => None,
         }
     }
+
+    /// Returns the message of an error that judges the content of the request.
+    ///
+    /// Timeouts and rate limits judge nothing. Gateways that speak JSON-RPC report their failures with those codes,
+    /// or with an HTTP status as the code.
+    pub(super) fn verdict(&self) -> Option<&str> {
+        match self {
+            Self::Rpc { code: code::TIMED_OUT | code::LIMIT_EXCEEDED | 400..=599, .. } => None,
+            Self::Rpc { message, .. } => Some(message),
+            Self::NoAnswer { .. } | Self::Http { .. } | Self::Unreadable { .. } => None,
+        }
+    }
 }
 
 impl From<CallError> for EngineError {
@@ -116,6 +132,8 @@ pub struct Client {
     within: Duration,
     /// Set if requests may execute a block.
     block_timeout: Option<BlockTimeout>,
+    /// The next request id. Clones share it.
+    next_id: Arc<AtomicU64>,
 }
 
 impl fmt::Debug for Client {
@@ -127,29 +145,9 @@ impl fmt::Debug for Client {
 #[derive(Serialize)]
 struct Request<'a, P> {
     jsonrpc: &'static str,
-    id: usize,
+    id: u64,
     method: &'a str,
     params: P,
-}
-
-#[derive(Deserialize)]
-struct Answer<T> {
-    #[serde(default)]
-    id: Value,
-    #[serde(default = "Option::default")]
-    result: Option<T>,
-    #[serde(default)]
-    error: Option<Failure>,
-}
-
-#[derive(Deserialize)]
-struct Failure {
-    #[serde(default)]
-    code: i64,
-    #[serde(default)]
-    message: String,
-    #[serde(default)]
-    data: Option<Value>,
 }
 
 /// Trims and truncates text received from the Ethereum client.
@@ -166,7 +164,14 @@ impl Client {
     pub fn new(url: &str, secret: Option<(Secret, Seconds)>, within: Duration) -> Result<Self, String> {
         let http = http::builder(Proxy::Never).connect_timeout(within.min(Duration::from_secs(3))).build();
         let http = http.map_err(|error| error.to_string())?;
-        Ok(Self { http, url: url.to_owned(), secret, within, block_timeout: None })
+        Ok(Self {
+            http,
+            url: url.to_owned(),
+            secret,
+            within,
+            block_timeout: None,
+            next_id: Arc::new(AtomicU64::new(1)),
+        })
     }
 
     /// Returns a client for requests that execute a block.
@@ -180,7 +185,7 @@ impl Client {
         credentials::shown(&self.url)
     }
 
-    /// Sends a request and parses the result. A missing result is treated as `null`.
+    /// Sends a request and parses the result.
     ///
     /// # Errors
     ///
@@ -204,12 +209,25 @@ impl Client {
         params: impl Serialize,
         has_room: impl FnMut(usize) -> bool,
     ) -> Result<T, CallError> {
-        let request = Request { jsonrpc: "2.0", id: 1, method, params };
+        let id = self.new_id();
+        let request = Request { jsonrpc: "2.0", id, method, params };
         let request = serde_json::to_vec(&request).map_err(|error| self.unreadable(method, &error))?;
-        let answer = self.exchange_within(method, request, has_room).await?;
-        let answer: Answer<T> =
-            serde_json::from_slice(&answer).map_err(|error| self.unreadable(method, &error))?;
-        self.result(method, answer)
+        let body = self.exchange_within(method, request, has_room).await?;
+        self.decode(method, &body, id)
+    }
+
+    /// Calls a method without parameters in a request that is padded to `bytes`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if `call` would.
+    pub(super) async fn call_padded(&self, method: &str, bytes: usize) -> Result<(), CallError> {
+        let id = self.new_id();
+        let request = Request { jsonrpc: "2.0", id, method, params: [(); 0] };
+        let mut request = serde_json::to_vec(&request).map_err(|error| self.unreadable(method, &error))?;
+        request.resize(bytes.max(request.len()), b' ');
+        let body = self.exchange(method, request).await?;
+        self.decode::<IgnoredAny>(method, &body, id).map(drop)
     }
 
     /// Calls `method` once per element of `params`, in batches. Returns the results in the same order.
@@ -226,32 +244,45 @@ impl Client {
         for some in params.chunks(MAX_BATCH) {
             let requests: Vec<_> = some
                 .iter()
-                .enumerate()
-                .map(|(id, params)| Request { jsonrpc: "2.0", id, method, params })
+                .map(|params| Request { jsonrpc: "2.0", id: self.new_id(), method, params })
                 .collect();
+            let ids: Vec<u64> = requests.iter().map(|request| request.id).collect();
             let requests = serde_json::to_vec(&requests).map_err(|error| self.unreadable(method, &error))?;
-            let answer = self.exchange(method, requests).await?;
-            let mut answers: Vec<Answer<T>> =
-                serde_json::from_slice(&answer).map_err(|error| self.unreadable(method, &error))?;
-            answers.sort_by_key(|answer| answer.id.as_u64());
-            if answers.len() != some.len() {
-                let reason = format!("{} replies to {} requests", answers.len(), some.len());
-                return Err(self.unreadable(method, &reason));
-            }
-            for answer in answers {
+            let body = self.exchange(method, requests).await?;
+            for answer in jsonrpc::batch(&body, &ids).map_err(|error| self.no_answer(method, &error))? {
                 results.push(self.result(method, answer)?);
             }
         }
         Ok(results)
     }
 
-    fn result<T: DeserializeOwned>(&self, method: &str, answer: Answer<T>) -> Result<T, CallError> {
-        match (answer.error, answer.result) {
-            (Some(Failure { code, message, data }), _) => {
-                Err(CallError::Rpc { url: self.shown(), method: method.to_owned(), code, message, data })
-            }
-            (None, Some(result)) => Ok(result),
-            (None, None) => serde_json::from_str("null").map_err(|error| self.unreadable(method, &error)),
+    fn new_id(&self) -> u64 {
+        self.next_id.fetch_add(1, Ordering::Relaxed)
+    }
+
+    fn decode<T: DeserializeOwned>(&self, method: &str, body: &[u8], id: u64) -> Result<T, CallError> {
+        let answer = jsonrpc::reply(body, id).map_err(|error| self.no_answer(method, &error))?;
+        self.result(method, answer)
+    }
+
+    fn result<T>(&self, method: &str, answer: Answer<T>) -> Result<T, CallError> {
+        answer.map_err(|ErrorObject { code, message, data }| CallError::Rpc {
+            url: self.shown(),
+            method: method.to_owned(),
+            code,
+            message,
+            data,
+        })
+    }
+
+    fn no_answer(&self, method: &str, error: &jsonrpc::Error) -> CallError {
+        if matches!(error, jsonrpc::Error::Undecodable(_)) {
+            return self.unreadable(method, error);
+        }
+        CallError::NoAnswer {
+            url: self.shown(),
+            method: method.to_owned(),
+            reason: shorten(&error.to_string()),
         }
     }
 
@@ -263,7 +294,7 @@ impl Client {
         }
     }
 
-    /// Posts a raw body and returns the raw response. `method` is used only in error messages.
+    /// Posts a raw body and returns the raw response, which may be a gateway's. `method` is used only in error messages.
     ///
     /// # Errors
     ///
@@ -315,5 +346,32 @@ impl Client {
         }
         let text = shorten(&String::from_utf8_lossy(&answer));
         Err(CallError::Http { url: self.shown(), method: method.to_owned(), status: status.as_u16(), text })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_timeout_or_a_rate_limit_is_no_verdict() {
+        for (code, is_verdict) in [
+            (-32000, true),
+            (-32603, true),
+            (3, true),
+            (-32002, false),
+            (-32005, false),
+            (429, false),
+            (502, false),
+        ] {
+            let error = CallError::Rpc {
+                url: String::new(),
+                method: String::new(),
+                code,
+                message: "m".to_owned(),
+                data: None,
+            };
+            assert_eq!(error.verdict().is_some(), is_verdict, "{code}");
+        }
     }
 }

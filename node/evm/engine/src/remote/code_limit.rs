@@ -44,8 +44,10 @@ pub(super) async fn allows(eth: &Client, size: usize) -> Result<bool, CallError>
     let creation = json!({ "data": Bytes::from(vec![0; size]) });
     match eth.call::<IgnoredAny>("eth_call", (creation, "latest")).await {
         Ok(_) => Ok(true),
-        Err(CallError::Rpc { message, .. }) => Ok(!message.contains(TOO_LARGE)),
-        Err(error) => Err(error),
+        Err(error) => match error.verdict() {
+            Some(message) => Ok(!message.contains(TOO_LARGE)),
+            None => Err(error),
+        },
     }
 }
 

@@ -80,6 +80,16 @@ pub enum BuildError {
     Fault(#[from] Fault),
 }
 
+impl BuildError {
+    /// Converts the error of a request that runs the transactions.
+    fn of_builder(error: CallError) -> Self {
+        match error.verdict() {
+            Some(message) => Self::Refused(message.to_owned()),
+            None => error.into(),
+        }
+    }
+}
+
 impl From<CallError> for BuildError {
     fn from(error: CallError) -> Self {
         Self::Fault(error.into())
@@ -204,11 +214,9 @@ impl Driver {
             // accepts large requests.
             return Ok(());
         }
-        let mut body = br#"{"jsonrpc":"2.0","id":1,"method":"eth_chainId","params":[]}"#.to_vec();
         // Pad the request to the size of a full block: two hex digits per byte, plus a margin for the JSON
         // around the transactions.
-        body.resize(block_bytes.saturating_mul(2).saturating_add(64 << 10), b' ');
-        self.eth.exchange("eth_chainId", body).await.map(drop)
+        self.eth.call_padded("eth_chainId", block_bytes.saturating_mul(2).saturating_add(64 << 10)).await
     }
 
     async fn forkchoice(
@@ -346,8 +354,7 @@ impl Driver {
                 "{error}: raise `WriteTimeout` under `[Node.HTTPTimeouts]` in the file of geth's `--config`"
             ))
             .into()),
-            Err(CallError::Rpc { message, .. }) => Err(BuildError::Refused(message)),
-            Err(error) => Err(error.into()),
+            Err(error) => Err(BuildError::of_builder(error)),
         }
     }
 
@@ -388,10 +395,7 @@ impl Driver {
                 }
                 answer => {
                     self.get_payload.set(index);
-                    return answer.map_err(|error| match error {
-                        CallError::Rpc { message, .. } => BuildError::Refused(message),
-                        error => error.into(),
-                    });
+                    return answer.map_err(BuildError::of_builder);
                 }
             }
         }

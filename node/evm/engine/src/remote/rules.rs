@@ -49,7 +49,7 @@ async fn runs_osaka(eth: &Client) -> Result<bool, CallError> {
     let params = json!([{ "to": to }, "latest", { &to: { "code": "0x5f1e5f5260205ff3" } }]);
     match eth.call::<Bytes>("eth_call", params).await {
         Ok(output) => Ok(U256::try_from_be_slice(&output) == Some(U256::from(256))),
-        Err(CallError::Rpc { .. }) => Ok(false),
+        Err(error) if error.verdict().is_some() => Ok(false),
         Err(error) => Err(error),
     }
 }

@@ -182,8 +182,10 @@ async fn answer(State(client): State<Client>, Json(request): Json<Value>) -> Jso
         tokio::time::sleep(build_time).await;
     }
     Json(match client.state().answer(method, &request["params"]) {
-        Ok(result) => json!({ "id": request["id"], "result": result }),
-        Err((code, message)) => json!({ "id": request["id"], "error": { "code": code, "message": message } }),
+        Ok(result) => json!({ "jsonrpc": "2.0", "id": request["id"], "result": result }),
+        Err((code, message)) => {
+            json!({ "jsonrpc": "2.0", "id": request["id"], "error": { "code": code, "message": message } })
+        }
     })
 }
 

@@ -80,8 +80,10 @@ async fn answer(State(fake): State<EvReth>, Json(request): Json<Value>) -> Json<
         .chain()
         .answer(request["method"].as_str().unwrap(), &request["params"])
     {
-        Ok(result) => json!({ "id": request["id"], "result": result }),
-        Err((code, message)) => json!({ "id": request["id"], "error": { "code": code, "message": message } }),
+        Ok(result) => json!({ "jsonrpc": "2.0", "id": request["id"], "result": result }),
+        Err((code, message)) => {
+            json!({ "jsonrpc": "2.0", "id": request["id"], "error": { "code": code, "message": message } })
+        }
     };
     Json(request.as_array().map_or_else(|| one(&request), |batch| batch.iter().map(one).collect()))
 }
