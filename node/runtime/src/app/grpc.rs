@@ -5,6 +5,7 @@
 
 pub mod connection;
 pub mod execution;
+mod link;
 mod position;
 mod proposer;
 mod record;
@@ -19,6 +20,7 @@ use baton_storage::Reader;
 
 use self::connection::{Address, Connection};
 use self::execution::{Config, Remote};
+use self::link::Link;
 use super::{App, EngineProbe, Opened, Site};
 use crate::config::{Settings, table};
 use crate::exit::ExitError;
@@ -84,7 +86,9 @@ impl App for GrpcEngine {
         let (address, within) = (address(settings).ok()?, settings.value(table::ENGINE_CALL_TIMEOUT));
         Some(Box::pin(async move {
             let connection = Connection::open(&address, within).await.map_err(|error| error.to_string())?;
-            execution::execution_info(&connection).await.map_err(|error| error.to_string())?;
+            execution::execution_info(&Link::new(connection, None))
+                .await
+                .map_err(|error| error.to_string())?;
             Ok(format!("{address} replies over gRPC"))
         }))
     }

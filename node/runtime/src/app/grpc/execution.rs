@@ -24,6 +24,7 @@ use tonic::Code;
 use tracing::{error, info};
 
 use super::connection::{Address, CallError, Connection, LONGEST_ANSWER};
+use super::link::Link;
 use super::proposer::{self, ReadBlock};
 use super::record::{self, Head, Position, Records, Sent};
 
@@ -48,7 +49,7 @@ pub struct Config {
 /// A connection to an engine whose position is known.
 #[derive(Clone, Debug)]
 pub(super) struct Session {
-    pub(super) connection: Connection,
+    pub(super) connection: Link,
     /// The state root before the first block.
     pub(super) first_root: StateRoot,
     /// Whether the engine reports its position and can roll back.
@@ -140,6 +141,7 @@ impl Remote {
         let mut connection =
             Connection::open(&self.config.address, self.config.within).await.map_err(unavailable)?;
         connection.block_timeout = self.block_timeout.clone();
+        let connection = Link::new(connection, Some(self.init_request()));
         let first_root = self.begin(&connection).await?;
         self.check_request_size(&connection).await?;
         let max_gas = execution_info(&connection).await?;
@@ -152,7 +154,7 @@ impl Remote {
 
     /// Checks that the engine can receive a block of the maximum size, by sending it a test request of that
     /// size. The check finds a low message limit before the first large block halts the chain.
-    async fn check_request_size(&self, connection: &Connection) -> Result<(), EngineError> {
+    async fn check_request_size(&self, connection: &Link) -> Result<(), EngineError> {
         // Leave room for the message framing and a state root.
         let bytes = self.config.block_bytes.saturating_add(64 << 10);
         let request = FilterTxsRequest {
@@ -339,20 +341,17 @@ impl Remote {
 }
 
 /// Sends a block to the engine for execution.
-pub(super) async fn send(
-    connection: &Connection,
-    request: ExecuteTxsRequest,
-) -> Result<ExecuteTxsResponse, CallError> {
-    let mut connection = connection.clone();
-    connection.within = connection.block_timeout.current(connection.within);
-    let answer = connection.call("/evnode.v1.ExecutorService/ExecuteTxs", request, LONGEST_ANSWER).await;
+pub(super) async fn send(link: &Link, request: ExecuteTxsRequest) -> Result<ExecuteTxsResponse, CallError> {
+    let mut link = link.clone();
+    link.connection.within = link.connection.block_timeout.current(link.connection.within);
+    let answer = link.call("/evnode.v1.ExecutorService/ExecuteTxs", request, LONGEST_ANSWER).await;
     if matches!(answer, Err(CallError::Late { .. })) {
-        connection.block_timeout.expired();
+        link.connection.block_timeout.expired();
     }
     answer
 }
 
-pub(super) async fn execution_info(connection: &Connection) -> Result<u64, EngineError> {
+pub(super) async fn execution_info(connection: &Link) -> Result<u64, EngineError> {
     let path = "/evnode.v1.ExecutorService/GetExecutionInfo";
     let answer = connection.call::<_, GetExecutionInfoResponse>(path, Empty {}, LONGEST_ANSWER).await;
     Ok(optional(answer).map_err(unavailable)?.max_gas)

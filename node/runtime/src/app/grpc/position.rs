@@ -15,8 +15,9 @@ use baton_messages::wire::rpc::Empty;
 use tonic::Code;
 use tracing::{info, warn};
 
-use super::connection::{CallError, Connection, LONGEST_ANSWER};
+use super::connection::{CallError, LONGEST_ANSWER};
 use super::execution::{Remote, root, send, shown, unavailable};
+use super::link::{INIT_CHAIN, Link};
 use super::proposer;
 use super::record::{Executed, Head, Position};
 
@@ -30,17 +31,21 @@ enum Repeated {
 }
 
 impl Remote {
-    /// Calls `InitChain`, which also reinitialises an engine that lost its state. Returns the root before the
-    /// first block.
-    pub(super) async fn begin(&self, connection: &Connection) -> Result<StateRoot, EngineError> {
-        let (generation, genesis) = (self.records.generation(), &self.config.genesis);
-        let request = InitChainRequest {
+    pub(super) fn init_request(&self) -> InitChainRequest {
+        let genesis = &self.config.genesis;
+        InitChainRequest {
             genesis_time: Some(genesis.time.into()),
             initial_height: genesis.initial_height.0,
             chain_id: genesis.chain_id.clone(),
-        };
-        let path = "/evnode.v1.ExecutorService/InitChain";
-        let answer = connection.call::<_, InitChainResponse>(path, request, LONGEST_ANSWER).await;
+        }
+    }
+
+    /// Calls `InitChain`, which also reinitialises an engine that lost its state. Returns the root before the
+    /// first block.
+    pub(super) async fn begin(&self, connection: &Link) -> Result<StateRoot, EngineError> {
+        let (generation, genesis) = (self.records.generation(), &self.config.genesis);
+        let answer =
+            connection.call::<_, InitChainResponse>(INIT_CHAIN, self.init_request(), LONGEST_ANSWER).await;
         let first = root(answer.map_err(unavailable)?.state_root)?;
         match self.records.head()? {
             Some(head) if head.chain_id != genesis.chain_id => Err(EngineError::Corrupt(format!(
@@ -75,7 +80,7 @@ impl Remote {
     /// Requests the engine's position. Returns `None` if the engine does not implement the method.
     pub(super) async fn reported(
         &self,
-        connection: &Connection,
+        connection: &Link,
         first_root: &StateRoot,
     ) -> Result<Option<Position>, EngineError> {
         let path = "/baton.v1.EngineService/GetPosition";
@@ -105,7 +110,7 @@ impl Remote {
     /// Determines the position of an engine that does not report it.
     pub(super) async fn probe_position(
         &self,
-        connection: &Connection,
+        connection: &Link,
         first_root: &StateRoot,
     ) -> Result<Position, EngineError> {
         let head = self.records.head()?.unwrap_or_default();
@@ -139,7 +144,7 @@ impl Remote {
     /// executed the next block and the response was lost, or the engine is empty.
     async fn locate_after_refusal(
         &self,
-        connection: &Connection,
+        connection: &Link,
         head: &Head,
         first_root: &StateRoot,
     ) -> Result<Position, EngineError> {
@@ -157,7 +162,7 @@ impl Remote {
     }
 
     /// Resends the recorded request for the block at `height`.
-    async fn repeat(&self, connection: &Connection, height: Height) -> Result<Repeated, EngineError> {
+    async fn repeat(&self, connection: &Link, height: Height) -> Result<Repeated, EngineError> {
         let sent = self.records.sent(height)?;
         let Some(request) = sent.and_then(|sent| sent.request) else { return Ok(Repeated::Unknown) };
         match send(connection, request).await {

@@ -1,0 +1,115 @@
+//! Separates the engine's replies from those of a gateway in front of it (ADR 85).
+//!
+//! tonic turns every HTTP response into a gRPC status, and an empty 404 into `UNIMPLEMENTED`. A foreign reply counts
+//! as a lost connection here, because the engine behind the gateway may have restarted.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError};
+
+use baton_messages::sync::Mutex;
+use baton_messages::wire::executor::{InitChainRequest, InitChainResponse};
+use prost::Message;
+
+use super::connection::{CallError, Connection, LONGEST_ANSWER};
+
+pub(super) const INIT_CHAIN: &str = "/evnode.v1.ExecutorService/InitChain";
+
+/// The beginnings of the messages that tonic writes for a response that is not gRPC. It has no error type for them.
+const NOT_GRPC: [&str; 4] =
+    ["grpc-status header missing", "protocol error:", "Unexpected EOF decoding", "Missing response message"];
+
+/// What the engine has shown about a method.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Method {
+    Served,
+    /// The engine replies with HTTP 404 in place of `UNIMPLEMENTED`.
+    Unrouted,
+}
+
+/// A connection that returns only the engine's own replies.
+#[derive(Clone, Debug)]
+pub(super) struct Link {
+    pub(super) connection: Connection,
+    /// A request that every engine serves. Without it, a 404 cannot be confirmed.
+    init: Option<InitChainRequest>,
+    /// The methods, by path.
+    methods: Arc<Mutex<BTreeMap<&'static str, Method>>>,
+}
+
+fn is_foreign(error: &CallError) -> bool {
+    matches!(error, CallError::Refused { reason, .. } if NOT_GRPC.iter().any(|start| reason.starts_with(start)))
+}
+
+fn is_404<A>(result: &Result<A, CallError>) -> bool {
+    result.as_ref().is_err_and(|error| error.is_unimplemented() && is_foreign(error))
+}
+
+fn lost(error: CallError) -> CallError {
+    match error {
+        CallError::Refused { address, method, code, reason } => {
+            let reason = format!("the reply is not the engine's ({code:?}: {reason})");
+            CallError::Lost { address, method, reason }
+        }
+        error => error,
+    }
+}
+
+impl Link {
+    pub(super) fn new(connection: Connection, init: Option<InitChainRequest>) -> Self {
+        Self { connection, init, methods: Arc::default() }
+    }
+
+    /// Like [`Connection::call`].
+    ///
+    /// A method that the engine has served cannot become missing. Otherwise a 404 means a missing method if it
+    /// recurs after the engine has replied to `InitChain`.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Lost` for a reply that is not the engine's, and otherwise the errors of the connection.
+    pub(super) async fn call<Q, A>(
+        &self,
+        path: &'static str,
+        request: Q,
+        longest: usize,
+    ) -> Result<A, CallError>
+    where
+        Q: Message + Clone + 'static,
+        A: Message + Default + 'static,
+    {
+        let known = self.methods.lock().unwrap_or_else(PoisonError::into_inner).get(path).copied();
+        let copy = known.is_none().then(|| request.clone());
+        let mut result: Result<A, CallError> = self.connection.call(path, request, longest).await;
+        let mut is_unrouted = known == Some(Method::Unrouted);
+        if let Some(request) = copy
+            && is_404(&result)
+            && self.engine_replies().await
+        {
+            result = self.connection.call(path, request, longest).await;
+            is_unrouted = true;
+        }
+        if is_unrouted && is_404(&result) {
+            self.record(path, Method::Unrouted);
+            return result;
+        }
+        match result {
+            Ok(response) => {
+                self.record(path, Method::Served);
+                Ok(response)
+            }
+            Err(error) if is_foreign(&error) => Err(lost(error)),
+            // Some gateways send this status themselves when they have no route.
+            Err(error) if error.is_unimplemented() && known == Some(Method::Served) => Err(lost(error)),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn engine_replies(&self) -> bool {
+        let Some(init) = self.init.clone() else { return false };
+        self.connection.call::<_, InitChainResponse>(INIT_CHAIN, init, LONGEST_ANSWER).await.is_ok()
+    }
+
+    fn record(&self, path: &'static str, method: Method) {
+        self.methods.lock().unwrap_or_else(PoisonError::into_inner).insert(path, method);
+    }
+}
