@@ -1,9 +1,11 @@
 //! The tip verifier confirms that this member's last block is the end of the chain, and watches for forks (P13, ADR 55).
 //!
 //! A disk proves nothing about the present. After a start, and after a long time without a leader, the tip is
-//! *unconfirmed*: the tip verifier polls the members, DA and the peers until `verdict.rs` is satisfied, and the supervisor
+//! *unconfirmed*: the tip verifier polls every source (`findings.rs`) until `verdict.rs` is satisfied, and the supervisor
 //! issues no grant. Afterwards all members keep comparing their chains, and the leader keeps reading DA (`forks.rs`).
 
+mod archived;
+mod findings;
 mod forks;
 mod freshness;
 mod inquiry;
@@ -34,6 +36,8 @@ use tracing::{debug, info, warn};
 use crate::retention::archive::Archive;
 use crate::support::log_throttle::LogThrottle;
 use crate::world::World;
+#[doc(hidden)]
+pub use findings::Source;
 use inquiry::Inquiry;
 #[doc(hidden)]
 pub use sources::Sources;
@@ -320,12 +324,15 @@ impl TipVerifier {
         let end = log_end(&self.store);
         // A new chain's first block shows its leader, up to a second before the next survey does.
         let has_leader = is_recent(self.led_at) || (self.was_log_empty && end > Height(0));
+        let has_archive = self.links.archive.is_some() && self.links.sources.is_some();
         Facts {
             tip: self.reader.tip().height,
             end,
             survey: self.survey.as_ref(),
             da: &self.inquiry.da,
             peers: &self.inquiry.peers,
+            archive: if has_archive { &self.inquiry.archive.finding } else { &Finding::Clear },
+            moved_to: self.inquiry.archive.moved_to.as_deref(),
             shared: &self.inquiry.shared.finding,
             is_searching: self.inquiry.is_searching(),
             has_read_all: self.inquiry.is_highest,
@@ -478,5 +485,6 @@ impl Actor for TipVerifier {
         self.poll_members(ctx);
         self.poll_da(ctx);
         self.poll_peers(ctx);
+        self.poll_archive(ctx);
     }
 }

@@ -11,6 +11,7 @@
 //! Readers need no listing, and trust nothing: every object has a size limit, and the syncer verifies its content.
 
 mod check;
+mod later;
 mod run;
 
 use std::io;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::codec;
+use baton_messages::da_network::MAX_NETWORK_ID_BYTES;
 use baton_messages::genesis::Genesis;
 use baton_messages::snapshot::{MAX_SNAPSHOT_ANSWER, Offer};
 use baton_messages::types::{Hash, Height, Timestamp};
@@ -28,6 +30,7 @@ use futures::{StreamExt, TryStreamExt};
 use serde::{Deserialize, Serialize};
 
 pub use self::check::{Check, Gap, Pass};
+pub use self::later::Later;
 pub use self::run::Run;
 pub(crate) use self::run::{MAX_RUN_BLOCKS, possible_starts, run_name};
 
@@ -117,6 +120,9 @@ pub struct Head {
     /// Whether the chain has left its first DA network, so that the present one may lack old blocks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_former_network: bool,
+    /// The id of the chain's DA network. A writer of an earlier version removes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub da_network: Option<String>,
     /// Oldest first.
     pub snapshots: Vec<Listed>,
     #[serde(default)]
@@ -146,6 +152,12 @@ impl Head {
     /// Returns `OtherChain` otherwise.
     pub fn of(self, genesis: &Genesis) -> Result<Self, Error> {
         if self.genesis == genesis.hash().to_string() { Ok(self) } else { Err(Error::OtherChain) }
+    }
+
+    /// Returns the id of the chain's DA network, unless it is too long to be one.
+    #[must_use]
+    pub fn named_da_network(&self) -> Option<String> {
+        self.da_network.clone().filter(|id| id.len() <= MAX_NETWORK_ID_BYTES)
     }
 
     /// Returns the time for which this head may stay unchanged while the chain makes empty blocks.

@@ -1,6 +1,7 @@
 //! Tests of whole clusters in virtual time.
 
 mod archive;
+mod archive_evidence;
 mod archive_storage;
 mod basics;
 mod building_ahead;

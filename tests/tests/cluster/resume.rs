@@ -4,16 +4,16 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use baton_actors::retention::archive::{HEAD, Head};
+use baton_actors::retention::archive::NEWEST;
 use baton_actors::retention::archiver::Retention;
 use baton_messages::chain::P2pSignedHeader;
 use baton_messages::cluster::{ChangeError, CommandAudited, Pause, Resume};
 use baton_messages::control::Principal;
-use baton_messages::types::Height;
 use baton_messages::wire::exchange::HeaderResponse;
 use baton_wiring::wiring::Wiring;
 use sim::{Bucket, Cluster, ClusterPlan, Machine, P2pNet, Probe, cluster_run, probe};
 
+use super::archive_evidence::{claim, put_run};
 use super::highest_tip;
 use super::tips::{forge, signed_by, start};
 
@@ -109,17 +109,29 @@ fn a_resume_reads_the_archive_anew() {
         cluster.machine(0).use_archive(bucket.setup(Retention { snapshots: 2, blocks: 0, member_blocks: 0 }));
         cluster.reach(20);
         pause(&mut cluster);
-        let own = bucket.lock().objects[HEAD].clone();
-        let mut head: Head = serde_json::from_slice(&own).unwrap();
-        head.last = Height(1_000);
-        bucket.lock().objects.insert(HEAD.to_owned(), serde_json::to_vec(&head).unwrap().into());
+        let own = bucket.lock().objects[NEWEST].clone();
+        put_run(&bucket, NEWEST, &[signed_by(&cluster.machine(0), 1_000)]);
         assert_refused(&mut cluster, "the archive has block 1000");
-        bucket.lock().objects.insert(HEAD.to_owned(), own);
+        bucket.lock().objects.insert(NEWEST.to_owned(), own);
         cluster.pass(2 * SECOND);
         bucket.lock().hangs = true;
         assert_refused(&mut cluster, &ChangeError::InProgress.to_string());
         let has_resumed = (0..50).any(|_| resume(&mut cluster).is_empty());
         assert!(has_resumed, "an archive that has failed contradicts nothing");
+    });
+}
+
+#[test]
+fn an_unsigned_head_prevents_no_resume() {
+    cluster_run(1, |seed| {
+        let (mut cluster, bucket) = (Cluster::start(1, seed), Bucket::default());
+        cluster.machine(0).confirm_tips(true, "");
+        cluster.machine(0).use_archive(bucket.setup(Retention::default()));
+        cluster.reach(20);
+        pause(&mut cluster);
+        claim(&bucket, 1_000, "elsewhere");
+        cluster.pass(2 * SECOND);
+        assert_eq!(resume(&mut cluster), "");
     });
 }
 

@@ -25,7 +25,7 @@ pub(super) fn start(count: usize, seed: u64, plan: ClusterPlan) -> Cluster {
     cluster
 }
 
-fn restart_all(cluster: &mut Cluster) {
+pub(super) fn restart_all(cluster: &mut Cluster) {
     (0..cluster.len()).for_each(|index| cluster.kill(index));
     (0..cluster.len()).for_each(|index| cluster.restart(index));
 }
@@ -35,7 +35,7 @@ fn make_blocks(cluster: &mut Cluster) {
 }
 
 /// Asserts that a node makes no blocks because of `words`, and returns its code.
-fn assert_refuses(cluster: &mut Cluster, index: usize, words: &str) -> String {
+pub(super) fn assert_refuses(cluster: &mut Cluster, index: usize, words: &str) -> String {
     cluster.pass(5 * SECOND);
     let tip = cluster.reader(index).tip();
     cluster.pass(5 * SECOND);

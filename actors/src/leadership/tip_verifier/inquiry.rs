@@ -6,6 +6,7 @@ use baton_messages::tips::{DaEvidence, HeaderSeen};
 use baton_messages::types::Height;
 use tokio::time::Instant;
 
+use super::archived::Archived;
 use super::freshness::{Freshness, MAX_HEAD_AGE};
 use super::sources::{Cursor, Head, Reach, Search};
 use super::verdict::{Finding, PATIENCE};
@@ -16,6 +17,7 @@ use crate::world::World;
 pub(super) struct Inquiry {
     pub(super) da: Finding,
     pub(super) peers: Finding,
+    pub(super) archive: Archived,
     /// The last examination of the other members' evidence.
     pub(super) shared: Search,
     /// The time since which enough voters for an election reply.
@@ -79,10 +81,19 @@ impl Inquiry {
         self.progress_at.is_some()
     }
 
-    /// Returns the finding on DA for other members. They wait for it as long as this node does.
+    /// Returns the graver one of the headers from DA and from the archive, which another member may fail to read.
+    fn gravest_header(&self) -> Option<&HeaderSeen> {
+        let on_da = self.header.as_ref();
+        if on_da.is_some() && matches!(self.da, Finding::Conflict(_)) {
+            return on_da;
+        }
+        self.archive.header.iter().chain(on_da).max_by_key(|seen| seen.signed.header.height)
+    }
+
+    /// Returns the findings for other members. They wait for the one on DA as long as this node does.
     pub(super) fn evidence(&self, is_patient: bool) -> DaEvidence {
         let mut evidence = DaEvidence::default();
-        evidence.header = self.header.as_ref().map(|seen| (*seen.signed).clone());
+        evidence.header = self.gravest_header().map(|seen| (*seen.signed).clone());
         evidence.is_highest = self.is_highest;
         evidence.is_pending = self.is_searching() || (is_patient && self.da == Finding::Pending);
         evidence

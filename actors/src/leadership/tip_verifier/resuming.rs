@@ -7,7 +7,6 @@
 use actix::{
     ActorFutureExt, AsyncContext, Context, Handler, MessageResult, ResponseActFuture, SpawnHandle, WrapFuture,
 };
-use baton_messages::archive::GetArchiveView;
 use baton_messages::cluster::ChangeError;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::tips::{
@@ -18,9 +17,11 @@ use futures::future::{FutureExt, LocalBoxFuture, Shared};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 
+use super::archived::Archived;
+use super::findings::Findings;
 use super::inquiry::Inquiry;
 use super::sources::{Cursor, REPLY_WITHIN, RETRY_PAUSE, Sources, log_end};
-use super::verdict::{Doubt, Finding, PATIENCE, refutation};
+use super::verdict::{Doubt, Finding, PATIENCE};
 use super::{GUIDE, TipVerifier, is_recent};
 use crate::world::World;
 
@@ -52,7 +53,7 @@ struct Checked {
     da: Finding,
     members: Finding,
     peers: Finding,
-    archive: Finding,
+    archive: Archived,
     /// `None` while the check is running.
     ended_at: Option<Instant>,
 }
@@ -61,21 +62,19 @@ impl TipVerifier {
     fn begin_check(&mut self, sources: Sources, ctx: &mut Context<Self>) -> Check {
         let cursor = self.inquiry.cursor.clone().unwrap_or_else(|| sources.first_cursor());
         let archive = self.links.archive.clone();
-        let reader = self.reader.clone();
+        let earlier = self.inquiry.archive.clone();
         let world = self.world.clone();
-        let archived = async move {
-            let (archive, archiver) = archive?;
-            match timeout(REPLY_WITHIN, archive.head()).await {
-                Ok(Ok(head)) => Some(head.of(reader.genesis()).ok()?.last),
-                // An outage does not refute what the archive has shown.
-                _ => archiver.send(GetArchiveView).timeout(REPLY_WITHIN).await.ok()?.height,
-            }
-        };
         let needs_da = self.resume_needs_da();
         let request = CollectFreshEvidence { check: self.next_check_id(), within: REPLY_WITHIN };
         let collected = self.links.collect_evidence.send(request).timeout(REPLY_WITHIN + PATIENCE);
         let check = async move {
-            let (mut own, shown, peers, archived) = futures::join!(
+            let archived = async {
+                match &archive {
+                    Some((archive, _)) => sources.search_archive(archive, earlier).await,
+                    None => Archived::default(),
+                }
+            };
+            let (mut own, shown, peers, archive) = futures::join!(
                 read_da(&sources, cursor.clone(), &world, needs_da),
                 collected,
                 sources.clone().search_peers(false),
@@ -89,7 +88,6 @@ impl TipVerifier {
                 // Only a head from after the command can stand in for a member that is still reading.
                 own = read_da(&sources, own.cursor.unwrap_or(cursor), &world, needs_da).await;
             }
-            let archive = archived.map_or(Finding::Clear, Finding::Signed);
             Checked { da: own.da, members, peers: peers.finding, archive, ended_at: Some(Instant::now()) }
         };
         let check = check.boxed_local().shared();
@@ -137,15 +135,15 @@ impl TipVerifier {
     /// Returns the reason to stay paused. `earlier` is the finding of the routine searches on DA.
     fn doubt_resume(&self, checked: &Checked, earlier: &Finding) -> Option<Doubt> {
         let Checked { da, members, peers, archive, .. } = checked;
-        let findings = [
-            ("DA", earlier),
-            ("DA", da),
-            ("a peer", peers),
-            ("the archive", archive),
-            ("another member's DA", members),
-            ("another member's DA", &self.inquiry.shared.finding),
-        ];
-        refutation(&findings, log_end(&self.store)).or_else(|| match (da, members) {
+        let end = log_end(&self.store);
+        let findings = Findings {
+            da: if earlier.refutes(end) { earlier } else { da },
+            peers,
+            archive: &archive.finding,
+            members: if members.refutes(end) { members } else { &self.inquiry.shared.finding },
+            moved_to: archive.moved_to.as_deref(),
+        };
+        findings.refutation(end).or_else(|| match (da, members) {
             (Finding::Clear | Finding::Signed(_), _) | (_, Finding::Clear) => None,
             (_, Finding::Pending) => Some(Doubt::Looking),
             _ if !self.resume_needs_da() => None,

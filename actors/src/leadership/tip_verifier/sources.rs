@@ -112,7 +112,7 @@ pub(super) struct Search {
 
 impl Search {
     /// Keeps the gravest finding.
-    fn add(&mut self, finding: Finding, header: HeaderSeen) {
+    pub(super) fn add(&mut self, finding: Finding, header: HeaderSeen) {
         match (&self.finding, &finding) {
             (_, Finding::Clear) | (Finding::Conflict(_), _) => {}
             (Finding::Signed(known), Finding::Signed(height)) if known >= height => {}
@@ -413,7 +413,7 @@ impl Sources {
 
     /// Compares a header with the chain. Only the key of the next block counts: a retired key can sign anything, and
     /// a later key takes over only after a block of this one.
-    async fn examine(&self, signed: &SignedHeader) -> Result<Finding, String> {
+    pub(super) async fn examine(&self, signed: &SignedHeader) -> Result<Finding, String> {
         let reader = self.store.reader();
         let header = &signed.header;
         let tip = reader.tip().height;

@@ -6,10 +6,12 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::tips::{MemberTip, TipSurvey};
 use baton_messages::types::Height;
 
+use super::findings::Findings;
+
 /// Time for which the check waits for sources that it can do without.
 pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 
-/// What DA or the peers show.
+/// The result of a search in one source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) enum Finding {
     #[default]
@@ -31,7 +33,16 @@ pub(super) enum Finding {
 impl Finding {
     /// Returns whether the source has a block that a log with this last block lacks.
     pub(super) fn refutes(&self, end: Height) -> bool {
-        refutation(&[("", self)], end).is_some()
+        match *self {
+            Self::Conflict(_) => true,
+            Self::Signed(height) => height > end,
+            _ => false,
+        }
+    }
+
+    /// Returns whether the chain has reached the signed block since the search. Another key may count now.
+    pub(super) fn is_overtaken(&self, tip: Height) -> bool {
+        matches!(*self, Self::Signed(height) if height <= tip)
     }
 }
 
@@ -44,6 +55,10 @@ pub(super) struct Facts<'a> {
     pub(super) survey: Option<&'a TipSurvey>,
     pub(super) da: &'a Finding,
     pub(super) peers: &'a Finding,
+    /// `Clear` without an archive. A search ends in bounded time, with `Unknown` if the archive is unreachable.
+    pub(super) archive: &'a Finding,
+    /// See [`Findings::moved_to`].
+    pub(super) moved_to: Option<&'a str>,
     /// The finding of the other members' DA nodes.
     pub(super) shared: &'a Finding,
     /// Whether the DA node has unread blocks, and serves them.
@@ -68,6 +83,8 @@ pub(super) enum Doubt {
     Looking,
     #[error("waiting for the next DA block, to confirm the last block")]
     Early,
+    #[error("confirming the last block with the archive")]
+    Archive,
     #[error("catching up with {0}")]
     Lagging(String),
     /// DA has a block that is in the log, but only an election shows that it is committed.
@@ -89,6 +106,11 @@ pub(super) enum Doubt {
         "{0} has block {1}, which this node lacks: start or join a member that has it; if none is left, restore the chain"
     )]
     Behind(&'static str, Height),
+    #[error(
+        "{0} has block {1}, which this node lacks, and the chain has moved to the DA network {2:?}: start or join a member \
+         that has the block; if none is left, restore the chain with a da.address on that network"
+    )]
+    Moved(&'static str, Height, String),
     #[error("{0} has another block {1} than this node: find out which chain is right")]
     Conflict(&'static str, Height),
     #[error("neither DA nor a member confirms the last block: {0}")]
@@ -104,7 +126,13 @@ impl Doubt {
     pub(super) const fn is_passing(&self) -> bool {
         matches!(
             self,
-            Self::Looking | Self::Early | Self::Lagging(_) | Self::Applying | Self::Electing | Self::Isolated
+            Self::Looking
+                | Self::Early
+                | Self::Archive
+                | Self::Lagging(_)
+                | Self::Applying
+                | Self::Electing
+                | Self::Isolated
         )
     }
 
@@ -112,15 +140,6 @@ impl Doubt {
     pub(super) const fn abstains(&self) -> bool {
         !matches!(self, Self::Applying | Self::Electing)
     }
-}
-
-/// Returns the first evidence against a log with the last block `end`.
-pub(super) fn refutation(findings: &[(&'static str, &Finding)], end: Height) -> Option<Doubt> {
-    findings.iter().find_map(|&(source, finding)| match *finding {
-        Finding::Conflict(height) => Some(Doubt::Conflict(source, height)),
-        Finding::Signed(height) if height > end => Some(Doubt::Behind(source, height)),
-        _ => None,
-    })
 }
 
 /// Returns the doubt that keeps this node from voting for a witness: the one that it would have with the witness's log.
@@ -139,9 +158,9 @@ pub(super) fn supported_witnesses(facts: Facts<'_>) -> Vec<String> {
 
 /// Returns the source that confirms the tip, or `None` if the node may produce although none does.
 ///
-/// A member's word outranks DA and peers, because a thief of the key can write to those.
+/// A member's word outranks all other sources, because a thief of the key can write to those.
 pub(super) fn judge(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
-    let Facts { tip, end, survey, da, peers, shared, waits_for_da, .. } = facts;
+    let Facts { tip, end, survey, da, peers, archive, moved_to, shared, .. } = facts;
     let members = survey.map_or(&[][..], |survey| &survey.members);
     if survey.is_some_and(|survey| survey.is_contradicted) {
         return Err(Doubt::Contradicted);
@@ -160,12 +179,27 @@ pub(super) fn judge(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
     if survey.is_some_and(|survey| survey.is_record_ahead && !survey.follows) {
         return Err(Doubt::Record);
     }
-    if let Some(doubt) = refutation(&[("DA", da), ("a peer", peers), ("another member's DA", shared)], end) {
+    let findings = Findings { da, peers, archive, members: shared, moved_to };
+    if let Some(doubt) = findings.refutation(end) {
         return Err(doubt);
     }
     if survey.is_some_and(|survey| survey.is_outlived) && !planted(Mutation::OutlivedProduces) {
         return Err(Doubt::Outlived);
     }
+    if *archive == Finding::Pending || (archive.is_overtaken(tip) && !facts.is_trying) {
+        return Err(Doubt::Archive);
+    }
+    let source = judge_by_da(facts)?;
+    // The log's blocks may change the key, and so reveal a later header in the archive.
+    if matches!(archive, Finding::Signed(_)) && !facts.is_trying {
+        return Err(Doubt::Applying);
+    }
+    Ok(source)
+}
+
+/// Judges a log that no source refutes. Only DA can confirm it, because the other sources may lag.
+fn judge_by_da(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
+    let Facts { tip, end, survey, da, peers, shared, waits_for_da, .. } = facts;
     // A member that has read up to a current head outranks one that is still reading.
     let is_searching =
         facts.is_searching && *shared != Finding::Clear && !planted(Mutation::TryWhileSearching);
@@ -230,6 +264,8 @@ mod tests {
             survey,
             da,
             peers: &Clear,
+            archive: &Clear,
+            moved_to: None,
             shared: &BLIND,
             is_searching: false,
             has_read_all: true,
@@ -271,6 +307,32 @@ mod tests {
         }
         let early = Facts { waits_for_da: false, waited: Duration::ZERO, ..facts(&survey, &Pending) };
         assert_eq!(judge(early), Err(Doubt::Looking));
+    }
+
+    #[test]
+    fn the_archive_refutes_or_delays_but_never_confirms() {
+        let survey = beside(5, false);
+        let behind = Err(Doubt::Behind("the archive", Height(7)));
+        let conflict = Err(Doubt::Conflict("the archive", Height(5)));
+        // The verdicts with a clear DA node, without DA, and without DA while the node already serves a leader.
+        for (archive, clear, blind, trying) in [
+            (Clear, Ok(Some("DA")), Ok(None), Ok(None)),
+            (Unknown(String::new()), Ok(Some("DA")), Ok(None), Ok(None)),
+            (Pending, Err(Doubt::Archive), Err(Doubt::Archive), Err(Doubt::Archive)),
+            (Signed(Height(5)), Err(Doubt::Archive), Err(Doubt::Archive), Ok(None)),
+            (Signed(Height(6)), Err(Doubt::Applying), Err(Doubt::Applying), Ok(None)),
+            (Signed(Height(7)), behind.clone(), behind.clone(), behind),
+            (Conflict(Height(5)), conflict.clone(), conflict.clone(), conflict),
+        ] {
+            let with_da = Facts { archive: &archive, ..facts(&survey, &Clear) };
+            let without_da = Facts { da: &BLIND, waits_for_da: false, ..with_da };
+            assert_eq!(judge(with_da), clear, "{archive:?}");
+            assert_eq!(judge(without_da), blind, "{archive:?}");
+            assert_eq!(judge(Facts { is_trying: true, ..without_da }), trying, "{archive:?}");
+            assert!(judge(Facts { waits_for_da: true, ..without_da }).is_err(), "{archive:?}");
+            let vouching = beside(6, true);
+            assert_eq!(judge(Facts { survey: Some(&vouching), ..without_da }), Ok(Some("b")), "{archive:?}");
+        }
     }
 
     #[test]

@@ -27,6 +27,7 @@ impl Task {
             && head.point.pause.is_none()
             && self.reader.tip_proposer().is_ok_and(|proposer| proposer == last.proposer_address)
             && head.revoked == self.revoked()
+            && self.reader.da_network().is_ok_and(|id| id == head.da_network)
             && (head.last.next().0..=tip.0).all(|height| self.is_empty(Height(height)))
     }
 

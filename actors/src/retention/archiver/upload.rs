@@ -81,6 +81,7 @@ impl Task {
         head.moved = (self.setup.moved)();
         // A member that has joined after the move has no record of it.
         head.has_former_network |= matches!(self.reader.moved_after(), Ok(Some(_)));
+        head.da_network = self.reader.da_network()?;
         head.included = head.included.max(self.reader.da_progress().included).min(last);
         for done in done {
             match done {
@@ -100,7 +101,7 @@ impl Task {
         if is_resumed
             || rewrites
             || (&head.revoked, &head.moved) != (&old.revoked, &old.moved)
-            || head.has_former_network != old.has_former_network
+            || (head.has_former_network, &head.da_network) != (old.has_former_network, &old.da_network)
             || (&head.snapshots, &head.profile, head.first, &head.check.gap)
                 != (&old.snapshots, &old.profile, old.first, &old.check.gap)
         {
