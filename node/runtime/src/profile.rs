@@ -8,6 +8,7 @@
 //! so later versions may add some.
 
 mod archived;
+mod chain_end;
 #[doc(hidden)]
 pub mod fetch;
 #[doc(hidden)]
@@ -88,6 +89,15 @@ pub struct Reply {
     pub proposer: Option<String>,
 }
 
+/// A [`Reply`] with the id of the chain's DA network. The id is outside the hash, which a move must not change.
+#[derive(Debug, Serialize)]
+struct ReplyWithNetwork {
+    #[serde(flatten)]
+    reply: Reply,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    da_network: Option<String>,
+}
+
 /// A node's authority on the settings of its chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -113,6 +123,16 @@ pub struct History {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_reply_with_a_network_is_still_a_reply() {
+        let history = History::default();
+        let reply = Reply { profile: "p".to_owned(), standing: Standing::New, history, proposer: None };
+        let named = ReplyWithNetwork { reply: reply.clone(), da_network: Some("mocha-4".to_owned()) };
+        let text = serde_json::to_string(&named).unwrap();
+        assert!(text.ends_with(r#"},"da_network":"mocha-4"}"#), "{text}");
+        assert_eq!(serde_json::from_str::<Reply>(&text).unwrap(), reply);
+    }
 
     #[test]
     fn messages_keep_their_encoding() {

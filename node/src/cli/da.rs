@@ -7,6 +7,7 @@ use baton_core::this_thread;
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::da_network::{DaNetworkSeen, Standing, is_far_below};
 use baton_messages::types::{DaHeight, Height};
+use baton_runtime::run::takeover;
 use baton_storage::{Namespaces, Reader, Store};
 use clap::Subcommand;
 use futures::executor::block_on;
@@ -99,10 +100,16 @@ fn move_store(yes: bool, place: &StoppedNode, store: &Store) -> Result<(), ExitE
     let network = seen.as_ref().filter(|seen| {
         finds_nothing || is_stranded || matches!(seen.standing, Standing::Foreign | Standing::Destination)
     });
-    if before.as_ref() == Some(&to) && network.is_none() {
+    // A restored sequencer refuses another network than its archive's and its peers', unless the operator chooses it.
+    let is_restoring = place.settings.value(table::NODE_AGGREGATOR)
+        && !place.settings.value(table::NODE_CATCHUP_TIMEOUT).is_zero()
+        && store.cluster().is_none();
+    let chosen =
+        seen.as_ref().filter(|_| is_restoring && (network.is_some() || before.as_ref() == Some(&to)));
+    if before.as_ref() == Some(&to) && network.or(chosen).is_none() {
         return print("the chain is already in these namespaces\n");
     }
-    let on = network.map(|seen| format!(" on the DA network {:?}", seen.id)).unwrap_or_default();
+    let on = network.or(chosen).map(|seen| format!(" on the DA network {:?}", seen.id)).unwrap_or_default();
     let target = format!("{}{on}", describe_namespaces(&to));
     warn_of_missing_keys(place, &reader)?;
     if !yes {
@@ -123,6 +130,9 @@ fn move_store(yes: bool, place: &StoppedNode, store: &Store) -> Result<(), ExitE
     block_on(store.use_namespaces(&to))?;
     if let Some(seen) = network {
         block_on(store.allow_da_move(&seen.id))?;
+    }
+    if let Some(seen) = chosen {
+        takeover::network::choose(&place.files, &seen.id)?;
     }
     print(&format!("the chain continues in {target}\n"))
 }

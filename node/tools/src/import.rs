@@ -17,6 +17,7 @@ pub mod finish;
 pub mod judge;
 mod old_keys;
 pub mod proposers;
+pub(crate) mod sources;
 
 use std::path::{Path, PathBuf};
 

@@ -2,8 +2,8 @@
 //!
 //! Raft waits indefinitely for a quorum, so an operator must confirm that the other members are gone. The
 //! command first checks that none of them replies. It also checks that this member has every block that DA,
-//! the guard or the operator knows of. If a block were missing, the key would sign a second block at that
-//! height (P1).
+//! a peer, the archive, the guard or the operator knows of. If a block were missing, the key would sign a second
+//! block at that height (P1).
 
 mod queues;
 mod record;
@@ -14,13 +14,13 @@ use std::time::Duration;
 
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network;
+use baton_actors::leadership::tip_verifier::Source;
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Hash, Height, Member};
 use baton_runtime::import::read_guard;
 use baton_storage::{Reader, RecoverError, Store, SurvivorState};
 use clap::Args;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use uuid::Uuid;
 
@@ -34,6 +34,7 @@ use crate::genesis;
 use crate::import::facts::{Gap, Shown, newest, shown_in};
 use crate::import::proposers::Proposers;
 use crate::import::record::parse_hash_flag;
+use crate::import::sources::highest_headers;
 use crate::logging::{note, print};
 use crate::place::NodeArgs;
 use crate::place::{home_to_write, open_options};
@@ -83,8 +84,9 @@ const SLOW_SCAN_BLOCKS: u64 = 5_000;
 
 /// The name under which error messages cite the guard.
 const GUARD: &str = "the double-sign guard beside the key";
+const ARCHIVE: &str = Source::Archive.name();
 
-/// The newest block that one source knows of. The sources are DA, the guard, merged disks and the operator's `--at`.
+/// The newest block that one source knows of. The sources are those of a start, the guard, merged disks and `--at`.
 #[derive(Clone, Copy, Debug)]
 struct Evidence {
     origin: &'static str,
@@ -122,6 +124,12 @@ impl fmt::Display for Refusal {
                  it. If none is left, stop every member and restore the sequencer from DA and peers \
                  (`baton init --signer-from DIR --node.catchup_timeout 2m`). If that block is lost everywhere, \
                  `baton keys guard-from-committed --yes` gives it up: the key then signs its height a second time"
+            ),
+            Self::Behind { last, origin: ARCHIVE, later } => write!(
+                f,
+                "{ARCHIVE} has block {later}, but this member ends at {last}. Recover another member that has it. If none is left, \
+                 stop every member and restore the chain from the archive (`baton backup restore`). If a thief has signed that \
+                 block, set a new archive.url"
             ),
             Self::Behind { last, origin, later } => write!(
                 f,
@@ -271,12 +279,14 @@ fn recover(
         ));
     }
     let on_da = runtime.block_on(scan_da(config, genesis, &reader, &proposers))?;
+    let elsewhere = runtime.block_on(highest_headers(config, genesis, &proposers));
     // The guard's header was committed, because only committed blocks are signed (P2).
     let guarded = read_guard(&config.files, genesis)?.and_then(|guard| guard.guarded());
     let guarded = guarded.map(|(height, hash)| (GUARD, (height, Some(hash))));
     let known = guarded
         .into_iter()
         .chain(on_da.header.map(|(height, hash)| ("DA", (height, Some(hash)))))
+        .chain(elsewhere.into_iter().map(|(origin, (height, hash))| (origin, (height, Some(hash)))))
         .chain(
             queues
                 .disks
@@ -337,7 +347,9 @@ pub(crate) async fn first_reachable(config: &Config, others: &[Member]) -> Optio
     // A vote record cannot continue the chain by itself.
     for member in others.iter().filter(|member| !member.is_record()) {
         for address in dial_addresses(config, member) {
-            if let Ok(Ok(_)) = timeout(CONNECT_WITHIN, TcpStream::connect(address)).await {
+            if let Ok(Ok(_)) =
+                timeout(CONNECT_WITHIN, baton_ports::dial::Dialler::default().connect(address)).await
+            {
                 return Some(Member { address: address.to_owned(), ..member.clone() });
             }
         }

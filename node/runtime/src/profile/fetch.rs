@@ -5,13 +5,18 @@ use std::sync::Arc;
 
 use baton_actors::retention::archive::Archive;
 use baton_actors::world::World;
+use baton_messages::chain::SignedHeader;
+use baton_messages::da_network::MAX_NETWORK_ID_BYTES;
 use baton_messages::genesis::Genesis;
-use baton_messages::types::Hash;
+use baton_messages::types::{Hash, Height};
 use baton_transport::inquiry::{InquiryError, MAX_REPLY_BYTES};
 use bytes::Bytes;
+use serde::Deserialize;
 
 use super::keys::{KEYS, Values};
-use super::{FileDigest, History, MAX_FILE_BYTES, Profile, Reply, Request, Standing, archived, provider};
+use super::{
+    FileDigest, History, MAX_FILE_BYTES, Profile, Reply, Request, Standing, archived, chain_end, provider,
+};
 use crate::clock::SystemClock;
 use crate::cluster::inquiry::Inquirer;
 use crate::config::text::quoted;
@@ -123,6 +128,37 @@ impl Session {
 
     pub async fn profile(&mut self) -> Result<Fetched, Error> {
         Fetched::read(&self.request(Request::Profile).await?)
+    }
+
+    /// Requests the DA network on which the source knows the chain of `genesis` to be.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the source does not send a valid profile.
+    pub async fn da_network(&mut self, genesis: &Genesis) -> Result<Option<String>, Error> {
+        #[derive(Deserialize)]
+        struct Named {
+            da_network: Option<String>,
+        }
+        let reply = self.request(Request::Profile).await?;
+        let fetched = Fetched::read(&reply)?;
+        let Named { da_network } = serde_json::from_slice(&reply).map_err(invalid)?;
+        let knows_chain = fetched.standing == Standing::Established
+            && fetched.genesis.chain_id == genesis.chain_id
+            && fetched.genesis.proposer_address == genesis.proposer_address;
+        Ok(da_network.filter(|id| knows_chain && id.len() <= MAX_NETWORK_ID_BYTES))
+    }
+
+    /// Requests a full node's newest header, and the one at `next`. They are not verified.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the source does not reply, is not a full or light node, or runs an earlier version.
+    pub async fn later_headers(&mut self, next: Height) -> Result<Vec<SignedHeader>, Error> {
+        let Self::Peer(session) = self else { return Err(InquiryError::Unsupported.into()) };
+        let request = chain_end::Request { headers_from: next.0 };
+        let request = serde_json::to_vec(&request).expect("a request is valid JSON");
+        chain_end::read(&session.request(request.into()).await?).ok_or_else(|| invalid("it has no headers"))
     }
 
     /// Requests a member's [`provider::digest`].

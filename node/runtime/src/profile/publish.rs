@@ -11,7 +11,8 @@ use bytes::Bytes;
 
 use super::keys::{self, Values};
 use super::{
-    FileDigest, History, MAX_FILE_BYTES, Profile, Reply, Request, Role, Standing, chain_file, provider,
+    FileDigest, History, MAX_FILE_BYTES, Profile, Reply, ReplyWithNetwork, Request, Role, Standing,
+    chain_end, chain_file, provider,
 };
 use crate::config::{Config, table};
 use crate::exit::ExitError;
@@ -101,6 +102,9 @@ impl Publisher {
     }
 
     fn respond(&self, request: &[u8]) -> Result<Bytes, String> {
+        if let Ok(request) = serde_json::from_slice::<chain_end::Request>(request) {
+            return chain_end::reply(&self.store.reader(), request);
+        }
         match serde_json::from_slice(request).map_err(|_| "unknown request".to_owned())? {
             Request::Profile => {
                 let reply = Reply {
@@ -109,6 +113,8 @@ impl Publisher {
                     history: self.history(),
                     proposer: self.proposer(),
                 };
+                let da_network = self.store.reader().da_network().ok().flatten();
+                let reply = ReplyWithNetwork { reply, da_network };
                 Ok(serde_json::to_vec(&reply).expect("a reply is valid JSON").into())
             }
             Request::File { offset } => {

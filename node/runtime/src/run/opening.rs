@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use super::execution::Engine;
 use super::newcomer::Newcomer;
-use super::{archive, blob_limit, catch_up, cluster_settings, signing, snapshots};
+use super::{archive, blob_limit, catch_up, cluster_settings, signing, snapshots, takeover};
 use crate::clock::SystemClock;
 use crate::cluster::boots::BootStore;
 use crate::cluster::{FileBootStore, ListenError};
@@ -113,6 +113,7 @@ pub(super) async fn open(start: Start, mode: &Mode) -> Result<(OpenHome, Newcome
             tip = store.reader().tip().height.0, mode = Follower::mode(&config), "opened the store to follow the chain");
         if mode.is_real() {
             failpoints::pass("node.store_opened");
+            takeover::network::check(&config, &genesis, store.reader().da_network()?).await?;
             newcomer = Newcomer::follower(&config, &genesis, &store)?;
             if let Some(snapshot) = newcomer.compare().await? {
                 // The blocks below this snapshot are gone, so it is worth a download however low it is.

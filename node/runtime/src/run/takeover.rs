@@ -2,6 +2,7 @@
 
 mod archived;
 mod forced;
+pub mod network;
 
 use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_messages::command::ForcedPosition;
@@ -25,8 +26,8 @@ pub const QUEUE_FILE: &str = "restored-queue.txt";
 ///
 /// # Errors
 ///
-/// Returns an error if the guard or the store refuses. The store then remains a full node's, and the takeover can be
-/// repeated. `refused` converts the store's refusal.
+/// Returns an error if the chain is on another DA network, or if the guard or the store refuses.
+/// The store then remains a full node's, and the takeover can be repeated. `refused` converts the store's refusal.
 pub async fn take_over(
     config: &Config,
     store: &Store,
@@ -34,6 +35,7 @@ pub async fn take_over(
     forced: Option<ForcedPosition>,
     refused: fn(TakeOverError) -> ExitError,
 ) -> Result<Vec<String>, ExitError> {
+    network::check(config, store.reader().genesis(), store.reader().da_network()?).await?;
     let (reader, point) = (store.reader(), archived::restore_point(config, store).await?);
     archived::adopt_inclusion(config, store).await?;
     let revocations = archived::adopt_orders(config, store).await?;

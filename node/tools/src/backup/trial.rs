@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
+use baton_runtime::run::takeover;
 
 use super::archived::{self, Purpose};
 use super::{RestoreArgs, transfer};
@@ -12,7 +13,7 @@ use crate::config::celestia::celestia_config;
 use crate::config::{Config, Env, Flags, table};
 use crate::exit::ExitError;
 use crate::place::NodeArgs;
-use crate::{check, da_probe, this_thread};
+use crate::{check, da_probe, genesis, this_thread};
 
 const DA_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -40,6 +41,8 @@ pub(super) fn restore(url: &str, planned: &Path, scratch: &Path, flags: &Flags) 
 fn check_start(home: &Path, flags: &Flags) -> Result<(), ExitError> {
     let (config, _) = Config::load(home, flags, &Env::of_process())?;
     check::check(&config)?;
+    let genesis = genesis::load(&config.files.genesis())?;
+    this_thread()?.block_on(takeover::network::check(&config, &genesis, None))?;
     let da = Celestia::new(celestia_config(&config)?).map_err(ExitError::config)?;
     let read = async { da_probe::read_blobs(&config, &da, da.head().await?.height).await };
     let reason = match this_thread()?.block_on(async { tokio::time::timeout(DA_TIMEOUT, read).await }) {

@@ -26,6 +26,7 @@ use super::facts::{self, Old};
 use super::judge::{Facts, Refusal, Seen, Waived, judge};
 use super::proposers::Proposers;
 use super::record::{Finished, Record, parse_hash_flag};
+use super::sources::highest_headers;
 use crate::config::celestia::celestia_config;
 use crate::config::cluster::is_loopback;
 use crate::config::template::template;
@@ -110,6 +111,11 @@ fn take_over(
     let facts = runtime.block_on(async {
         let on_da = scan_da(config, genesis, &reader, &proposers).await?;
         let mut others: Vec<_> = on_da.into_iter().map(|seen| ("DA", seen)).collect();
+        // The peers of an imported chain run ev-node, which answers no inquiry.
+        if config.node.catch_up.is_some() {
+            let elsewhere = highest_headers(config, genesis, &proposers).await;
+            others.extend(elsewhere.into_iter().map(|(origin, header)| (origin, Seen::Highest(Some(header)))));
+        }
         if let Some(why) = facts::hidden(record.old_data.iter().chain([&record.old_key])) {
             others.push(("the old home", Seen::Silent(why)));
         }

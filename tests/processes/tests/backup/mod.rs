@@ -7,6 +7,7 @@ mod ethereum;
 mod files;
 mod moved;
 mod queue;
+mod sources;
 mod takeover;
 mod verdicts;
 

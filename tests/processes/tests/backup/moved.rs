@@ -22,12 +22,12 @@ fn private_file(text: &str) -> NamedTempFile {
     file
 }
 
-fn da_flags(network: &DaNetwork) -> [String; 2] {
+pub(super) fn da_flags(network: &DaNetwork) -> [String; 2] {
     [format!("--da.address={}", network.url), format!("--da.auth_token={}", network.write_token)]
 }
 
 /// Waits until the node has finalized `blocks` blocks above its present tip, and returns that height.
-async fn finalize(node: &Newcomer, blocks: u64) -> u64 {
+pub(super) async fn finalize(node: &Newcomer, blocks: u64) -> u64 {
     let status = node.until("production", |status| status["supervisor"]["grant"].is_u64()).await;
     let goal = status["tip"]["height"].as_u64().expect("a height") + blocks;
     node.until("finality", |status| status["da"]["included"].as_u64() >= Some(goal)).await;

@@ -147,5 +147,8 @@ mod tests {
         assert!(serde_json::to_string(&head).unwrap().contains(r#""revoked":"a b","moved":["old"]"#));
         head.has_former_network = true;
         assert!(serde_json::to_string(&head).unwrap().contains(r#""has_former_network":true"#));
+        assert_eq!(serde_json::to_value(&head).unwrap().get("da_network"), None);
+        head.da_network = Some("mocha-4".to_owned());
+        assert!(serde_json::to_string(&head).unwrap().contains(r#""da_network":"mocha-4""#));
     }
 }
