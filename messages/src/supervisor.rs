@@ -29,7 +29,6 @@ pub struct StopProducing {
 /// Make a producer complete the requests that the end of the process would cut off, and begin no others.
 ///
 /// Sent by the supervisor before a shutdown, while blocks are still produced. After a timeout the shutdown continues.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Drain;
@@ -38,7 +37,6 @@ pub struct Drain;
 ///
 /// Sent by the supervisor at the start of a hand-off, while blocks are still produced. After a timeout the hand-off
 /// continues.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Box<dyn std::fmt::Debug + Send>")]
 pub struct HoldSubmissions;

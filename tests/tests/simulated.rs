@@ -17,6 +17,7 @@ mod one_node;
 mod p2p;
 mod proofs;
 mod replaced;
+mod setups;
 mod slow_blocks;
 mod storage_faults;
 mod swap;

@@ -24,8 +24,10 @@ mod last_blob;
 mod loss_monitor;
 mod outage;
 pub mod posting;
+mod released;
 mod searching;
 mod sending;
+mod setup;
 mod spans;
 mod unconfirmed;
 mod waiting;
@@ -63,6 +65,7 @@ use lane::{LaneState, Step};
 use outage::Outage;
 use posting::{Error, Failed, Posted, Posting, Sent, Target, posted_height};
 use sending::Terms;
+pub use setup::Setup;
 use unconfirmed::Unconfirmed;
 
 /// Settings of the DA submitter.
@@ -210,14 +213,20 @@ pub struct DaSubmitter {
 impl DaSubmitter {
     /// Creates a submitter for this grant.
     #[must_use]
-    pub fn new(
-        config: Config,
-        links: Links,
-        metrics: Metrics,
-        world: World,
-        reader: Reader,
-        grant: Grant,
-    ) -> Self {
+    pub fn from_setup(setup: Setup, grant: Grant) -> Self {
+        let Setup {
+            config,
+            links,
+            metrics,
+            world,
+            reader,
+            patience,
+            mempool,
+            submit_until,
+            fee_metrics,
+            wait_changed,
+            da_limit,
+        } = setup;
         let lanes = [Lane::Header, Lane::Data].map(|lane| (lane, LaneState::new(&config, &reader, lane)));
         Self {
             config,
@@ -234,50 +243,17 @@ impl DaSubmitter {
             head: None,
             last_blob: last_blob::LastBlob::default(),
             signatures: blobs::SignatureCache::default(),
-            patience: Patience::default(),
+            patience,
             drain: draining::DrainState::default(),
-            mempool: None,
+            mempool,
             has_mempool: false,
-            submit_until: None,
-            fee_metrics: fees::Metrics::default(),
-            wait_changed: None,
+            submit_until,
+            fee_metrics,
+            wait_changed,
             published_wait: MempoolWaitChanged::Ended,
-            da_limit: None,
+            da_limit,
             limit: None,
         }
-    }
-
-    /// Lets posting continue while the engine works on a slow block.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_patience(self, patience: Patience) -> Self {
-        Self { patience, ..self }
-    }
-
-    /// Lets the submitter tell a halted network from a server that makes blocks only for submissions.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_mempool(self, mempool: Option<Recipient<HasMempool>>) -> Self {
-        Self { mempool, ..self }
-    }
-
-    /// Gives every submission a timeout height, and counts its fee. `submit_until` is `None` unless the DA layer
-    /// enforces that height.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_timeouts(
-        self,
-        submit_until: Option<Recipient<SubmitUntil>>,
-        fee_metrics: fees::Metrics,
-    ) -> Self {
-        Self { submit_until, fee_metrics, ..self }
-    }
-
-    /// Suspends the batching of data, and shortens its submissions, while DA's rate limits blocks.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_da_limit(self, da_limit: Option<Recipient<GetDaLimit>>) -> Self {
-        Self { da_limit, ..self }
     }
 
     fn begin_limit_check(&self, ctx: &mut Context<Self>) {

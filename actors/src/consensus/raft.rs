@@ -25,6 +25,7 @@ mod notify;
 mod opening;
 mod proposing;
 mod quorum_log;
+mod released;
 mod report_pace;
 mod requests;
 pub mod retention;
@@ -32,6 +33,7 @@ mod roster;
 mod round_trips;
 mod serve;
 mod settings_record;
+mod setup;
 mod silence;
 mod state_watch;
 mod succession;
@@ -75,6 +77,7 @@ use uuid::Uuid;
 pub use crate::consensus::members::{admit, metrics, removal, transport, validate, wire};
 pub use bootstrap::{Bootstrap, Peer};
 pub use metrics::Metrics;
+pub use setup::{DaReads, Setup, TipVerifierLinks};
 #[doc(hidden)]
 pub use silence::silence_limit;
 
@@ -241,9 +244,8 @@ pub struct Raft {
 }
 
 impl Raft {
-    /// Creates the actor. openraft starts when the actor starts.
-    #[must_use]
-    pub fn new(
+    /// Creates the actor from the required parts of a [`Setup`].
+    fn create(
         config: Config,
         links: Links,
         metrics: Metrics,

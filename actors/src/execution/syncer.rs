@@ -26,6 +26,8 @@ pub mod backfill;
 pub mod floor;
 pub mod follow;
 pub mod pruning;
+mod released;
+mod setup;
 pub mod signatures;
 pub mod snapshots;
 
@@ -58,6 +60,7 @@ use crate::support::patience::Patience;
 use crate::support::progress::Progress;
 pub use crate::support::rules;
 use crate::support::timer::Timer;
+pub use setup::Setup;
 
 // The module paths of releases up to 0.3.
 #[doc(hidden)]
@@ -299,18 +302,32 @@ pub struct Syncer {
 impl Syncer {
     /// Creates a syncer. It does no work until the actor is started.
     #[must_use]
-    pub fn new(config: Config, links: Links, metrics: Metrics, reader: Reader) -> Self {
+    pub fn from_setup(setup: Setup) -> Self {
+        let Setup {
+            config,
+            links,
+            metrics,
+            reader,
+            rules,
+            patience,
+            floor,
+            has_archive,
+            prunes_headers,
+            follow,
+            proofs,
+        } = setup;
         Self {
             config,
             links,
             metrics,
             reader,
-            rules: Rules::default(),
-            patience: Patience::default(),
+            rules,
+            patience,
             position: None,
             notified_height: Height(0),
             final_height: Height(0),
-            tip_is_known: false,
+            // Without a Raft log to apply, the stored tip is already up to date.
+            tip_is_known: follow.is_some(),
             idle: false,
             recheck: false,
             busy: false,
@@ -320,28 +337,15 @@ impl Syncer {
             backfill: backfill::State::default(),
             signature_repair: signatures::SignatureRepair::default(),
             snapshot: snapshots::State::default(),
-            proofs: None,
+            proofs,
             pruning: false,
-            prune_limit: None,
-            prunes_headers: false,
-            floor: floor::State::default(),
+            prune_limit: has_archive.then_some(Height(0)),
+            prunes_headers,
+            floor: floor::State::new(floor),
             retry: None,
-            follow: None,
+            follow,
             closing: None,
         }
-    }
-
-    /// Sets the rules that are compared with the record of the cluster's settings.
-    #[must_use]
-    pub fn with_rules(self, rules: Rules) -> Self {
-        Self { rules, ..self }
-    }
-
-    /// Extends the timeouts of engine calls while the engine works.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_patience(self, patience: Patience) -> Self {
-        Self { patience, ..self }
     }
 
     /// Starts the next step, unless one is already running.

@@ -28,10 +28,12 @@ pub mod peers;
 pub mod plan;
 mod policy;
 mod producers;
+mod released;
 mod report;
 mod role;
 mod roster;
 mod settings;
+mod setup;
 mod shutdown;
 mod step_down;
 mod takeover;
@@ -63,6 +65,7 @@ use crate::world::World;
 pub use metrics::{ByCause, ByMember, ByOutcome, ByPart, ByStage, Metrics};
 use peers::{Moment, Peers, Position, Times};
 use plan::{Part, Plan};
+pub use setup::Setup;
 pub use takeover::Takeover;
 use takeover::takeover_obstacle;
 
@@ -76,6 +79,12 @@ impl Producer {
     /// Creates a producer. For each grant, the supervisor calls `start` on the supervisor's thread.
     pub fn new(name: &'static str, start: impl Fn(StartProducing) -> Child + 'static) -> Self {
         Self { name, start: Box::new(start) }
+    }
+
+    /// Starts the actor for a grant, on the caller's thread.
+    #[must_use]
+    pub fn start(&self, message: StartProducing) -> Child {
+        (self.start)(message)
     }
 }
 
@@ -229,16 +238,25 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// Creates a supervisor. `producers` is in start order: the producer that handles a block last comes
-    /// first.
+    /// Creates a supervisor.
     #[must_use]
-    pub fn new(
-        config: Config,
-        links: Links,
-        metrics: Metrics,
-        sources: Sources,
-        producers: Vec<Producer>,
-    ) -> Self {
+    pub fn from_setup(setup: Setup) -> Self {
+        let Setup {
+            config,
+            links,
+            metrics,
+            sources,
+            producers,
+            block_time,
+            lazy_interval,
+            repair,
+            repair_audit,
+            pace,
+            replay_window,
+            collect_da_readings,
+            collect_da_trials,
+            verifies_tip,
+        } = setup;
         let mut plan = Plan::new();
         if config.witness {
             plan.health_changed(Part::Witness, Some("this node has no engine and no key".to_owned()));
@@ -246,7 +264,7 @@ impl Supervisor {
         if let Some(waits) = takeover_obstacle(config.begins_after, &sources.reader) {
             plan.health_changed(Part::Takeover, Some(waits.to_string()));
         }
-        Self {
+        let mut supervisor = Self {
             links,
             metrics,
             sources,
@@ -260,15 +278,23 @@ impl Supervisor {
             step_down: step_down::StepDown::new(config.disk_limit, config.times),
             shutdown: shutdown::ShutdownState::default(),
             roster: roster::RosterState::default(),
-            needs: None,
+            needs: replay_window.map(|(blocks, queue)| checks::Needs::new(blocks, queue)),
             duty: duty::Duty::new(&config),
             da: da::DaHealth::new(config.da_limit, config.da_every),
             settings_check: settings::SettingsCheck::default(),
             failover: failover_trace::FailoverTrace::new(),
             reporting: report::Reporting::default(),
-            pace: None,
+            pace: pace.map(|(store, survey)| pace::SpeedCheck::new(block_time, config.times, store, survey)),
             config,
+        };
+        supervisor.duty.set_schedule(block_time, lazy_interval);
+        supervisor.roster.set_links(repair, repair_audit);
+        supervisor.da.collect_readings = collect_da_readings;
+        supervisor.da.collect_trials = collect_da_trials;
+        if verifies_tip {
+            supervisor.await_tip_verdict();
         }
+        supervisor
     }
 
     fn now(&self) -> Moment {

@@ -21,6 +21,8 @@ mod pausing;
 mod phase;
 mod proposing;
 mod publish_queue;
+mod released;
+mod setup;
 mod signable;
 mod signing;
 
@@ -62,6 +64,7 @@ pub use links::{Inbox, Links, Publish};
 pub use metrics::{Metrics, Operation};
 use phase::Phase;
 use publish_queue::PublishQueue;
+pub use setup::Setup;
 pub use signable::KeyLimits;
 use signing::Signatures;
 
@@ -245,27 +248,33 @@ pub struct Executor {
 impl Executor {
     /// Creates an executor for one grant.
     #[must_use]
-    pub fn new(
-        config: Config,
-        links: Links,
-        metrics: Metrics,
-        world: World,
-        reader: Reader,
-        grant: Grant,
-        signer: Signer,
-    ) -> Self {
+    pub fn from_setup(setup: Setup, grant: Grant) -> Self {
+        let Setup {
+            config,
+            links,
+            metrics,
+            world,
+            reader,
+            signer,
+            check_clock,
+            check_backlog,
+            da_limit,
+            info,
+            patience,
+            key_limits,
+        } = setup;
         let max_bytes = config.max_bytes;
         Self {
             max_bytes,
             link_budget: LinkBudget::new(config.block_time),
             budget: ExecutionBudget::new(config.block_time),
-            da_limit: None,
+            da_limit,
             unlimited_until: Instant::now(),
             config,
             links,
             metrics,
             world,
-            check_clock: None,
+            check_clock,
             reader,
             grant,
             keys: Arc::new([signer]),
@@ -283,7 +292,7 @@ impl Executor {
             failover_span: Span::current(),
             last_block_at: None,
             waited_at: None,
-            check_backlog: None,
+            check_backlog,
             pool_backlog_at: None,
             pause_reason: None,
             due: true,
@@ -291,25 +300,11 @@ impl Executor {
             stop_requests: Vec::new(),
             publish_queue: PublishQueue::default(),
             da_pending_sizes: PendingSizes::default(),
-            patience: Patience::default(),
-            info: None,
-            key_limits: KeyLimits::default(),
+            patience,
+            info,
+            key_limits,
             backlog: None,
         }
-    }
-
-    /// Adds the links that only the built-in engine actor offers.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_engine(self, patience: Patience, info: Option<Recipient<GetExecutionInfo>>) -> Self {
-        Self { patience, info, ..self }
-    }
-
-    /// Keeps blocks small enough for these keys.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_key_limits(self, key_limits: KeyLimits) -> Self {
-        Self { key_limits, ..self }
     }
 
     /// Waits until any proposal from a previous executor is decided, then checks the guard.
@@ -553,8 +548,8 @@ impl Executor {
                 }
                 self.schedule_round(Duration::from_millis(1), ctx);
             }
-            // Report the block as not due, because a hand-off would not help: another leader would read the
-            // same DA layer.
+            // Report the block as not due, because the epoch may be unreadable for every member. The supervisor
+            // compares the members' reads of DA, and hands over only if another member's succeed.
             Err(error @ Error::ForcedInclusion(_)) => {
                 self.set_pause(Some(error.to_string()), false);
                 self.wait(self.config.retry_after, ctx);

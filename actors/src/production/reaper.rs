@@ -7,6 +7,9 @@
 //! in the next round. The pool can then drop the transaction. The pool must do so before the transaction
 //! leaves the replay window. After that, the sequencer no longer recognises the transaction as a duplicate.
 
+mod released;
+mod setup;
+
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, WrapFuture};
@@ -15,6 +18,8 @@ use baton_messages::sequencer::{Receipt, SubmitError, SubmitTxs};
 use baton_messages::types::{Hash, Place};
 use prometheus_client::metrics::counter::Counter;
 use tracing::{debug, warn};
+
+pub use setup::Setup;
 
 /// Reaper settings.
 #[derive(Clone, Debug)]
@@ -75,7 +80,8 @@ pub struct Reaper {
 impl Reaper {
     /// Creates a reaper. Its first round begins when the actor starts.
     #[must_use]
-    pub const fn new(config: Config, links: Links, metrics: Metrics) -> Self {
+    pub fn from_setup(setup: Setup) -> Self {
+        let Setup { config, links, metrics } = setup;
         Self { config, links, metrics, failures: 0, in_chain: Vec::new() }
     }
 

@@ -7,6 +7,8 @@
 //! which provides the addresses, and the actors are run later. The fields of [`Wiring`] are public, so a test
 //! can replace any actor or external dependency before the node starts.
 
+mod addresses;
+mod factories;
 mod full_node;
 mod member;
 mod pool;
@@ -58,6 +60,7 @@ use baton_messages::timing::MeasureTiming;
 use baton_messages::types::DaHeight;
 use baton_storage::{Reader, Store};
 
+pub use addresses::{RaftActor, SupervisorActor, SyncerActor};
 pub use pool::{Pool, PoolLinks};
 #[doc(hidden)]
 pub use ports::Handles as Hears;
@@ -173,7 +176,8 @@ impl StatePorts {
 
 /// A cluster member before it starts.
 ///
-/// Tests set the optional fields to replace or intercept actors. `None` selects the real actor.
+/// [`Wiring::replace_executor`] and its siblings replace a core actor with one that gets the same setup. The optional
+/// fields replace or intercept an actor's ports, and take precedence. `None` selects the real actor.
 #[derive(Debug)]
 pub struct Wiring {
     pub settings: Settings,
@@ -208,8 +212,8 @@ pub struct Wiring {
     pub da: Option<DaPorts>,
     /// A replacement for the syncer.
     pub syncer: Option<SyncerPorts>,
-    /// An interceptor for messages to the supervisor. The supervisor cannot be replaced. It starts the
-    /// producers based on the messages that the interceptor lets through.
+    /// An interceptor for messages to the supervisor. The supervisor starts the producers based on the messages
+    /// that the interceptor lets through.
     pub supervisor: Option<Between<SupervisorPorts>>,
     /// A replacement for the peer-to-peer actor.
     pub p2p: Option<P2pPorts>,
@@ -226,7 +230,7 @@ pub struct Wiring {
     /// Recipients that record the members' DA submissions. If this is empty, members do not send DA reports
     /// to each other.
     pub da_reports: Vec<Recipient<DaReported>>,
-    /// Callbacks that give replacement actors their outgoing links. See [`Wiring::on_start`].
+    /// The callbacks of [`Wiring::on_start`], and of [`Wiring::replace_executor`] and its siblings.
     pub on_start: Vec<OnStart>,
 }
 

@@ -1,19 +1,11 @@
 //! Reports a wait for DA's mempool, which no change of the leader can shorten (ADR 79).
 
-use actix::Recipient;
 use baton_messages::da::MempoolWaitChanged;
 
 use super::DaSubmitter;
 use super::lane::LaneState;
 
 impl DaSubmitter {
-    /// Reports when posting only waits for DA's mempool.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_wait_reports(self, wait_changed: Recipient<MempoolWaitChanged>) -> Self {
-        Self { wait_changed: Some(wait_changed), ..self }
-    }
-
     pub(super) fn publish_wait(&mut self) {
         let is_first = |lane: &LaneState| lane.awaits_mempool && lane.unknown_outcomes <= 1;
         let wait = if !self.lanes.values().any(|lane| lane.awaits_mempool) {

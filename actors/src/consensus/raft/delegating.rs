@@ -1,6 +1,6 @@
 //! The messages that are addressed to the Raft actor, but need none of its state. Each goes to one function.
 
-use actix::{Context, Handler, Message, MessageResult, Recipient, ResponseFuture};
+use actix::{Context, Handler, Message, MessageResult, ResponseFuture};
 use baton_messages::app_calls::{CallApp, ServeApp};
 use baton_messages::clock::ReadClocks;
 use baton_messages::cluster::{
@@ -8,33 +8,26 @@ use baton_messages::cluster::{
     Resume, SurveyKeys,
 };
 use baton_messages::control::{CallControl, PauseInTerm, ServeControl, WriteKey};
-use baton_messages::da::{CollectDaReadings, CollectDaTrials, GetBlobs, Namespace, TryPosting};
+use baton_messages::da::{CollectDaReadings, CollectDaTrials};
 use baton_messages::da_network::DaNetworkSeen;
 use baton_messages::floor::ReviewFloor;
-use baton_messages::forced::NextForced;
 use baton_messages::hint::ShareHint;
 use baton_messages::history::{CompareHistory, FetchHistory};
 use baton_messages::p2p::ExchangePeerAddresses;
-use baton_messages::pace::{GetStepTimes, StepTimed, SurveyStepTimes};
+use baton_messages::pace::SurveyStepTimes;
 use baton_messages::relay::SendToLeader;
 use baton_messages::repair::RepairMembers;
 use baton_messages::report::DaReport;
-use baton_messages::signer::GetSignerView;
 use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::timing::MeasureTiming;
-use baton_messages::tips::{
-    CheckResume, CollectFreshEvidence, FinishResume, GetDaEvidence, GetFreshEvidence, MemberTip,
-    SupportWitnesses, SurveyTips,
-};
+use baton_messages::tips::{CollectFreshEvidence, FinishResume, SupportWitnesses, SurveyTips};
 
 use super::requests::{control, da_network, floor, pausing, relaying, reposting};
 use super::{Raft, change};
-use crate::consensus::members::history::ServedHistory;
 use crate::consensus::members::services::{
     app_calls, blocks, clocks, compare_settings, da_heads, da_reads, da_trials, forwarding, fresh_evidence,
     hints, history, keys, peer_addresses, reporting, snapshots, step_times, timing, tips,
 };
-use crate::world::World;
 
 /// Implements one handler per row: `Message => |field of Raft, message| call;`.
 macro_rules! delegate {
@@ -107,92 +100,4 @@ delegate! { ():
 
 delegate! { MessageResult<ExchangePeerAddresses>:
     ExchangePeerAddresses => |shared, message| MessageResult(peer_addresses::exchange(shared, &message.own));
-}
-
-impl Raft {
-    /// Enables serving this node's history to other members.
-    #[must_use]
-    pub fn serving_history(self, history: ServedHistory) -> Self {
-        self.services.registered.history.get_or_init(|| history);
-        self
-    }
-
-    /// Enables the test of whether this node can read DA. `namespace` is that of headers.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_da_reads(
-        self,
-        get: Recipient<GetBlobs>,
-        namespace: Namespace,
-        inbox: Option<Recipient<NextForced>>,
-    ) -> Self {
-        self.services.registered.da_reads.get_or_init(|| da_reads::Probe { get, namespace, inbox });
-        self
-    }
-
-    /// Enables the test of whether this node can post to DA.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_da_trials(self, da: Option<Recipient<TryPosting>>) -> Self {
-        if let Some(da) = da {
-            self.services.registered.da_trials.get_or_init(|| da);
-        }
-        self
-    }
-
-    /// Enables reporting this node's clock to other members.
-    #[must_use]
-    pub fn serving_clock(self, world: World) -> Self {
-        self.services.registered.clock.get_or_init(|| world);
-        self
-    }
-
-    /// Enables comparing this node's chain with those of other members.
-    #[must_use]
-    pub fn serving_tips(self, tip_verifier: Option<Recipient<MemberTip>>) -> Self {
-        if let Some(tip_verifier) = tip_verifier {
-            self.services.registered.tips.get_or_init(|| tip_verifier);
-        }
-        self
-    }
-
-    /// Enables sharing what this node's DA node has shown, and checking the tip before a resume.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_lookout(
-        self,
-        tip_verifier: Option<(Recipient<GetDaEvidence>, Recipient<CheckResume>)>,
-    ) -> Self {
-        if let Some((evidence, check_resume)) = tip_verifier {
-            self.services.registered.evidence.get_or_init(|| evidence);
-            self.shared.check_resume.get_or_init(|| check_resume);
-            self.shared.stale_logs.support(SupportWitnesses::Only(vec![]));
-        }
-        self
-    }
-
-    /// Enables reading DA anew for the leader's check of a resume.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_fresh_evidence(self, tip_verifier: Option<Recipient<GetFreshEvidence>>) -> Self {
-        if let Some(tip_verifier) = tip_verifier {
-            self.services.registered.fresh_evidence.get_or_init(|| tip_verifier);
-        }
-        self
-    }
-
-    /// Enables reporting this node's times to other members, and its round trips to `timed`.
-    #[must_use]
-    pub fn serving_times(self, times: Recipient<GetStepTimes>, timed: Recipient<StepTimed>) -> Self {
-        self.services.registered.step_times.get_or_init(|| times);
-        self.services.registered.timed.get_or_init(|| timed);
-        self
-    }
-
-    /// Enables reporting this node's keys to other members.
-    #[must_use]
-    pub fn serving_keys(self, view: Recipient<GetSignerView>) -> Self {
-        self.services.registered.keys.get_or_init(|| view);
-        self
-    }
 }

@@ -110,15 +110,6 @@ fn last_block(shared: &ClusterState, proposed: &RefCell<Option<Arc<Block>>>) -> 
 }
 
 impl Raft {
-    /// Sets this member's values of the cluster's settings. A witness has none.
-    #[must_use]
-    pub fn with_settings(self, settings: Option<Arc<ClusterSettings>>) -> Self {
-        if let Some(settings) = settings {
-            self.shared.cluster_settings.get_or_init(|| settings);
-        }
-        self
-    }
-
     /// Returns the difference that forbids this member to propose the block with this header.
     ///
     /// Settings that are about to be recorded count like the record. Otherwise a leader could pass the majority's

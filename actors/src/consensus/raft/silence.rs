@@ -38,14 +38,11 @@ pub(super) struct SilenceWatch {
 }
 
 impl Raft {
-    /// Sets whether this node sends beacons as leader, and supports an early election if its leader is silent.
-    #[must_use]
-    pub fn with_silence_detection(mut self, is_enabled: bool) -> Self {
+    pub(super) fn set_silence_detection(&mut self, is_enabled: bool) {
         let limit = silence_limit(self.config.election_timeout_max);
         let timeouts = self.config.election_timeout_min + self.config.election_timeout_max;
         self.silence =
             is_enabled.then(|| SilenceWatch { detector: Detector::new(limit, timeouts), leader: None });
-        self
     }
 
     /// Updates the receivers of beacons, and starts to observe a new leader. Called once per heartbeat interval.

@@ -102,14 +102,11 @@ fn lacks_record(view: &View) -> bool {
 }
 
 impl Raft {
-    /// Sets this node's access to the record that holds a third vote.
-    #[must_use]
-    pub fn with_third_vote(mut self, third_vote: ThirdVote) -> Self {
+    pub(super) fn set_third_vote(&mut self, third_vote: ThirdVote) {
         if let Some(address) = &third_vote.address {
             self.shared.record_address.get_or_init(|| address.clone());
         }
         self.record.access = third_vote;
-        self
     }
 
     /// Follows the membership's record, and decides whether this node needs it. Called once per heartbeat

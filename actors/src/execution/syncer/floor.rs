@@ -43,6 +43,10 @@ pub(super) struct State {
 }
 
 impl State {
+    pub(super) fn new(links: Option<Links>) -> Self {
+        Self { links, ..Self::default() }
+    }
+
     pub(super) fn external(&self) -> Option<&ExternalEngine> {
         self.links.as_ref()?.external.as_ref()
     }
@@ -58,14 +62,6 @@ pub(super) fn describe_missing(left: u64) -> String {
 }
 
 impl Syncer {
-    /// Makes this member report to the cluster's floor, and follow it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_floor(mut self, links: Links) -> Self {
-        self.floor.links = Some(links);
-        self
-    }
-
     /// Runs at intervals, because the floor also moves while no block becomes final.
     pub(super) fn review_retention(&mut self, ctx: &mut Context<Self>) {
         if self.closing.is_some() {

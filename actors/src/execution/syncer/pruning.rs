@@ -71,20 +71,6 @@ impl Handler<LimitPruning> for Syncer {
 }
 
 impl Syncer {
-    /// Makes pruning wait for the first `LimitPruning`, if the member has an archive.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_archive(self, has_archive: bool) -> Self {
-        Self { prune_limit: has_archive.then_some(Height(0)), ..self }
-    }
-
-    /// Makes pruning delete headers too.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_header_pruning(self, prunes_headers: bool) -> Self {
-        Self { prunes_headers, ..self }
-    }
-
     /// Returns whether this member prunes only below the floor, because it has no snapshot that replaces its blocks.
     pub(super) fn waits_for_floor(&self) -> bool {
         let is_witness = !self.config.executes && self.follow.is_none();

@@ -16,6 +16,12 @@ pub(super) struct Needs {
     queue: QueueStore,
 }
 
+impl Needs {
+    pub(super) fn new(replay_window: usize, queue: QueueStore) -> Self {
+        Self { replay_window: replay_window as u64, queue }
+    }
+}
+
 impl Supervisor {
     pub(super) fn begin_signer_check(&mut self, ctx: &mut Context<Self>) {
         let Some(signer_view) = &self.links.signer_view else { return };
@@ -29,14 +35,6 @@ impl Supervisor {
             this.set_reasons(Kind::Guard, refusal, ctx);
             this.set_reasons(Kind::Key, key, ctx);
         }));
-    }
-
-    /// Lets this node lead while it still fetches blocks that are final and below the replay window.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_replay_window(mut self, blocks: usize, queue: QueueStore) -> Self {
-        self.needs = Some(Needs { replay_window: blocks as u64, queue });
-        self
     }
 
     /// Returns the reason if this node lacks a block that a leader needs.

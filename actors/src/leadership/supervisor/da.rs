@@ -77,8 +77,8 @@ struct Posting {
 pub(super) struct DaHealth {
     watch: DaWatch,
     posting: Posting,
-    collect_readings: Option<Recipient<CollectDaReadings>>,
-    collect_trials: Option<Recipient<CollectDaTrials>>,
+    pub(super) collect_readings: Option<Recipient<CollectDaReadings>>,
+    pub(super) collect_trials: Option<Recipient<CollectDaTrials>>,
     /// The DA submitter's current error.
     submit_error: Option<String>,
     /// Whether the DA submitter only waits for the outcome of a submission.
@@ -196,22 +196,6 @@ fn check_better_da(own: Option<DaHeight>, other: Option<DaHeight>) -> Result<(),
 }
 
 impl Supervisor {
-    /// Enables comparing what the members can read from DA, in addition to their DA heights.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_da_readings(mut self, collect: Recipient<CollectDaReadings>) -> Self {
-        self.da.collect_readings = Some(collect);
-        self
-    }
-
-    /// Makes a leader that DA refuses hand over only to a member that can post.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_da_trials(mut self, collect: Recipient<CollectDaTrials>) -> Self {
-        self.da.collect_trials = Some(collect);
-        self
-    }
-
     /// Returns whether DA submission is failing or the executor is paused waiting for DA.
     fn waits_for_da(&self) -> bool {
         self.da.submit_error.is_some() || self.is_held_up()

@@ -89,6 +89,11 @@ impl Duty {
         }
     }
 
+    pub(super) fn set_schedule(&mut self, block_time: Duration, lazy_interval: Option<Duration>) {
+        self.block_time = block_time;
+        self.lazy_interval = lazy_interval;
+    }
+
     pub(super) fn is_stalled(&self) -> bool {
         self.stall.is_in_trouble()
     }
@@ -100,16 +105,6 @@ impl Duty {
 }
 
 impl Supervisor {
-    /// Sets the schedule of blocks. With a `lazy_interval`, a block is owed after that time even if the executor
-    /// reports none as due.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_schedule(mut self, block_time: Duration, lazy_interval: Option<Duration>) -> Self {
-        self.duty.block_time = block_time;
-        self.duty.lazy_interval = lazy_interval;
-        self
-    }
-
     /// Updates the reasons `Progress`, `Stalled` and `HeldBack`.
     pub(super) fn review_duty(&mut self, ctx: &mut Context<Self>) {
         let height = self.plan.tip();

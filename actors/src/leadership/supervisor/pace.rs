@@ -181,6 +181,23 @@ pub(super) struct SpeedCheck {
 baton_ports::debug_with!(SpeedCheck { watch });
 
 impl SpeedCheck {
+    pub(super) fn new(
+        block_time: Duration,
+        raft: Times,
+        store: Store,
+        survey: Recipient<SurveyStepTimes>,
+    ) -> Self {
+        Self {
+            watch: StepWatch { block_time, raft, ..StepWatch::default() },
+            survey,
+            store,
+            last_tick: (0, Moment::ZERO),
+            next_round: Moment::ZERO,
+            is_surveying: false,
+            slow_leader: None,
+        }
+    }
+
     fn round(&self) -> Duration {
         self.watch.block_time.max(MIN_ROUND)
     }
@@ -193,21 +210,6 @@ impl SpeedCheck {
 }
 
 impl Supervisor {
-    /// Enables comparing this member's speed with the others'.
-    #[must_use]
-    pub fn pacing(mut self, block_time: Duration, store: Store, survey: Recipient<SurveyStepTimes>) -> Self {
-        self.pace = Some(SpeedCheck {
-            watch: StepWatch { block_time, raft: self.config.times, ..StepWatch::default() },
-            survey,
-            store,
-            last_tick: (0, Moment::ZERO),
-            next_round: Moment::ZERO,
-            is_surveying: false,
-            slow_leader: None,
-        });
-        self
-    }
-
     pub(super) fn review_pace(&mut self, ctx: &mut Context<Self>) {
         let now = self.now();
         let leads = self.leads().is_some();

@@ -72,7 +72,7 @@ impl Supervisor {
         // Start the producers inside the failover span, so that their work is traced to this failover.
         let failover = self.failover.span();
         let message = StartProducing { grant };
-        let start = || self.producers.factories.iter().map(|producer| (producer.start)(message)).collect();
+        let start = || self.producers.factories.iter().map(|producer| producer.start(message)).collect();
         self.producers.running = failover.in_scope(start);
         if self.producers.max_block_bytes.is_some() {
             self.notify_producers();

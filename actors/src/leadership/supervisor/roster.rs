@@ -41,6 +41,15 @@ pub(super) struct RosterState {
 }
 
 impl RosterState {
+    pub(super) fn set_links(
+        &mut self,
+        repair: Option<Recipient<RepairMembers>>,
+        audit: Option<(Recipient<CommandAudited>, Principal)>,
+    ) {
+        self.repair = repair;
+        self.audit = audit;
+    }
+
     pub(super) fn members_changed(&mut self, members: &MembersChanged) {
         self.members = members.clone();
         if members.joint {
@@ -101,18 +110,6 @@ impl RosterState {
 }
 
 impl Supervisor {
-    /// Enables the repairs that a roster asks for. `audit` has the journal and the node's user.
-    #[must_use]
-    pub fn repairing(
-        mut self,
-        repair: Recipient<RepairMembers>,
-        audit: Option<(Recipient<CommandAudited>, Principal)>,
-    ) -> Self {
-        self.roster.repair = Some(repair);
-        self.roster.audit = audit;
-        self
-    }
-
     /// Runs once per heartbeat interval. It counts its runs, so that a frozen leader takes no member for lost.
     pub(super) fn review_roster(&mut self, ctx: &mut Context<Self>) {
         let Some(roster) = self.sources.reader.roster().filter(|roster| roster.revision > 0) else { return };

@@ -53,18 +53,10 @@ pub(super) fn takeover_obstacle(after: Option<(Height, Hash)>, reader: &Reader) 
 }
 
 impl Supervisor {
-    /// Makes the supervisor wait for the tip verifier's first verdict.
-    #[must_use]
-    pub fn with_tip_verification(mut self) -> Self {
+    /// Rules out a grant until the tip verifier's first verdict.
+    pub(super) fn await_tip_verdict(&mut self) {
         self.doubt = TipDoubted::new("confirming the last block".to_owned(), true);
         self.plan.health_changed(Part::Takeover, self.doubt.reason.clone());
-        self
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn doubting_tip(self) -> Self {
-        self.with_tip_verification()
     }
 
     pub(super) fn review_takeover(&mut self, ctx: &mut Context<Self>) {

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::clock::{CheckClock, MAX_UNCHECKED_STEP};
 
 use super::Executor;
@@ -13,12 +13,6 @@ use super::Executor;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(90);
 
 impl Executor {
-    /// Enables the check of the clock before the first block.
-    #[must_use]
-    pub fn checking_clock(self, check_clock: Recipient<CheckClock>) -> Self {
-        Self { check_clock: Some(check_clock), ..self }
-    }
-
     pub(super) fn begin_clock_check(&mut self, ctx: &mut Context<Self>) {
         let last = self.reader.tip().time.max(self.reader.genesis().start_time);
         if self.world.now() <= last.plus(MAX_UNCHECKED_STEP) {

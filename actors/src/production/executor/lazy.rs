@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::sequencer::{AwaitTxs, CheckBacklog};
 use futures::future::OptionFuture;
 use tokio::time::Instant;
@@ -15,12 +15,6 @@ use super::{Executor, Phase};
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Executor {
-    /// Sets the pool that reports whether its backlog waits for empty blocks.
-    #[must_use]
-    pub fn with_pool(self, check_backlog: Option<Recipient<CheckBacklog>>) -> Self {
-        Self { check_backlog, ..self }
-    }
-
     /// Returns whether the next block is produced even if it has no transactions.
     pub(super) fn may_be_empty(&self) -> bool {
         !self.config.lazy

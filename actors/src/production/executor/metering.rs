@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::da_limit::GetDaLimit;
 use tokio::time::Instant;
 
@@ -12,13 +12,6 @@ use super::Executor;
 const UNLIMITED_FOR: Duration = Duration::from_millis(100);
 
 impl Executor {
-    /// Makes blocks follow the DA layer's rate.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_da_limit(self, da_limit: Option<Recipient<GetDaLimit>>) -> Self {
-        Self { da_limit, ..self }
-    }
-
     /// Builds the next block once its byte budget is known. Without a reply, only the pause bounds the backlog.
     pub(super) fn begin_metering(&mut self, ctx: &mut Context<Self>) {
         if self.round_began < self.unlimited_until {

@@ -131,9 +131,10 @@ impl Following {
         }
 
         observer_ctx.run(self.observer(left_out));
-        syncer_ctx.run(
-            self.syncer(&builder, &actors, &engine).following(following).with_header_pruning(prunes_headers),
-        );
+        let mut syncer = self.syncer_setup(&builder, &actors, &engine);
+        syncer.follow = Some(following);
+        syncer.prunes_headers = prunes_headers;
+        syncer_ctx.run(Syncer::from_setup(syncer));
         if let (Some(ctx), Some(da)) = (retriever_ctx, &actors.da) {
             ctx.run(self.retriever(&actors, da, cursor)?.strict_from(strict_from));
         }
@@ -234,7 +235,7 @@ impl Following {
         )
     }
 
-    fn syncer(&self, builder: &Builder, actors: &Actors, engine: &StartedEngine) -> Syncer {
+    fn syncer_setup(&self, builder: &Builder, actors: &Actors, engine: &StartedEngine) -> syncer::Setup {
         let Actors { observer, p2p, archive, .. } = actors;
         // With DA, the syncer decides when the check of forced inclusion allows a snapshot.
         let may_download = self.settings.forced.is_none() || actors.da.is_some() || archive.is_some();
@@ -251,17 +252,14 @@ impl Following {
             pruning: builder.pruning(self.settings.keep_blocks, engine, false),
             ..engine.syncer_links(followed, port(observer))
         };
-        let syncer = Syncer::new(
-            self.settings.syncer.clone(),
-            links,
-            self.metrics.syncer.clone(),
-            builder.store.reader(),
-        )
-        .with_patience(engine.patience.clone());
-        match archive {
-            Some(_) => syncer.with_proofs(archive.clone().zip(engine.actor.clone())),
-            None => syncer.with_proofs(p2p.clone().zip(engine.actor.clone())),
-        }
+        let (config, metrics) = (self.settings.syncer.clone(), self.metrics.syncer.clone());
+        let mut setup = syncer::Setup::new(config, links, metrics, builder.store.reader());
+        setup.patience = engine.patience.clone();
+        setup.proofs = engine.actor.as_ref().and_then(|engine| match archive {
+            Some(archive) => Some(follow::Proofs::of(archive, engine)),
+            None => p2p.as_ref().map(|p2p| follow::Proofs::of(p2p, engine)),
+        });
+        setup
     }
 
     /// Creates the DA retriever, which resumes at the stored position `cursor`.

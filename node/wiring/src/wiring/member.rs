@@ -8,12 +8,12 @@ use baton_actors::availability::da::Da;
 use baton_actors::availability::da_network::{self, Gate};
 use baton_actors::availability::da_submitter::fees;
 use baton_actors::consensus::members::history::ServedHistory;
-use baton_actors::consensus::raft::{self, Raft};
+use baton_actors::consensus::raft;
 use baton_actors::execution::barrier::{Barrier, Reads};
 use baton_actors::execution::engine;
-use baton_actors::execution::syncer::{self, Syncer, backfill, floor};
+use baton_actors::execution::syncer::{self, backfill, floor};
 use baton_actors::following::p2p::{self, P2p};
-use baton_actors::leadership::supervisor::{self, Supervisor};
+use baton_actors::leadership::supervisor;
 use baton_actors::leadership::timekeeper::{self, Timekeeper};
 use baton_actors::leadership::tip_verifier::{self, TipVerifier};
 use baton_actors::production::da_meter::{self, DaMeter};
@@ -36,20 +36,22 @@ use baton_messages::relay::Acknowledge;
 use baton_messages::signer::GetSignerView;
 use baton_messages::types::{DaHeight, Hash, MemberId};
 
-use super::ports::PoolPorts;
+use super::addresses::{RaftAddress, SupervisorAddress, SyncerAddress};
+use super::factories::{Factories, ProducerFactories};
+use super::ports::{PoolPorts, PortsAt};
 use super::producers::Producers;
 use super::reads::PlannedBarrier;
 use super::replacing::report_executions;
 use super::start::{Builder, StartedEngine, context, start_blocking};
 use super::{
-    Between, ClusterPorts, DaPorts, ExtraPorts, Extras, Links, Node, OnStart, P2pPorts, RaftPorts,
-    SequencerEvents, SequencerPorts, SignerPorts, SupervisorPorts, SyncerPorts, Wiring, port,
+    Between, ClusterPorts, DaPorts, ExtraPorts, Extras, Links, Node, P2pPorts, RaftPorts, SequencerEvents,
+    SequencerPorts, SignerPorts, SupervisorPorts, SyncerPorts, Wiring, port,
 };
 use crate::witness::Absent;
 
 /// The addresses of a member's long-lived actors, or of their replacements.
 struct Actors {
-    raft: Addr<Raft>,
+    raft: RaftAddress,
     /// The ports of the Raft actor or of its replacement.
     raft_ports: RaftPorts,
     supervisor: SupervisorPorts,
@@ -100,7 +102,13 @@ impl Wiring {
         let verifier = verifier.map(|setup| (setup, context::<TipVerifier>()));
         let verifier_address = verifier.as_ref().map(|(_, ctx)| ctx.address());
         let history_ctx = context::<History>();
-        let supervisor_ctx = context::<Supervisor>();
+        let (factories, connects) = self.take_hooks();
+        let Factories {
+            raft: raft_ctx,
+            supervisor: supervisor_ctx,
+            syncer: syncer_ctx,
+            producers: make_producers,
+        } = factories;
         let builder = Builder {
             world: self.parts.world.clone(),
             store: self.parts.store.clone(),
@@ -116,8 +124,6 @@ impl Wiring {
         let reads_da = self.parts.da.is_some();
 
         let sequencer_ctx = context::<Sequencer>();
-        let raft_ctx = context::<Raft>();
-        let syncer_ctx = context::<Syncer>();
         let mut actors = self.start_dependencies(
             &builder,
             da_start,
@@ -130,19 +136,10 @@ impl Wiring {
             self.start_meter(&actors, &sequencer_ctx.address(), &supervisor_ctx.address(), da_meter)
         });
         let producers = self.producers(&actors, &supervisor_ctx.address(), da_fees);
-        let audit = verifier.as_ref().and_then(|(setup, _)| setup.audit.clone());
-        let supervisor = self.supervisor(&actors, &producers).repairing(port(&actors.raft), audit);
-        let supervisor =
-            supervisor.pacing(self.settings.executor.block_time, builder.store.clone(), port(&actors.raft));
-        let executor = &self.settings.executor;
-        let supervisor = supervisor
-            .with_schedule(executor.block_time, executor.lazy.then_some(executor.lazy_interval))
-            .with_replay_window(self.settings.sequencer.replay_window, builder.store.queue())
-            .with_da_trials(port(&actors.raft))
-            .with_da_readings(port(&actors.raft));
-        let verifies_tip = verifier.is_some() && reads_da;
-        let supervisor =
-            supervisor_ctx.run(if verifies_tip { supervisor.with_tip_verification() } else { supervisor });
+        let mut supervisor = self.supervisor_setup(&actors, &producers, make_producers);
+        supervisor.repair_audit = verifier.as_ref().and_then(|(setup, _)| setup.audit.clone());
+        supervisor.verifies_tip = verifier.is_some() && reads_da;
+        let supervisor = supervisor_ctx.run(supervisor);
         let objects = archiver.as_ref().map(|setup| setup.archive.clone());
         let archive = archiver.map(|setup| self.start_archiver(setup, &actors, &syncer_ctx.address()));
         if let Some((setup, ctx)) = verifier {
@@ -162,7 +159,7 @@ impl Wiring {
         if prunes_headers && floor.external.is_some() {
             links.syncer.pruning = builder.pruning(self.settings.keep_blocks, &actors.engine, false);
         }
-        for OnStart(connect) in mem::take(&mut self.on_start) {
+        for connect in connects {
             connect(&links);
         }
         if runs_sequencer {
@@ -171,29 +168,26 @@ impl Wiring {
         }
         if runs_syncer {
             let (config, metrics) = (self.settings.syncer.clone(), self.metrics.syncer.clone());
-            let rules = self.settings.supervisor.settings.rules.clone();
-            let syncer = Syncer::new(config, links.syncer, metrics, builder.store.reader())
-                .with_archive(archive.is_some())
-                .with_floor(floor)
-                .with_header_pruning(prunes_headers);
-            syncer_ctx.run(syncer.with_rules(rules).with_patience(actors.engine.patience.clone()));
+            let mut syncer = syncer::Setup::new(config, links.syncer, metrics, builder.store.reader());
+            syncer.rules = self.settings.supervisor.settings.rules.clone();
+            syncer.patience = actors.engine.patience.clone();
+            syncer.floor = Some(floor);
+            syncer.has_archive = archive.is_some();
+            syncer.prunes_headers = prunes_headers;
+            syncer_ctx.run(syncer);
         }
         let history = history_ctx.run(self.history(&actors));
         let node = self.node(&actors, &producers, &history);
-        let served = ServedHistory { read: port(&history), view: port(&history) };
-        let (keys, prove_key) = (actors.keys.clone(), actors.prove_key.clone());
-        let raft = self
-            .into_raft(actors, reads_da)
-            .with_silence_detection(detects_silence)
-            .serving_history(served)
-            .serving_keys(keys)
-            .serving_times(port(&supervisor), port(&supervisor));
-        let verifier = verifier_address.as_ref();
-        let raft = raft.with_fresh_evidence(verifier.map(port));
-        raft_ctx.run(
-            raft.serving_tips(verifier.map(port))
-                .with_lookout(verifier.map(|address| (port(address), port(address)))),
-        );
+        let prove_key = actors.prove_key.clone();
+        let mut raft = self.into_raft_setup(actors, reads_da);
+        raft.detects_silence = detects_silence;
+        raft.history = Some(ServedHistory { read: port(&history), view: port(&history) });
+        raft.step_times = Some(port(&supervisor));
+        raft.timed = Some(port(&supervisor));
+        raft.tip_verifier = verifier_address.as_ref().map(|verifier| {
+            raft::TipVerifierLinks::new(port(verifier), port(verifier), port(verifier), port(verifier))
+        });
+        raft_ctx.run(raft);
         (
             node,
             ExtraPorts {
@@ -213,9 +207,9 @@ impl Wiring {
         builder: &Builder,
         da_start: DaHeight,
         sequencer: &Addr<Sequencer>,
-        raft: Addr<Raft>,
-        syncer: &Addr<Syncer>,
-        supervisor: &Addr<Supervisor>,
+        raft: RaftAddress,
+        syncer: &SyncerAddress,
+        supervisor: &SupervisorAddress,
     ) -> Actors {
         let (reads_da, key_limits) = (self.parts.da.is_some(), self.key_limits());
         let mut sequencer_events =
@@ -224,7 +218,7 @@ impl Wiring {
         let (pool, relay) = self.start_intake(builder, &raft, &mut sequencer, &mut sequencer_events);
         let clock_health = port(supervisor);
         let gate_links = da_network::Links { seen: port(&raft), reasons: port(supervisor) };
-        let supervisor = between(self.supervisor.take(), SupervisorPorts::of(supervisor));
+        let supervisor = between(self.supervisor.take(), SupervisorPorts::at(supervisor));
         let planned = self.settings.reads.map(PlannedBarrier::new);
         let barrier = planned.as_ref().map(PlannedBarrier::address);
         let engine = self.start_engine(
@@ -262,14 +256,14 @@ impl Wiring {
         let p2p = self.start_p2p(builder, &raft);
         let inbox = if reads_da { self.start_inbox(&da, da_start) } else { None };
         Actors {
-            raft_ports: self.raft.take().unwrap_or_else(|| RaftPorts::of(&raft)),
+            raft_ports: self.raft.take().unwrap_or_else(|| RaftPorts::at(&raft)),
             raft,
             supervisor,
             sequencer,
             sequencer_events,
             pool,
             relay,
-            syncer: self.syncer.take().unwrap_or_else(|| SyncerPorts::of(syncer)),
+            syncer: self.syncer.take().unwrap_or_else(|| SyncerPorts::at(syncer)),
             engine,
             signer,
             prove_key,
@@ -292,7 +286,7 @@ impl Wiring {
     fn start_intake(
         &mut self,
         builder: &Builder,
-        raft: &Addr<Raft>,
+        raft: &RaftAddress,
         sequencer: &mut SequencerPorts,
         events: &mut SequencerEvents,
     ) -> (Option<PoolPorts>, Addr<Relay>) {
@@ -327,7 +321,7 @@ impl Wiring {
     fn start_engine(
         &mut self,
         builder: &Builder,
-        raft: &Addr<Raft>,
+        raft: &RaftAddress,
         sequencer: &SequencerEvents,
         pool: Option<&PoolPorts>,
         supervisor: &SupervisorPorts,
@@ -383,7 +377,7 @@ impl Wiring {
         config: key_tracker::Config,
         signer: &SignerPorts,
         engine: &StartedEngine,
-        raft: &Addr<Raft>,
+        raft: &RaftAddress,
     ) -> Recipient<GetSignerView> {
         if self.settings.supervisor.witness {
             return signer.view.clone();
@@ -397,7 +391,7 @@ impl Wiring {
         port(&context::<KeyTracker>().run(tracker))
     }
 
-    fn start_p2p(&mut self, builder: &Builder, raft: &Addr<Raft>) -> Option<Addr<P2p>> {
+    fn start_p2p(&mut self, builder: &Builder, raft: &RaftAddress) -> Option<Addr<P2p>> {
         let (parts, config) = self.parts.p2p.take().zip(self.settings.p2p.clone())?;
         let config = p2p::Config { snapshots: p2p::snapshots::Config::of_member(), ..config };
         // A member receives blocks only through the Raft log, so it does not pass gossip to the syncer. The
@@ -422,7 +416,7 @@ impl Wiring {
         &self,
         setup: tip_verifier::Setup,
         actors: &Actors,
-        supervisor: &Addr<Supervisor>,
+        supervisor: &SupervisorAddress,
         sequencer: &Addr<Sequencer>,
         reads_da: bool,
         archive: Option<(Archive, Recipient<GetArchiveView>)>,
@@ -460,7 +454,7 @@ impl Wiring {
         &self,
         setup: archiver::Setup,
         actors: &Actors,
-        syncer: &Addr<Syncer>,
+        syncer: &SyncerAddress,
     ) -> Recipient<GetArchiveView> {
         let links = archiver::Links {
             raft: actors.raft_ports.view.clone(),
@@ -480,7 +474,7 @@ impl Wiring {
         &self,
         actors: &Actors,
         sequencer: &Addr<Sequencer>,
-        supervisor: &Addr<Supervisor>,
+        supervisor: &SupervisorAddress,
         metrics: da_meter::Metrics,
     ) -> Addr<DaMeter> {
         let (executor, reader) = (&self.settings.executor, self.parts.store.reader());
@@ -521,7 +515,7 @@ impl Wiring {
     fn producers(
         &mut self,
         actors: &Actors,
-        supervisor: &Addr<Supervisor>,
+        supervisor: &SupervisorAddress,
         da_fees: fees::Metrics,
     ) -> Producers {
         Producers {
@@ -553,9 +547,14 @@ impl Wiring {
         }
     }
 
-    fn supervisor(&mut self, actors: &Actors, producers: &Producers) -> Supervisor {
+    fn supervisor_setup(
+        &mut self,
+        actors: &Actors,
+        producers: &Producers,
+        make: ProducerFactories,
+    ) -> supervisor::Setup {
         let replacements = [self.da_submitter.take(), self.executor.take(), self.reaper.take()];
-        let stages = producers.stages(replacements, &self.settings, &self.metrics);
+        let stages = producers.stages(replacements, make, &self.settings, &self.metrics);
         let raft = &actors.raft;
         let links = supervisor::Links {
             integrity_stop: self.integrity_stop.clone(),
@@ -571,13 +570,17 @@ impl Wiring {
             audit: mem::take(&mut self.leadership_audit),
         };
         let sources = supervisor::Sources::of(&self.parts.store, self.parts.world.clone());
-        Supervisor::new(
-            self.settings.supervisor.clone(),
-            links,
-            self.metrics.supervisor.clone(),
-            sources,
-            stages,
-        )
+        let (config, metrics) = (self.settings.supervisor.clone(), self.metrics.supervisor.clone());
+        let mut setup = supervisor::Setup::new(config, links, metrics, sources, stages);
+        let (executor, store) = (&self.settings.executor, &self.parts.store);
+        setup.block_time = executor.block_time;
+        setup.lazy_interval = executor.lazy.then_some(executor.lazy_interval);
+        setup.repair = Some(port(raft));
+        setup.pace = Some((store.clone(), port(raft)));
+        setup.replay_window = Some((self.settings.sequencer.replay_window, store.queue()));
+        setup.collect_da_readings = Some(port(raft));
+        setup.collect_da_trials = Some(port(raft));
+        setup
     }
 
     fn sequencer(&self, links: sequencer::Links) -> Sequencer {
@@ -603,7 +606,7 @@ impl Wiring {
             },
             syncer: self.syncer_links(builder, actors),
             engine_health: actors.supervisor.engine_health.clone(),
-            raft: RaftPorts::of(&actors.raft),
+            raft: RaftPorts::at(&actors.raft),
             p2p: actors.p2p.as_ref().map(P2pPorts::of),
         }
     }
@@ -667,7 +670,7 @@ impl Wiring {
                 hand_off: supervisor.hand_off_in_term.clone(),
             },
             repost: port(raft),
-            cluster: ClusterPorts::of(raft),
+            cluster: ClusterPorts::at(raft),
             pause: port(raft),
             resume: port(raft),
             sequencer: actors.sequencer.clone(),
@@ -701,7 +704,7 @@ impl Wiring {
         }
     }
 
-    fn into_raft(self, actors: Actors, reads_da: bool) -> Raft {
+    fn into_raft_setup(self, actors: Actors, reads_da: bool) -> raft::Setup {
         let Actors { supervisor, sequencer_events: sequencer, syncer, .. } = actors;
         // A hint is a block that the leader's engine has built and shares with the other members. `hinted` is
         // the engine actor if it uses hints, and otherwise `None`.
@@ -737,16 +740,22 @@ impl Wiring {
         links.applied.extend(actors.meter.as_ref().map(port));
         links.applied.extend(actors.barrier.as_ref().map(port));
         let supervisor::Config { settings, witness, .. } = self.settings.supervisor;
-        Raft::new(self.settings.raft, links, self.metrics.raft, self.parts.store, self.parts.transport)
-            .with_settings((!witness).then(|| Arc::new(settings)))
-            .with_da_reads(
-                actors.da.get,
-                self.settings.da_submitter.header_namespace,
-                actors.inbox.map(|inbox| inbox.next),
-            )
-            .with_da_trials(actors.try_posting)
-            .serving_clock(self.parts.world)
-            .with_third_vote(self.third_vote)
+        let mut setup = raft::Setup::new(
+            self.settings.raft,
+            links,
+            self.metrics.raft,
+            self.parts.store,
+            self.parts.transport,
+        );
+        setup.settings = (!witness).then(|| Arc::new(settings));
+        setup.third_vote = self.third_vote;
+        setup.world = Some(self.parts.world);
+        setup.keys = Some(actors.keys);
+        let headers = self.settings.da_submitter.header_namespace;
+        setup.da_reads =
+            Some(raft::DaReads::new(actors.da.get, headers, actors.inbox.map(|inbox| inbox.next)));
+        setup.try_posting = actors.try_posting;
+        setup
     }
 }
 

@@ -2,6 +2,7 @@
 //! actor that handles the same messages.
 
 use std::fmt;
+use std::rc::Rc;
 
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Message, Recipient};
@@ -53,7 +54,16 @@ macro_rules! ports {
             where
                 A: $(Handles<$message> +)*
             {
-                Self { $($port: port(actor),)* $($($other: Default::default(),)*)? }
+                Self::at(actor)
+            }
+        }
+
+        impl<T> PortsAt<T> for $name
+        where
+            T: $(HasPort<$message> +)*
+        {
+            fn at(address: &T) -> Self {
+                Self { $($port: port(address),)* $($($other: Default::default(),)*)? }
             }
         }
     };
@@ -259,13 +269,49 @@ where
 {
 }
 
-pub(super) fn port<A, M>(actor: &Addr<A>) -> Recipient<M>
+/// An address that accepts the message `M`.
+pub(super) trait HasPort<M>
+where
+    M: Message + Send + 'static,
+    M::Result: Send,
+{
+    fn port(&self) -> Recipient<M>;
+}
+
+impl<A, M> HasPort<M> for Addr<A>
 where
     A: Handles<M>,
     M: Message + Send + 'static,
     M::Result: Send,
 {
-    actor.clone().recipient()
+    fn port(&self) -> Recipient<M> {
+        self.clone().recipient()
+    }
+}
+
+impl<T, M> HasPort<M> for Rc<T>
+where
+    T: HasPort<M> + ?Sized,
+    M: Message + Send + 'static,
+    M::Result: Send,
+{
+    fn port(&self) -> Recipient<M> {
+        <T as HasPort<M>>::port(&**self)
+    }
+}
+
+/// A set of ports that all lead to an address of type `T`.
+pub(super) trait PortsAt<T> {
+    fn at(address: &T) -> Self;
+}
+
+pub(super) fn port<T, M>(address: &T) -> Recipient<M>
+where
+    T: HasPort<M>,
+    M: Message + Send + 'static,
+    M::Result: Send,
+{
+    address.port()
 }
 
 /// An interceptor for an actor's messages. The function receives the real actor's ports and returns the ports

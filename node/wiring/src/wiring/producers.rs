@@ -1,14 +1,12 @@
 //! Wires the producers: the DA submitter, the executor and the reaper. They are created anew for every grant.
 
 use actix::{Actor, Context, Recipient};
-use baton_actors::availability::da_submitter::{self, DaSubmitter};
+use baton_actors::availability::da_submitter;
 use baton_actors::leadership::child;
 use baton_actors::leadership::supervisor::Producer;
-use baton_actors::production::executor::{self, Executor};
-use baton_actors::production::reaper::{self, Reaper};
+use baton_actors::production::{executor, reaper};
 use baton_actors::support::patience::Patience;
 use baton_actors::world::World;
-use baton_messages::chain;
 use baton_messages::clock::CheckClock;
 use baton_messages::da::{HasMempool, MempoolWaitChanged, SubmitUntil};
 use baton_messages::da_limit::GetDaLimit;
@@ -19,6 +17,7 @@ use baton_messages::supervisor::{CheckAgain, IntegrityStop, StartProducing, Stop
 use baton_messages::types::Grant;
 use baton_storage::Reader;
 
+use super::factories::ProducerFactories;
 use super::{
     DaPorts, EnginePorts, Handles, Metrics, P2pPorts, RaftPorts, SequencerPorts, Settings, SignerPorts,
     SupervisorPorts,
@@ -57,19 +56,19 @@ pub(super) struct Producers {
 impl Producers {
     /// Returns the producers in start order. An actor that consumes another actor's output starts first.
     ///
-    /// `given` holds optional replacements for the DA submitter, the executor and the reaper.
+    /// `given` holds finished producers that take the place of the DA submitter, the executor and the reaper.
     pub(super) fn stages(
         &self,
         given: [Option<Producer>; 3],
+        make: ProducerFactories,
         settings: &Settings,
         metrics: &Metrics,
     ) -> Vec<Producer> {
         let [da_submitter, executor, reaper] = given;
         let da_submitter =
-            da_submitter.unwrap_or_else(|| self.da_submitter(settings.da_submitter.clone(), metrics));
-        let signer = settings.da_submitter.signer.clone();
-        let executor = executor.unwrap_or_else(|| self.executor(settings.executor.clone(), signer, metrics));
-        let reaper = reaper.or_else(|| Some(self.reaper(settings.reaper.clone()?, metrics)));
+            da_submitter.unwrap_or_else(|| (make.da_submitter)(self.da_submitter_setup(settings, metrics)));
+        let executor = executor.unwrap_or_else(|| (make.executor)(self.executor_setup(settings, metrics)));
+        let reaper = reaper.or_else(|| self.reaper_setup(settings, metrics).map(make.reaper));
         [Some(da_submitter), Some(executor), reaper].into_iter().flatten().collect()
     }
 
@@ -102,34 +101,22 @@ impl Producers {
         }
     }
 
-    fn executor(&self, config: executor::Config, signer: chain::Signer, metrics: &Metrics) -> Producer {
-        let (links, patience, info) = (self.executor_links(), self.patience.clone(), self.info.clone());
-        let (check_backlog, da_limit) = (self.check_backlog.clone(), self.da_limit.clone());
-        let (metrics, world, reader) = (metrics.executor.clone(), self.world.clone(), self.reader.clone());
-        let (check_clock, key_limits) = (self.check_clock.clone(), self.key_limits.clone());
-        let make = move |grant: Grant| {
-            Executor::new(
-                config.clone(),
-                links.clone(),
-                metrics.clone(),
-                world.clone(),
-                reader.clone(),
-                grant,
-                signer.clone(),
-            )
-            .with_engine(patience.clone(), info.clone())
-            .checking_clock(check_clock.clone())
-            .with_pool(check_backlog.clone())
-            .with_da_limit(da_limit.clone())
-            .with_key_limits(key_limits.clone())
-        };
-        Producer::new("executor", move |StartProducing { grant }| {
-            let (actor, child) = child::spawn("executor", |_| make(grant));
-            child
-                .finishing_by(actor.clone().recipient())
-                .checking_by(actor.clone().recipient())
-                .slowing_by(actor.recipient())
-        })
+    fn executor_setup(&self, settings: &Settings, metrics: &Metrics) -> executor::Setup {
+        let mut setup = executor::Setup::new(
+            settings.executor.clone(),
+            self.executor_links(),
+            metrics.executor.clone(),
+            self.world.clone(),
+            self.reader.clone(),
+            settings.da_submitter.signer.clone(),
+        );
+        setup.check_clock = Some(self.check_clock.clone());
+        setup.check_backlog = self.check_backlog.clone();
+        setup.da_limit = self.da_limit.clone();
+        setup.info = self.info.clone();
+        setup.patience = self.patience.clone();
+        setup.key_limits = self.key_limits.clone();
+        setup
     }
 
     pub(super) fn reaper_links(&self) -> reaper::Links {
@@ -139,9 +126,9 @@ impl Producers {
         }
     }
 
-    fn reaper(&self, config: reaper::Config, metrics: &Metrics) -> Producer {
-        let (links, metrics) = (self.reaper_links(), metrics.reaper.clone());
-        producer("reaper", move |_| Reaper::new(config.clone(), links.clone(), metrics.clone()))
+    fn reaper_setup(&self, settings: &Settings, metrics: &Metrics) -> Option<reaper::Setup> {
+        let config = settings.reaper.clone()?;
+        Some(reaper::Setup::new(config, self.reaper_links(), metrics.reaper.clone()))
     }
 
     pub(super) fn da_submitter_links(&self) -> da_submitter::Links {
@@ -158,26 +145,21 @@ impl Producers {
         }
     }
 
-    fn da_submitter(&self, config: da_submitter::Config, metrics: &Metrics) -> Producer {
-        let (links, patience, mempool) =
-            (self.da_submitter_links(), self.patience.clone(), self.mempool.clone());
-        let (metrics, world, reader) =
-            (metrics.da_submitter.clone(), self.world.clone(), self.reader.clone());
-        let da_limit = self.da_limit.clone();
-        let submit_until = self.submit_until.clone();
-        let da_fees = self.da_fees.clone();
-        let mempool_wait = self.mempool_wait.clone();
-        Producer::new("da submitter", move |StartProducing { grant }| {
-            let (config, links, metrics) = (config.clone(), links.clone(), metrics.clone());
-            let submitter = DaSubmitter::new(config, links, metrics, world.clone(), reader.clone(), grant)
-                .with_patience(patience.clone())
-                .with_mempool(mempool.clone())
-                .with_timeouts(submit_until.clone(), da_fees.clone())
-                .with_wait_reports(mempool_wait.clone())
-                .with_da_limit(da_limit.clone());
-            let (actor, child) = child::spawn("da submitter", |_| submitter);
-            child.with_drain(actor.clone().recipient(), actor.recipient())
-        })
+    fn da_submitter_setup(&self, settings: &Settings, metrics: &Metrics) -> da_submitter::Setup {
+        let mut setup = da_submitter::Setup::new(
+            settings.da_submitter.clone(),
+            self.da_submitter_links(),
+            metrics.da_submitter.clone(),
+            self.world.clone(),
+            self.reader.clone(),
+        );
+        setup.patience = self.patience.clone();
+        setup.mempool = self.mempool.clone();
+        setup.submit_until = self.submit_until.clone();
+        setup.fee_metrics = self.da_fees.clone();
+        setup.wait_changed = Some(self.mempool_wait.clone());
+        setup.da_limit = self.da_limit.clone();
+        setup
     }
 }
 

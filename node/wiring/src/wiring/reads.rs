@@ -1,9 +1,9 @@
 //! Starts a member's read barrier.
 
 use actix::{Addr, AsyncContext, Context};
-use baton_actors::consensus::raft::Raft;
 use baton_actors::execution::barrier::{self, Barrier, Gate, Reads};
 
+use super::addresses::RaftAddress;
 use super::start::context;
 use super::{EnginePorts, Wiring, port};
 
@@ -23,7 +23,7 @@ impl PlannedBarrier {
     }
 
     /// Runs the barrier, and returns the servers' handle to it.
-    pub(super) fn start(self, wiring: &Wiring, raft: &Addr<Raft>, engine: &EnginePorts) -> Reads {
+    pub(super) fn start(self, wiring: &Wiring, raft: &RaftAddress, engine: &EnginePorts) -> Reads {
         let Self { config, ctx } = self;
         let position = wiring.settings.syncer.executes.then(|| engine.position.clone());
         let (links, gate) =

@@ -1,21 +1,26 @@
 //! Connects actors that replace built-in ones.
 //!
-//! A replacement receives messages through the ports that are set in [`Wiring`], and sends messages through the
-//! [`Links`] that [`Wiring::on_start`] provides.
+//! A core actor is replaced by a function that receives its setup, such as [`Wiring::replace_executor`]. Any other
+//! replacement receives messages through the ports that are set in [`Wiring`], and sends messages through the [`Links`]
+//! that [`Wiring::on_start`] provides.
 
-use std::fmt;
+use std::{fmt, mem};
 
 use actix::{Actor, ActorFutureExt, Context, Handler, Recipient, ResponseActFuture, WrapFuture};
 use baton_actors::availability::da_submitter;
+use baton_actors::consensus::raft;
 use baton_actors::execution::syncer;
+use baton_actors::leadership::supervisor;
 use baton_actors::production::{executor, reaper, sequencer};
 use baton_messages::engine::{BlockExecuted, EngineError, EngineHealthChanged, ExecuteBlock, Executed};
-use baton_messages::types::Hash;
+use baton_messages::supervisor::{CheckAgain, Drain, FollowerLagged, HoldSubmissions, StopProducing};
+use baton_messages::types::{Grant, Hash};
 
+use super::factories::{self, Factories};
 use super::start::context;
-use super::{EnginePorts, P2pPorts, RaftPorts, Wiring};
+use super::{EnginePorts, Handles, P2pPorts, RaftActor, RaftPorts, SupervisorActor, SyncerActor, Wiring};
 
-/// The outgoing links of each replaceable actor.
+/// The outgoing links of each replaceable actor. Those of a core actor are only a part of its setup.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Links {
@@ -27,14 +32,21 @@ pub struct Links {
     /// The recipient to which a replacement engine reports its health. A replacement engine need not report
     /// executed blocks, because `report_executions` does that.
     pub engine_health: Recipient<EngineHealthChanged>,
-    /// The built-in Raft actor. It always runs, because it owns the log.
+    /// The Raft actor that owns the log. It also runs if [`Wiring::raft`] is set.
     pub raft: RaftPorts,
     /// The built-in peer-to-peer actor, if the node has a network.
     pub p2p: Option<P2pPorts>,
 }
 
-/// A callback registered with [`Wiring::on_start`].
-pub struct OnStart(pub(super) Box<dyn FnOnce(&Links)>);
+/// A callback that runs when the node starts.
+pub struct OnStart(Hook);
+
+enum Hook {
+    Connect(Connect),
+    Replace(Box<dyn FnOnce(&mut Factories)>),
+}
+
+type Connect = Box<dyn FnOnce(&Links)>;
 
 impl fmt::Debug for OnStart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -45,7 +57,71 @@ impl fmt::Debug for OnStart {
 impl Wiring {
     /// Calls `connect` when the node starts, before any producer is created.
     pub fn on_start(&mut self, connect: impl FnOnce(&Links) + 'static) {
-        self.on_start.push(OnStart(Box::new(connect)));
+        self.on_start.push(OnStart(Hook::Connect(Box::new(connect))));
+    }
+
+    /// Runs the actor that `make` creates instead of the Raft actor.
+    pub fn replace_raft<A: RaftActor>(&mut self, make: impl FnOnce(raft::Setup) -> A + 'static) {
+        self.replace(move |all| all.raft = factories::raft(make));
+    }
+
+    /// Runs the actor that `make` creates instead of the supervisor.
+    pub fn replace_supervisor<A: SupervisorActor>(
+        &mut self,
+        make: impl FnOnce(supervisor::Setup) -> A + 'static,
+    ) {
+        self.replace(move |all| all.supervisor = factories::supervisor(make));
+    }
+
+    /// Runs the actor that `make` creates instead of the syncer.
+    pub fn replace_syncer<A: SyncerActor>(&mut self, make: impl FnOnce(syncer::Setup) -> A + 'static) {
+        self.replace(move |all| all.syncer = factories::syncer(make));
+    }
+
+    /// Runs the actor that `make` creates for each grant instead of the executor.
+    pub fn replace_executor<A>(&mut self, make: impl Fn(executor::Setup, Grant) -> A + 'static)
+    where
+        A: Actor<Context = Context<A>>
+            + Handles<StopProducing>
+            + Handles<CheckAgain>
+            + Handles<FollowerLagged>,
+    {
+        self.replace(move |all| all.producers.executor = factories::executor(make));
+    }
+
+    /// Runs the actor that `make` creates for each grant instead of the DA submitter.
+    pub fn replace_da_submitter<A>(&mut self, make: impl Fn(da_submitter::Setup, Grant) -> A + 'static)
+    where
+        A: Actor<Context = Context<A>> + Handles<Drain> + Handles<HoldSubmissions>,
+    {
+        self.replace(move |all| all.producers.da_submitter = factories::da_submitter(make));
+    }
+
+    /// Runs the actor that `make` creates for each grant instead of the reaper. A node has no reaper if
+    /// [`Settings::reaper`](super::Settings::reaper) is `None`.
+    pub fn replace_reaper<A>(&mut self, make: impl Fn(reaper::Setup, Grant) -> A + 'static)
+    where
+        A: Actor<Context = Context<A>>,
+    {
+        self.replace(move |all| all.producers.reaper = factories::reaper(make));
+    }
+
+    fn replace(&mut self, change: impl FnOnce(&mut Factories) + 'static) {
+        self.on_start.push(OnStart(Hook::Replace(Box::new(change))));
+    }
+
+    /// Returns the factories of the core actors, and the callbacks that wait for the links. The last replacement of
+    /// an actor applies.
+    pub(super) fn take_hooks(&mut self) -> (Factories, Vec<Connect>) {
+        let mut all = Factories::default();
+        let mut connects = Vec::new();
+        for OnStart(hook) in mem::take(&mut self.on_start) {
+            match hook {
+                Hook::Connect(connect) => connects.push(connect),
+                Hook::Replace(change) => change(&mut all),
+            }
+        }
+        (all, connects)
     }
 }
 

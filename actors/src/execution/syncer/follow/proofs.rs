@@ -10,7 +10,6 @@ use baton_messages::p2p::{FetchData, FetchHeaders, FromPeer, Offence, PeerId, Re
 use baton_messages::snapshot::RequireTrial;
 use baton_messages::types::{Height, StateRoot};
 
-use super::super::Syncer;
 use crate::support::rules::is_empty;
 
 /// Timeout for a fetch, which may try several peers.
@@ -21,7 +20,7 @@ const MAX_FALSE_REPLIES: usize = 4;
 
 /// Links to the peers and the engine of a full node that downloads snapshots.
 #[derive(Clone, Debug)]
-pub(in crate::execution::syncer) struct Proofs {
+pub struct Proofs {
     headers: Recipient<FetchHeaders>,
     data: Recipient<FetchData>,
     report: Recipient<ReportPeer>,
@@ -29,27 +28,23 @@ pub(in crate::execution::syncer) struct Proofs {
     pub(in crate::execution::syncer) require_trial: Recipient<RequireTrial>,
 }
 
-impl Syncer {
-    /// Lets a full node verify the parts of a peer's snapshot that the state root does not cover.
-    #[doc(hidden)]
+impl Proofs {
+    /// Returns the links to these actors.
     #[must_use]
-    pub fn with_proofs<P, E>(self, actors: Option<(Addr<P>, Addr<E>)>) -> Self
+    pub fn of<P, E>(peers: &Addr<P>, engine: &Addr<E>) -> Self
     where
         P: Actor<Context = Context<P>> + Handler<FetchHeaders> + Handler<FetchData> + Handler<ReportPeer>,
         E: Actor<Context = Context<E>> + Handler<GetEngineHistory> + Handler<RequireTrial>,
     {
-        let proofs = actors.map(|(peers, engine)| Proofs {
+        Self {
             headers: peers.clone().recipient(),
             data: peers.clone().recipient(),
-            report: peers.recipient(),
+            report: peers.clone().recipient(),
             history: engine.clone().recipient(),
-            require_trial: engine.recipient(),
-        });
-        Self { proofs, ..self }
+            require_trial: engine.clone().recipient(),
+        }
     }
-}
 
-impl Proofs {
     /// Returns whether the engine's snapshots may hold records of blocks, which are outside the state root.
     pub(in crate::execution::syncer) async fn needs_trial(&self) -> bool {
         !matches!(self.history.send(GetEngineHistory).timeout(REPLY_TIMEOUT).await, Ok(None))

@@ -1,0 +1,53 @@
+//! The DA submitter's dependencies.
+
+use actix::Recipient;
+use baton_messages::da::{HasMempool, MempoolWaitChanged, SubmitUntil};
+use baton_messages::da_limit::GetDaLimit;
+use baton_storage::Reader;
+
+use super::{Config, Links, Metrics, fees};
+use crate::support::patience::Patience;
+use crate::world::World;
+
+/// Everything that a DA submitter needs, except its grant.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Setup {
+    pub config: Config,
+    pub links: Links,
+    pub metrics: Metrics,
+    pub world: World,
+    pub reader: Reader,
+    /// Lets posting continue while the engine works on a slow block.
+    pub patience: Patience,
+    /// Distinguishes a halted network from a server that makes blocks only for submissions.
+    pub mempool: Option<Recipient<HasMempool>>,
+    /// Submits blobs with a timeout height. `None` unless the DA layer enforces that height.
+    pub submit_until: Option<Recipient<SubmitUntil>>,
+    /// Counts the fees of the submissions through `submit_until`.
+    pub fee_metrics: fees::Metrics,
+    /// Notified when posting only waits for DA's mempool.
+    pub wait_changed: Option<Recipient<MempoolWaitChanged>>,
+    /// Reports whether DA's rate limits blocks. Data then waits for no batch, and submissions are shorter.
+    pub da_limit: Option<Recipient<GetDaLimit>>,
+}
+
+impl Setup {
+    /// Creates a setup whose optional parts are off.
+    #[must_use]
+    pub fn new(config: Config, links: Links, metrics: Metrics, world: World, reader: Reader) -> Self {
+        Self {
+            config,
+            links,
+            metrics,
+            world,
+            reader,
+            patience: Patience::default(),
+            mempool: None,
+            submit_until: None,
+            fee_metrics: fees::Metrics::default(),
+            wait_changed: None,
+            da_limit: None,
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! The syncer's dependencies.
+
+use baton_messages::settings::Rules;
+use baton_storage::Reader;
+
+use super::follow::{Following, Proofs};
+use super::{Config, Links, Metrics, floor};
+use crate::support::patience::Patience;
+
+/// Everything that a syncer needs.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Setup {
+    pub config: Config,
+    pub links: Links,
+    pub metrics: Metrics,
+    pub reader: Reader,
+    /// The engine's rules, which are compared with the record of the cluster's settings.
+    pub rules: Rules,
+    /// Extends the timeouts of engine calls while the engine works.
+    pub patience: Patience,
+    /// Lets a member report to the cluster's floor, and follow it. `None` outside a cluster.
+    pub floor: Option<floor::Links>,
+    /// Whether the member has an archive. Pruning then waits for the first `LimitPruning`.
+    pub has_archive: bool,
+    /// Whether pruning also deletes headers.
+    pub prunes_headers: bool,
+    /// The state of a full or light node, which follows the chain through DA and peers. `None` on a member.
+    pub follow: Option<Following>,
+    /// Lets a full node verify the parts of a peer's snapshot that the state root does not cover.
+    pub proofs: Option<Proofs>,
+}
+
+impl Setup {
+    /// Creates a setup whose optional parts are off.
+    #[must_use]
+    pub fn new(config: Config, links: Links, metrics: Metrics, reader: Reader) -> Self {
+        Self {
+            config,
+            links,
+            metrics,
+            reader,
+            rules: Rules::default(),
+            patience: Patience::default(),
+            floor: None,
+            has_archive: false,
+            prunes_headers: false,
+            follow: None,
+            proofs: None,
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! The executor's dependencies.
+
+use actix::Recipient;
+use baton_messages::chain::Signer;
+use baton_messages::clock::CheckClock;
+use baton_messages::da_limit::GetDaLimit;
+use baton_messages::engine::GetExecutionInfo;
+use baton_messages::sequencer::CheckBacklog;
+use baton_storage::Reader;
+
+use super::{Config, KeyLimits, Links, Metrics};
+use crate::support::patience::Patience;
+use crate::world::World;
+
+/// Everything that an executor needs, except its grant.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Setup {
+    pub config: Config,
+    pub links: Links,
+    pub metrics: Metrics,
+    pub world: World,
+    pub reader: Reader,
+    /// This node's public key, until the signer reports its keys.
+    pub signer: Signer,
+    /// Checks the clock before a first block that would move the chain's time far ahead.
+    pub check_clock: Option<Recipient<CheckClock>>,
+    /// Reports whether the backlog of the app's pool waits for empty blocks.
+    pub check_backlog: Option<Recipient<CheckBacklog>>,
+    /// Provides each block's byte budget while the DA layer's rate is the limit.
+    pub da_limit: Option<Recipient<GetDaLimit>>,
+    /// Reports the engine's limits. `None` without the built-in engine actor.
+    pub info: Option<Recipient<GetExecutionInfo>>,
+    /// Extends the timeouts of engine calls while the engine works.
+    pub patience: Patience,
+    /// The message sizes that this node's keys can sign.
+    pub key_limits: KeyLimits,
+}
+
+impl Setup {
+    /// Creates a setup whose optional parts are off.
+    #[must_use]
+    pub fn new(
+        config: Config,
+        links: Links,
+        metrics: Metrics,
+        world: World,
+        reader: Reader,
+        signer: Signer,
+    ) -> Self {
+        Self {
+            config,
+            links,
+            metrics,
+            world,
+            reader,
+            signer,
+            check_clock: None,
+            check_backlog: None,
+            da_limit: None,
+            info: None,
+            patience: Patience::default(),
+            key_limits: KeyLimits::default(),
+        }
+    }
+}

@@ -1,0 +1,286 @@
+//! Tests that a replacement of a core actor lacks nothing that the built-in actor has.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use actix::{Addr, Message, ResponseFuture};
+use baton_actors::availability::da_submitter::DaSubmitter;
+use baton_actors::consensus::raft::Raft;
+use baton_actors::execution::syncer::Syncer;
+use baton_actors::leadership::supervisor::Supervisor;
+use baton_actors::production::executor::Executor;
+use baton_actors::production::reaper::{self, Reaper};
+use baton_actors::retention::archiver::Retention;
+use baton_messages::types::Hash;
+use baton_wiring::wiring::Handles;
+use sim::history::History;
+use sim::prelude::*;
+use sim::{Bucket, P2pNet};
+
+const SEED: u64 = 3;
+const KEEP_BLOCKS: u64 = 20;
+
+/// Counts the actors that a test's functions have created.
+#[derive(Clone, Default)]
+struct Created(Arc<AtomicUsize>);
+
+impl Created {
+    fn add<A>(&self, actor: A) -> A {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        actor
+    }
+
+    fn count(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+type Replace = fn(&mut Wiring, Created);
+
+/// Replaces each core actor by itself, and checks that its setup has the optional parts.
+const BY_ITSELF: [(&str, Replace); 6] = [
+    ("raft", |wiring, created| {
+        wiring.replace_raft(move |setup| {
+            assert!(setup.detects_silence && setup.tip_verifier.is_some() && setup.settings.is_some());
+            assert!(setup.world.is_some() && setup.history.is_some() && setup.keys.is_some());
+            assert!(setup.step_times.is_some() && setup.timed.is_some() && setup.try_posting.is_some());
+            assert!(setup.da_reads.as_ref().is_some_and(|reads| reads.inbox.is_some()));
+            created.add(Raft::from_setup(setup))
+        });
+    }),
+    ("supervisor", |wiring, created| {
+        wiring.replace_supervisor(move |setup| {
+            assert!(setup.verifies_tip && setup.repair.is_some() && setup.pace.is_some());
+            assert!(setup.collect_da_readings.is_some() && setup.collect_da_trials.is_some());
+            assert!(setup.replay_window.is_some() && !setup.block_time.is_zero());
+            assert_eq!(setup.producers.len(), 3);
+            created.add(Supervisor::from_setup(setup))
+        });
+    }),
+    ("syncer", |wiring, created| {
+        wiring.replace_syncer(move |setup| {
+            assert!(setup.floor.is_some() && setup.has_archive && setup.prunes_headers);
+            created.add(Syncer::from_setup(setup))
+        });
+    }),
+    ("executor", |wiring, created| {
+        wiring.replace_executor(move |setup, grant| {
+            assert!(setup.check_clock.is_some() && setup.da_limit.is_some() && setup.info.is_some());
+            created.add(Executor::from_setup(setup, grant))
+        });
+    }),
+    ("DA submitter", |wiring, created| {
+        wiring.replace_da_submitter(move |setup, grant| {
+            assert!(setup.mempool.is_some() && setup.wait_changed.is_some() && setup.da_limit.is_some());
+            created.add(DaSubmitter::from_setup(setup, grant))
+        });
+    }),
+    ("reaper", |wiring, created| {
+        wiring.replace_reaper(move |setup, _| created.add(Reaper::from_setup(setup)))
+    }),
+];
+
+fn enable_reaper(wiring: &mut Wiring) {
+    let second = Duration::from_secs(1);
+    wiring.settings.reaper = Some(reaper::Config {
+        interval: second,
+        longest_pause: second,
+        reply_within: second,
+        max_bytes: 1_000,
+    });
+}
+
+/// Posts transactions until every running member has pruned `height`.
+fn prune_everywhere(cluster: &mut Cluster, height: Height) {
+    let deadline = cluster.elapsed() + Duration::from_secs(120);
+    while cluster.up().any(|index| cluster.reader(index).pruned() < height) {
+        assert!(cluster.elapsed() < deadline, "no pruning: {}", cluster.describe());
+        let leader = cluster.wait_for_leader();
+        cluster.submit(leader, &format!("key={:?}", cluster.elapsed()));
+        cluster.pass(Duration::from_millis(250));
+    }
+}
+
+/// Runs a cluster with all features through a crash of its leader, a hand-off and pruning. Returns the digest.
+fn digest_with_all_features(adjust: impl Fn(&mut Wiring) + Send + 'static) -> Hash {
+    cluster_run(SEED, move |seed| {
+        let plan = ClusterPlan {
+            snapshots_every: Some(10),
+            keep_blocks: Some(KEEP_BLOCKS),
+            replay_window: 10,
+            snapshot_after: 20,
+            keep_entries: 10,
+            forced_epoch: Some(3),
+            p2p: Some(P2pNet::new(seed)),
+            adjust: Some(Rc::new(move |_, wiring| {
+                enable_reaper(wiring);
+                adjust(wiring);
+            })),
+            ..ClusterPlan::recommended()
+        };
+        let (mut cluster, bucket) = (Cluster::of(3, seed, plan), Bucket::default());
+        let chain = cluster.machine(0);
+        chain.confirm_tips(true, "");
+        chain.detect_silence(true);
+        chain.prune_headers();
+        chain.use_archive(bucket.setup(Retention { snapshots: 2, blocks: 0, member_blocks: KEEP_BLOCKS }));
+        for index in 0..3 {
+            cluster.restart(index);
+        }
+        cluster.reach_everywhere(5);
+        let first = cluster.wait_for_leader();
+        cluster.kill(first);
+        cluster.reach(15);
+        cluster.restart(first);
+        cluster.reach_everywhere(25);
+        cluster.elect(first);
+        // With an archive, pruning waits for the archiver's message to the syncer.
+        prune_everywhere(&mut cluster, Height(1));
+        cluster.net().trace().0
+    })
+}
+
+#[test]
+fn an_actor_replaced_by_itself_gives_the_same_digest() {
+    let built_in = digest_with_all_features(|_| ());
+    for (name, replace) in BY_ITSELF {
+        let created = Created::default();
+        let counter = created.clone();
+        let digest = digest_with_all_features(move |wiring| replace(wiring, counter.clone()));
+        assert!(created.count() >= 3, "the {name} was created {} times", created.count());
+        assert_eq!(digest, built_in, "with a replaced {name}");
+    }
+    let lacking = digest_with_all_features(|wiring| {
+        wiring.replace_syncer(|mut setup| {
+            setup.floor = None;
+            Syncer::from_setup(setup)
+        });
+    });
+    assert_ne!(lacking, built_in, "the digest shows a missing part");
+}
+
+/// Creates all six actors with the constructors and builder methods of release 0.4.
+fn use_released_builders(wiring: &mut Wiring) {
+    wiring.replace_raft(|setup| {
+        let (reads, verifier) = (setup.da_reads.unwrap(), setup.tip_verifier.unwrap());
+        Raft::new(setup.config, setup.links, setup.metrics, setup.store, setup.transport)
+            .with_settings(setup.settings)
+            .with_da_reads(reads.get, reads.namespace, reads.inbox)
+            .with_da_trials(setup.try_posting)
+            .serving_clock(setup.world.unwrap())
+            .with_third_vote(setup.third_vote)
+            .with_silence_detection(setup.detects_silence)
+            .serving_history(setup.history.unwrap())
+            .serving_keys(setup.keys.unwrap())
+            .serving_times(setup.step_times.unwrap(), setup.timed.unwrap())
+            .with_fresh_evidence(Some(verifier.fresh_evidence))
+            .serving_tips(Some(verifier.member_tip))
+            .with_lookout(Some((verifier.evidence, verifier.check_resume)))
+    });
+    wiring.replace_supervisor(|setup| {
+        let ((store, survey), (window, queue)) = (setup.pace.unwrap(), setup.replay_window.unwrap());
+        Supervisor::new(setup.config, setup.links, setup.metrics, setup.sources, setup.producers)
+            .repairing(setup.repair.unwrap(), setup.repair_audit)
+            .pacing(setup.block_time, store, survey)
+            .with_schedule(setup.block_time, setup.lazy_interval)
+            .with_replay_window(window, queue)
+            .with_da_trials(setup.collect_da_trials.unwrap())
+            .with_da_readings(setup.collect_da_readings.unwrap())
+            .with_tip_verification()
+    });
+    wiring.replace_syncer(|setup| {
+        Syncer::new(setup.config, setup.links, setup.metrics, setup.reader)
+            .with_archive(setup.has_archive)
+            .with_floor(setup.floor.unwrap())
+            .with_header_pruning(setup.prunes_headers)
+            .with_rules(setup.rules)
+            .with_patience(setup.patience)
+    });
+    wiring.replace_executor(|setup, grant| {
+        Executor::new(
+            setup.config,
+            setup.links,
+            setup.metrics,
+            setup.world,
+            setup.reader,
+            grant,
+            setup.signer,
+        )
+        .with_engine(setup.patience, setup.info)
+        .checking_clock(setup.check_clock.unwrap())
+        .with_pool(setup.check_backlog)
+        .with_da_limit(setup.da_limit)
+        .with_key_limits(setup.key_limits)
+    });
+    wiring.replace_da_submitter(|setup, grant| {
+        DaSubmitter::new(setup.config, setup.links, setup.metrics, setup.world, setup.reader, grant)
+            .with_patience(setup.patience)
+            .with_mempool(setup.mempool)
+            .with_timeouts(setup.submit_until, setup.fee_metrics)
+            .with_wait_reports(setup.wait_changed.unwrap())
+            .with_da_limit(setup.da_limit)
+    });
+    wiring.replace_reaper(|setup, _| Reaper::new(setup.config, setup.links, setup.metrics));
+}
+
+#[test]
+fn released_builders_give_the_same_digest() {
+    assert_eq!(digest_with_all_features(use_released_builders), digest_with_all_features(|_| ()));
+    let history = History::of(SEED);
+    let built_in = history.run_with(|_, wiring| enable_reaper(wiring));
+    let released = history.run_with(|_, wiring| {
+        enable_reaper(wiring);
+        // A witness lacks some of the parts.
+        if !wiring.settings.supervisor.witness {
+            use_released_builders(wiring);
+        }
+    });
+    assert_eq!(released.broken, None);
+    assert_eq!(released.trace, built_in.trace);
+}
+
+/// An actor of another type than the built-in one, to which it forwards every message.
+struct Forwarder<A: Actor>(Addr<A>);
+
+impl<A: Actor<Context = Context<A>>> Forwarder<A> {
+    fn to(actor: A) -> Self {
+        let mut ctx = Context::new();
+        ctx.set_mailbox_capacity(1024);
+        Self(ctx.run(actor))
+    }
+}
+
+impl<A: Actor> Actor for Forwarder<A> {
+    type Context = Context<Self>;
+}
+
+impl<A, M> Handler<M> for Forwarder<A>
+where
+    A: Handles<M>,
+    M: Message<Result: Send> + Send + 'static,
+{
+    type Result = ResponseFuture<M::Result>;
+
+    fn handle(&mut self, message: M, _: &mut Context<Self>) -> Self::Result {
+        let reply = self.0.send(message);
+        Box::pin(async move {
+            match reply.await {
+                Ok(reply) => reply,
+                Err(_) => std::future::pending().await,
+            }
+        })
+    }
+}
+
+#[test]
+fn replacements_of_other_types_receive_every_message() {
+    let forward = |wiring: &mut Wiring| {
+        wiring.replace_raft(|setup| Forwarder::to(Raft::from_setup(setup)));
+        wiring.replace_supervisor(|setup| Forwarder::to(Supervisor::from_setup(setup)));
+        wiring.replace_syncer(|setup| Forwarder::to(Syncer::from_setup(setup)));
+    };
+    // Panics unless the cluster fails over, hands off and prunes.
+    digest_with_all_features(forward);
+    assert_eq!(History::of(SEED).run_with(move |_, wiring| forward(wiring)).broken, None);
+}
