@@ -51,7 +51,12 @@ for host in node5 node6 node4; do
     wait "${process[$host]}" || true
 done
 mv node4 lib/baton
-block recovery 'baton recover' HEIGHT 1
+if has_block recovery '--at HEIGHT'; then
+    block recovery 'baton recover' HEIGHT 1
+else
+    # Later guides recover through a plan's scripts, which tests/hosts/runbooks.sh runs.
+    baton recover --home "$PWD/lib/baton" --at 1 --others-are-gone
+fi
 launch 4 lib/baton
 write 4 recovered
 holds 4 green

@@ -10,6 +10,7 @@ uses() {
         grep -oP '(^ *|[(;&|] *|-- |exec node1 |root@\S+ |do |until |-u baton )baton \K[a-z][^;&|)>]*' |
         awk '{
             command = $1 ($1 ~ /^(backup|chain|cluster|config|keys|queue|signer|store|tls)$/ && $2 !~ /^-/ ? " " $2 : "")
+            if ($1 == "da" && $2 == "account") command = "da account" ($3 ~ /^[a-z]/ ? " " $3 : "")
             print command
             for (i = 2; i <= NF; i++) if (match($i, /^--[a-z][a-z0-9._-]*/)) print command, substr($i, 1, RLENGTH) "=1"
                 else if ($i == "--") break
