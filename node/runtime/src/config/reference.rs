@@ -25,6 +25,7 @@ names the key, the value, its source and the violated rule. `baton config check`
 sources, without secrets. An unknown section with `enabled: false`, as a newer ev-node may write it, causes only a warning.
 
 * Durations are written as in Go (`1h30m`, `1.5s`), sizes in bytes or with a unit (`64MiB`), lists as in YAML or with commas. A `bool` flag without a value means `true`.
+* To listen on all interfaces, write `:PORT` or `0.0.0.0:PORT` for IPv4 only, and `[::]:PORT` for IPv6 and IPv4. The latter also works on a machine without IPv6.
 * Keys in the file may have any letter case. Quotes and white space around a value are removed, but `raft.node_id` and the DA namespaces are taken from the file verbatim. Invisible characters in addresses and names are refused.
 * Paths are relative to the home, but `signer.passphrase_file` and `signer.kms.gcp.credentials_file` are relative to the working directory. `~/` is expanded. `evm` flags may have hyphens, as in ev-node: `--evm.eth-url`.
 

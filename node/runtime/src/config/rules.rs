@@ -151,7 +151,10 @@ fn typed(home: &Path, settings: Settings) -> Config {
             max_response_bytes: s.size(table::DA_MAX_RESPONSE_BYTES),
         },
         p2p: P2p {
-            listen_address: s.value(table::P2P_LISTEN_ADDRESS),
+            listen_address: super::text::bindable_multiaddrs(
+                &s.value(table::P2P_LISTEN_ADDRESS),
+                baton_ports::listen::has_ipv6,
+            ),
             peers: s.value(table::P2P_PEERS),
             blocked_peers: s.value(table::P2P_BLOCKED_PEERS),
             allowed_peers: s.value(table::P2P_ALLOWED_PEERS),

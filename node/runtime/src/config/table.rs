@@ -220,7 +220,7 @@ settings! {
     DA_TX_SIGNER_PASSPHRASE_FILE = same("da.tx_signer.passphrase_file", Text, "")
         .doc("File with the account's passphrase, readable by its owner only; `-`: stdin; empty: `signer.passphrase_file`.");
     // p2p
-    P2P_LISTEN_ADDRESS = same("p2p.listen_address", Text, "/ip4/0.0.0.0/tcp/7676").rule(Rule::MultiaddrOrOff).doc("Listen address for peers; empty: no P2P.");
+    P2P_LISTEN_ADDRESS = same("p2p.listen_address", Text, "/ip4/0.0.0.0/tcp/7676").rule(Rule::MultiaddrOrOff).doc("Listen address for peers, or several with commas, such as `/ip4/0.0.0.0/tcp/7676,/ip6/::/tcp/7676`; empty: no P2P.");
     P2P_PEERS = same("p2p.peers", List, "").doc("Peers to keep connected, as multiaddrs that end in `/p2p/<id>`.");
     P2P_BLOCKED_PEERS = same("p2p.blocked_peers", List, "").doc("Peers to refuse, in the format of `p2p.peers`. Applies only if `p2p.disable_connection_gater` is `false`.");
     P2P_ALLOWED_PEERS = same("p2p.allowed_peers", List, "").doc("Exceptions to `p2p.blocked_peers`; other peers stay allowed.");

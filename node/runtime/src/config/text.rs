@@ -95,15 +95,45 @@ pub(super) fn path_in(directory: &Path, written: &str, home: Option<&Path>) -> P
     }
 }
 
-/// Expands Go's shorthand for all interfaces, such as `:7331`, to `0.0.0.0:7331`.
+/// Returns the address to bind for a listen setting.
+///
+/// A port alone, such as `:7331`, is `0.0.0.0:7331`. So is `[::]:7331` on a machine without IPv6.
 #[doc(hidden)]
 pub fn bindable(address: String) -> String {
-    if address.starts_with(':') { format!("0.0.0.0{address}") } else { address }
+    match address.parse::<std::net::SocketAddr>() {
+        Ok(socket) if socket.ip().is_unspecified() => baton_ports::listen::supported(socket).to_string(),
+        _ if address.starts_with(':') => format!("0.0.0.0{address}"),
+        _ => address,
+    }
+}
+
+/// Returns the multiaddresses to bind for `p2p.listen_address`. Without IPv6, a list loses its IPv6 wildcard.
+pub(super) fn bindable_multiaddrs(list: &str, has_ipv6: impl FnOnce() -> bool) -> String {
+    let is_kept = |entry: &&str| !entry.trim().starts_with("/ip6/::/");
+    let others: Vec<_> = list.split(',').filter(is_kept).collect();
+    if !list.contains(',') || others.is_empty() || has_ipv6() { list.to_owned() } else { others.join(",") }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_port_alone_stays_on_ipv4() {
+        assert_eq!(bindable(":7".to_owned()), "0.0.0.0:7");
+        for address in ["0.0.0.0:7", "[::1]:7", "n1:7", ""] {
+            assert_eq!(bindable(address.to_owned()), address);
+        }
+    }
+
+    #[test]
+    fn only_a_list_of_multiaddresses_works_without_ipv6() {
+        let (v4, v6) = ("/ip4/0.0.0.0/tcp/7", "/ip6/::/tcp/7");
+        let both = format!("{v4},{v6}");
+        assert_eq!(bindable_multiaddrs(&both, || true), both);
+        assert_eq!(bindable_multiaddrs(&both, || false), v4);
+        assert_eq!(bindable_multiaddrs(v6, || false), v6);
+    }
 
     #[test]
     fn tidy_strips_surrounding_space_quotes_and_invisible_characters() {

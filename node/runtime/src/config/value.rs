@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use baton_ports::listen::has_ipv6_loopback;
 use jiff::SignedDuration;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
@@ -154,7 +155,7 @@ pub enum Rule {
     HttpUrls,
     /// A JSON object, or empty.
     Json,
-    /// A libp2p multiaddr with an IP address and a TCP port, or empty.
+    /// Libp2p multiaddrs with an IP address and a TCP port, separated by commas, or empty.
     MultiaddrOrOff,
     /// An ev-node log level, or `tracing` filter directives.
     LogLevel,
@@ -231,7 +232,7 @@ impl Rule {
             Self::Url => text.is_empty() || is_url(text),
             Self::HttpUrl => text.is_empty() || (is_url(text) && text.starts_with("http")),
             Self::Json => text.is_empty() || serde_json::from_str::<serde_json::Map<_, _>>(text).is_ok(),
-            Self::MultiaddrOrOff => text.is_empty() || is_tcp_multiaddr(text),
+            Self::MultiaddrOrOff => text.is_empty() || text.split(',').map(str::trim).all(is_tcp_multiaddr),
             Self::LogLevel => evnode_level(text).is_some() || (!is_word(text) && is_filter(text)),
             Self::LogFilter => text.is_empty() || is_filter(text),
             // `Settings` checks a `Name` for invisible characters, because that check depends on the value's
@@ -312,7 +313,7 @@ fn parse_bytes(text: &str) -> Result<u64, String> {
         .ok_or_else(|| "must be a number of bytes, like 1048576 or 64MiB".to_owned())
 }
 
-/// Returns whether `text` has the form `host:port`. As in Go, an empty host means all interfaces.
+/// Returns whether `text` has the form `host:port`. As in Go, the host may be empty.
 #[must_use]
 pub fn is_host_port(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
@@ -325,8 +326,8 @@ pub fn is_host_port(text: &str) -> bool {
 #[must_use]
 pub fn reachable(address: &str) -> String {
     match address.rsplit_once(':') {
-        Some(("" | "0.0.0.0", port)) => format!("127.0.0.1:{port}"),
-        Some(("[::]", port)) => format!("[::1]:{port}"),
+        Some(("[::]", port)) if has_ipv6_loopback() => format!("[::1]:{port}"),
+        Some(("" | "0.0.0.0" | "[::]", port)) => format!("127.0.0.1:{port}"),
         _ => address.to_owned(),
     }
 }
@@ -357,7 +358,7 @@ mod tests {
         for (bound, asked) in [
             (":7331", "127.0.0.1:7331"),
             ("0.0.0.0:7331", "127.0.0.1:7331"),
-            ("[::]:7331", "[::1]:7331"),
+            ("[::]:7331", if has_ipv6_loopback() { "[::1]:7331" } else { "127.0.0.1:7331" }),
             ("10.0.0.1:7331", "10.0.0.1:7331"),
         ] {
             assert_eq!(reachable(bound), asked);

@@ -25,18 +25,21 @@ pub(crate) fn exchange(shared: &Arc<ClusterState>, listens: &[String]) -> Vec<St
 }
 
 /// Chooses the listen address that other members should dial. The first choice is an address on the same host
-/// as `advertised`, this node's cluster address. The second choice is any non-loopback address, and the last
-/// is any address.
+/// as `advertised`, this node's cluster address. The second choice is an address that is neither loopback nor
+/// link-local, with IPv4 first, and the last is any address.
 fn best<'a>(listens: &'a [String], advertised: &str) -> Option<&'a str> {
     let fits = |address: &&String| address.len() <= MAX_ADDRESS;
     let of_host = |address: &&String| {
         let host = advertised.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']));
         host_of(address) == Some(host)
     };
-    let far =
-        |address: &&String| !host_of(address).is_some_and(|host| host.starts_with("127.") || host == "::1");
+    let is_near = |host: &str| host.starts_with("127.") || host == "::1" || host.starts_with("fe80:");
+    let far = |address: &&String| !host_of(address).is_some_and(is_near);
     let listens = || listens.iter().filter(fits);
-    let found = listens().find(of_host).or_else(|| listens().find(far)).or_else(|| listens().next());
+    let found = listens()
+        .find(of_host)
+        .or_else(|| listens().filter(far).min_by_key(|address| address.starts_with("/ip6/")))
+        .or_else(|| listens().next());
     found.map(String::as_str)
 }
 
@@ -62,6 +65,9 @@ mod tests {
         assert_eq!(best(&listens, "127.0.0.1:5001"), Some(&*listens[0]), "all on one machine");
         assert_eq!(best(&listens, "node1.example:5001"), Some(&*listens[2]), "not on loopback");
         assert_eq!(best(&listens[..1], "10.0.0.5:5001"), Some(&*listens[0]));
+        let both = ["fe80::5", "fd00::5", "10.0.0.5"].map(address);
+        assert_eq!(best(&both, "node1.example:5001"), Some(&*both[2]));
+        assert_eq!(best(&both[..2], "node1.example:5001"), Some(&*both[1]), "not link-local");
         assert_eq!(best(&[], "10.0.0.5:5001"), None);
         let long = [format!("{}{}", address("10.0.0.5"), "x".repeat(MAX_ADDRESS))];
         assert_eq!(best(&long, "10.0.0.5:5001"), None);
