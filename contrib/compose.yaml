@@ -27,7 +27,7 @@ x-member: &member
 services:
   da:
     <<: *service
-    command: [da, --listen, "0.0.0.0:26658", --home, /var/lib/baton]
+    command: [da, --listen, "[::]:26658", --home, /var/lib/baton]
     volumes: ["da:/var/lib/baton"]
     healthcheck:
       test: [CMD, sh, -c, "nc 127.0.0.1 26658 </dev/null"]

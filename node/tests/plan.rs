@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod accounts;
+mod families;
 mod files;
 
 use std::collections::BTreeMap;
@@ -144,7 +145,7 @@ fn each_role_gets_its_files_and_no_guard_or_store() {
     assert_eq!(site.setting("out/hosts/a/home", "sequencer.acknowledge"), "quorum");
     assert_eq!(site.setting("out/hosts/a/home", "da.batch_max_delay"), "30s");
     assert!(site.setting("out/hosts/a/home", "p2p.peers").contains("/dns/f.example/tcp/7676/p2p/12D3"));
-    assert_eq!(site.setting("out/hosts/f/home", "rpc.address"), "0.0.0.0:7331");
+    assert_eq!(site.setting("out/hosts/f/home", "rpc.address"), "[::]:7331");
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod archive;
 mod block_time;
 mod clock;
 mod disk;
+mod families;
 mod finding;
 mod home;
 mod peers;
@@ -116,6 +117,7 @@ fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
     let record = runtime.block_on(services::record(config));
     findings.extend(runtime.block_on(archive::check(&config.settings, genesis.as_ref())));
     findings.extend(runtime.block_on(roster::check(config)));
+    findings.extend(runtime.block_on(families::check(config)));
     let verdict = runtime.block_on(verdict::check(config));
     // Do not wait for a name lookup that has timed out.
     runtime.shutdown_background();

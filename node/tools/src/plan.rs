@@ -23,6 +23,7 @@ mod chain;
 mod file;
 mod genesis;
 mod hosts;
+mod listen;
 mod nodes;
 #[doc(hidden)]
 pub mod operations;
@@ -139,7 +140,8 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
             node.host.address
         );
     }
-    for (name, text) in services::files(&plan, &nodes).into_iter().chain(operations::scripts()) {
+    let services = services::files(&plan, &nodes, &chain::advice(&out)?);
+    for (name, text) in services.into_iter().chain(operations::scripts()) {
         let path = out.join(name);
         let _ = writeln!(summary, "{:<9}  {}", update(&path, text.as_bytes())?, path.display());
     }

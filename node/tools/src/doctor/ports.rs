@@ -1,5 +1,6 @@
 //! Checks that the node can listen on its addresses.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -22,11 +23,13 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
         return vec![Finding::skipped(CHECK, "this home's node is running")];
     }
     // All listeners stay open until the end, so that a conflict between two settings shows too.
-    let (mut listeners, mut findings) = (vec![], vec![]);
+    let (mut listeners, mut findings) = (BTreeMap::new(), vec![]);
     for (key, address) in addresses(config) {
+        // libp2p binds each family separately, but this check's `[::]` would conflict with its own `0.0.0.0`.
+        listeners.remove(key);
         findings.push(match TcpListener::bind(&address).await {
             Ok(listener) => {
-                listeners.push(listener);
+                listeners.insert(key, listener);
                 Finding::ok(CHECK, format!("{key} {address} is free"))
             }
             Err(error) => Finding::failure(CHECK, format!("{key} {address}: {error}"), remedy(key, &error)),
@@ -36,13 +39,13 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
 }
 
 /// Returns whether a process holds the lock of the store. The lock is not taken, so a start is not disturbed.
-fn is_running(config: &Config) -> bool {
+pub(super) fn is_running(config: &Config) -> bool {
     let lock = File::open(config.files.store().join("LOCK"));
     lock.is_ok_and(|file| matches!(fcntl_getlk(file, &FlockType::WriteLock.into()), Ok(Some(_))))
 }
 
 /// Returns each listen address with the name of its setting.
-fn addresses(config: &Config) -> Vec<(&'static str, String)> {
+pub(super) fn addresses(config: &Config) -> Vec<(&'static str, String)> {
     let app = app::find(&config.settings.value(table::ENGINE_KIND)).filter(|_| Role::of(config).has_engine());
     let own = [
         (table::RAFT_RAFT_ADDR, config.raft.cluster.as_ref().map(|cluster| cluster.listen.clone())),
@@ -50,9 +53,10 @@ fn addresses(config: &Config) -> Vec<(&'static str, String)> {
         (table::CONTROL_ADDRESS, config.settings.non_empty(table::CONTROL_ADDRESS).map(bindable)),
         (table::KV_LISTEN, config.kv.listen.clone()),
         (table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR, config.metrics.as_ref().map(|it| it.address.clone())),
-        (table::P2P_LISTEN_ADDRESS, tcp_address(&config.p2p.listen_address)),
     ];
-    let own = own.into_iter().filter_map(|(key, address)| Some((key.name, address?)));
+    let p2p = config.p2p.listen_address.split(',');
+    let p2p = p2p.map(|entry| (table::P2P_LISTEN_ADDRESS, tcp_address(entry.trim())));
+    let own = own.into_iter().chain(p2p).filter_map(|(key, address)| Some((key.name, address?)));
     own.chain(app.and_then(|app| app.listen_address(&config.settings))).collect()
 }
 
@@ -73,7 +77,7 @@ fn remedy(key: &str, error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::AddrInUse => format!("stop the program that `ss -ltnp` shows there, or change {key}"),
         io::ErrorKind::PermissionDenied => format!("set {key} to a port from 1024 up"),
-        _ => format!("set {key} to an address of this machine, or to 0.0.0.0"),
+        _ => format!("set {key} to an address of this machine, or to 0.0.0.0 or [::]"),
     }
 }
 

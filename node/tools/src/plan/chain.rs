@@ -145,7 +145,8 @@ pub(super) fn exists(out: &Path) -> bool {
 }
 
 fn advised() -> impl Iterator<Item = &'static str> {
-    RECOMMENDED.iter().map(|one| one.key).chain([table::RAFT_ROSTER.name, table::NODE_PRUNE_HEADERS.name])
+    let derived = [table::RAFT_ROSTER.name, table::NODE_PRUNE_HEADERS.name, super::listen::IPV6];
+    RECOMMENDED.iter().map(|one| one.key).chain(derived)
 }
 
 /// Returns the settings that get their recommended values. A later release adds none to an existing chain.

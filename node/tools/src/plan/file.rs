@@ -336,7 +336,7 @@ impl Plan {
         if self.balancer.listen.as_ref().is_none_or(is_address) {
             Ok(())
         } else {
-            refuse("balancer.listen", "must be host:port, like 0.0.0.0:8545")
+            refuse("balancer.listen", "must be host:port, like 0.0.0.0:8545 or [::]:8545")
         }
     }
 
@@ -431,7 +431,8 @@ fn host(file: File<'_>, name: Yaml, entry: Yaml) -> Result<Host, ExitError> {
         Yaml::String(address) => HostEntry { address, ..HostEntry::default() },
         entry => typed(file, &key, spelling::unquote(entry))?,
     };
-    let address = match address.parse::<IpAddr>() {
+    let unbracketed = address.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    let address = match unbracketed.unwrap_or(&address).parse::<IpAddr>() {
         Ok(ip) if !ip.is_unspecified() && !ip.is_multicast() => ip.to_string(),
         Err(_) if is_host_name(&address) => address,
         _ => {

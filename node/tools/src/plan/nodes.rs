@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::certificates::TLS_DIRECTORY;
 use super::file::{Host, Plan, Role};
+use super::listen::{Listen, multiaddr};
 use crate::config::cluster::{is_dialled, is_loopback};
 use crate::config::key::TypedKey;
 use crate::config::{Config, ConfigError, Settings, Source, Warning, recommended, rules, table};
@@ -160,17 +161,15 @@ impl<'a> Draft<'a> {
         for setting in shared.into_iter().chain(host.settings.iter()).filter(|setting| setting.is_set()) {
             draft.settings.put(setting.clone());
         }
-        // A name may resolve to an address that the machine does not have, so only an IP address is bound.
-        let listen = |port| if host.ip().is_some() { host.at(port) } else { format!("0.0.0.0:{port}") };
+        let listen = Listen::of(host, advice);
         draft.or_set(table::NODE_AGGREGATOR, &draft.is_voter().to_string())?;
-        draft.or_set(table::RPC_ADDRESS, &listen(RPC_PORT))?;
-        let p2p = host.ip().map_or_else(|| "/ip4/0.0.0.0".to_owned(), |_| multiaddr(host));
-        draft.or_set(table::P2P_LISTEN_ADDRESS, &format!("{p2p}/tcp/{P2P_PORT}"))?;
+        draft.or_set(table::RPC_ADDRESS, &listen.at(RPC_PORT))?;
+        draft.or_set(table::P2P_LISTEN_ADDRESS, &listen.for_peers(P2P_PORT))?;
         let (app, eth) = match (host.role, plan.settings.value(table::ENGINE_KIND).as_str()) {
             (Role::Witness, _) => (String::new(), String::new()),
-            (_, "evm") => (String::new(), listen(ETH_PORT)),
-            (_, "engine-api") => (String::new(), listen(ETH_PORT_BESIDE_CLIENT)),
-            _ => (listen(APP_PORT), String::new()),
+            (_, "evm") => (String::new(), listen.at(ETH_PORT)),
+            (_, "engine-api") => (String::new(), listen.at(ETH_PORT_BESIDE_CLIENT)),
+            _ => (listen.at(APP_PORT), String::new()),
         };
         draft.or_set(table::KV_LISTEN, &app)?;
         draft.or_set(table::ETH_ADDRESS, &eth)?;
@@ -194,9 +193,9 @@ impl<'a> Draft<'a> {
             }
             draft.or_set(table::RAFT_NODE_ID, &host.name)?;
             draft.or_set(table::RAFT_WITNESS, &(host.role == Role::Witness).to_string())?;
-            draft.or_set(table::RAFT_RAFT_ADDR, &listen(RAFT_PORT))?;
+            draft.or_set(table::RAFT_RAFT_ADDR, &listen.at(RAFT_PORT))?;
             draft.or_set(table::RAFT_ADVERTISE, &draft.dial(table::RAFT_RAFT_ADDR).unwrap_or_default())?;
-            draft.or_set(table::CONTROL_ADDRESS, &listen(CONTROL_PORT))?;
+            draft.or_set(table::CONTROL_ADDRESS, &listen.at(CONTROL_PORT))?;
             draft.or_set(table::RAFT_TLS_CA, &format!("{TLS_DIRECTORY}/ca.pem"))?;
             draft.or_set(table::RAFT_TLS_CERT, &format!("{TLS_DIRECTORY}/node.pem"))?;
             draft.or_set(table::RAFT_TLS_KEY, &format!("{TLS_DIRECTORY}/node.key"))?;
@@ -206,7 +205,27 @@ impl<'a> Draft<'a> {
         {
             draft.set(one.key, one.value)?;
         }
+        draft.widen_ports(listen)?;
         Ok(draft)
+    }
+
+    /// Makes each server that has only a port listen on the families under which this host may be dialled.
+    fn widen_ports(&mut self, listen: Listen<'_>) -> Result<(), ConfigError> {
+        let has_metrics = self.settings.value(table::INSTRUMENTATION_PROMETHEUS);
+        let metrics = has_metrics.then_some(table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR);
+        let servers = [
+            table::RAFT_RAFT_ADDR,
+            table::RPC_ADDRESS,
+            table::CONTROL_ADDRESS,
+            table::ETH_ADDRESS,
+            table::KV_LISTEN,
+        ];
+        for key in servers.into_iter().chain(metrics) {
+            if let Some(address) = listen.widened(&self.settings.value(key)) {
+                self.set(key.name, &address)?;
+            }
+        }
+        Ok(())
     }
 
     /// Adds the addresses of the other hosts.
@@ -293,14 +312,5 @@ impl<'a> Draft<'a> {
         let given = self.settings.value(key);
         let more: Vec<_> = more.filter(|entry| !given.contains(entry)).collect();
         self.set(key.name, &[given, more].concat().join(","))
-    }
-}
-
-/// Returns the host's address as the first part of a multiaddress.
-fn multiaddr(host: &Host) -> String {
-    match host.ip() {
-        Some(IpAddr::V4(ip)) => format!("/ip4/{ip}"),
-        Some(IpAddr::V6(ip)) => format!("/ip6/{ip}"),
-        None => format!("/dns/{}", host.address),
     }
 }

@@ -4,8 +4,9 @@ use std::fmt::Write;
 
 use serde::Deserialize;
 
-use super::file::{Plan, Role};
+use super::file::{Host, Plan, Role};
 use super::hosts::GENERATED;
+use super::listen::IPV6;
 use super::nodes::{ETH_PORT, Node};
 use crate::config::table;
 
@@ -31,9 +32,9 @@ impl TryFrom<String> for SshName {
 }
 
 /// Returns the name and the text of each file.
-pub(super) fn files(plan: &Plan, nodes: &[Node<'_>]) -> [(&'static str, String); 5] {
+pub(super) fn files(plan: &Plan, nodes: &[Node<'_>], advice: &[&str]) -> [(&'static str, String); 5] {
     [
-        ("haproxy.cfg", haproxy(plan, nodes)),
+        ("haproxy.cfg", haproxy(plan, nodes, advice)),
         ("prometheus.yml", prometheus(nodes)),
         ("alerts.yml", ALERTS.to_owned()),
         ("renew.sh", RENEW.to_owned()),
@@ -53,8 +54,8 @@ fn logins(plan: &Plan) -> String {
 }
 
 /// Returns `contrib/haproxy.cfg` with the plan's addresses in place of its variables.
-fn haproxy(plan: &Plan, nodes: &[Node<'_>]) -> String {
-    let listen = plan.balancer.listen.clone().unwrap_or_else(|| format!(":{ETH_PORT}"));
+fn haproxy(plan: &Plan, nodes: &[Node<'_>], advice: &[&str]) -> String {
+    let listen = plan.balancer.listen.clone().unwrap_or_else(|| default_listen(plan, advice));
     let members = nodes.iter().filter(|node| node.host.role == Role::Member);
     // HAProxy's resolver needs `/etc/resolv.conf`, which a network without names may lack.
     let has_names = members.clone().any(|member| member.host.ip().is_none());
@@ -69,6 +70,14 @@ fn haproxy(plan: &Plan, nodes: &[Node<'_>]) -> String {
         }
     }
     text
+}
+
+/// Returns HAProxy's address. It would not start with `[::]` on a kernel without IPv6, so the plan must show IPv6.
+fn default_listen(plan: &Plan, advice: &[&str]) -> String {
+    let hosts = plan.hosts.iter().filter_map(Host::ip);
+    let has_ipv6 = hosts.chain(plan.balancer.addresses.iter().copied()).any(|address| address.is_ipv6());
+    let host = if has_ipv6 && advice.contains(&IPV6) { "[::]" } else { "" };
+    format!("{host}:{ETH_PORT}")
 }
 
 /// Returns a member's line in a backend, unless clients cannot reach it.

@@ -1,0 +1,66 @@
+//! The address families on which the hosts of a plan listen.
+
+use std::fs;
+
+use super::{HEAD, Site};
+
+const HOSTS: &str = "hosts:\n  name: a.example\n  v4: 10.0.0.2\n  v6: '[fd00::3]'\n";
+const SETTINGS: &str = "control.address: ':7000'\ninstrumentation.prometheus: true\n";
+
+fn listeners(site: &Site, host: &str) -> String {
+    let keys = [
+        "raft.raft_addr",
+        "rpc.address",
+        "kv.listen",
+        "control.address",
+        "instrumentation.prometheus_listen_addr",
+        "p2p.listen_address",
+    ];
+    keys.map(|key| site.setting(&format!("out/hosts/{host}/home"), key)).join(" ")
+}
+
+fn read(site: &Site, name: &str) -> String {
+    fs::read_to_string(site.path("out").join(name)).unwrap()
+}
+
+#[test]
+fn a_new_chain_listens_wherever_a_host_may_be_dialled() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}{SETTINGS}"));
+    for (host, expected) in [
+        ("name", "[::]:5001 [::]:7331 [::]:9090 [::]:7000 [::]:26660 /ip4/0.0.0.0/tcp/7676,/ip6/::/tcp/7676"),
+        ("v4", "10.0.0.2:5001 10.0.0.2:7331 10.0.0.2:9090 :7000 :26660 /ip4/10.0.0.2/tcp/7676"),
+        ("v6", "[fd00::3]:5001 [fd00::3]:7331 [fd00::3]:9090 [::]:7000 [::]:26660 /ip6/fd00::3/tcp/7676"),
+    ] {
+        assert_eq!(listeners(&site, host), expected);
+    }
+    assert_eq!(site.setting("out/hosts/v4/home", "raft.join"), "a.example:5001,[fd00::3]:5001");
+    let peers = site.setting("out/hosts/v4/home", "p2p.peers");
+    assert!(peers.contains("/dns/a.example/tcp/7676/p2p/") && peers.contains("/ip6/fd00::3/tcp/7676/p2p/"));
+    let haproxy = read(&site, "haproxy.cfg");
+    assert!(haproxy.contains("bind \"[::]:8545\"") && haproxy.contains("server v6 [fd00::3]:9090 port 7331"));
+}
+
+#[test]
+fn an_existing_chain_listens_on_no_further_address() {
+    let plan = format!("{HEAD}{HOSTS}{SETTINGS}");
+    let site = Site::planned(&plan);
+    let earlier = read(&site, "chain/recommended.txt").replace("ipv6\n", "");
+    fs::write(site.path("out/chain/recommended.txt"), earlier).unwrap();
+    // Still earlier releases wrote no such file.
+    for _ in 0..2 {
+        site.plan(&plan).unwrap();
+        assert_eq!(
+            listeners(&site, "name"),
+            "0.0.0.0:5001 0.0.0.0:7331 0.0.0.0:9090 :7000 :26660 /ip4/0.0.0.0/tcp/7676"
+        );
+        assert_eq!(site.setting("out/hosts/v6/home", "control.address"), ":7000");
+        assert!(read(&site, "haproxy.cfg").contains("bind \":8545\""));
+        site.run("rm", &["-f", "out/chain/recommended.txt"]).unwrap();
+    }
+}
+
+#[test]
+fn an_explicit_ipv4_wildcard_is_kept() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}rpc.address: 0.0.0.0:7000\n"));
+    assert_eq!(site.setting("out/hosts/name/home", "rpc.address"), "0.0.0.0:7000");
+}
