@@ -3,6 +3,9 @@
 # The prefix of all object names, and of the members' names; empty: the release's name. It cannot change later.
 fullnameOverride: ""
 clusterDomain: cluster.local
+# The address families of the Services, such as [IPv6] or [IPv4, IPv6]; empty: the cluster's first one.
+# The nodes reach each other by the first entry, which Kubernetes does not let you change later.
+ipFamilies: []
 
 image:
   # Required: the repository to which you pushed Baton's image.

@@ -75,15 +75,33 @@ install_chain() {
     if is_member; then install_key; fi
 }
 
-# Sets the variables that depend on the engine and on the number of members.
+# Sets the listen addresses that follow from the pod's address families, and the wildcard host $any.
+# The kubelet probes $POD_PRIMARY_IP. Other pods dial the first of $IP_FAMILIES, which by default is the same family.
+select_families() {
+    case ${POD_PRIMARY_IP:-} in *:*) own=IPv6 ;; *) own=IPv4 ;; esac
+    any=0.0.0.0
+    case "$own ${IP_FAMILIES:-}" in *IPv6*) any='[::]' ;; *) return 0 ;; esac
+    # A port alone is bound on IPv4 only.
+    case $BATON_RPC_ADDRESS in :*) export BATON_RPC_ADDRESS="$any$BATON_RPC_ADDRESS" ;; esac
+    case ${BATON_RAFT_RAFT_ADDR:-} in :*) export BATON_RAFT_RAFT_ADDR="$any$BATON_RAFT_RAFT_ADDR" ;; esac
+    case ${BATON_CONTROL_ADDRESS:-} in :*) export BATON_CONTROL_ADDRESS="$any$BATON_CONTROL_ADDRESS" ;; esac
+    metrics=$(echo "$settings" | sed -n 's/^instrumentation\.prometheus_listen_addr: "\(:[0-9]*\)".*/\1/p')
+    if [ -n "$metrics" ]; then export BATON_INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR="$any$metrics"; fi
+    case "${IP_FAMILIES:-$own} $BATON_P2P_LISTEN_ADDRESS" in
+        IPv6*' /ip4/0.0.0.0/tcp/7676') export BATON_P2P_LISTEN_ADDRESS=/ip6/::/tcp/7676 ;;
+    esac
+}
+
+# Sets the variables that depend on the network, the engine and the number of members.
 configure() {
     settings=$(baton config show)
+    select_families
     if echo "$settings" | grep -Eq '^engine\.kind: "(evm|engine-api)"'; then
-        export BATON_ETH_ADDRESS="0.0.0.0:$API_PORT" BATON_KV_LISTEN=
+        export BATON_ETH_ADDRESS="$any:$API_PORT" BATON_KV_LISTEN=
         forward=$(members | sed "s|.*|http://&.$MEMBER_DOMAIN:$API_PORT|" | paste -sd ,)
         is_member || export BATON_ETH_FORWARD="${BATON_ETH_FORWARD:-$forward}"
     else
-        export BATON_KV_LISTEN="0.0.0.0:$API_PORT" BATON_ETH_ADDRESS=
+        export BATON_KV_LISTEN="$any:$API_PORT" BATON_ETH_ADDRESS=
     fi
     if ! is_member; then
         return

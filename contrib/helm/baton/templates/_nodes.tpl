@@ -36,6 +36,10 @@ metadata:
   {{- $metadata | nindent 2 }}
   annotations: {{ toJson .group.service.annotations }}
 spec:
+  {{- with .root.Values.ipFamilies }}
+  ipFamilyPolicy: {{ eq (len .) 1 | ternary "SingleStack" "RequireDualStack" }}
+  ipFamilies: {{ toJson . }}
+  {{- end }}
   {{- with .group.service }}
   type: {{ .type }}
   ports:

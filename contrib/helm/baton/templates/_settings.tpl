@@ -44,6 +44,11 @@
 {{- include "baton.checkPorts" (dict "root" .root "settings" $given) -}}
 - name: POD_NAME
   valueFrom: { fieldRef: { fieldPath: metadata.name } }
+- name: POD_PRIMARY_IP
+  valueFrom: { fieldRef: { fieldPath: status.podIP } }
+{{- with $values.ipFamilies }}
+- { name: IP_FAMILIES, value: {{ join " " . | quote }} }
+{{- end }}
 - { name: POD_NAMESPACE, value: {{ .root.Release.Namespace | quote }} }
 - { name: MEMBER_PREFIX, value: {{ quote $name }} }
 - { name: MEMBER_DOMAIN, value: {{ include "baton.domain" .root | quote }} }

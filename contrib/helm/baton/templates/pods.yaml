@@ -6,6 +6,11 @@ metadata:
     app.kubernetes.io/component: pods
 spec:
   clusterIP: None
+  {{- with .Values.ipFamilies }}
+  # P2P listens on this family only.
+  ipFamilyPolicy: SingleStack
+  ipFamilies: [{{ first . }}]
+  {{- end }}
   # Members must reach each other to become ready.
   publishNotReadyAddresses: true
   ports:
