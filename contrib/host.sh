@@ -10,6 +10,7 @@ usage: sh host.sh HOST VERB
   baton COMMAND…                     run `baton` with the node's user, home, passphrase and /etc/baton.env
   run SCRIPT                         run a shell command as root, also on a balancer
   state                              print running, starting, stopped, or empty if there is no store either
+  socket                             print open or closed, for the node's admin socket
   unused                             succeed if the home waits to join a cluster, and has never been in one
   vacate                             stop the node of such a home, and remove the home
   install [FLAG…]                    copy the program and the host's directory, and run its install.sh
@@ -27,7 +28,7 @@ END
 out=$(cd "$(dirname "$0")" && pwd)
 host=$1 verb=$2 from=$out/hosts/$1
 shift 2
-login_of() { NAME=$1 awk '$1 == ENVIRON["NAME"] { print $2; exit }' "$out/logins"; }
+login_of() { NAME=$1 awk '$1 "" == ENVIRON["NAME"] "" { print $2; exit }' "$out/logins"; }
 user=$(login_of "$host")
 [ -n "$user" ] || [ -d "$from" ] || { echo "host.sh: the plan has no host $host" >&2; exit 64; }
 [ -n "$user" ] || user=$(login_of '*')
@@ -48,9 +49,28 @@ after_marker() {
     [ -z "$greeting$text" ] || printf '%s\n' "$greeting$text" >&2
     exit 255
 }
-# Firewalls limit the rate of new connections, so all commands of a run share one.
+# Prints a script that stops on another node's machine, to which the SSH configuration or DNS may lead. The node key
+# identifies a home. A balancer may share a node's machine, and so may the node of another plan until it is wiped.
+identity_check() {
+    [ -e "$from/home/config/node_key.json" ] || return 0
+    echo 'key=/var/lib/baton/config/node_key.json found=""; [ ! -f $key ] || case $(sha256sum <$key) in'
+    printf '%.64s*) ;;\n' "$(sha256sum <"$from/home/config/node_key.json")"
+    for other in "$out"/hosts/*; do
+        case ${other##*/} in *[!A-Za-z0-9._-]*) continue ;; esac
+        [ -e "$other/home/config/node_key.json" ] || continue
+        printf '%.64s*) found=%s ;;\n' "$(sha256sum <"$other/home/config/node_key.json")" "${other##*/}"
+    done
+    case $verb in baton | restart) echo '*) found="another node or chain" ;;' ;; esac
+    echo 'esac; [ -z "$found" ] || {
+        echo "ssh has reached the machine of $found: check the SSH configuration and DNS; nothing was changed" >&2; exit 78; }'
+}
+identity=$(identity_check)
+# Firewalls limit the rate of new connections, so all commands of a run share one. The socket is named after the host:
+# ssh's own %C stands for the address, which hosts behind different proxies may share.
+socket=${HOST_SOCKETS:-$work}/$(printf '%s\n' "$out" "$user" "$host" | sha256sum | cut -c 1-32)
 remote() { # script, arguments
-    script="echo $marker; PATH=/usr/local/bin:\$PATH:/usr/sbin:/sbin; $1" line='sh -ec'
+    script="echo $marker; PATH=/usr/local/bin:\$PATH:/usr/sbin:/sbin; $identity
+        $1" line='sh -ec'
     shift
     [ "$user" = root ] || line="sudo -n $line"
     for word in "$script" sh "$@"; do line="$line '$(printf '%s' "$word" | sed "s/'/'\\\\''/g")'"; done
@@ -58,7 +78,7 @@ remote() { # script, arguments
         code=0
         # shellcheck disable=SC2029  # the words are quoted above
         ssh -o ConnectTimeout=10 -o ServerAliveInterval=10 -o RequestTTY=no -o ControlMaster=auto -o ControlPersist=60 \
-            -o "ControlPath=${HOST_SOCKETS:-$work}/%C" "$user@$host" "$line" || code=$?
+            -o "ControlPath=$socket" "$user@$host" "$line" || code=$?
         echo $code >"$work/code"
     } | (after_marker) || return
     read -r code <"$work/code"
@@ -136,6 +156,7 @@ case $verb in
             *) if [ -e /var/lib/baton/data/baton ]; then echo stopped; else echo empty; fi ;;
         esac'
         ;;
+    socket) remote 'if [ -S /var/lib/baton/admin.sock ]; then echo open; else echo closed; fi' </dev/null ;;
     unused) remote "$node_functions is_unused" </dev/null ;;
     vacate)
         # The unit makes a home on a wiped disk. Its node may join a cluster until it has stopped.

@@ -60,6 +60,7 @@ mod one_url;
 mod open_files;
 mod operator;
 mod page;
+mod plan_networks;
 mod production;
 mod pruned_space;
 mod released_guides;
