@@ -86,7 +86,48 @@ pub const RESUME_AWAITS_DA: &str = "resumed, but blocks wait for DA";
 /// Returns whether a pause with this reason ends by itself, once DA confirms the tip.
 #[must_use]
 pub fn awaits_da(pause: &str) -> bool {
-    pause.starts_with(RESUME_AWAITS_DA)
+    PauseKind::of(pause) == PauseKind::AwaitsDa
+}
+
+/// The cause of a pause.
+///
+/// The log and the admin protocol hold a pause as one string, whose tag encodes the kind. The tags never change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PauseKind {
+    /// An operator or a recovery has paused the chain. `baton resume` ends the pause.
+    Ordinary,
+    /// A resume waits until DA confirms the tip.
+    AwaitsDa,
+    /// A resume has failed, because a source contradicts the tip.
+    Refuted,
+}
+
+impl PauseKind {
+    const fn tag(self) -> Option<&'static str> {
+        match self {
+            Self::Ordinary => None,
+            Self::AwaitsDa => Some(RESUME_AWAITS_DA),
+            Self::Refuted => Some("the chain stays paused:"),
+        }
+    }
+
+    /// Decodes the kind of a pause.
+    #[must_use]
+    pub fn of(pause: &str) -> Self {
+        let is_tagged = |kind: &Self| kind.tag().is_some_and(|tag| pause.starts_with(tag));
+        [Self::AwaitsDa, Self::Refuted].into_iter().find(is_tagged).unwrap_or(Self::Ordinary)
+    }
+
+    /// Returns a pause of this kind, whatever the words of `text`.
+    #[must_use]
+    pub fn encode(self, text: &str) -> String {
+        match self.tag() {
+            _ if Self::of(text) == self => text.to_owned(),
+            Some(tag) => format!("{tag} {text}"),
+            None => format!("\"{text}\""),
+        }
+    }
 }
 
 /// Repeat the check of a resume that waits for DA, and record its result. Sent by the leader's tip verifier to Raft.
@@ -187,5 +228,25 @@ impl TipDoubted {
     #[must_use]
     pub const fn new(reason: String, abstains: bool) -> Self {
         Self { reason: Some(reason), abstains }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_kind_of_a_pause_does_not_depend_on_its_words() {
+        let released = [
+            (PauseKind::Ordinary, "the chain stays paused for an hour"),
+            (PauseKind::AwaitsDa, "resumed, but blocks wait for DA (code 7): no reply"),
+            (PauseKind::Refuted, "the chain stays paused: DA has block 9"),
+        ];
+        for (kind, pause) in released {
+            assert_eq!((PauseKind::of(pause), &*kind.encode(pause)), (kind, pause));
+            for (_, text) in released {
+                assert_eq!(PauseKind::of(&kind.encode(text)), kind, "{text}");
+            }
+        }
     }
 }

@@ -5,8 +5,9 @@
 
 use baton_messages::cluster::{Condition, DiskSpace};
 use baton_messages::reason::{Kind, Reason};
-use baton_ports::health::NEEDS_LEADER;
 use serde::{Deserialize, Serialize};
+
+use super::legacy;
 
 /// A status report that names the kind of each reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,14 +50,17 @@ impl From<TypedStatus> for Condition {
 
 /// Returns whether the old form would lose the kind of a reason.
 pub(crate) fn needs_types(condition: &Condition) -> bool {
-    condition.kinds().any(|kind| kind.row().fallback != Some(kind))
+    let mut reasons = condition.reasons.iter().map(|reason| Reason::decode(reason));
+    reasons
+        .any(|reason| reason.kind.row().fallback != Some(reason.kind) || legacy::kind(&reason) != reason.kind)
 }
 
 /// Converts a report for version 0.2.0, which takes every reason for an obstacle and must therefore get no warning.
 pub(crate) fn to_old_form(condition: Condition) -> Condition {
     let old = |reason: &String| {
-        let Reason { kind, text, .. } = Reason::decode(reason);
-        Some(kind.row().fallback?.because(text).to_string())
+        let reason = Reason::decode(reason);
+        let fallback = reason.kind.row().fallback?;
+        Some(fallback.because(legacy::text(reason)).to_string())
     };
     Condition { reasons: condition.reasons.iter().filter_map(old).collect(), ..condition }
 }
@@ -64,9 +68,10 @@ pub(crate) fn to_old_form(condition: Condition) -> Condition {
 /// Recovers the one kind that version 0.2.0 expresses in the text of a reason.
 pub(crate) fn from_old_form(mut condition: Condition) -> Condition {
     for reason in &mut condition.reasons {
-        let Reason { kind, text, .. } = Reason::decode(reason);
-        if kind == Kind::Connections && text.starts_with(NEEDS_LEADER) {
-            *reason = Kind::Majority.because(text).to_string();
+        let decoded = Reason::decode(reason);
+        let kind = legacy::kind(&decoded);
+        if kind != decoded.kind {
+            *reason = kind.because(decoded.text).to_string();
         }
     }
     condition
@@ -117,6 +122,16 @@ mod tests {
         assert_eq!(old.reasons, ["connections: if the leader fails, x", "settings: y"]);
         let kinds: Vec<_> = received(&question::status(old, true).request).kinds().collect();
         assert_eq!(kinds, [Kind::Majority, Kind::Settings]);
+    }
+
+    #[test]
+    fn no_wording_changes_the_kind_of_a_reason() {
+        let misleading = report(&["connections: if the leader fails, x"]);
+        assert!(needs_types(&misleading));
+        assert_eq!(received(&question::typed_status(misleading.clone()).request), misleading);
+        let old = to_old_form(report(&["majority: other words"]));
+        let kinds: Vec<_> = received(&question::status(old, true).request).kinds().collect();
+        assert_eq!(kinds, [Kind::Majority]);
     }
 
     #[test]

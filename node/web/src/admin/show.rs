@@ -1,9 +1,9 @@
 //! Formats the cluster status for a terminal.
 
-use baton_messages::tips::awaits_da;
 use std::fmt::Write;
 
 use baton_messages::reason::{Kind, Reason};
+use baton_messages::tips::PauseKind;
 use baton_messages::types::Role;
 
 use crate::admin::history;
@@ -176,10 +176,10 @@ fn notes(status: &Status) -> Vec<Note> {
     let (mut notes, node) = (vec![], || status.node.clone());
     notes.extend(status.waits_for.iter().map(|what| Note::Waits { node: node(), what: what.clone() }));
     if let Some(reason) = &status.paused {
-        notes.push(if awaits_da(reason) || reason.starts_with("the chain stays paused") {
-            Note::ResumeHeld(reason.clone())
-        } else {
+        notes.push(if PauseKind::of(reason) == PauseKind::Ordinary {
             Note::Paused(reason.clone())
+        } else {
+            Note::ResumeHeld(reason.clone())
         });
     } else if let Some(pause) = status.pause.as_ref().filter(|_| status.role == Some(Role::Leader)) {
         notes.push(Note::Idle { node: node(), reason: pause.clone() });
@@ -368,6 +368,15 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
         status.members[2].voter = true;
         status.spare_voters = Some(0);
         assert_eq!(notes(&status), [Note::Paused("a look".to_owned()), Note::BareQuorum(3)]);
+    }
+
+    #[test]
+    fn only_an_ordinary_pause_recommends_a_resume() {
+        let mut status = status("n1", &node_status());
+        for kind in [PauseKind::Ordinary, PauseKind::AwaitsDa, PauseKind::Refuted] {
+            status.paused = Some(kind.encode("the chain stays paused for an hour"));
+            assert_eq!(page(&status).contains("`baton resume`"), kind == PauseKind::Ordinary, "{kind:?}");
+        }
     }
 
     #[test]

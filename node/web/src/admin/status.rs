@@ -248,7 +248,7 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
         spending: None,
         signing: None,
         failing_keys: keys.filter(|key| key.trouble.is_some()).map(KeyStatus::from).collect(),
-        spare_voters: spare_voters(&members, silent_after_ms(&view)),
+        spare_voters: spare_voters(&members, &view),
         members,
         leader: leader.as_ref().map(Leader::from),
     }
@@ -270,8 +270,7 @@ fn silent_after_ms(view: &ClusterView) -> u64 {
 pub fn lost_quorum(status: &NodeStatus) -> Option<usize> {
     let view = status.cluster.as_ref()?;
     let voters = view.members.iter().filter(|member| member.voter).count();
-    (voters > 0 && spare_voters(&lines(view, status, None), silent_after_ms(view)).is_none())
-        .then_some(voters)
+    (voters > 0 && spare_voters(&lines(view, status, None), view).is_none()).then_some(voters)
 }
 
 /// Returns the leader according to Raft, with the RPC and intake addresses that the leader has advertised.
@@ -359,12 +358,17 @@ pub fn behind(status: &Status) -> Option<Behind> {
 
 /// Returns the number of reachable voters that can fail before the chain stops. Returns `None` if there is
 /// no quorum.
-fn spare_voters(members: &[Line], silent_after_ms: u64) -> Option<usize> {
+fn spare_voters(members: &[Line], view: &ClusterView) -> Option<usize> {
+    let silent_after_ms = silent_after_ms(view);
+    let is_closing = |member: &&MemberView| member.condition.as_ref().is_some_and(|report| report.closing);
+    let closing: Vec<_> =
+        view.members.iter().filter(is_closing).map(|member| member.id.to_string()).collect();
     let voters = members.iter().filter(|line| line.voter);
     let quorum = voters.clone().count() / 2 + 1;
     let reachable = voters.filter(|line| line.told_ms_ago.is_some_and(|ms| ms <= silent_after_ms));
-    let voting = reachable.clone().filter(|line| line.has_reliable_vote()).count();
-    let producers = reachable.clone().filter(|line| !line.witness && line.defect().is_none()).count();
+    let staying = reachable.clone().filter(|line| !closing.contains(&line.id));
+    let voting = staying.clone().filter(|line| line.has_reliable_vote()).count();
+    let producers = staying.filter(|line| !line.witness && line.defect().is_none()).count();
     (reachable.count() >= quorum).then(|| voting.saturating_sub(quorum).min(producers.saturating_sub(1)))
 }
 
@@ -379,11 +383,10 @@ impl Line {
         }
     }
 
-    /// Returns whether an election could use the member's vote. A voter can send reports although it is shutting
-    /// down, its disk hangs, or a new leader could not connect to it.
+    /// Returns whether an election could use the member's vote. A voter can send reports although its disk
+    /// hangs, or a new leader could not connect to it.
     fn has_reliable_vote(&self) -> bool {
-        let is_stopping = self.reasons.iter().any(|reason| reason == SHUTTING_DOWN);
-        !is_stopping && !Kind::all_of(&self.reasons).any(|kind| kind.has(Effect::Votes))
+        !Kind::all_of(&self.reasons).any(|kind| kind.has(Effect::Votes))
     }
 
     /// Returns a reason why the member cannot take over until something is repaired.
@@ -614,15 +617,29 @@ pub(crate) mod tests {
         let line = |voter, told_ms_ago| Line { voter, told_ms_ago, ..Line::default() };
         let (here, silent, learner) = (line(true, Some(20)), line(true, Some(5_000)), line(false, Some(1)));
         let spare = |lines: &[&Line]| {
-            spare_voters(&lines.iter().map(|line| (*line).clone()).collect::<Vec<_>>(), SILENT_MS)
+            spare_voters(
+                &lines.iter().map(|line| (*line).clone()).collect::<Vec<_>>(),
+                &ClusterView::default(),
+            )
         };
         assert_eq!(spare(&[&here, &here, &here, &learner]), Some(1));
         assert_eq!(spare(&[&here, &here, &silent, &learner]), Some(0), "a learner does not vote");
         assert_eq!(spare(&[&here, &silent, &silent]), None);
         assert_eq!(spare(&[&here]), Some(0));
-        let closing = Condition { closing: true, ..Condition::default() };
-        let stopping = Line { reasons: reasons(&closing), ..here.clone() };
-        assert_eq!(spare(&[&here, &here, &stopping]), Some(0), "its vote is about to end");
+    }
+
+    #[test]
+    fn a_voter_that_reports_its_stop_is_not_spare() {
+        // The row of n1 has the reasons of its supervisor, and none of its report.
+        for (stopping, spare) in [(None::<usize>, 1), (Some(0), 0), (Some(1), 0)] {
+            let mut members = vec![view(1, true, 9), view(2, true, 9), view(3, true, 9)];
+            if let Some(index) = stopping {
+                members[index].condition.as_mut().unwrap().closing = true;
+            }
+            let mut node = node_status();
+            node.cluster.as_mut().unwrap().members = members;
+            assert_eq!(status("n1", &node).spare_voters, Some(spare), "{stopping:?}");
+        }
     }
 
     #[test]

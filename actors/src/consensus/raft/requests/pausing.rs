@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use baton_messages::cluster::ChangeError;
 use baton_messages::command::{Command, MAX_PAUSE_REASON, PAUSE_VERSION, SHARED_VERSION, Verdict};
-use baton_messages::tips::{CheckResume, RESUME_AWAITS_DA, awaits_da};
+use baton_messages::tips::{CheckResume, PauseKind, awaits_da};
 use baton_messages::types::{LogIndex, Term};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
@@ -60,6 +60,7 @@ pub(crate) async fn record(
         active
     };
     check(reason.as_deref(), supported).map_err(refused)?;
+    reason = reason.map(|text| shortened(PauseKind::Ordinary.encode(&text)));
     let resumes = reason.is_none() && shared.reader().pause().is_some();
     if resumes {
         match check_tip(shared).await {
@@ -83,7 +84,7 @@ pub(crate) async fn finish_resume(shared: &ClusterState) -> Result<(), ChangeErr
         Ok(()) => None,
         Err(ChangeError::Refused(refusal)) => {
             warn!("{refusal}");
-            Some(shortened(refusal))
+            Some(shortened(PauseKind::Refuted.encode(&refusal)))
         }
         // The cause changes, and each leader has its own code.
         Err(ChangeError::Unconfirmed(cause)) => Some(waiting_reason(&cause)),
@@ -103,7 +104,7 @@ pub(crate) async fn finish_resume(shared: &ClusterState) -> Result<(), ChangeErr
 }
 
 fn waiting_reason(cause: &str) -> String {
-    shortened(format!("{RESUME_AWAITS_DA} {cause}"))
+    shortened(PauseKind::AwaitsDa.encode(cause))
 }
 
 /// Cuts a reason to the length that the log takes. The tip verifier's reasons quote the DA node.

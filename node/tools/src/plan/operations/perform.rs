@@ -171,6 +171,14 @@ impl Run<'_> {
         }
     }
 
+    /// Fails with a reason to wait if the host reports that its node has no admin socket.
+    fn check_socket(&self, host: &str) -> Result<(), ExitError> {
+        if self.on(host, &["socket"]).is_ok_and(|state| state.trim() == "closed") {
+            return Err(ExitError::retry_later(format!("{host} is starting")));
+        }
+        Ok(())
+    }
+
     fn await_node(&self, host: &str, condition: &str) -> Result<(), ExitError> {
         self.patiently(|| {
             self.check_alive(host)?;
@@ -309,15 +317,12 @@ impl Run<'_> {
         self.start(host)?;
         self.patiently(|| {
             self.check_alive(host)?;
-            // The admin socket is closed while the node changes from following to producing. Other errors have the same
-            // exit code, and name what the node waits for.
-            let status: Status = self.query(host, "cluster").map_err(|error| {
-                if error.message.contains("no running node found") {
-                    ExitError::new(error.code, format!("{host} is starting"))
-                } else {
-                    error
-                }
-            })?;
+            // The admin socket is closed while the node changes from following to producing, which may happen during
+            // the query. The query's other errors name what the node waits for.
+            self.check_socket(host)?;
+            let status: Status = self
+                .query(host, "cluster")
+                .map_err(|error| self.check_socket(host).err().unwrap_or(error))?;
             if let Some(reason) = &status.paused {
                 note(&format!("  warning: the chain waits for `baton resume`: {reason}"));
             } else if !status.members.iter().any(|line| line.producing) {
