@@ -28,7 +28,8 @@
 //!
 //! # A failover
 //!
-//! 1. The followers notice closed connections (`raft/succession.rs`), or their election timeout passes.
+//! 1. The followers notice closed connections (`raft/succession.rs`) or a silent leader (`raft/silence.rs`), or
+//!    their election timeout passes.
 //! 2. Raft elects a leader (`LeadershipChanged`), which applies the entries of earlier terms (`TermApplied`).
 //! 3. The supervisor waits until the last block is executed (`ExecutionFollowed`); usually it already is.
 //!    `supervisor/plan.rs` has all conditions.
@@ -53,7 +54,7 @@
 //! # How to follow a message
 //!
 //! Actors communicate through the typed messages in `baton-messages`, and read the chain from the store through a
-//! `Reader`. An actor's `Links` list the messages that it must be able to send; builder methods add optional ones.
+//! `Reader`. An actor's `Links` list the messages that it must be able to send; a core actor's `Setup` adds the rest.
 //! To find a receiver, search for `Handler<ProposeBlock>`, or see the macro in `raft/delegating.rs`. `node/wiring`
 //! connects senders and receivers.
 //!

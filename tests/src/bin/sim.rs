@@ -90,9 +90,13 @@ struct Chain {
     /// Simulate an Ethereum chain instead of the key-value app.
     #[arg(long)]
     evm: bool,
-    /// Kind of history, instead of a list of deeds: da, posting, sick, spare, overload, archive, flood, lazy or lasting.
-    #[arg(long = "kind", value_name = "KIND", conflicts_with_all = ["shape", "evm"])]
+    #[arg(long = "kind", value_name = "KIND", help = kind_help(), conflicts_with_all = ["shape", "evm"])]
     theme: Option<Theme>,
+}
+
+fn kind_help() -> String {
+    let names: Vec<_> = Theme::ALL.iter().map(Theme::to_string).collect();
+    format!("Kind of history, instead of a list of deeds: {}", names.join(", "))
 }
 
 impl Chain {
