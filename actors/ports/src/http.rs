@@ -1,9 +1,15 @@
-//! The builder of all HTTP clients, with the rules for proxies and redirects.
+//! The builder of all HTTP clients, with the rules for proxies, redirects and names.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::redirect::Policy;
 use reqwest::{ClientBuilder, Url};
+
+use crate::dial::Dialler;
+
+/// Default connect timeout. It includes the lookup, and a resolver tries its second name server after five seconds.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The use of the environment's proxy settings.
 #[derive(Clone, Copy, Debug)]
@@ -17,8 +23,12 @@ pub enum Proxy<'a> {
 /// Starts a client that follows no redirect.
 ///
 /// A redirect would turn a POST into a GET, or send its body to a host that was not configured.
+///
+/// reqwest tries the addresses of one family in turn, each with an equal share of the connect timeout. Without one, a
+/// dead first address takes minutes. A caller that waits less than ten seconds must set a shorter connect timeout.
 pub fn builder(proxy: Proxy<'_>) -> ClientBuilder {
-    let builder = ClientBuilder::new().redirect(Policy::none());
+    let builder = ClientBuilder::new().redirect(Policy::none()).connect_timeout(CONNECT_TIMEOUT);
+    let builder = builder.dns_resolver(Arc::new(Dialler::default()));
     match proxy {
         Proxy::UnlessLocal(url) if !is_local(url) => builder,
         Proxy::UnlessLocal(_) | Proxy::Never => builder.no_proxy(),
@@ -27,7 +37,10 @@ pub fn builder(proxy: Proxy<'_>) -> ClientBuilder {
 
 /// Starts a tool's client for a node's public ports. It uses no proxy, and follows redirects.
 pub fn for_tool(timeout: Duration) -> ClientBuilder {
-    builder(Proxy::Never).redirect(Policy::default()).timeout(timeout)
+    builder(Proxy::Never)
+        .redirect(Policy::default())
+        .connect_timeout(timeout.min(CONNECT_TIMEOUT))
+        .timeout(timeout)
 }
 
 /// Returns whether a URL points to this machine. Such URLs bypass the proxy.
@@ -43,11 +56,12 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+    use crate::dial::tests::BlackHole;
 
-    #[tokio::test]
-    async fn only_a_tool_follows_a_redirect() {
+    /// Starts a server that redirects `/old`.
+    async fn server() -> std::net::SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = Url::parse(&format!("http://{}/old", listener.local_addr().unwrap())).unwrap();
+        let address = listener.local_addr().unwrap();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let (mut stream, mut head) = (BufReader::new(stream), String::new());
@@ -57,6 +71,24 @@ mod tests {
                 stream.write_all(reply.as_bytes()).await.unwrap();
             }
         });
+        address
+    }
+
+    #[tokio::test]
+    async fn a_dead_first_address_only_delays_a_request() {
+        let hole = BlackHole::open().await;
+        let addresses = [hole.address, server().await];
+        for client in
+            [builder(Proxy::Never).timeout(Duration::from_secs(30)), for_tool(Duration::from_secs(4))]
+        {
+            let client = client.resolve_to_addrs("service.test", &addresses).build().unwrap();
+            assert_eq!(client.get("http://service.test/").send().await.unwrap().status(), 200);
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_tool_follows_a_redirect() {
+        let url = Url::parse(&format!("http://localhost:{}/old", server().await.port())).unwrap();
         let tool = for_tool(Duration::from_secs(30));
         for (client, status) in
             [(builder(Proxy::Never), 302), (builder(Proxy::UnlessLocal(&url)), 302), (tool, 200)]

@@ -9,6 +9,8 @@ pub mod build;
 pub mod da;
 pub mod da_cost;
 mod debug;
+#[doc(hidden)]
+pub mod dial;
 pub mod engine;
 #[doc(hidden)]
 pub mod files;

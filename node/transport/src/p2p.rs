@@ -13,6 +13,7 @@ mod gossip_budget;
 mod host;
 pub mod inquiry;
 mod moving;
+mod names;
 pub mod node_key;
 #[cfg(test)]
 mod recorder;
@@ -29,16 +30,21 @@ use baton_messages::p2p::PeerId as Peer;
 use baton_messages::wire::p2p::Service;
 use baton_ports::key::FileKey;
 use baton_ports::p2p::{self, Parts};
+use libp2p::core::muxing::StreamMuxerBox;
+use libp2p::core::transport::Boxed;
+use libp2p::core::transport::timeout::TransportTimeout;
+use libp2p::core::{Transport, upgrade};
 use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::NetworkBehaviour;
-use libp2p::{Multiaddr, PeerId, Swarm, SwarmBuilder, noise, tcp, yamux};
+use libp2p::{Multiaddr, PeerId, Swarm, dns, noise, tcp, yamux};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tracing::warn;
 
 use behaviour::{Behaviour, PING_INTERVAL, PING_TIMEOUT, services};
 use host::{COMMANDS, EVENTS, Handle, Host};
+use names::SystemNames;
 
 use crate::inquiry::Responder;
 
@@ -47,7 +53,7 @@ pub use host::Metrics;
 /// The `p2p.*` settings, before parsing.
 #[derive(Clone, Debug)]
 pub struct P2p {
-    /// The multiaddress to listen on. An empty string disables the network.
+    /// The multiaddresses to listen on, separated by commas. An empty string disables the network.
     pub listen_address: String,
     /// Multiaddresses of the seed peers.
     pub peers: Vec<String>,
@@ -58,6 +64,9 @@ pub struct P2p {
     /// Whether to ignore `blocked_peers` and `allowed_peers`.
     pub disable_connection_gater: bool,
 }
+
+/// Timeout of a new connection, with its lookup and handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Idle connection timeout. It is effectively infinite, because gossip can arrive at any time.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -71,7 +80,7 @@ pub const DEAD_CONNECTION_TIMEOUT: Duration =
 /// The parsed network configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The listen address.
+    /// The listen address. Several addresses follow each other, each beginning with its IP address.
     pub listen: Multiaddr,
     /// Peers to dial, with their addresses.
     pub peers: Vec<(Peer, String)>,
@@ -113,7 +122,8 @@ impl Config {
         if settings.listen_address.is_empty() {
             return Ok(None);
         }
-        let listen = settings.listen_address.parse().map_err(|error| Error::Address {
+        let joined: String = settings.listen_address.split(',').map(str::trim).collect();
+        let listen = joined.parse().map_err(|error| Error::Address {
             key: "p2p.listen_address",
             address: settings.listen_address.clone(),
             reason: format!("{error}"),
@@ -198,9 +208,7 @@ pub async fn open_with_responder(
 ) -> Result<Parts, Error> {
     let services = services(config.headers_only);
     let mut swarm = swarm(chain_id, &keypair(key), config.discovers, services).map_err(Error::Host)?;
-    let refused = |reason: String| Error::Listen { address: config.listen.clone(), reason };
-    check_free(&config.listen).await.map_err(|error| refused(error.to_string()))?;
-    swarm.listen_on(config.listen.clone()).map_err(|error| refused(innermost(&error)))?;
+    listen(&mut swarm, &config.listen).await?;
     let (command, commands) = mpsc::channel(COMMANDS);
     let (event, events) = mpsc::channel(EVENTS);
     let mut host = Host::new(swarm, chain_id.to_owned(), services, commands, event, metrics);
@@ -209,6 +217,26 @@ pub async fn open_with_responder(
     // Simulations do not run this adapter, so it may use `tokio::spawn`.
     tokio::spawn(host.run());
     Ok(Parts { network: Box::new(Handle(command)), events })
+}
+
+/// Listens on each of the addresses in [`Config::listen`].
+async fn listen(swarm: &mut Swarm<Behaviour>, joined: &Multiaddr) -> Result<(), Error> {
+    let mut addresses: Vec<Multiaddr> = vec![];
+    for part in joined {
+        match addresses.last_mut() {
+            Some(address) if !matches!(part, Protocol::Ip4(_) | Protocol::Ip6(_)) => address.push(part),
+            _ => addresses.push(Multiaddr::empty().with(part)),
+        }
+    }
+    let refused = |address: &Multiaddr, reason: String| Error::Listen { address: address.clone(), reason };
+    // The check of `[::]` also binds IPv4, so all checks come before the first listener.
+    for address in &addresses {
+        check_free(address).await.map_err(|error| refused(address, error.to_string()))?;
+    }
+    for address in &addresses {
+        swarm.listen_on(address.clone()).map_err(|error| refused(address, innermost(&error)))?;
+    }
+    Ok(())
 }
 
 /// Returns the message of the root cause, because libp2p's outer errors often have an empty message.
@@ -244,26 +272,24 @@ fn swarm(
 }
 
 fn swarm_with<B: NetworkBehaviour>(keypair: &Keypair, behaviour: B) -> Result<Swarm<B>, String> {
-    let transport = || {
-        SwarmBuilder::with_existing_identity(keypair.clone())
-            .with_tokio()
-            .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)
-            .map_err(|error| error.to_string())
-    };
-    let tune = |config: libp2p::swarm::Config| config.with_idle_connection_timeout(IDLE_TIMEOUT);
-    match transport()?.with_dns() {
-        Ok(builder) => Ok(builder
-            .with_behaviour(|_| behaviour)
-            .map_err(|never| format!("{never:?}"))?
-            .with_swarm_config(tune)
-            .build()),
+    let named = match dns::tokio::Transport::system(tcp_transport(keypair)?) {
+        Ok(transport) => transport.boxed(),
         Err(error) => {
-            warn!(%error, "no DNS resolver: cannot connect to peers given by host name");
-            Ok(transport()?
-                .with_behaviour(|_| behaviour)
-                .map_err(|never| format!("{never:?}"))?
-                .with_swarm_config(tune)
-                .build())
+            warn!(%error, "no DNS resolver: cannot connect to peers given by /dnsaddr");
+            tcp_transport(keypair)?
         }
-    }
+    };
+    let transport = TransportTimeout::new(SystemNames::new(named), CONNECT_TIMEOUT).boxed();
+    let config = libp2p::swarm::Config::with_tokio_executor().with_idle_connection_timeout(IDLE_TIMEOUT);
+    Ok(Swarm::new(transport, behaviour, keypair.public().to_peer_id(), config))
+}
+
+fn tcp_transport(keypair: &Keypair) -> Result<Boxed<(PeerId, StreamMuxerBox)>, String> {
+    let noise = noise::Config::new(keypair).map_err(|error| error.to_string())?;
+    let transport = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true));
+    Ok(transport
+        .upgrade(upgrade::Version::V1Lazy)
+        .authenticate(noise)
+        .multiplex(yamux::Config::default())
+        .boxed())
 }

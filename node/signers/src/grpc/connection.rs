@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use axum::http::Uri;
 use axum::http::uri::{Authority, PathAndQuery};
+use baton_ports::dial::Dialler;
 use baton_transport::cluster::tls::Files;
 use baton_transport::control::client_config;
 use baton_web::deadlines::Deadline;
@@ -38,6 +39,7 @@ pub(super) struct Target {
     host: ServerName<'static>,
     port: u16,
     files: Files,
+    dialler: Dialler,
 }
 
 impl Target {
@@ -47,7 +49,7 @@ impl Target {
         let Grpc { ca_file: ca, cert_file: cert, key_file: key, .. } = settings.clone();
         let files = Files { ca, cert, key };
         connector(&files)?;
-        Ok(Self { endpoint, host, port, files })
+        Ok(Self { endpoint, host, port, files, dialler: Dialler::default() })
     }
 
     /// Connects with the current certificate files, so a renewal needs no restart.
@@ -56,9 +58,8 @@ impl Target {
         #[allow(clippy::disallowed_methods, reason = "external keys are no part of the simulation")]
         let tls = tokio::task::spawn_blocking(move || connector(&files)).await;
         let tls = tls.map_err(|error| broken(&error))??;
-        let socket = TcpStream::connect((&*self.host.to_str(), self.port)).await;
+        let socket = self.dialler.connect_to(&self.host.to_str(), self.port).await;
         let socket = socket.map_err(|error| Error::Unavailable(format!("cannot connect: {error}")))?;
-        socket.set_nodelay(true).map_err(|error| broken(&error))?;
         tls.connect(self.host.clone(), socket).await.map_err(|error| socket_error(&error))
     }
 

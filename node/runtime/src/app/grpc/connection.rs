@@ -12,11 +12,12 @@ use std::time::Duration;
 
 use axum::http::Uri;
 use axum::http::uri::PathAndQuery;
+use baton_ports::dial::Dialler;
 use baton_ports::engine::BlockTimeout;
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::UnixStream;
 use tokio::time::timeout;
 use tonic::client::Grpc;
 use tonic::transport::{Channel, Endpoint};
@@ -190,10 +191,8 @@ impl Connection {
         let connect = async {
             match address {
                 Address::Tcp { host, port } => {
-                    let name = host.trim_start_matches('[').trim_end_matches(']');
-                    let stream =
-                        TcpStream::connect((name, *port)).await.map_err(|error| error.to_string())?;
-                    stream.set_nodelay(true).map_err(|error| error.to_string())?;
+                    let connected = Dialler::default().connect_to(host, *port).await;
+                    let stream = connected.map_err(|error| error.to_string())?;
                     handshake(stream, &address.to_string()).await
                 }
                 Address::Unix(path) => {

@@ -9,10 +9,10 @@ use axum::http::Uri;
 use axum::http::uri::PathAndQuery;
 use baton_actors::vote_store::VoteStoreError;
 use baton_messages::sync::{Mutex, MutexGuard};
+use baton_ports::dial::Dialler;
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
@@ -43,6 +43,8 @@ pub(super) enum Repeat {
 #[derive(Debug)]
 pub(super) struct Endpoints {
     addresses: Vec<String>,
+    /// One for each address.
+    diallers: Vec<Dialler>,
     tls: Option<EtcdTls>,
     current: Mutex<Current>,
 }
@@ -57,7 +59,8 @@ struct Current {
 
 impl Endpoints {
     pub(super) fn new(addresses: Vec<String>, tls: Option<EtcdTls>) -> Self {
-        Self { addresses, tls, current: Mutex::default() }
+        let diallers = addresses.iter().map(|_| Dialler::default()).collect();
+        Self { addresses, diallers, tls, current: Mutex::default() }
     }
 
     /// Calls the method at `path`. Tries each endpoint at most once, and each with the whole timeout, so that one
@@ -76,11 +79,12 @@ impl Endpoints {
         loop {
             let Current { moves, channel } = self.current().clone();
             let address = &self.addresses[moves % self.addresses.len()];
+            let dialler = &self.diallers[moves % self.addresses.len()];
             let mut was_sent = false;
             let attempt = async {
                 let channel = match channel {
                     Some(channel) => channel,
-                    None => connect(address, self.tls.clone()).await?.0,
+                    None => connect(dialler, address, self.tls.clone()).await?.0,
                 };
                 self.update(moves, Current { moves, channel: Some(channel.clone()) });
                 was_sent = true;
@@ -92,7 +96,10 @@ impl Endpoints {
                 Err(_) => failure::timed_out(address),
             };
             // The next connection also reads the certificates again.
-            self.update(moves, Current { moves: moves + 1, channel: None });
+            if self.update(moves, Current { moves: moves + 1, channel: None }) {
+                // One name may stand for several members of etcd.
+                dialler.rotate();
+            }
             untried -= 1;
             if untried == 0 || (was_sent && repeat == Repeat::IfUnsent) {
                 return Err(error);
@@ -104,22 +111,27 @@ impl Endpoints {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Stores `next`, unless a concurrent call has already moved to another endpoint.
-    fn update(&self, moves: usize, next: Current) {
+    /// Stores `next`, unless a concurrent call has already moved to another endpoint. Returns whether it was stored.
+    fn update(&self, moves: usize, next: Current) -> bool {
         let mut current = self.current();
-        if current.moves == moves {
-            *current = next;
+        if current.moves != moves {
+            return false;
         }
+        *current = next;
+        true
     }
 }
 
 /// The certificate that a server has presented, if the connection has TLS.
 type Presented = Option<CertificateDer<'static>>;
 
-async fn connect(address: &str, tls: Option<EtcdTls>) -> Result<(Channel, Presented), VoteStoreError> {
+async fn connect(
+    dialler: &Dialler,
+    address: &str,
+    tls: Option<EtcdTls>,
+) -> Result<(Channel, Presented), VoteStoreError> {
     let failed = |error: io::Error| failure::of_connection(address, &error);
-    let stream = TcpStream::connect(address).await.map_err(failed)?;
-    stream.set_nodelay(true).map_err(failed)?;
+    let (stream, _) = dialler.connect(address).await.map_err(failed)?;
     let Some(tls) = tls else { return Ok((handshake(stream, address).await.map_err(failed)?, None)) };
     let connector = load_in_background(move || tls.connector()).await?;
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
@@ -134,7 +146,7 @@ pub(in crate::record) async fn inspect(
     address: &str,
     tls: Option<EtcdTls>,
 ) -> Result<(Presented, Option<f64>), VoteStoreError> {
-    let (channel, presented) = connect(address, tls).await?;
+    let (channel, presented) = connect(&Dialler::default(), address, tls).await?;
     match unary::<(), StatusResponse>(channel, wire::STATUS, ()).await {
         Ok(status) => Ok((presented, status.free_bytes())),
         // Some versions of etcd refuse this call unless the user is root.

@@ -1,9 +1,9 @@
 //! The address of an API server and the credentials for it, from a kubeconfig or a pod's service account.
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use baton_ports::dial::Dialler;
 use baton_ports::http::{self, Proxy};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{ACCEPT, AUTHORIZATION, HeaderMap, HeaderValue};
@@ -11,6 +11,7 @@ use reqwest::{Client, Url};
 use zeroize::Zeroizing;
 
 use super::kubeconfig;
+use crate::record::CALL_TIMEOUT;
 use crate::record::credentials::{Certificates, CredentialsError, Material};
 
 /// The directory in which Kubernetes mounts a pod's service account.
@@ -87,6 +88,7 @@ impl Access {
             headers.insert(AUTHORIZATION, bearer(token)?);
         }
         let mut builder = http::builder(Proxy::Never)
+            .connect_timeout(CALL_TIMEOUT)
             .tls_info(true)
             .default_headers(headers)
             .user_agent(concat!("baton/", env!("CARGO_PKG_VERSION")));
@@ -94,7 +96,8 @@ impl Access {
             builder = builder.use_preconfigured_tls(certificates.client_config(b"http/1.1")?);
         }
         if let Some(host) = &self.connect_to {
-            builder = builder.dns_resolver(Arc::new(FixedHost(host.clone())));
+            builder =
+                builder.dns_resolver(Arc::new(FixedHost { host: host.clone(), dialler: Dialler::default() }));
         }
         let origin = "the system's certificate store".to_owned();
         builder.build().map_err(|_| CredentialsError::Content { origin, what: "certificate authority" })
@@ -113,14 +116,18 @@ fn bearer(token: &Material) -> Result<HeaderValue, CredentialsError> {
 }
 
 /// A resolver that maps every name to the addresses of one host. It implements `tls-server-name`.
-struct FixedHost(String);
+struct FixedHost {
+    host: String,
+    dialler: Dialler,
+}
 
 impl Resolve for FixedHost {
     fn resolve(&self, _: Name) -> Resolving {
-        let host = self.0.clone();
+        // reqwest replaces port 0 by the URL's port.
+        let address = format!("{}:0", self.host);
+        let dialler = self.dialler.clone();
         Box::pin(async move {
-            // reqwest replaces port 0 by the URL's port.
-            let found: Vec<SocketAddr> = tokio::net::lookup_host(format!("{host}:0")).await?.collect();
+            let found = dialler.addresses(&address).await?;
             Ok(Box::new(found.into_iter()) as Addrs)
         })
     }
