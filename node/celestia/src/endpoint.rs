@@ -1,31 +1,40 @@
 //! The gRPC connection to one consensus node. A call reaches the node only if it is on the caller's network.
+//!
+//! Any failure closes the connection, and so does a reply that is stale or not gRPC. Behind a balancer, or a name with
+//! several addresses, the next connection may reach a sound node.
 
 use std::error::Error as _;
 use std::future::ready;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use std::{fmt, io};
 
 use baton_messages::da::DaError;
 use baton_messages::sync::{Mutex, MutexGuard};
+use baton_messages::types::DaHeight;
 use baton_ports::da::credentials::AuthToken;
-use http::Uri;
+use baton_ports::dial::Dialler;
 use http::uri::{Authority, PathAndQuery};
+use http::{StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use tonic::body::Body;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 use tonic_prost::ProstCodec;
+use tower::BoxError;
+use tower::util::MapResult;
 
 use crate::proto::{NodeInfoResponse, TOKEN_HEADER, method};
+use crate::reply;
 
 /// Timeout of a connection attempt, and of a call without its upload: about two blocks of Celestia.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -104,6 +113,9 @@ struct Connection {
 pub struct Endpoint {
     target: Target,
     tls: Option<TlsConnector>,
+    dialler: Dialler,
+    /// The DA node's height, against which replies are checked.
+    head: AtomicU64,
     /// A call takes the connection and returns it after the reply, so a silent connection is not used again.
     idle: Mutex<Option<Connection>>,
 }
@@ -112,10 +124,31 @@ impl Endpoint {
     /// Creates a client. With TLS, it reads the system's root certificates.
     #[must_use]
     pub fn new(target: Target) -> Self {
-        Self { tls: target.uses_tls.then(tls_connector), target, idle: Mutex::default() }
+        Self {
+            tls: target.uses_tls.then(tls_connector),
+            target,
+            dialler: Dialler::default(),
+            head: AtomicU64::new(0),
+            idle: Mutex::default(),
+        }
     }
 
-    /// Calls a method without effects. Repeats it once if the node has closed the idle connection.
+    /// Sets the DA node's height. It may fall, because `da.address` may have led to another network.
+    pub(crate) fn set_head(&self, head: DaHeight) {
+        self.head.store(head.0, Ordering::Relaxed);
+    }
+
+    /// Records a height that the DA node has reached at some time.
+    pub(crate) fn raise_head(&self, head: DaHeight) {
+        self.head.fetch_max(head.0, Ordering::Relaxed);
+    }
+
+    /// Closes the idle connection.
+    pub(crate) fn disconnect(&self) {
+        *self.idle() = None;
+    }
+
+    /// Calls a method without effects. Repeats it once on a new connection if the idle one is closed or unusable.
     pub(crate) async fn query<Q, A>(
         &self,
         network: &str,
@@ -158,7 +191,9 @@ impl Endpoint {
             )));
         }
         let upload = Duration::from_secs((request.encoded_len() / MIN_UPLOAD_BYTES_PER_SECOND) as u64);
-        let reply = within(CALL_TIMEOUT + upload, self.send(&connection.channel, path, request)).await?;
+        let head = self.head.load(Ordering::Relaxed);
+        let reply =
+            within(CALL_TIMEOUT + upload, self.send(&connection.channel, path, request, head)).await?;
         *self.idle() = Some(connection);
         Ok(reply)
     }
@@ -176,7 +211,9 @@ impl Endpoint {
         let causes = std::iter::successors(status.source(), |cause| (*cause).source());
         let text = causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string);
         let text = format!("consensus node {self}: {}", printable(text.as_bytes()));
-        if matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied) {
+        if matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied)
+            || matches!(reply::gateway_status(status), Some(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN))
+        {
             DaError::Rejected(format!("{text}: unauthorized; check da.tx_signer.grpc_auth_token"))
         } else {
             DaError::NotSent(text)
@@ -186,8 +223,9 @@ impl Endpoint {
     async fn connect(&self) -> Result<Connection, Status> {
         let Target { host, port, .. } = &self.target;
         let unreachable = |error: io::Error| Status::unavailable(format!("cannot connect: {error}"));
-        let socket = TcpStream::connect((&*host.to_str(), *port)).await.map_err(unreachable)?;
-        socket.set_nodelay(true).map_err(unreachable)?;
+        let socket = self.dialler.connect_to(&host.to_str(), *port).await.map_err(unreachable)?;
+        // Only a failure leads to another connection, which should then reach another node.
+        self.dialler.rotate();
         let channel = match &self.tls {
             Some(tls) => {
                 let stream = tls.connect(host.clone(), socket).await.map_err(|error| {
@@ -199,7 +237,8 @@ impl Endpoint {
             }
             None => self.channel("http", socket).await?,
         };
-        let reply: NodeInfoResponse = self.send(&channel, method::NODE_INFO, ()).await?.into_inner();
+        // Heights are not comparable until the network is known.
+        let reply: NodeInfoResponse = self.send(&channel, method::NODE_INFO, (), 0).await?.into_inner();
         Ok(Connection { channel, network: reply.info.unwrap_or_default().network })
     }
 
@@ -222,6 +261,7 @@ impl Endpoint {
         channel: &Channel,
         path: &'static str,
         message: Q,
+        head: u64,
     ) -> Result<Response<A>, Status>
     where
         Q: Message + 'static,
@@ -231,9 +271,9 @@ impl Endpoint {
         if let Some(token) = &self.target.token {
             request.metadata_mut().insert(TOKEN_HEADER, token.clone());
         }
-        let mut client =
-            tonic::client::Grpc::new(channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES);
-        client.ready().await.map_err(broken)?;
+        let checked = MapResult::new(channel.clone(), move |response| usable(response, head));
+        let mut client = tonic::client::Grpc::new(checked).max_decoding_message_size(MAX_RESPONSE_BYTES);
+        client.ready().await.map_err(Status::from_error)?;
         client.unary(request, PathAndQuery::from_static(path), ProstCodec::<Q, A>::default()).await
     }
 
@@ -252,6 +292,15 @@ impl fmt::Display for Endpoint {
 pub(crate) fn printable(text: &[u8]) -> String {
     let letters = text.iter().map(|byte| if (b' '..=b'~').contains(byte) { char::from(*byte) } else { '?' });
     letters.take(MAX_QUOTED_CHARS).collect()
+}
+
+fn usable(
+    response: Result<http::Response<Body>, tonic::transport::Error>,
+    head: u64,
+) -> Result<http::Response<Body>, BoxError> {
+    let response = response?;
+    reply::check(response.status(), response.headers(), head)?;
+    Ok(response)
 }
 
 fn broken(error: impl std::error::Error + Send + Sync + 'static) -> Status {

@@ -13,9 +13,6 @@ use crate::proto::{
     type_url,
 };
 
-/// Number of blocks by which a consensus node may lag behind the DA node.
-const MAX_LAG_BLOCKS: u64 = 4;
-
 /// An account in a committed state.
 #[derive(Clone, Copy, Debug)]
 pub struct Account {
@@ -44,11 +41,13 @@ pub async fn account(
     head: DaHeight,
     address: &Address,
 ) -> Result<Account, DaError> {
+    node.raise_head(head);
     let request = AccountInfoRequest { address: address.to_string() };
     let reply: Response<AccountInfoResponse> = match node.query(network, method::ACCOUNT_INFO, request).await
     {
         Ok(reply) => reply,
-        Err(status) if status.code() == Code::NotFound => {
+        // A gateway may use the same code, but only the SDK names the account.
+        Err(status) if status.code() == Code::NotFound && status.message().contains(&address.to_string()) => {
             return Err(DaError::Rejected(format!(
                 "account {address} not found: send it TIA, or give it a fee grant"
             )));
@@ -57,11 +56,6 @@ pub async fn account(
     };
     let height =
         reply.metadata().get(HEIGHT_HEADER).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
-    if let Some(height) = height.filter(|height| head.0.saturating_sub(*height) > MAX_LAG_BLOCKS) {
-        return Err(DaError::NotSent(format!(
-            "consensus node {node} lags: it is at height {height} of {head}"
-        )));
-    }
     let info = reply.into_inner().info.ok_or_else(|| malformed(node, "account"))?;
     Ok(Account { number: info.account_number, sequence: info.sequence, height })
 }
@@ -70,7 +64,7 @@ pub async fn account(
 ///
 /// # Errors
 ///
-/// Returns an error if the node fails or is on another network. A missing grant is no error: its amount is zero.
+/// Returns an error if the node fails, lags or is on another network. A missing grant is no error: its amount is zero.
 pub async fn read(
     node: &Endpoint,
     network: &str,

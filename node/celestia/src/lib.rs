@@ -11,5 +11,6 @@ pub mod funds;
 pub mod key;
 pub mod poster;
 pub mod proto;
+mod reply;
 pub mod tx;
 mod verdict;

@@ -32,7 +32,8 @@ use crate::verdict::{self, Verdict};
 const POLLS_PER_BLOCK: u32 = 5;
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Block times after which a waiting transaction also goes to the next endpoint: the first may have lost its peers.
+/// Block times after which a waiting transaction also goes to the next endpoint, or over a new connection to the only
+/// one: the node may have lost its peers.
 const FAILOVER_BLOCKS: u32 = 3;
 
 /// The settings of a [`Poster`].
@@ -153,6 +154,7 @@ impl Poster {
                 return None;
             }
             if failures > 0 || chosen_at.elapsed() >= block_time.saturating_mul(FAILOVER_BLOCKS) {
+                self.endpoints[index].disconnect();
                 index = next;
                 chosen_at = Instant::now();
             }
@@ -291,6 +293,12 @@ impl TxSigner for Poster {
             }
         }
         funds.map(|funds| funds.utia)
+    }
+
+    fn observe_head(&self, head: DaHeight) {
+        for node in &self.endpoints {
+            node.set_head(head);
+        }
     }
 }
 

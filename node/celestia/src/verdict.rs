@@ -1,14 +1,16 @@
 //! Interprets the reply to one broadcast.
 
 use baton_messages::da::DaError;
-use tonic::{Code, Status};
+use http::StatusCode;
+use tonic::Status;
 
 use crate::endpoint::{Endpoint, printable};
 use crate::proto::{BroadcastResponse, code};
+use crate::reply;
 
 /// celestia-app's codes for blobs or a transaction above a limit. They are unique across its codespaces.
 const TOO_LARGE: [u32; 3] = [11_138, 11_139, 11_142];
-/// The texts of a request above the size limit of a gRPC server, and of an HTTP proxy.
+/// The texts with which a gRPC server refuses a request above its size limit, or passes on such a refusal.
 const REQUEST_TOO_LARGE: [&str; 3] = ["received message larger than max", "status code 413", "status: 413"];
 /// The SDK's words for an unusable fee grant, and their meanings.
 const GRANT_FAULTS: [(&str, &str); 4] = [
@@ -27,14 +29,18 @@ pub(crate) enum Verdict {
     Unknown(DaError),
 }
 
+/// Only a size limit refuses a broadcast without a verdict of the mempool. Any other error may come from a gateway that
+/// has forwarded the request.
 pub(crate) fn of_failure(node: &Endpoint, status: &Status) -> Verdict {
     let message = status.message();
     if message.contains("tx already exists in mempool") {
         Verdict::Accepted
     } else if REQUEST_TOO_LARGE.iter().any(|text| message.contains(text)) {
         Verdict::Refused(DaError::TooBig(printable(message.as_bytes())))
-    } else if matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied | Code::Unimplemented) {
-        Verdict::Refused(node.error(status))
+    } else if reply::gateway_status(status) == Some(StatusCode::PAYLOAD_TOO_LARGE) {
+        Verdict::Refused(DaError::TooBig(format!(
+            "the gateway of consensus node {node} refuses the request's size"
+        )))
     } else {
         Verdict::Unknown(node.error(status))
     }
@@ -67,6 +73,7 @@ pub(crate) fn of_reply(reply: BroadcastResponse) -> Verdict {
 #[cfg(test)]
 mod tests {
     use prost::Message;
+    use tonic::Code;
 
     use super::*;
     use crate::endpoint::Target;
@@ -75,7 +82,16 @@ mod tests {
     #[test]
     fn a_failed_call_is_no_refusal_without_proof() {
         let node = Endpoint::new(Target::list("node:1", "", false).unwrap().remove(0));
-        for code in [Code::Unavailable, Code::Unknown, Code::DeadlineExceeded, Code::ResourceExhausted] {
+        for code in [
+            Code::Unavailable,
+            Code::Unknown,
+            Code::DeadlineExceeded,
+            Code::ResourceExhausted,
+            Code::Unauthenticated,
+            Code::PermissionDenied,
+            Code::Unimplemented,
+            Code::NotFound,
+        ] {
             assert!(matches!(of_failure(&node, &Status::new(code, "")), Verdict::Unknown(_)));
         }
         assert!(matches!(of_reply(BroadcastResponse::default()), Verdict::Unknown(_)));

@@ -28,4 +28,7 @@ pub trait TxSigner: Send + Sync {
 
     /// Returns the amount that the account can spend on fees in this network, in utia.
     async fn balance(&self, network: &str) -> Result<u64, DaError>;
+
+    /// Records the DA node's newest block. Replies from a state far below it are stale.
+    fn observe_head(&self, _head: DaHeight) {}
 }

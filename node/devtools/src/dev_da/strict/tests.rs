@@ -208,6 +208,16 @@ async fn a_submission_that_was_never_sent_is_settled() {
 }
 
 #[tokio::test]
+async fn a_lagging_node_reports_no_balance() {
+    let network = Network::start().await;
+    let poster = network.poster();
+    for (head, is_current) in [(5, true), (6, false), (1, true)] {
+        poster.observe_head(DaHeight(head));
+        assert_eq!(poster.balance("private").await.is_ok(), is_current, "{head}");
+    }
+}
+
+#[tokio::test]
 async fn the_grant_and_the_granter_both_limit_the_funds() {
     let network = Network::start().await;
     let granter = Address::of(b"granter");
