@@ -5,12 +5,13 @@
 //! 0005).
 
 mod balance;
+mod connections;
 mod reply;
 mod signed;
 
 use std::fmt;
-use std::sync::PoisonError;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -18,6 +19,7 @@ use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFail
 use baton_messages::sync::Mutex;
 use baton_messages::types::{DaHeight, Hash, Timestamp};
 use baton_ports::da::signer::TxSigner;
+use baton_ports::dial::Dialler;
 pub use baton_ports::http::is_local;
 use baton_ports::http::{self, Proxy};
 use baton_storage::Completion;
@@ -102,7 +104,7 @@ pub enum ConfigError {
 
 /// A client for one DA node. Connects on the first request.
 pub struct Celestia {
-    http: reqwest::Client,
+    pool: connections::Pool,
     auth_token: Option<AuthToken>,
     url: Url,
     socket: Option<Socket>,
@@ -154,7 +156,7 @@ impl Celestia {
         url.set_scheme(scheme).expect("http and ws are both special schemes");
         Ok(Self {
             funds: balance::Funds::of(&config),
-            http: http_client(&url, authorization)?,
+            pool: connections::Pool::new(&url, authorization)?,
             auth_token: config.auth_token,
             url,
             socket,
@@ -261,7 +263,7 @@ impl Celestia {
 
     async fn post(&self, text: Bytes) -> Result<Response, DaError> {
         let away = |error: reqwest::Error| DaError::Unavailable(describe(&error.without_url()));
-        let sent = self.http.post(self.url.clone()).body(text).send().await;
+        let sent = self.pool.client().post(self.url.clone()).body(text).send().await;
         let mut response = sent.map_err(|error| {
             if error.is_connect() { DaError::NotSent(describe(&error.without_url())) } else { away(error) }
         })?;
@@ -310,13 +312,18 @@ fn bearer(token: &AuthToken) -> Result<HeaderValue, ConfigError> {
     Ok(value)
 }
 
-fn http_client(url: &Url, authorization: Option<HeaderValue>) -> Result<reqwest::Client, ConfigError> {
+fn http_client(
+    url: &Url,
+    authorization: Option<HeaderValue>,
+    dialler: Dialler,
+) -> Result<reqwest::Client, ConfigError> {
     let mut headers = HeaderMap::new();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     if let Some(authorization) = authorization {
         headers.insert(AUTHORIZATION, authorization);
     }
     let builder = http::builder(Proxy::UnlessLocal(url)).default_headers(headers);
+    let builder = builder.dns_resolver(Arc::new(dialler));
     // Close idle connections before the server does: a POST on a connection that the server just closed would
     // fail.
     let builder = builder.pool_idle_timeout(Duration::from_secs(10));
@@ -445,7 +452,7 @@ impl DaLayer for Celestia {
     }
 
     async fn head(&self) -> Result<DaHead, DaError> {
-        let header: HeaderJson = self.call("header.NetworkHead", &[(); 0], Purpose::Head).await?;
+        let header = self.current_header().await?;
         self.has_mempool.store(header.has_commit(), Ordering::Relaxed);
         // A server without an id gets the empty one, so that it cannot pass for a network that has one.
         *self.network.lock().unwrap_or_else(PoisonError::into_inner) =

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use baton_messages::da::DaError;
 use baton_messages::sync::{Mutex, MutexGuard};
+use baton_ports::dial::Dialler;
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
 use reqwest::Url;
@@ -62,12 +63,15 @@ pub struct Socket {
     url: Url,
     authorization: Option<HeaderValue>,
     max_message: usize,
-    state: tokio::sync::Mutex<Dialler>,
+    dialler: Dialler,
+    state: tokio::sync::Mutex<State>,
 }
 
 #[derive(Default)]
-struct Dialler {
+struct State {
     outbox: Option<mpsc::Sender<Outgoing>>,
+    /// Whether the last connection was retired. Its replacement is not logged.
+    is_retired: bool,
     failures: u32,
     not_before: Option<Instant>,
 }
@@ -75,6 +79,7 @@ struct Dialler {
 enum Outgoing {
     Request { id: u64, text: Utf8Bytes, waiter: Waiter },
     Cancel { id: u64 },
+    Retire,
 }
 
 enum Waiter {
@@ -116,7 +121,24 @@ impl Drop for Channel {
 impl Socket {
     /// Creates the socket without connecting.
     pub fn new(url: Url, authorization: Option<HeaderValue>, max_message: usize) -> Self {
-        Self { url, authorization, max_message, state: tokio::sync::Mutex::default() }
+        Self {
+            url,
+            authorization,
+            max_message,
+            dialler: Dialler::default(),
+            state: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Makes the next request connect anew, beginning with another address. Subscriptions end, and the old connection
+    /// closes after its last call.
+    pub async fn retire(&self) {
+        let mut state = self.state.lock().await;
+        self.dialler.rotate();
+        let Some(outbox) = state.outbox.take() else { return };
+        state.is_retired = true;
+        // The outbox may be full.
+        tokio::spawn(async move { send(&outbox, Outgoing::Retire).await });
     }
 
     /// Sends a request and waits for the response frame.
@@ -158,9 +180,12 @@ impl Socket {
         // `pause` is the backoff after a failed dial. A successful dial starts a short backoff too. Otherwise
         // a server that closes each new connection at once would cause a busy loop.
         let pause = MIN_BACKOFF.saturating_mul(1 << state.failures.min(9)).min(MAX_BACKOFF);
+        let is_replacement = std::mem::take(&mut state.is_retired);
         match self.dial().await {
             Ok((stream, last_read)) => {
-                info!(url = %self.url.origin().ascii_serialization(), "connected to the DA layer");
+                if !is_replacement {
+                    info!(url = %self.url.origin().ascii_serialization(), "connected to the DA layer");
+                }
                 let (outbox, requests) = mpsc::channel(OUTBOX);
                 tokio::spawn(run(stream, last_read, requests));
                 state.outbox = Some(outbox.clone());
@@ -189,8 +214,7 @@ impl Socket {
         let port = self.url.port_or_known_default().unwrap_or(80);
         let tracked = last_read.clone();
         let dial = async move {
-            let stream = TcpStream::connect((host, port)).await?;
-            stream.set_nodelay(true)?;
+            let stream = self.dialler.connect_to(host, port).await?;
             let stream = TrackedStream { stream, last_read: tracked };
             client_async_tls_with_config(request, stream, Some(config), None).await
         };
@@ -279,6 +303,15 @@ impl AsyncWrite for TrackedStream {
 struct Pending {
     requests: BTreeMap<u64, Waiter>,
     channels: BTreeMap<u64, mpsc::Sender<Utf8Bytes>>,
+    /// Whether the connection only finishes its calls.
+    is_retired: bool,
+}
+
+impl Pending {
+    fn retire(&mut self) {
+        self.is_retired = true;
+        self.channels.clear();
+    }
 }
 
 /// Drives one connection until it closes or all outbox senders are dropped. Pending callers then find their
@@ -313,6 +346,10 @@ where
             outgoing = requests.recv() => match outgoing {
                 None => return "no longer needed".to_owned(),
                 Some(Outgoing::Cancel { id }) => Message::text(cancellation(id)),
+                Some(Outgoing::Retire) => {
+                    lock(waiting).retire();
+                    continue;
+                }
                 Some(Outgoing::Request { id, text, waiter }) => {
                     let requests = &mut lock(waiting).requests;
                     // Remove the entries of callers that have stopped waiting.
@@ -362,6 +399,8 @@ fn dispatch(text: Utf8Bytes, waiting: &mut Pending) -> Result<(), serde_json::Er
     #[derive(Deserialize)]
     struct Frame {
         #[serde(default)]
+        jsonrpc: Option<IgnoredAny>,
+        #[serde(default)]
         id: Option<u64>,
         #[serde(default)]
         method: Option<String>,
@@ -382,6 +421,7 @@ fn dispatch(text: Utf8Bytes, waiting: &mut Pending) -> Result<(), serde_json::Er
             Some(Waiter::Call(waiter)) => {
                 let _ = waiter.send(text);
             }
+            Some(Waiter::Subscription(_)) if waiting.is_retired => {}
             Some(Waiter::Subscription(waiter)) => {
                 let opened = rpc::response::<u64>("subscribe", text.as_bytes()).map(|channel| {
                     let (values, receiver) = mpsc::channel(EVENT_BUFFER);
@@ -392,7 +432,9 @@ fn dispatch(text: Utf8Bytes, waiting: &mut Pending) -> Result<(), serde_json::Er
             }
             None => debug!(id, "ignoring a late response"),
         },
-        (None, None) => debug!("ignoring a response without an id"),
+        (None, None) if frame.jsonrpc.is_some() => debug!("ignoring a response without an id"),
+        // A gateway has replied to one of the calls, which would otherwise wait for its timeout.
+        (None, None) => return Err(serde::de::Error::missing_field("jsonrpc")),
     }
     Ok(())
 }

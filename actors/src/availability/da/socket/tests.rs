@@ -87,7 +87,9 @@ async fn responses_are_matched_to_their_calls_in_any_order() {
     let second = connected.call(2).await;
     let third = connected.call(3).await;
     drop(second);
-    for answer in [r#"{"id":3}"#, r#"{"id":2}"#, r#"{"id":9}"#, r#"{"id":null}"#, r#"{"id":1}"#] {
+    for answer in
+        [r#"{"id":3}"#, r#"{"id":2}"#, r#"{"id":9}"#, r#"{"jsonrpc":"2.0","id":null}"#, r#"{"id":1}"#]
+    {
         connected.send_text(answer).await;
     }
     assert_eq!(first.await.unwrap(), r#"{"id":1}"#);
@@ -159,6 +161,17 @@ async fn a_slow_subscriber_loses_only_its_own_newest_events() {
         received += 1;
     }
     assert_eq!(received, EVENT_BUFFER);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retired_connection_finishes_only_its_calls() {
+    let mut connected = connected().await;
+    let mut subscription = connected.subscribe(1, 5).await;
+    let answer = connected.call(2).await;
+    assert!(connected.outbox.send(Outgoing::Retire).await.is_ok());
+    assert_eq!(subscription.next().await, None);
+    connected.send_text(r#"{"id":2}"#).await;
+    assert!(answer.await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]
