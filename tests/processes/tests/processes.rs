@@ -12,6 +12,7 @@ mod clean_stop;
 mod cluster_faults;
 mod cluster_kill;
 mod cluster_long;
+mod connections;
 mod consistent_reads;
 mod control;
 mod da_cost;
