@@ -63,12 +63,13 @@ peers() {
     find_porcupine
     declare -p "${!BATON_@}"
 }
+install_peers() { if "$with_peers"; then peers; fi >"$work/peers"; }
 build() { scripts/cargo.sh ci test --no-run --message-format json-render-diagnostics >"$work/build.json"; }
 
 status=0
 lint=0
 # Downloads mostly wait, so they run during the build. A pipeline, unlike a background job, ends with Ctrl-C.
-if "$with_peers"; then peers; fi >"$work/peers" | step "build tests" build || {
+install_peers | step "build tests" build || {
     echo "the tests do not build"
     echo "0 passed, 1 failed, 0 skipped"
     exit 1
