@@ -152,7 +152,8 @@ fn pruned_blocks_are_not_searched() {
 fn a_reread_stays_above_the_configured_start() {
     Chain::new(&[]).run(async |chain| {
         chain.post_in_turn();
-        let node = FollowingNode::start_with(&chain.plan(), OnOmission::Stop, |following| {
+        let plan = chain.plan();
+        let node = FollowingNode::start_with(&plan, OnOmission::Stop, |following| {
             following.settings.retriever.from = DaHeight(5);
         });
         let node = node.await.expect("the power stays on");
