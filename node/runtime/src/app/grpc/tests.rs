@@ -137,7 +137,7 @@ async fn a_block_whose_answer_was_lost_is_executed_once() {
         let mut engine = remote(&fake, &disk);
         assert_eq!(follow(&mut engine, &chain[..2]).await, Ok(2));
         fake.inject(Fault::LosesAnswers);
-        engine.session.as_mut().unwrap().connection.within = Duration::from_millis(100);
+        engine.session.as_mut().unwrap().connection.connection.within = Duration::from_millis(100);
         let lost = engine.execute_block(chain[2].clone()).await;
         assert_unavailable_with(lost, &[&late(&fake, Duration::from_millis(100))]);
         assert_eq!(
@@ -147,7 +147,7 @@ async fn a_block_whose_answer_was_lost_is_executed_once() {
         );
         fake.inject(Fault::None);
         if let Some(session) = &mut engine.session {
-            session.connection.within = Duration::from_secs(60);
+            session.connection.connection.within = Duration::from_secs(60);
         }
         // Check both the running adapter and a new one, which simulates a node restart.
         let mut engines = [engine, remote(&fake, &disk)];
