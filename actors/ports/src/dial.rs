@@ -1,4 +1,4 @@
-//! Outgoing TCP connections: `name -> system resolver -> one attempt per address -> first connection` (ADR 89).
+//! Outgoing TCP connections: `name -> system resolver -> one attempt per address -> first connection` (ADR 87).
 
 use std::collections::HashMap;
 use std::io;

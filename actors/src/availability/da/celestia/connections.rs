@@ -1,4 +1,4 @@
-//! Replaces the connections to a DA node whose head has stopped (ADR 89).
+//! Replaces the connections to a DA node whose head has stopped (ADR 87).
 //!
 //! A TCP balancer sends new connections to a sound node, but leaves open ones with a node that has lost its peers.
 //! A halted network looks the same, so the head of a new connection is accepted as it is.
