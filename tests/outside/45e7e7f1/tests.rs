@@ -1,5 +1,7 @@
 //! A user's program: it names every public path, and creates core actors with their constructors and builder methods.
 
+mod paths;
+
 use std::cell::OnceCell;
 use std::rc::Rc;
 
