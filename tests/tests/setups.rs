@@ -161,6 +161,7 @@ fn an_actor_replaced_by_itself_gives_the_same_digest() {
 }
 
 /// Creates all six actors with the constructors and builder methods of release 0.4.
+#[allow(clippy::unwrap_used, reason = "a missing part fails the test")]
 fn use_released_builders(wiring: &mut Wiring) {
     wiring.replace_raft(|setup| {
         let (reads, verifier) = (setup.da_reads.unwrap(), setup.tip_verifier.unwrap());
