@@ -10,13 +10,14 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tracing::debug;
 
-/// Time that a connection has to send its request.
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(250);
+/// Time that a connection has to send its request. It covers a retransmission, and delays only silent clients.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Number of bytes of a request that are examined.
 const HEAD_BYTES: usize = 4 << 10;
@@ -55,8 +56,11 @@ impl Overflow {
     pub(super) async fn next_due(&mut self) -> Option<Excess> {
         let deadline = self.waiting.front()?.deadline;
         let readable = std::future::poll_fn(|context| {
-            let index =
-                self.waiting.iter().position(|excess| excess.stream.poll_read_ready(context).is_ready());
+            // Readiness alone is not enough: the runtime assumes that a new connection is readable.
+            let index = self
+                .waiting
+                .iter()
+                .position(|excess| excess.stream.poll_peek(context, &mut ReadBuf::new(&mut [0])).is_ready());
             index.map_or(Poll::Pending, Poll::Ready)
         });
         let index = tokio::time::timeout_at(deadline, readable).await.unwrap_or(0);
@@ -91,7 +95,24 @@ fn is_health_check(head: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt;
+    use tokio::io::AsyncWriteExt;
+    use tokio::net::TcpListener;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_connection_waits_for_its_request() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (stream, peer) = listener.accept().await.unwrap();
+        let mut overflow = Overflow::new(1);
+        assert!(overflow.push(stream, peer).is_none());
+        assert!(overflow.next_due().now_or_never().is_none());
+        client.write_all(b"GET /health/live HTTP/1.1\r\n\r\n").await.unwrap();
+        let excess = overflow.next_due().await.unwrap();
+        assert!(overflow.screen(excess).is_some());
+    }
 
     #[test]
     fn only_a_complete_health_check_passes() {
