@@ -20,7 +20,6 @@ use baton_storage::Reader;
 
 use self::connection::{Address, Connection};
 use self::execution::{Config, Remote};
-use self::link::Link;
 use super::{App, EngineProbe, Opened, Site};
 use crate::config::{Settings, table};
 use crate::exit::ExitError;
@@ -86,10 +85,8 @@ impl App for GrpcEngine {
         let (address, within) = (address(settings).ok()?, settings.value(table::ENGINE_CALL_TIMEOUT));
         Some(Box::pin(async move {
             let connection = Connection::open(&address, within).await.map_err(|error| error.to_string())?;
-            execution::execution_info(&Link::new(connection, None))
-                .await
-                .map_err(|error| error.to_string())?;
-            Ok(format!("{address} replies over gRPC"))
+            let found = link::probe(&connection).await.map_err(|error| error.to_string())?;
+            Ok(format!("{address} {found}"))
         }))
     }
 

@@ -24,7 +24,7 @@ use tonic::Code;
 use tracing::{error, info};
 
 use super::connection::{Address, CallError, Connection, LONGEST_ANSWER};
-use super::link::Link;
+use super::link::{EXECUTION_INFO, Link};
 use super::proposer::{self, ReadBlock};
 use super::record::{self, Head, Position, Records, Sent};
 
@@ -141,7 +141,7 @@ impl Remote {
         let mut connection =
             Connection::open(&self.config.address, self.config.within).await.map_err(unavailable)?;
         connection.block_timeout = self.block_timeout.clone();
-        let connection = Link::new(connection, Some(self.init_request()));
+        let connection = Link::new(connection, self.init_request());
         let first_root = self.begin(&connection).await?;
         self.check_request_size(&connection).await?;
         let max_gas = execution_info(&connection).await?;
@@ -351,9 +351,9 @@ pub(super) async fn send(link: &Link, request: ExecuteTxsRequest) -> Result<Exec
     answer
 }
 
-pub(super) async fn execution_info(connection: &Link) -> Result<u64, EngineError> {
-    let path = "/evnode.v1.ExecutorService/GetExecutionInfo";
-    let answer = connection.call::<_, GetExecutionInfoResponse>(path, Empty {}, LONGEST_ANSWER).await;
+async fn execution_info(connection: &Link) -> Result<u64, EngineError> {
+    let answer =
+        connection.call::<_, GetExecutionInfoResponse>(EXECUTION_INFO, Empty {}, LONGEST_ANSWER).await;
     Ok(optional(answer).map_err(unavailable)?.max_gas)
 }
 

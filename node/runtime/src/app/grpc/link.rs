@@ -7,12 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 
 use baton_messages::sync::Mutex;
-use baton_messages::wire::executor::{InitChainRequest, InitChainResponse};
+use baton_messages::wire::executor::{GetExecutionInfoResponse, InitChainRequest, InitChainResponse};
+use baton_messages::wire::rpc::Empty;
 use prost::Message;
 
 use super::connection::{CallError, Connection, LONGEST_ANSWER};
 
 pub(super) const INIT_CHAIN: &str = "/evnode.v1.ExecutorService/InitChain";
+pub(super) const EXECUTION_INFO: &str = "/evnode.v1.ExecutorService/GetExecutionInfo";
 
 /// The beginnings of the messages that tonic writes for a response that is not gRPC. It has no error type for them.
 const NOT_GRPC: [&str; 4] =
@@ -30,8 +32,8 @@ enum Method {
 #[derive(Clone, Debug)]
 pub(super) struct Link {
     pub(super) connection: Connection,
-    /// A request that every engine serves. Without it, a 404 cannot be confirmed.
-    init: Option<InitChainRequest>,
+    /// A request that every engine serves, with which a 404 is confirmed.
+    init: InitChainRequest,
     /// The methods, by path.
     methods: Arc<Mutex<BTreeMap<&'static str, Method>>>,
 }
@@ -54,8 +56,28 @@ fn lost(error: CallError) -> CallError {
     }
 }
 
+/// Makes a call without effects, and describes the reply. A 404 passes, because only `InitChain` could confirm it.
+///
+/// # Errors
+///
+/// Returns the errors of [`Link::call`], except for a missing method.
+pub(super) async fn probe(connection: &Connection) -> Result<&'static str, CallError> {
+    let result =
+        connection.call::<_, GetExecutionInfoResponse>(EXECUTION_INFO, Empty {}, LONGEST_ANSWER).await;
+    if is_404(&result) {
+        return Ok(
+            "replies 404 to GetExecutionInfo: the engine lacks that optional method, or a proxy has no route",
+        );
+    }
+    match result {
+        Err(error) if is_foreign(&error) => Err(lost(error)),
+        Err(error) if !error.is_unimplemented() => Err(error),
+        Ok(_) | Err(_) => Ok("replies over gRPC"),
+    }
+}
+
 impl Link {
-    pub(super) fn new(connection: Connection, init: Option<InitChainRequest>) -> Self {
+    pub(super) fn new(connection: Connection, init: InitChainRequest) -> Self {
         Self { connection, init, methods: Arc::default() }
     }
 
@@ -105,7 +127,7 @@ impl Link {
     }
 
     async fn engine_replies(&self) -> bool {
-        let Some(init) = self.init.clone() else { return false };
+        let init = self.init.clone();
         self.connection.call::<_, InitChainResponse>(INIT_CHAIN, init, LONGEST_ANSWER).await.is_ok()
     }
 

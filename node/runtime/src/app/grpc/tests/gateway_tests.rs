@@ -97,3 +97,24 @@ async fn only_a_lasting_404_means_a_missing_method() {
         assert_eq!(durable.is_some(), reports, "{failures} failures");
     }
 }
+
+#[tokio::test]
+async fn a_probe_takes_no_gateway_for_the_engine() {
+    let fake = Fake::start(Kind::Reports).await;
+    let gateway = gateway_before(&fake).await;
+    let probe = async || {
+        let connection =
+            Connection::open(&gateway.url().parse().unwrap(), Duration::from_secs(60)).await.unwrap();
+        crate::app::grpc::link::probe(&connection).await
+    };
+    assert_eq!(probe().await.unwrap(), "replies over gRPC");
+    for reply in table() {
+        gateway.inject(reply);
+        let found = probe().await;
+        if reply == (Reply { status: 404, body: Body::Empty }) {
+            assert!(found.unwrap().starts_with("replies 404"));
+        } else {
+            assert!(found.is_err(), "{reply}: {found:?}");
+        }
+    }
+}
