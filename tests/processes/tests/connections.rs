@@ -128,7 +128,10 @@ async fn a_sequencer_leaves_a_lagging_consensus_node() {
     let (mut members, account) = posting_through(&network, &address.to_string()).await;
     lagging.fund(&account, FUNDS_UTIA).await;
     members.start_all().await;
-    let has_noticed = || async { fs::read_to_string(members.log(0)).is_ok_and(|log| log.contains(" lags")) };
+    let has_noticed = || async {
+        let log = fs::read_to_string(members.log(0)).unwrap_or_default();
+        log.lines().any(|line| line.contains(" lags") && line.contains("at height"))
+    };
     members.until("a stale reply", has_noticed).await;
     backend.send_replace(address_of(&network));
     await_finality(&members).await;

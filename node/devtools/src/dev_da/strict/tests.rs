@@ -15,7 +15,7 @@ use baton_messages::types::DaHeight;
 use baton_ports::da::json::SubmitOptions;
 use baton_ports::da::signer::{TxSigner, Window};
 use serde_json::Value;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::*;
@@ -205,6 +205,31 @@ async fn a_submission_that_was_never_sent_is_settled() {
     let largest = baton_ports::da_cost::MAX_CELESTIA_BLOB_BYTES;
     network.producing(post(&network.poster(), largest, until(FAR))).await.unwrap();
     assert_eq!(network.committed().await, 1);
+}
+
+#[tokio::test]
+async fn a_stale_connection_is_not_used_again() {
+    let stuck = Network::start().await;
+    let network = Network::start().await;
+    for _ in 0..8 {
+        make_block(&network.shared).await;
+    }
+    let balancer = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let poster = poster(&balancer.local_addr().unwrap().to_string(), "token", None);
+    let mut backend = stuck.address;
+    let sound = network.address;
+    // Only the first connection reaches the stuck node.
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = balancer.accept().await {
+            let mut server = TcpStream::connect(std::mem::replace(&mut backend, sound)).await.unwrap();
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
+        }
+    });
+    let window = Window { head: DaHeight(9), ..until(FAR) };
+    let failure = post(&poster, 1, window.clone()).await.unwrap_err();
+    assert!(!failure.is_open && failure.to_string().contains("at height 1 of 9"), "{failure:?}");
+    network.producing(post(&poster, 1, window)).await.unwrap();
+    assert_eq!(stuck.mempool().waiting().count(), 0);
 }
 
 #[tokio::test]
