@@ -22,7 +22,7 @@ A generated file holds the values that were chosen or differ from the default. T
 
 An unknown key or an invalid value ends the program with exit code 78 before anything is opened, even if another source overrides the value. An unknown flag exits with 64. The last line on stderr
 names the key, the value, its source and the violated rule. `baton config check` [rehearses a start](doctor.md#the-rehearsed-start); `baton config show` prints all values and
-sources, without secrets. An unknown section with `enabled: false`, as a newer ev-node may write it, causes only a warning.
+sources, without secrets. An unknown section with `enabled: false`, as a newer ev-node may write it, causes only a warning. So does, in `baton import`, an unknown key with an empty or zero value.
 
 * Durations are written as in Go (`1h30m`, `1.5s`), sizes in bytes or with a unit (`64MiB`), lists as in YAML or with commas. A `bool` flag without a value means `true`.
 * To listen on all interfaces, write `:PORT` or `0.0.0.0:PORT` for IPv4 only, and `[::]:PORT` for IPv6 and IPv4. The latter also works on a machine without IPv6.
