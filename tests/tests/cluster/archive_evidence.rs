@@ -105,6 +105,26 @@ fn the_oldest_archived_block_counts_after_a_rotation() {
 }
 
 #[test]
+fn an_unknown_key_counts_after_the_removed_blocks() {
+    cluster_run(1, |_| {
+        let (mut cluster, bucket) = start(1, true);
+        stop(&mut cluster);
+        put_run(&bucket, "blocks/000000/000000000512", &[signed_by(&Machine::new(99), 512)]);
+        put_run(&bucket, NEWEST, &[signed_by(&Machine::new(99), 513)]);
+        let mut head = bucket.head();
+        head.first = Height(512);
+        head.sealed = Height(512);
+        head.last = Height(513);
+        bucket.lock().objects.insert(HEAD.to_owned(), serde_json::to_vec(&head).unwrap().into());
+        cluster.restart(0);
+        assert_refuses(&mut cluster, 0, "the archive has block 512");
+        bucket.lock().fails = true;
+        cluster.pass(30 * SECOND);
+        assert_refuses(&mut cluster, 0, "the archive has block 512");
+    });
+}
+
+#[test]
 fn a_short_outage_hides_no_block_of_the_archive() {
     cluster_run(1, |_| {
         let (mut cluster, bucket) = start(1, true);

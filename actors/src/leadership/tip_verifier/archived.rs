@@ -4,14 +4,17 @@ use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::archive::GetArchiveView;
+use baton_messages::chain::SignedHeader;
+use baton_messages::genesis::Genesis;
 use baton_messages::tips::HeaderSeen;
+use baton_messages::types::Height;
 use tokio::time::Instant;
 use tracing::warn;
 
 use super::sources::{Search, Sources, log_end};
 use super::verdict::{Finding, PATIENCE};
 use super::{MAX_PAUSE, TipVerifier};
-use crate::retention::archive::Archive;
+use crate::retention::archive::{Archive, Head};
 
 /// Interval between two searches. Each can download a few runs, and a tip can stay unconfirmed for hours.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
@@ -24,7 +27,17 @@ pub(super) struct Archived {
     pub(super) header: Option<HeaderSeen>,
     /// The DA network that the archive names, if this node has recorded another one.
     pub(super) moved_to: Option<String>,
+    /// See [`block_after_gap`].
+    after_gap: Option<Height>,
     ended_at: Option<Instant>,
+}
+
+/// Returns the height of the archive's oldest block, if the archive is this chain's and any key has signed that block.
+///
+/// The removed blocks below it may have rotated the key, so the node cannot dismiss an unknown one.
+fn block_after_gap((head, oldest): (Head, SignedHeader), genesis: &Genesis) -> Option<Height> {
+    let is_of_chain = head.of(genesis).is_ok() && oldest.header.chain_id == genesis.chain_id;
+    (is_of_chain && oldest.verify_signer().is_ok()).then_some(oldest.header.height)
 }
 
 impl Sources {
@@ -40,17 +53,31 @@ impl Sources {
             .collect();
         let own = reader.da_network().ok().flatten();
         let mut moved_to = later.da_network.filter(|named| own.is_some_and(|own| own != *named));
+        let mut after_gap = later.after_gap.and_then(|oldest| block_after_gap(oldest, reader.genesis()));
         let mut search = Search { finding: Finding::Clear, ..Search::default() };
         if let Some(error) = later.error {
             search.finding = Finding::Unknown(error.to_string());
             headers.extend(earlier.header);
             moved_to = moved_to.or(earlier.moved_to);
+            after_gap = after_gap.or(earlier.after_gap.filter(|height| *height > next));
         }
         for seen in headers {
             let Ok(finding) = self.examine(&seen.signed).await else { return Archived::default() };
             search.add(finding, seen);
         }
-        Archived { finding: search.finding, header: search.header, moved_to, ended_at: Some(Instant::now()) }
+        // Other members could not verify that block, so it is not shared with them.
+        if let Some(height) = after_gap
+            && search.header.is_none()
+        {
+            search.finding = Finding::Signed(height);
+        }
+        Archived {
+            finding: search.finding,
+            header: search.header,
+            moved_to,
+            after_gap,
+            ended_at: Some(Instant::now()),
+        }
     }
 }
 

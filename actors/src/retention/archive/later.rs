@@ -22,7 +22,9 @@ pub struct Later {
     pub headers: Vec<SignedHeader>,
     /// The DA network that the head names.
     pub da_network: Option<String>,
-    /// The reason why the archive may have further headers. A lost object is none.
+    /// The head and the oldest header, if retention has removed the blocks between the node's last one and that header.
+    pub after_gap: Option<(Head, SignedHeader)>,
+    /// The reason why the archive may have further headers. A lost object is not an error.
     pub error: Option<Error>,
 }
 
@@ -38,17 +40,23 @@ impl Archive {
                 other => return (None, other.map(|_| None)),
             };
             if head.first <= next {
-                return (head.named_da_network(), Ok(None));
+                return (Some(head), Ok(None));
             }
             let oldest = retry("the oldest block", deadline, || self.run_with(head.first, &head)).await;
-            (head.named_da_network(), oldest)
+            (Some(head), oldest)
         };
-        let (newest, sealed, (da_network, oldest)) = futures::join!(
+        let (newest, sealed, (head, oldest)) = futures::join!(
             retry(NEWEST, deadline, || self.run_in(NEWEST)),
             retry("the next block", deadline, || self.run_with(next, &all_sealed)),
             by_head,
         );
-        let mut later = Later { da_network, ..Later::default() };
+        let mut later = Later::default();
+        if let Some(head) = head {
+            later.da_network = head.named_da_network();
+            if let Ok(Some(run)) = &oldest {
+                later.after_gap = run.header(head.first).map(|item| (head, item.signed));
+            }
+        }
         for read in [newest, sealed, oldest] {
             match read {
                 Ok(run) => later.headers.extend(run.iter().flat_map(|run| ends_from(run, next))),
