@@ -90,6 +90,8 @@ has_capability() {
         # The operations that sim::process::Apart needs.
         network-namespaces) unshare --net --mount sh -c 'ip link add v0 type veth peer name v1 && ip link add b0 type bridge && mount -t tmpfs none /mnt' 2>/dev/null ;;
         mount) unshare --mount mount -t tmpfs none /mnt 2>/dev/null || unshare --user --map-root-user --mount mount -t tmpfs none /mnt 2>/dev/null ;;
+        ipv6) [ -e /proc/net/if_inet6 ] ;;
+        sshd) [ -e /usr/sbin/sshd ] ;;
         go) command -v go >/dev/null ;;
         chromium | curl | grpcurl | promtool | systemd-analyze) command -v "$1" >/dev/null ;;
         haproxy) command -v haproxy >/dev/null || [ -x /usr/sbin/haproxy ] ;;
