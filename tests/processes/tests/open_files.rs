@@ -87,7 +87,7 @@ async fn clients_cannot_take_the_files_of_the_node() {
         .await;
     let height = members.height_of(1).await;
     members.until("new blocks", || async { members.height_of(1).await > height + 5 }).await;
-    let (code, output) = members.command(0, &["status"]).await;
+    let (code, output) = members.command(0, &["cluster", "status"]).await;
     assert!(output.contains(members.name(0)), "{code:?}: {output}");
     let log = std::fs::read_to_string(members.log(0)).unwrap();
     assert!(log.contains("refusing clients") && !log.contains("Too many open files"), "{log}");
