@@ -4,8 +4,8 @@
 #     scripts/run-tests.sh DIRECTORY all|quick [ARGUMENTS OF THE TESTS]
 #
 # DIRECTORY holds cargo's messages, `build.json`, and receives the logs. Tests of processes mostly wait, so many run at
-# once, beside the unit tests. Those in tests/quiet.txt follow them. Tests in virtual time only compute: they run
-# throughout, and yield the processor to all others.
+# once, beside the unit tests. Those in tests/quiet.txt follow one at a time, beside the tests in virtual time, which only
+# compute and yield the processor. Beside all the processes, a history would starve until its timeout.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -68,8 +68,7 @@ units() {
     run units 0 -x year
     run units 0 -vxE "$virtual|processes|year"
 }
-in_real_time() {
-    { processes >&3 | units; } 3>&1
+quiet_processes() {
     local extra=("${quiet[@]}")
     if is_whole; then RUST_TEST_THREADS=1 run quiet 0 -x processes; fi
 }
@@ -79,5 +78,6 @@ in_virtual_time() {
 }
 
 # A pipeline, unlike a background job, ends with Ctrl-C.
-{ in_virtual_time >&3 | in_real_time; } 3>&1
+{ processes >&3 | units; } 3>&1
+{ in_virtual_time >&3 | quiet_processes; } 3>&1
 [ ! -e "$work/failed" ]
