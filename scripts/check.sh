@@ -67,7 +67,7 @@ tests_check() {
     done < <(sed -n 's/^processes: //p' tests/quick.txt | tr ' ' '\n')
     while read -r name; do
         grep -rq "fn $name(" tests/processes || { say "tests/quiet.txt names $name, which does not exist" && status=1; }
-    done < <(grep -vE '^(#|$)' tests/quiet.txt)
+    done < <(grep -vE '^(#|$)|::$' tests/quiet.txt)
     return "$status"
 }
 

@@ -62,7 +62,7 @@ extra=()
 virtual='simulated|outside_.*'
 processes() {
     local extra=("${quiet[@]/#/--skip=}")
-    RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((3 * $(nproc) < 12 ? 3 * $(nproc) : 12))} run busy 0 -x processes
+    RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc) < 12 ? 2 * $(nproc) : 12))} run busy 0 -x processes
 }
 units() {
     run units 0 -x year

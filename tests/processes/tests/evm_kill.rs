@@ -155,13 +155,19 @@ async fn leaders_are_killed_and_no_transfer_is_lost_or_doubled() {
         let leader = leader(&http, &nodes).await;
         kill_process(pid(&nodes[&leader]), Signal::KILL).expect("it runs");
         let exited = devnet.event("exited").await;
-        devnet.event("failover").await;
+        // The wait does not depend on the devnet, which can miss a failover on a busy machine.
+        let number = nodes.keys().position(|name| *name == leader).expect("it is one of them");
+        let survivor = (number + 1) % 3;
+        let before = eth.number(survivor, "eth_blockNumber", json!([])).await;
+        until("blocks of a new leader", || async {
+            eth.number(survivor, "eth_blockNumber", json!([])).await > before + 2
+        })
+        .await;
         again.push(start_again(exited["restart"].as_str().expect("the event says how to restart")));
         let back = devnet.listening().await;
         nodes.insert(leader.clone(), back);
-        let number = nodes.keys().position(|name| *name == leader).expect("it is one of them");
         until("the member is level again", || async {
-            let other = eth.number((number + 1) % 3, "eth_blockNumber", json!([])).await;
+            let other = eth.number(survivor, "eth_blockNumber", json!([])).await;
             other > 0 && eth.number(number, "eth_blockNumber", json!([])).await + 3 >= other
         })
         .await;
