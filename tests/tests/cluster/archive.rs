@@ -232,6 +232,10 @@ fn a_second_history_of_the_chain_overwrites_nothing() {
         let (mut cluster, before) = (Cluster::start(3, seed), bucket.lock().objects.clone());
         let setup = bucket.setup(Retention::default());
         cluster.machine(0).use_archive(setup.clone());
+        // A start that can read the archive refuses to begin a second history.
+        bucket.lock().fails = true;
+        cluster.reach_everywhere(1);
+        bucket.lock().fails = false;
         cluster.reach_everywhere(60);
         assert!(setup.metrics.height.get() < 60 && bucket.lock().objects == before);
     });
