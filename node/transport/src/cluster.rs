@@ -14,6 +14,7 @@
 mod backoff;
 mod beacons;
 pub mod boots;
+mod breakage;
 pub mod certificates;
 mod connection;
 mod contacts;

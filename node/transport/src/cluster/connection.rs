@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use tokio_util::codec::FramedRead;
 use uuid::Uuid;
 
+use crate::cluster::breakage;
 use crate::cluster::frame::{Frame, Frames};
 use crate::cluster::gate::Admission;
 
@@ -267,7 +268,7 @@ pub(super) async fn write_all<Hold>(
         match written {
             Some(Ok(())) => {}
             Some(Err(error)) => {
-                let reason = format!("the connection broke: {error}");
+                let reason = breakage::describe(&error);
                 return Some(WriteFailure { reason, closed_by_peer: true });
             }
             None => {

@@ -39,12 +39,10 @@ impl Contacts {
             contact.open = contact.open.saturating_sub(1);
             !on_purpose && contact.open == 0 && contact.reached.replace(false) == Some(true)
         });
-        if !changed {
-            debug!(name, reason, "a connection ended")
-        } else if was_closed(reason) {
-            info!("{name} closed the connection")
-        } else {
+        if changed {
             info!("lost the connection to {name}: {reason}")
+        } else {
+            debug!(name, reason, "a connection ended")
         }
     }
 
@@ -63,18 +61,10 @@ impl Contacts {
     }
 }
 
-/// The reason reported when the peer closes a connection.
-pub(super) const CLOSED: &str = "closed by the peer";
-
-/// Returns whether `reason` means that the peer closed the connection. The text may come from this crate, the
-/// operating system or rustls.
-fn was_closed(reason: &str) -> bool {
-    [CLOSED, "close_notify", "reset by peer", "Broken pipe"].iter().any(|words| reason.contains(words))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::breakage::CLOSED;
 
     fn reached(contacts: &Contacts) -> Option<bool> {
         contacts.0.lock().unwrap()["n2"].reached
@@ -94,13 +84,5 @@ mod tests {
         assert_eq!(reached(&contacts), Some(true), "it was not needed");
         contacts.failed("n2", "Connection refused");
         assert_eq!(reached(&contacts), Some(false));
-    }
-
-    #[test]
-    fn a_missing_tls_close_notify_counts_as_closed_by_the_peer() {
-        assert!(was_closed(
-            "peer closed connection without sending TLS close_notify: https://docs.rs/rustls"
-        ));
-        assert!(!was_closed("no data received for 1s"));
     }
 }

@@ -15,8 +15,8 @@ use tracing::debug;
 
 use crate::cluster::TransportState;
 use crate::cluster::backoff::Backoff;
+use crate::cluster::breakage::{CLOSED, SLOW_HANDSHAKE, describe_handshake};
 use crate::cluster::connection::{AbortOnDrop, Connection, Item, write_all};
-use crate::cluster::contacts::CLOSED;
 use crate::cluster::frame::Frame;
 use crate::cluster::handshake::{Failure, Handshake, plaintext_refusal};
 use crate::cluster::hello::{Cause, Refusal};
@@ -176,6 +176,7 @@ impl<N: Net> Dialler<N> {
         }
         let handshake =
             Handshake { gate, limits, peer_info: &mut peer_info }.dial(stream, member, self.class);
+        let began = Instant::now();
         match timeout(limits.handshake, handshake).await {
             Ok(Ok(conversation)) => Ok(conversation),
             Ok(Err(Failure::Refused(by, refusal, graceful_close))) => {
@@ -186,11 +187,11 @@ impl<N: Net> Dialler<N> {
             }
             Ok(Err(Failure::Broken(reason))) => {
                 gate.metrics.refused(By::Them, Cause::Closed);
-                Err(unreachable(reason))
+                Err(unreachable(describe_handshake(reason, began.elapsed())))
             }
             Err(_) => {
                 gate.metrics.refused(By::Them, Cause::Slow);
-                Err(unreachable(format!("no handshake within {:?}", limits.handshake)))
+                Err(unreachable(SLOW_HANDSHAKE.to_owned()))
             }
         }
     }

@@ -28,7 +28,7 @@ use crate::cluster::hello::{Cause, Expected, Hello, Refusal};
 use crate::cluster::limits::Limits;
 use crate::cluster::metrics::By;
 use crate::cluster::refusals::PeerInfo;
-use crate::cluster::{inquiry, tls};
+use crate::cluster::{breakage, inquiry, tls};
 
 /// How long a connection stays open after a refusal. Closing at once could discard the refusal before the
 /// peer reads it.
@@ -48,7 +48,7 @@ impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
         match tls::as_refusal(&error) {
             Some((by, refusal)) => Self::Refused(by, refusal, None),
-            None => Self::Broken(error.to_string()),
+            None => Self::Broken(breakage::describe(&error)),
         }
     }
 }

@@ -11,6 +11,7 @@
 //! neither log nor audit that refusal.
 
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use baton_messages::types::Hash;
@@ -18,11 +19,12 @@ use baton_ports::world::World;
 use bytes::Bytes;
 use futures::StreamExt;
 use tokio::io::split;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsConnector;
 use tokio_util::codec::FramedRead;
 use uuid::Uuid;
 
+use crate::cluster::breakage::{self, CLOSED, SLOW_HANDSHAKE, describe_handshake};
 use crate::cluster::certificates::{load, read_certificate};
 use crate::cluster::connection::{Counted, Liveness, Reader, Wire, Writer};
 use crate::cluster::frame::{Frame, FrameError, Frames};
@@ -95,12 +97,30 @@ impl Inquirer {
     ///
     /// Returns an error if the member is unreachable or runs an earlier version, or if a certificate is refused.
     pub async fn connect(&self, address: &str) -> Result<Session, InquiryError> {
-        timeout(CONNECT_TIMEOUT, self.handshake(address)).await.unwrap_or_else(|_| Err(late(CONNECT_TIMEOUT)))
+        self.connect_over(&Tcp::default(), address).await
     }
 
-    async fn handshake(&self, address: &str) -> Result<Session, InquiryError> {
-        let net = Tcp::default();
-        let (stream, resolved) = net.connect(address).await.map_err(broken)?;
+    pub(super) async fn connect_over<N: Net>(&self, net: &N, address: &str) -> Result<Session, InquiryError> {
+        let deadline = Instant::now() + CONNECT_TIMEOUT;
+        let connected =
+            timeout_at(deadline, net.connect(address)).await.map_err(|_| late(CONNECT_TIMEOUT))?;
+        let (stream, resolved) = connected.map_err(broken)?;
+        let began = Instant::now();
+        match timeout_at(deadline, self.handshake(net, stream, resolved)).await {
+            Ok(Err(InquiryError::Unreachable(reason))) => {
+                Err(InquiryError::Unreachable(describe_handshake(reason, began.elapsed())))
+            }
+            Ok(outcome) => outcome,
+            Err(_) => Err(InquiryError::Unreachable(SLOW_HANDSHAKE.to_owned())),
+        }
+    }
+
+    async fn handshake<N: Net>(
+        &self,
+        net: &N,
+        stream: N::Stream,
+        resolved: SocketAddr,
+    ) -> Result<Session, InquiryError> {
         let (wire, names): (Box<dyn Wire>, _) = match &self.tls {
             Some(tls) => {
                 let stream = tls.connect(tls::server_name(""), stream).await.map_err(broken)?;
@@ -174,7 +194,7 @@ impl Session {
             Some(Ok(frame)) => Ok(frame),
             Some(Err(FrameError::Io(error))) => Err(broken(error)),
             Some(Err(FrameError::TooLarge { .. } | FrameError::Malformed)) => Err(foreign()),
-            None => Err(InquiryError::Unreachable("the node closed the connection".to_owned())),
+            None => Err(InquiryError::Unreachable(CLOSED.to_owned())),
         }
     }
 }
@@ -182,7 +202,7 @@ impl Session {
 fn broken(error: io::Error) -> InquiryError {
     match tls::as_refusal(&error) {
         Some((_, refusal)) => InquiryError::Refused(refusal.reason),
-        None => InquiryError::Unreachable(error.to_string()),
+        None => InquiryError::Unreachable(breakage::describe(&error)),
     }
 }
 
