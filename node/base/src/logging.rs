@@ -5,6 +5,7 @@
 //! can stop block production while the heartbeats continue, and then no follower takes over (hazard E3).
 
 mod p2p;
+mod priority;
 mod targets;
 
 use std::io::{self, Write};
@@ -139,8 +140,9 @@ pub fn start_with(log: &Log, layer: Option<SpanLayer>) -> Result<(), ExitError> 
         .thread_name("log")
         .finish(io::stderr());
     let dropped = lines.error_counter();
+    let destination = priority::Destination { lines, is_journal: priority::is_stderr_journal() };
     let subscriber =
-        Subscriber::builder().with_env_filter(filter).with_writer(lines).log_internal_errors(false);
+        Subscriber::builder().with_env_filter(filter).with_writer(destination).log_internal_errors(false);
     let (logger, reload): (Logger, Reload) = if log.json {
         let subscriber = subscriber.json().flatten_event(true).with_filter_reloading();
         let handle = subscriber.reload_handle();
@@ -218,6 +220,12 @@ pub fn print(text: &str) -> Result<(), ExitError> {
 /// Writes a line for the operator to stderr, ignoring write errors.
 pub fn note(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{text}");
+}
+
+/// Like [`note`], for the line that explains a failed exit. journald stores it as an error.
+pub fn note_failure(text: &str) {
+    let prefix = if priority::is_stderr_journal() { priority::prefix(tracing::Level::ERROR) } else { "" };
+    note(&format!("{prefix}{text}"));
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use baton_messages::genesis::Genesis;
 use baton_storage::Store;
 use baton_transport::control::ServerTls;
 use baton_web::control::access_file::AccessList;
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::clock::SystemClock;
 use crate::cluster::security::Security;
@@ -90,9 +90,16 @@ baton_ports::debug_with!(Start { config, genesis });
 ///
 /// Returns an error with exit code 78 if an input is invalid, or 75 if a certificate is not valid yet.
 pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
+    prepare_build(args, &crate::version())
+}
+
+/// Like [`prepare`], and logs `version`, which may name the commit. Only the binary's crate knows that.
+#[doc(hidden)]
+pub fn prepare_build(args: &NodeArgs, version: &str) -> Result<Start, ExitError> {
     let root = home(args.home.as_deref())?;
     let (config, warnings) = Config::load(&root, &args.flags, &Env::of_process())?;
     let enable_spans = crate::traces::start(&config)?;
+    info!(version, "starting baton");
     for warning in warnings {
         warn!("{warning}");
     }

@@ -95,6 +95,7 @@ pub fn run(command: &SignerCommand) -> Result<(), ExitError> {
 pub fn prepare(args: &ServeArgs) -> Result<(Config, GuardedKey), ExitError> {
     let place = StoppedNode::to_write(&args.node)?;
     logging::start(&place.settings.log())?;
+    info!(version = env!("CARGO_PKG_VERSION"), "starting the signer service");
     let (identity, root) = (Identity::read(&place.files)?, place.files.root());
     let guard = identity.guard(&place.files).lock().and_then(|lock| lock.open()).map_err(guard_failure)?;
     let ring = place.keyring()?;

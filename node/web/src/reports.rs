@@ -59,9 +59,11 @@ async fn log(node: String, condition: Condition, engine: engine::Metrics) {
             Sample { height: report.status.tip.height.0, txs: engine.applied.get() + engine.skipped.get() };
         if let Some(before) = before.replace(now) {
             let Minute { blocks, txs, lag, waits_for_da, leader } = minute(&node, &report, before, now);
+            // The line of the start may have been rotated away.
+            let version = env!("CARGO_PKG_VERSION");
             info!(
                 height = now.height,
-                leader, lag, waits_for_da, "{blocks} blocks, {txs} transactions in a minute"
+                leader, lag, waits_for_da, version, "{blocks} blocks, {txs} transactions in a minute"
             );
         }
     }
