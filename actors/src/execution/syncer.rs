@@ -549,6 +549,7 @@ impl Syncer {
             _ if integrity => error!(%error, "execution stopped: manual intervention required"),
             // The engine actor already logs this error.
             Error::Engine(EngineError::Unavailable(_)) => debug!("execution paused: {error}"),
+            Error::Store(closed) if closed.is_closed() => debug!("execution paused: {error}"),
             Error::NoBody { .. } | Error::Ahead { .. } if should_log && !self.has_error => {
                 info!("execution paused: {error}");
             }

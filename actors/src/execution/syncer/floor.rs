@@ -138,6 +138,7 @@ impl Syncer {
                     this.end_gaps(ctx);
                 }
                 Ok(false) => {}
+                Err(error) if error.is_closed() => {}
                 Err(error) => warn!(%error, "failed to give up the blocks below the floor"),
             }
         }));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, Recipient, WrapFuture};
 use baton_messages::archive::LimitPruning;
 use baton_messages::command::Lane;
-use baton_messages::engine::Prune;
+use baton_messages::engine::{EngineError, Prune};
 use baton_messages::types::Height;
 use baton_storage::{Filler, QueueStore, Snapshots, StoreError};
 use tracing::{debug, info, warn};
@@ -144,7 +144,7 @@ impl Syncer {
         let Some(links) = self.links.pruning.clone() else { return };
         let (mut to, headers_to) = match (self.releasable(&links), self.releasable_headers(links.keep)) {
             (Ok(to), Ok(headers_to)) => (to, headers_to),
-            (Err(error), _) | (_, Err(error)) => return warn!(%error, "failed to prune blocks"),
+            (Err(error), _) | (_, Err(error)) => return log_failure(&error),
         };
         if self.waits_for_floor() {
             to = to.min(self.reader.floor().previous());
@@ -165,6 +165,8 @@ impl Syncer {
             // Call the engine even if the store has nothing new to prune, because a restart may have interrupted it.
             if let Some(engine) = links.engine
                 && let Ok(Err(error)) = engine.send(Prune { height: to }).timeout(within).await
+                // The engine logs its own outages, and is also unavailable while the node stops.
+                && !matches!(error, EngineError::Unavailable(_))
             {
                 warn!(%error, "the engine failed to prune its history");
             }
@@ -176,9 +178,16 @@ impl Syncer {
             match removed {
                 Ok(to) if to > pruned => info!(up_to = to.0, "pruned old blocks"),
                 Ok(_) => {}
-                Err(error) => warn!(%error, "failed to prune blocks"),
+                Err(error) => log_failure(&error),
             }
         }));
+    }
+}
+
+/// Warns of a failed round, unless the node is stopping: a member's syncer outlasts its store.
+fn log_failure(error: &StoreError) {
+    if !error.is_closed() {
+        warn!(%error, "failed to prune blocks");
     }
 }
 
