@@ -28,6 +28,17 @@ pub struct ArchiveView {
     pub lost: Option<(Height, Height)>,
 }
 
+impl ArchiveView {
+    /// Returns the texts of the reason [`Archive`](crate::reason::Kind::Archive).
+    #[must_use]
+    pub fn problems(&self) -> Vec<String> {
+        let lost = self.lost.map(|(from, to)| {
+            format!("the archive has lost blocks from {from} to {to}, and begins after them: put their objects back")
+        });
+        self.trouble.iter().cloned().chain(lost).collect()
+    }
+}
+
 /// Prune no block above this height; `None` lifts the limit. Sent by the archiver to the syncer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]

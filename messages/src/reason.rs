@@ -6,6 +6,7 @@
 use std::fmt;
 
 use actix::Message;
+use serde::Serialize;
 
 /// One consequence of a reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +58,19 @@ pub enum Ends {
     InTime,
     /// The reason is the member's role.
     Never,
+}
+
+/// The weight with which the status and the page show a problem.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Severity {
+    /// Everything works, but an operator should check the cause.
+    Warning,
+    /// A member, or the cluster, cannot do its job.
+    Failure,
+    /// The chain itself is damaged, even if blocks continue.
+    Critical,
 }
 
 /// One row of the table.
@@ -143,6 +157,7 @@ table! {
     Unknown "unknown" as Unknown, [Produces Serves], Own, OnRecovery, "A reason without a known name";
     DaRead "da_read", [], Own, OnRecovery, "The member's DA node serves no blobs";
     DaMove "da_move", [], Own, ByItself, "The member has moved to another DA network, and the chain has not yet";
+    Archive "archive", [], Own, OnRecovery, "The member cannot read or write the archive, or the archive has lost blocks";
 }
 
 impl Kind {
@@ -203,6 +218,18 @@ impl Kind {
     #[must_use]
     pub const fn is_warning(self) -> bool {
         self.row().effects.is_empty()
+    }
+
+    /// Returns the weight of this kind for an operator.
+    #[must_use]
+    pub fn severity(self) -> Severity {
+        if self == Self::Fork {
+            Severity::Critical
+        } else if self.is_obstacle() {
+            Severity::Failure
+        } else {
+            Severity::Warning
+        }
     }
 
     /// Returns whether a healthy witness has this reason, because it has no engine.

@@ -27,6 +27,7 @@ use actix::{
 use baton_messages::archive::{GetArchiveView, LimitPruning};
 use baton_messages::chain::Signer;
 use baton_messages::raft::GetRaftView;
+use baton_messages::reason::ReasonsFound;
 use baton_messages::supervisor::GetSupervisorView;
 use baton_messages::types::{Height, Role};
 use baton_storage::snapshots::SnapshotError;
@@ -218,6 +219,9 @@ pub struct Archiver {
     chore_error: LastError,
     reading_error: LastError,
     room_throttle: LogThrottle,
+    reasons: Option<Recipient<ReasonsFound>>,
+    /// The problems that the supervisor has received.
+    reported: Vec<String>,
 }
 
 impl Archiver {
@@ -250,6 +254,8 @@ impl Archiver {
             chore_error: LastError::default(),
             reading_error: LastError::default(),
             room_throttle: LogThrottle::default(),
+            reasons: None,
+            reported: vec![],
         }
     }
 
@@ -257,6 +263,13 @@ impl Archiver {
     #[must_use]
     pub const fn keeping(mut self, blocks: Option<u64>) -> Self {
         self.release.keep_blocks = blocks;
+        self
+    }
+
+    /// Reports problems to the supervisor, so that every member's status shows them.
+    #[must_use]
+    pub fn with_reasons(mut self, reasons: Recipient<ReasonsFound>) -> Self {
+        self.reasons = Some(reasons);
         self
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use baton_actors::retention::archive::{HEAD, Head, PROFILE};
 use baton_actors::retention::archiver::{Retention, Setup};
+use baton_messages::reason::Kind;
 use baton_messages::types::{Hash, Height};
 use sim::{
     Bucket, Cluster, ClusterPlan, FollowPlan, FollowingNode, Machine, Power, cluster_run, listed_seeds,
@@ -122,6 +123,23 @@ fn an_outage_delays_no_block_and_holds_pruning_while_the_disk_has_room() {
         (cluster.machine(0), bucket)
     });
     assert!(bucket.head().first > Height(300) && read(&chain, true).1 >= bucket.head().last);
+}
+
+#[test]
+fn every_member_learns_of_an_outage_and_stays_eligible() {
+    cluster_run(2, |seed| {
+        let (mut cluster, bucket) = start(seed, None, 0);
+        archive(&mut cluster, &bucket, 5);
+        for (hangs, expected) in [(true, 3), (false, 0)] {
+            bucket.lock().hangs = hangs;
+            cluster.pass(Duration::from_secs(30));
+            let reports: Vec<_> =
+                cluster.view(0).members.into_iter().filter_map(|line| line.condition).collect();
+            let failing = reports.iter().filter(|report| report.kinds().any(|kind| kind == Kind::Archive));
+            assert_eq!(failing.count(), expected, "{reports:?}");
+            assert!(reports.iter().all(|report| report.is_eligible()), "{reports:?}");
+        }
+    });
 }
 
 #[test]

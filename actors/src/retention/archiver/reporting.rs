@@ -2,6 +2,7 @@
 
 use actix::Context;
 use baton_messages::archive::{ArchiveView, LimitPruning};
+use baton_messages::reason::Kind;
 use baton_messages::types::Height;
 use tracing::warn;
 
@@ -28,8 +29,17 @@ impl Archiver {
         view
     }
 
+    fn report_problems(&mut self, problems: Vec<String>) {
+        let Some(reasons) = &self.reasons else { return };
+        if problems != self.reported {
+            reasons.do_send(Kind::Archive.found(problems.clone()));
+            self.reported = problems;
+        }
+    }
+
     pub(super) fn report(&mut self, _: &mut Context<Self>) {
         let view = self.view();
+        self.report_problems(view.problems());
         let Setup { metrics, has_room, .. } = &self.task.setup;
         let to_gauge = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         metrics.height.set(to_gauge(view.height.unwrap_or_default().0));

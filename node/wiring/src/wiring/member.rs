@@ -141,7 +141,8 @@ impl Wiring {
         supervisor.verifies_tip = verifier.is_some() && reads_da;
         let supervisor = supervisor_ctx.run(supervisor);
         let objects = archiver.as_ref().map(|setup| setup.archive.clone());
-        let archive = archiver.map(|setup| self.start_archiver(setup, &actors, &syncer_ctx.address()));
+        let archive =
+            archiver.map(|setup| self.start_archiver(setup, &actors, &supervisor, &syncer_ctx.address()));
         if let Some((setup, ctx)) = verifier {
             ctx.run(self.tip_verifier(
                 setup,
@@ -454,6 +455,7 @@ impl Wiring {
         &self,
         setup: archiver::Setup,
         actors: &Actors,
+        supervisor: &SupervisorAddress,
         syncer: &SyncerAddress,
     ) -> Recipient<GetArchiveView> {
         let links = archiver::Links {
@@ -465,8 +467,11 @@ impl Wiring {
         let signer = self.settings.da_submitter.signer.clone();
         let snapshots = self.parts.snapshots.as_ref().map(|plan| plan.snapshots.clone());
         let keep_blocks = self.settings.keep_blocks;
+        let reasons = port(supervisor);
         port(&start_blocking(self.parts.threads, move || {
-            Archiver::new(setup, links, world, reader, signer, snapshots).keeping(keep_blocks)
+            Archiver::new(setup, links, world, reader, signer, snapshots)
+                .keeping(keep_blocks)
+                .with_reasons(reasons)
         }))
     }
 
