@@ -16,7 +16,7 @@ use super::Accounts;
 use super::answers::{Log, Transaction};
 use super::cells::{account, block_link, brief, field, tx_link, unreadable};
 use super::logs::named_values;
-use crate::explorer::{Cell, Sheet, Table, reading};
+use crate::explorer::{Cell, Part, Sheet, Table, reading};
 
 /// Maximum time that one request spends searching for an account's transactions.
 const SEARCH_TIME_LIMIT: Duration = Duration::from_millis(400);
@@ -37,10 +37,13 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
+    /// The position of the first page.
+    const NEWEST: Self = Self { below: Height(u64::MAX), shown: 0 };
+
     /// Parses the path segments after the address.
     pub(super) fn parse(words: &[&str]) -> Option<Self> {
         let (below, shown) = match words {
-            [] => (u64::MAX, 0),
+            [] => return Some(Self::NEWEST),
             [below] => (below.parse().ok()?, 0),
             [below, shown] => (below.parse().ok()?, shown.parse().ok()?),
             _ => return None,
@@ -61,6 +64,8 @@ struct Searched {
 
 impl Accounts {
     pub(super) async fn account(&self, address: Address, cursor: Cursor) -> Result<Sheet, RpcError> {
+        // The pool is read before the head, so a transaction that is mined meanwhile is in one of the tables.
+        let waiting = if cursor == Cursor::NEWEST { self.waiting(address).await } else { Part::default() };
         let head = Height(self.query::<U64>("eth_blockNumber", json!([])).await?.to());
         let at = || json!([address, "latest"]);
         let balance: U256 = self.query("eth_getBalance", at()).await?;
@@ -81,6 +86,8 @@ impl Accounts {
         if is_contract {
             fields.extend(self.token_fields(address).await?);
         }
+        fields.extend(waiting.fields);
+        let mut tables = waiting.tables;
         let start = Cursor { below: cursor.below.min(head.next()), ..cursor };
         let Searched { rows, busy, next, is_indexed } = self.search(address, start).await?;
         let more = (next.below > self.oldest()).then(|| {
@@ -90,7 +97,7 @@ impl Accounts {
         let scope = if is_indexed { "" } else { ", as sender or direct recipient" };
         let title = format!("Transactions in blocks {lowest} to {}{scope}", start.below.previous());
         let columns = vec!["Block", "Hash", "From", "To", "Amount", "What"];
-        let mut tables = vec![Table { title, columns, rows, more }];
+        tables.push(Table { title, columns, rows, more });
         if let Some(blocks) = busy {
             tables.extend(self.token_tables(address, blocks).await.unwrap_or_else(|error| {
                 vec![named_values("Token transfers".to_owned(), vec![field("Error", unreadable(&error))])]

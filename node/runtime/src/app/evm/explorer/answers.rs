@@ -1,5 +1,7 @@
 //! The parts of JSON-RPC results that the explorer shows.
 
+use std::collections::BTreeMap;
+
 use alloy_primitives::{Address, B256, Bytes, U64, U256};
 use serde::Deserialize;
 
@@ -118,6 +120,13 @@ pub(super) enum Status {
     Waiting { reason: String },
     Dropped { reason: String },
     Unknown,
+}
+
+/// The result of `txpool_contentFrom`: transactions by nonce, without and with a gap before them.
+#[derive(Debug, Deserialize)]
+pub(super) struct Pooled {
+    pub(super) pending: BTreeMap<String, Transaction>,
+    pub(super) queued: BTreeMap<String, Transaction>,
 }
 
 /// An entry of `ots_getInternalOperations`.

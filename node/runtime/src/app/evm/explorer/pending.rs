@@ -1,16 +1,19 @@
-//! Looks up a transaction by its Ethereum hash. If it is not mined, its sheet shows why it waits or was dropped.
+//! Transactions that are not mined, found by Ethereum hash or by sender, and why they wait or were dropped.
 
-use alloy_primitives::B256;
+use alloy_primitives::{Address, B256, U256};
 use baton_eth_rpc::error::RpcError;
 use baton_evm_engine::rules::ev_tx::hash_of;
 use baton_messages::types::Height;
 use serde_json::json;
 
 use super::Accounts;
-use super::answers::Status;
-use super::cells::field;
+use super::answers::{Pooled, Status, Transaction};
+use super::cells::{account, brief, field, tx_link, unreadable};
 use super::transaction::describe;
-use crate::explorer::{Cell, Located, Part, Sheet, State, reading};
+use crate::explorer::{Cell, Located, Part, Sheet, State, Table, reading};
+
+/// Number of an account's waiting transactions that its sheet lists. On a full node, each costs a request to a member.
+const WAITING_ROWS: usize = 10;
 
 impl Accounts {
     pub(super) async fn lookup(&self, hash: B256) -> Result<Option<Located>, RpcError> {
@@ -35,6 +38,50 @@ impl Accounts {
         // The sheet stays live after a drop, because the transaction can be resent, or mined from another member's queue.
         let sheet = Sheet { title: "Transaction".to_owned(), fields, tables, live: true, go: None };
         Ok(Some(Located::Elsewhere(sheet)))
+    }
+
+    /// Returns the number of a sender's waiting transactions, and a table of those with the lowest nonces, which
+    /// hold up the others. An error appears in place of the number, so that the rest of the sheet remains.
+    pub(super) async fn waiting(&self, sender: Address) -> Part {
+        let (count, tables) = match self.waiting_table(sender).await {
+            Ok(None) => (Cell::text("none on this node"), vec![]),
+            Ok(Some((count, table))) => (Cell::text(count.to_string()).state(State::Waits), vec![table]),
+            Err(error) => (unreadable(&error), vec![]),
+        };
+        Part { fields: vec![field("Waiting transactions", count)], tables }
+    }
+
+    async fn waiting_table(&self, sender: Address) -> Result<Option<(usize, Table)>, RpcError> {
+        let Pooled { pending, queued } = self.query("txpool_contentFrom", json!([sender])).await?;
+        let mut txs: Vec<Transaction> = pending.into_values().chain(queued.into_values()).collect();
+        txs.sort_by_key(|tx| tx.nonce);
+        let (mut count, mut rows) = (txs.len(), vec![]);
+        for tx in txs.iter().take(WAITING_ROWS) {
+            let status: Status = self.query("baton_getTransactionStatus", json!([tx.hash])).await?;
+            if matches!(status, Status::Mined { .. }) {
+                count -= 1;
+                continue;
+            }
+            let to = match tx.calls() {
+                [call] => call.to.map(account).map(brief).unwrap_or_default(),
+                calls => Cell::text(format!("{} calls", calls.len())),
+            };
+            let value = tx.calls().iter().fold(U256::ZERO, |sum, call| sum.saturating_add(call.value));
+            rows.push(vec![
+                Cell::text(tx.nonce.to_string()),
+                brief(tx_link(tx.hash)),
+                to,
+                Cell::text(self.network.coin.format(value)),
+                state(&status).unwrap_or_else(|| Cell::text("unknown: send it again").state(State::Failed)),
+            ]);
+        }
+        let title = if rows.len() < count {
+            format!("Waiting transactions: the first {} of {count}", rows.len())
+        } else {
+            "Waiting transactions".to_owned()
+        };
+        let columns = vec!["Nonce", "Hash", "To", "Amount", "Status"];
+        Ok((count > 0).then_some((count, Table { title, columns, rows, more: None })))
     }
 }
 
