@@ -97,6 +97,8 @@ crate::metrics! {
             pub apply: Histogram = latency() => "apply" in Seconds, "From commit to apply";
             pub append: Family<Peer, Histogram, fn() -> Histogram> = Family::new_with_constructor(latency)
                 => "append" in Seconds, "From sending log entries to a member until they are durable there";
+            round_trip: Family<Peer, Histogram, fn() -> Histogram> = Family::new_with_constructor(latency)
+                => "member_round_trip" in Seconds, "Time from a status report to a member's reply, or to its timeout on a slow link";
             pub lag: Family<Peer, Gauge> => "member_lag", "Log entries that a member is behind this leader";
             pub matched: Family<Peer, Gauge>
                 => "member_matched_index", "Last log index that a member shares with this leader";
@@ -168,6 +170,11 @@ impl Metrics {
         self.append.get_or_create(&Peer { member: member.to_owned() }).observe(took.as_secs_f64());
     }
 
+    /// Records a round trip on the link to a member.
+    pub(crate) fn record_round_trip(&self, member: &str, took: Duration) {
+        self.round_trip.get_or_create(&Peer { member: member.to_owned() }).observe(took.as_secs_f64());
+    }
+
     fn contacts(&self) -> baton_messages::sync::MutexGuard<'_, BTreeMap<String, Instant>> {
         self.contacts.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -183,6 +190,7 @@ impl Metrics {
                 self.last_contact.remove(&peer);
                 self.lag.remove(&peer);
                 self.matched.remove(&peer);
+                self.round_trip.remove(&peer);
             }
             kept
         });

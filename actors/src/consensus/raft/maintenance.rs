@@ -298,7 +298,7 @@ impl Raft {
             let sent = async move { (member.name.clone(), shared.ask(&member, &question).await) };
             ctx.spawn(sent.into_actor(self).map(move |(name, answer), this, _| {
                 this.reports_in_flight.remove(&id);
-                this.observe_status_reply(id, report.at.elapsed(), answer.as_ref().err());
+                this.observe_status_reply(id, &name, report.at.elapsed(), answer.as_ref().err());
                 this.maintenance.pace.on_reply(id, report, matches!(answer, Ok(None)));
                 this.on_status_reply(id, &name, answer);
             }));
@@ -308,18 +308,23 @@ impl Raft {
 
 impl Raft {
     /// Records what a reply shows about the link and about the member's release.
-    fn observe_status_reply(&mut self, id: MemberId, took: Duration, error: Option<&CallError>) {
+    fn observe_status_reply(&mut self, id: MemberId, name: &str, took: Duration, error: Option<&CallError>) {
         match error {
-            None => self.maintenance.round_trips.record(id, took),
+            None => self.record_round_trip(id, name, took),
             // The link is slow, not broken, if the member's own reports arrive.
             Some(CallError::TimedOut(_)) if self.shared.report_age(id).is_some_and(|age| age < took * 2) => {
-                self.maintenance.round_trips.record(id, took);
+                self.record_round_trip(id, name, took);
             }
             Some(CallError::Denied(reason)) if legacy::denial(reason) == Some(Denial::Malformed) => {
                 self.maintenance.untyped.insert(id, self.shared.reported_boot(id));
             }
             Some(_) => {}
         }
+    }
+
+    fn record_round_trip(&mut self, id: MemberId, name: &str, took: Duration) {
+        self.maintenance.round_trips.record(id, took);
+        self.metrics.record_round_trip(name, took);
     }
 
     fn on_status_reply(
