@@ -44,6 +44,7 @@ use baton_actors::support::journal::Journal;
 use baton_messages::control::Principal;
 use baton_ports::files::ClientFiles;
 use baton_storage::Reader;
+use baton_web::versions::Survey;
 use control::ControlPort;
 use newcomer::Newcomer;
 use opening::{Member, OpenHome, Role};
@@ -205,6 +206,7 @@ async fn serve(
     failpoints::pass("node.before_actors");
     let (node, extra) = wiring.start_with_extras(extras);
     outside.meter.0 = extra.da_limit;
+    outside.versions = Survey::new(node.cluster.settings.clone());
     outside.member = Some(checks::Member {
         reasons: extra.reasons,
         cluster: node.cluster.view.clone(),

@@ -18,6 +18,8 @@ mod idempotency;
 #[doc(hidden)]
 pub mod key_proof;
 pub mod keys;
+#[doc(hidden)]
+pub mod problems;
 pub mod protocol;
 pub mod queue;
 mod restoring;

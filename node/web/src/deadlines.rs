@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::sync::{Arc, PoisonError};
-use std::time::Duration;
 
 use baton_messages::sync::{Mutex, MutexGuard};
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
@@ -15,6 +14,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use serde_json::{Value, json};
 use tracing::{info, warn};
+
+use crate::units::time_left;
 
 const HOUR: i64 = 3_600;
 const DAY: i64 = 24 * HOUR;
@@ -103,8 +104,7 @@ impl Deadline {
     #[must_use]
     pub fn describe(&self, now: i64) -> String {
         let (subject, kind, left) = (self.subject, self.kind.name(), self.left(now));
-        let unit = [DAY, HOUR, 60].into_iter().find(|unit| left >= 2 * unit).unwrap_or(1);
-        let time = humantime::format_duration(Duration::from_secs((left - left % unit).unsigned_abs()));
+        let time = time_left(left.unsigned_abs());
         match (self.kind, left > 0) {
             (Kind::Certificate | Kind::Token, true) => format!("a {kind} of {subject} expires in {time}"),
             (Kind::Certificate | Kind::Token, false) => format!("a {kind} of {subject} has expired"),
@@ -244,7 +244,7 @@ mod tests {
     #[test]
     fn a_fresh_certificate_does_not_hide_its_authoritys_end() {
         let chain = vec![ending(Kind::Certificate, 500, 600), ending(Kind::Certificate, 3 * DAY, 999 * DAY)];
-        assert_eq!(Deadlines::default().update(chain, NOW), ["a certificate of s expires in 3days"]);
+        assert_eq!(Deadlines::default().update(chain, NOW), ["a certificate of s expires in 3 days"]);
     }
 
     #[test]

@@ -14,5 +14,9 @@ pub mod rpc;
 pub mod service;
 pub mod spending;
 pub mod status;
+#[doc(hidden)]
+pub mod units;
+#[doc(hidden)]
+pub mod versions;
 
 use baton_base::{body, logging};

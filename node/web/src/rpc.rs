@@ -41,6 +41,7 @@ use baton_ports::barrier::Reads;
 use connectrpc::{CompressionPolicy, ConnectError, ConnectRpcService, DeadlinePolicy, Protocol};
 use http_body_util::{BodyExt, Full};
 use serde::Deserialize;
+use serde_json::json;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tower_http::timeout::TimeoutLayer;
 
@@ -55,6 +56,7 @@ use crate::da_limit::Meter;
 use crate::deadlines::Deadlines;
 use crate::explorer::{self, Source};
 use crate::metrics;
+use crate::versions::Survey;
 
 /// Minimum response size in bytes for compression, as in ev-node. A response is compressed only if the client
 /// requests it.
@@ -150,6 +152,13 @@ impl Server {
     #[must_use]
     pub fn with_meter(self, meter: Meter) -> Self {
         Self { router: self.router.layer(Extension(meter)), ..self }
+    }
+
+    /// Adds the members' versions to `/status`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_versions(self, survey: Survey) -> Self {
+        Self { router: self.router.layer(Extension(survey)), ..self }
     }
 
     /// Adds the node's deadlines to `/status`.
@@ -406,6 +415,7 @@ async fn status(
     State(plain): State<StatusState>,
     deadlines: Option<Extension<Deadlines>>,
     meter: Option<Extension<Meter>>,
+    survey: Option<Extension<Survey>>,
     seen: Result<Query<StatusQuery>, QueryRejection>,
 ) -> Response {
     let seen = seen.ok().and_then(|Query(seen)| seen.recent);
@@ -417,6 +427,11 @@ async fn status(
     body["da"]["limit_bytes_per_second"] = limit.map(|limit| limit.bytes_per_second).into();
     if let Some(Extension(deadlines)) = deadlines {
         body["deadlines"] = deadlines.to_json();
+    }
+    body["problems"] = json!(plain.about.problems(&plain.node, &status));
+    if let (Some(Extension(survey)), Some(view)) = (survey, &status.cluster) {
+        let versions = survey.versions(view).await;
+        body["versions"] = json!(versions);
     }
     let fresh = (header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     ([fresh], Json(body)).into_response()

@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Number;
 use tokio::sync::watch;
 
+use crate::units;
+
 /// Number of days left below which the status warns. The list of deadlines has the same limit.
 const LOW_FUNDS_DAYS: f64 = 7.0;
 
@@ -56,7 +58,7 @@ impl Spending {
         let low = days.filter(|days| *days < LOW_FUNDS_DAYS);
         self.warning = low.map(|days| {
             if days > 0.0 {
-                format!("DA funds run out in {days:.1} days")
+                format!("DA funds run out in {}", time_left(days))
             } else {
                 "this member has no DA funds".to_owned()
             }
@@ -70,7 +72,7 @@ impl fmt::Display for Spending {
         match float(&self.cost_tia_per_day).zip(self.gas_price_utia.as_ref()) {
             Some((cost, price)) => {
                 let assumed = if self.gas_price_assumed { "an assumed " } else { "" };
-                let window = humantime::format_duration(std::time::Duration::from_secs(self.window_seconds));
+                let window = units::age(std::time::Duration::from_secs(self.window_seconds));
                 let cost = amount(cost);
                 writeln!(
                     f,
@@ -84,7 +86,7 @@ impl fmt::Display for Spending {
         }
         match (float(&self.balance_tia), float(&self.days_left)) {
             (Some(balance), Some(days)) => {
-                writeln!(f, "da funds {} TIA for this member, {days:.1} days left", amount(balance))
+                writeln!(f, "da funds {} TIA for this member, {} left", amount(balance), time_left(days))
             }
             (Some(balance), None) => writeln!(f, "da funds {} TIA for this member", amount(balance)),
             (None, _) => {
@@ -96,6 +98,10 @@ impl fmt::Display for Spending {
 
 fn float(number: &Option<Number>) -> Option<f64> {
     number.as_ref()?.as_f64()
+}
+
+fn time_left(days: f64) -> String {
+    units::time_left((days * 86_400.0) as u64)
 }
 
 /// Formats an amount with at least three significant digits.
@@ -182,7 +188,8 @@ mod tests {
     #[test]
     fn funds_for_less_than_a_week_cause_a_warning() {
         assert_eq!(spending(Some(2.0), Some(14.0)).warning, None);
-        assert_eq!(spending(Some(2.0), Some(13.0)).warning.unwrap(), "DA funds run out in 6.5 days");
+        assert_eq!(spending(Some(2.0), Some(13.0)).warning.unwrap(), "DA funds run out in 6 days");
+        assert_eq!(spending(Some(1.0), Some(0.000_124)).warning.unwrap(), "DA funds run out in 10 seconds");
         assert!(spending(None, Some(0.0)).warning.is_some());
         assert_eq!([spending(None, Some(1.0)).warning, spending(Some(2.0), None).warning], [None, None]);
     }
@@ -190,7 +197,7 @@ mod tests {
     #[test]
     fn the_text_names_the_window_and_an_assumed_price() {
         let expected = "da cost  2.50 TIA a day at an assumed 0.004 utia per gas, from the last 1h\n\
-                        fees     0.000123 ETH a day\nda funds 1000 TIA for this member, 400.0 days left\n";
+                        fees     0.000123 ETH a day\nda funds 1000 TIA for this member, 400 days left\n";
         assert_eq!(spending(Some(2.5), Some(1_000.0)).to_string(), expected);
     }
 

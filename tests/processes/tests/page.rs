@@ -1,6 +1,7 @@
 //! Tests a cluster's status page in a real browser, with failovers, a lost quorum, and markup in user data.
 
 mod addresses;
+mod reasons;
 mod wallets;
 
 use std::collections::BTreeMap;
@@ -226,6 +227,11 @@ async fn the_page_follows_every_failover_and_a_lost_quorum() {
     }
     println!("the page was right {followed:?} ms after each of {rounds} failovers, old after {noticed:?} ms");
     assert!(followed.iter().chain(&noticed).all(|after| *after < MAX_DELAY_MS), "{followed:?} {noticed:?}");
+    let versions = format!(
+        "[...document.getElementById('members').rows].every((row) => row.cells[5].textContent === '{}')",
+        env!("CARGO_PKG_VERSION")
+    );
+    until(&mut browser, "every member's version", &versions).await;
     picture(&mut browser, "healthy").await;
 
     let exited = net.kill(DA).await;
@@ -303,6 +309,9 @@ async fn the_page_reads_aloud_loads_nothing_and_shows_text_as_text() {
     let said = browser.evaluate("said.map((text) => text.replace(/[0-9]+/g, ''))").await;
     let said = said.as_array().expect("a list");
     assert!(said.windows(2).all(|pair| pair[0] != pair[1]), "a new block is no news: {said:?}");
+
+    reasons::every_reason_has_its_colour(&mut browser).await;
+    reasons::the_archive_and_the_funds_are_readable(&mut browser).await;
 
     // Store a key and a value that look like markup, and search for the key.
     let (key, value) = ("<h1><img>", "<script>document.title=2</script>");
@@ -404,6 +413,13 @@ async fn the_explorer_shows_accounts_transfers_and_their_place_on_da() {
     let found = net.get("node1", &format!("/explorer/find/{}", alloy_primitives::keccak256(&gapped))).await;
     let sheet = net.get("node1", &format!("/explorer/{}", found["go"].as_str().expect("a sheet"))).await;
     assert_eq!(field(&sheet, "Status")["text"], "waiting: this node lacks the sender's nonce 1");
+    // A user who knows only the address finds the same answer.
+    let sender = net.get("node1", &format!("/explorer/address/{}", rich.address())).await;
+    let row = &sender["tables"][0]["rows"][0];
+    assert_eq!(field(&sender, "Waiting transactions")["text"], "1", "{sender}");
+    assert_eq!((&row[0]["text"], &row[4]), (&json!("5"), &field(&sheet, "Status")));
+    assert_eq!(row[1]["link"], format!("tx/{}", alloy_primitives::keccak256(&gapped)));
+    assert_eq!(field(&account, "Waiting transactions")["text"], "none on this node");
     let mined = net.get("node1", &format!("/explorer/pending/{hash}")).await;
     assert!(mined["go"].as_str().is_some_and(|go| go.starts_with("tx/")), "{mined}");
 }
@@ -461,6 +477,8 @@ async fn a_full_nodes_page_shows_calls_and_logs_of_contracts() {
     // A sender is stuck only after a minute, so add the warning to the node's real status.
     let warned = "judge({ ...known.status, reasons: [], pool: { ...known.status.pool, warnings: ['stuck'] } }, 0).level";
     assert_eq!(browser.evaluate(warned).await, json!("warn"));
+    let without_da = "judge({ ...known.status, reasons: [], follow: { ...known.status.follow, da_trouble: 'away' } }, 0).level";
+    assert_eq!(browser.evaluate(without_da).await, json!("warn"));
     assert_eq!(browser.evaluate("known.status.pool.stuck_senders").await, json!(0));
     browser.evaluate(&format!("location.hash = '#/find/{hash}'")).await;
     let sheet = |text: &str| format!("document.getElementById('sheet').innerText.includes({})", json!(text));

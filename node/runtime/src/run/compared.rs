@@ -17,7 +17,7 @@ pub(super) fn settings(settings: &Settings, witness: bool) -> MemberSettings {
         // The settings of `kv` affect the hash and the reaper with any engine.
         .filter(|key| key.applies_to(role, &engine) || key.applies_to(role, "kv"))
         .map(|key| (key.name.to_owned(), settings.get(key.name).shown()));
-    shown.chain([("version".to_owned(), crate::version())]).collect()
+    shown.chain([(baton_web::versions::KEY.to_owned(), crate::version())]).collect()
 }
 
 #[cfg(test)]

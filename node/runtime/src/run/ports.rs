@@ -7,6 +7,7 @@ use std::time::Duration;
 use baton_ports::files::ClientFiles;
 use baton_web::da_limit::Meter;
 use baton_web::deadlines::Deadlines;
+use baton_web::versions::Survey;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -101,7 +102,7 @@ impl Ports {
     pub(super) fn serve(
         self,
         mut rpc: rpc::Parts,
-        (deadlines, meter): (Deadlines, Meter),
+        (deadlines, meter, versions): (Deadlines, Meter, Survey),
         kv: Option<KvHttp>,
         app: Option<Opened>,
         intake: &Intake,
@@ -119,7 +120,10 @@ impl Ports {
             .clone()
             .map(|which_wait| Queue { which_wait, await_tx: intake.await_tx.clone() });
         let scraped = rpc.metrics.clone();
-        let server = rpc::Server::on(self.rpc, rpc).with_deadlines(deadlines).with_meter(meter.clone());
+        let server = rpc::Server::on(self.rpc, rpc)
+            .with_deadlines(deadlines)
+            .with_meter(meter.clone())
+            .with_versions(versions);
         info!(address = %server.local_addr(), "serving RPC");
         servers.rpc_routes = server.routes();
         servers.add(|closed| server.serve(closed));

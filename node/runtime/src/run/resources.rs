@@ -22,6 +22,7 @@ use baton_storage::{Reader, Snapshots, Store};
 use baton_transport::inquiry::Responder;
 use baton_web::da_limit::Meter;
 use baton_web::deadlines;
+use baton_web::versions::Survey;
 use tracing::info;
 
 use super::execution::Engine;
@@ -59,6 +60,7 @@ pub(super) struct Resources {
     /// The subject of the checks for a takeover. `None` on a full or light node.
     pub(super) member: Option<checks::Member>,
     pub(super) meter: Meter,
+    pub(super) versions: Survey,
     view: Option<View>,
     snapshot_files: Option<Snapshots>,
     limits: Limits,
@@ -129,6 +131,7 @@ impl Resources {
             publisher,
             member: None,
             meter: Meter::default(),
+            versions: Survey::default(),
             config,
             genesis,
             store,
@@ -225,7 +228,7 @@ impl Resources {
             config: kv_http::Config::of(&config.queue),
             metrics: self.kv_metrics,
         });
-        ports.serve(rpc_parts, (deadlines.list, self.meter), kv, app, &intake, servers);
+        ports.serve(rpc_parts, (deadlines.list, self.meter, self.versions), kv, app, &intake, servers);
         let watch = disk::Config {
             relief: self.snapshot_files.map(snapshots::relief),
             directory: config.files.data().to_owned(),

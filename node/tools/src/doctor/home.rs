@@ -123,7 +123,7 @@ fn certificate(files: &Files, node: &str) -> Finding {
         Ok(chain) => {
             let now = i64::try_from(world.now().0 / 1_000_000_000).unwrap_or(i64::MAX);
             let ends = chain.iter().map(|period| period.end).min().unwrap_or(now);
-            expiry(node, (ends - now) / (24 * 3600))
+            expiry(node, ends - now)
         }
         Err(error) => Finding::failure("certificate", ExitError::from(error), renewal(node)),
     }
@@ -135,9 +135,10 @@ fn renewal(node: &str) -> String {
     )
 }
 
-fn expiry(node: &str, days_left: i64) -> Finding {
-    let found = format!("valid for {node}, expires in {days_left} days");
-    if days_left < RENEW_DAYS {
+fn expiry(node: &str, seconds_left: i64) -> Finding {
+    let left = baton_web::units::time_left(seconds_left.try_into().unwrap_or(0));
+    let found = format!("valid for {node}, expires in {left}");
+    if seconds_left < RENEW_DAYS * 24 * 3600 {
         Finding::warning("certificate", found, renewal(node))
     } else {
         Finding::ok("certificate", found)
@@ -151,7 +152,7 @@ mod tests {
     #[test]
     fn a_certificate_is_due_a_month_before_it_expires() {
         assert_eq!(
-            [0, 29, 30].map(|days| expiry("n", days).level),
+            [0, 29, 30].map(|days| expiry("n", days * 24 * 3600).level),
             [Level::Warning, Level::Warning, Level::Ok]
         );
     }

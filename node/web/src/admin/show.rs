@@ -2,13 +2,15 @@
 
 use std::fmt::Write;
 
-use baton_messages::reason::{Kind, Reason};
+use baton_messages::archive::ArchiveView;
+use baton_messages::reason::Kind;
 use baton_messages::tips::PauseKind;
 use baton_messages::types::Role;
 
-use crate::admin::history;
 use crate::admin::status::{Da, Difference, Line, SILENT_MS, Status};
+use crate::admin::{history, problems};
 use crate::pool::PoolStatus;
+use crate::versions::{self, Versions};
 
 /// The column headings of the member table.
 pub const HEADINGS: [&str; 9] =
@@ -20,7 +22,17 @@ const TEXT_COLUMNS: usize = 4;
 /// Formats the full output: a cluster summary, the member table and any warnings.
 #[must_use]
 pub fn page(status: &Status) -> String {
+    page_with_versions(status, &Versions::new())
+}
+
+/// Like [`page`], with a line for the members' versions if any is known.
+#[doc(hidden)]
+#[must_use]
+pub fn page_with_versions(status: &Status, versions: &Versions) -> String {
     let mut page = head(status);
+    if !versions.is_empty() {
+        let _ = writeln!(page, "version  {}", describe_versions(status, versions));
+    }
     if !status.members.is_empty() {
         page.push('\n');
         page.push_str(&table(&status.members));
@@ -80,6 +92,14 @@ fn head(status: &Status) -> String {
     head
 }
 
+fn describe_versions(status: &Status, versions: &Versions) -> String {
+    if status.members.is_empty() {
+        return versions::describe(versions.keys().map(String::as_str), versions);
+    }
+    let processes = status.members.iter().filter(|line| line.role != "record");
+    versions::describe(processes.map(|line| line.name.as_str()), versions)
+}
+
 fn da(da: &Da) -> String {
     let waiting = match da.waiting {
         0 => "everything is included".to_owned(),
@@ -130,7 +150,7 @@ fn cells(line: &Line) -> [String; 9] {
 
 /// A warning printed below the member table.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-enum Note {
+pub(super) enum Note {
     #[error("{node} is waiting: {what}")]
     Waits { node: String, what: String },
     #[error("production is paused: {0} (`baton resume` ends the pause)")]
@@ -142,10 +162,9 @@ enum Note {
     Maintenance,
     #[error("{node} produces no blocks: {reason}")]
     Idle { node: String, reason: String },
-    #[error("{node} cannot take over: {reasons}")]
-    Ineligible { node: String, reasons: String },
-    #[error("{node} is not preferred as leader: {notes}")]
-    Advisory { node: String, notes: String },
+    /// The sentence for one of a member's reasons.
+    #[error("{0}")]
+    Reason(String),
     #[error("{node} cannot produce: {reason}")]
     Alone { node: String, reason: String },
     #[error("no quorum: no majority of the {0} voters is connected to this node")]
@@ -173,6 +192,13 @@ enum Note {
 }
 
 fn notes(status: &Status) -> Vec<Note> {
+    let reasons =
+        status.members.iter().flat_map(problems::of_member).map(|problem| Note::Reason(problem.text));
+    production_notes(status).into_iter().chain(reasons).chain(cluster_notes(status)).collect()
+}
+
+/// Returns the notes that explain why this node produces no blocks.
+pub(super) fn production_notes(status: &Status) -> Vec<Note> {
     let (mut notes, node) = (vec![], || status.node.clone());
     notes.extend(status.waits_for.iter().map(|what| Note::Waits { node: node(), what: what.clone() }));
     if let Some(reason) = &status.paused {
@@ -184,21 +210,12 @@ fn notes(status: &Status) -> Vec<Note> {
     } else if let Some(pause) = status.pause.as_ref().filter(|_| status.role == Some(Role::Leader)) {
         notes.push(Note::Idle { node: node(), reason: pause.clone() });
     }
-    for line in &status.members {
-        notes.extend(line.obstacles().map(|reasons| Note::Ineligible { node: line.name.clone(), reasons }));
-    }
-    for line in &status.members {
-        for note in line.notes.iter().cloned() {
-            let Reason { kind, text, .. } = Reason::decode(&note);
-            if kind == Kind::HeldBack {
-                notes.push(Note::Idle { node: line.name.clone(), reason: text });
-            } else if kind.is_warning() {
-                notes.push(Note::Warning { node: line.name.clone(), warning: note });
-            } else if line.reasons.is_empty() {
-                notes.push(Note::Advisory { node: line.name.clone(), notes: note });
-            }
-        }
-    }
+    notes
+}
+
+/// Returns the notes that are no member's reason.
+pub(super) fn cluster_notes(status: &Status) -> Vec<Note> {
+    let (mut notes, node) = (vec![], || status.node.clone());
     if status.members.is_empty() {
         let alone = |reason: &String| Note::Alone { node: node(), reason: reason.clone() };
         notes.extend(status.reasons.iter().map(alone));
@@ -227,13 +244,12 @@ fn notes(status: &Status) -> Vec<Note> {
     notes.extend(history::notes(&status.histories).into_iter().map(Note::History));
     let warnings = status.pool.iter().flat_map(|pool| &pool.warnings);
     let warnings = warnings.chain(status.spending.iter().flat_map(|spending| &spending.warning));
-    let warnings = warnings.chain(status.archive.iter().flat_map(|archive| &archive.trouble));
     notes.extend(warnings.map(|warning| Note::Warning { node: node(), warning: warning.clone() }));
-    if let Some((from, to)) = status.archive.as_ref().and_then(|archive| archive.lost) {
-        let warning = format!(
-            "the archive has lost blocks from {from} to {to}, and begins after them: put their objects back"
-        );
-        notes.push(Note::Warning { node: node(), warning });
+    // A node of an earlier release has no reason for its archive.
+    let own = status.members.iter().find(|line| Some(&line.id) == status.member_id.as_ref());
+    if !own.is_some_and(|line| Kind::all_of(&line.notes).any(|kind| kind == Kind::Archive)) {
+        let warnings = status.archive.iter().flat_map(ArchiveView::problems);
+        notes.extend(warnings.map(|warning| Note::Warning { node: node(), warning }));
     }
     if !status.differences.is_empty() {
         notes.extend(status.differences.iter().map(difference));
@@ -287,6 +303,15 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
     }
 
     #[test]
+    fn the_summary_names_the_version_of_each_member() {
+        let versions = Versions::from(
+            [("n1", "0.5.0"), ("n2", "0.4.0")].map(|(name, version)| (name.to_owned(), version.to_owned())),
+        );
+        let page = page_with_versions(&status("n1", &node_status()), &versions);
+        assert!(page.contains("\nversion  0.4.0 on n2, 0.5.0 on n1, unknown on n3\n"), "{page}");
+    }
+
+    #[test]
     fn a_vote_record_has_a_row_without_heights_and_its_own_notes() {
         let mut node = node_status();
         let view = node.cluster.as_mut().unwrap();
@@ -317,12 +342,12 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
         status.members[1].eligible = Some(false);
         status.members[1].reasons = vec!["engine: hangs".to_owned(), "disk: full".to_owned()];
         status.members[1].config = Some("other".to_owned());
-        let reasons = "engine: hangs; disk: full".to_owned();
         assert_eq!(
             notes(&status),
             [
                 Note::Idle { node: "n1".to_owned(), reason: "engine: hangs".to_owned() },
-                Note::Ineligible { node: "n2".to_owned(), reasons },
+                Note::Reason("n2 cannot take over: engine: hangs".to_owned()),
+                Note::Reason("n2 cannot take over: disk: full".to_owned()),
                 Note::NoQuorum(2),
                 Note::Settings,
             ]

@@ -261,7 +261,8 @@ pub fn da_trouble(status: &NodeStatus) -> Option<String> {
     own.or_else(|| status.cluster.as_ref()?.da_trouble.clone())
 }
 
-fn silent_after_ms(view: &ClusterView) -> u64 {
+/// Returns the age of a report from which its member counts as silent.
+pub(crate) fn silent_after_ms(view: &ClusterView) -> u64 {
     view.silent_after_ms.max(SILENT_MS)
 }
 

@@ -34,7 +34,7 @@ function cause(s) {
   if (da.max_backlog && da.backlog >= da.max_backlog) return `${count(da.backlog)} blocks wait for DA, the limit`;
   if (leader.id === raft.member_id && supervisor.pause) return supervisor.pause;
   if (member?.reasons.length) return `${leader.name} leads: ${member.reasons.join('; ')}`;
-  return '';
+  return problems(s).find((problem) => problem.member === leader.id && problem.reason?.startsWith('held_back:'))?.text ?? '';
 }
 
 /** The pool's warnings, as sentences. They never affect readiness. */
@@ -44,16 +44,18 @@ const poolConcern = (s) => (s.pool?.warnings ?? []).map((text) => text[0].toUppe
 const near = (s) => (s.deadlines ?? []).filter((one) => one.urgency !== 'none');
 const deadlineConcern = (s) => near(s).map((one) => `Deadline: ${one.text}`).join('. ');
 
+/** The node's list of problems, the gravest first. It derives them from the table of reasons. */
+const problems = (s) => s.problems ?? [];
+
 /** What an operator should look at although blocks are made. */
 function concern(s) {
-  if (s.da.trouble) return 'DA takes no blocks';
-  if (s.da.max_backlog && s.da.backlog > s.da.max_backlog / 2) return `${count(s.da.backlog)} blocks wait for DA`;
-  if (s.cluster?.record_asked) return 'Commits are on one disk: the other machine does not answer';
-  if (s.cluster?.record_trouble) return 'The vote record gives no vote';
-  if (voters(s).length > 2 && s.cluster.spare_voters === 0) return 'One more failure stops the chain';
-  if (s.da.limit_bytes_per_second) return 'DA limits blocks: users send more bytes than it takes';
-  const notes = (s.cluster?.members ?? []).filter(answers).flatMap((one) => (one.notes ?? []).map((note) => `${one.name}: ${note}`));
-  return s.spending?.warning ?? (deadlineConcern(s) || notes[0] || poolConcern(s));
+  const all = problems(s);
+  const waits = s.da.max_backlog && s.da.backlog > s.da.max_backlog / 2;
+  const da = s.da.trouble ? ['DA takes no blocks'] : waits ? [`${count(s.da.backlog)} blocks wait for DA`] : [];
+  const texts = all.map((problem) => problem.text);
+  const isCritical = all[0]?.severity === 'critical';
+  const [first = '', ...more] = isCritical ? [...texts, ...da] : [...da, ...texts];
+  return { level: isCritical ? 'bad' : first ? 'warn' : 'good', worry: more.length ? `${first} (and ${more.length} more)` : first };
 }
 
 /** The sentence of a node that follows the chain. `waited`: milliseconds since the newest block. */
@@ -65,7 +67,7 @@ function following(s, waited) {
     return { level: 'warn', before: 'Catching up: ', height: tip.height, after: ` of ${follow.highest}${time}` };
   }
   if (s.reasons.length) return { level: 'bad', before: `Not ready: ${s.reasons.join('; ')}` };
-  const worry = deadlineConcern(s) || poolConcern(s);
+  const worry = (follow.da_trouble && `DA cannot be read: ${follow.da_trouble}`) || deadlineConcern(s) || poolConcern(s);
   const after = `, ${span(waited)} ago${worry && `. ${worry}`}`;
   const spoken = `Following${worry && `. ${worry}`}`;
   return { level: worry ? 'warn' : 'good', before: 'Following: ', height: tip.height, after, spoken };
@@ -85,11 +87,11 @@ function judge(s, waited) {
   const late = waited - patience(s);
   const isLate = quorumLost(s) || s.tip.height === 0 || late > BUSY || (late > 0 && cause(s) !== '');
   if (!isLate) {
-    const worry = concern(s);
+    const { level, worry } = concern(s);
     const after = `, ${span(waited)} ago${worry && `. ${worry}`}`;
     const leads = s.raft?.leader ? ` ${s.raft.leader.name} leads.` : '';
     const spoken = `Producing.${leads} ${worry}`;
-    return { level: worry ? 'warn' : 'good', before: 'Producing: ', height: s.tip.height, after, spoken };
+    return { level, before: 'Producing: ', height: s.tip.height, after, spoken };
   }
   const why = cause(s) || `${s.raft.leader.name} leads and produces none`;
   const long = s.tip.height ? `No blocks for ${span(waited)}` : 'No blocks yet';

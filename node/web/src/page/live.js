@@ -7,6 +7,7 @@ const POLL_HIDDEN = 5000;
 const SILENT = 1000;
 /** A slow node is better than none: the answer counts when it comes. */
 const GIVE_UP = 10000;
+const DAY = 86400000;
 
 const known = { status: null, submissions: [], events: [], isRefused: false };
 let timer = 0;
@@ -69,11 +70,13 @@ function render() {
   put($('where'), `${s.chain_id}, as ${s.node_id} sees it (Baton ${s.version}), ${span(since(node.at))} ago`);
   $('to-wallet').hidden = !s.wallet;
   if (isOld()) return;
+  listProblems(s);
   leads(s);
   spare(s);
   cluster(s);
   da(s);
   spending(s.spending);
+  archive(s);
   own(s);
   happened();
 }
@@ -89,6 +92,14 @@ function sentence(s) {
 function announce(text) {
   const constant = (words) => words.replace(/[\d.\u202f]+/g, '');
   if (constant($('spoken').textContent) !== constant(text)) put($('spoken'), text);
+}
+
+/** The state of a cell that shows a problem. */
+const stateOf = (problem) => (problem.severity === 'warning' ? 'warns' : 'failed');
+
+function listProblems(s) {
+  $('problems').hidden = problems(s).length === 0;
+  rows($('problem-list'), problems(s).map((problem) => [{ text: problem.text, state: stateOf(problem) }]));
 }
 
 function leads(s) {
@@ -136,7 +147,6 @@ function cluster(s) {
   $('cluster').hidden = members.length === 0;
   rows($('members'), members.map((member) => {
     const isHere = answers(member);
-    const reasons = !isHere ? 'does not answer' : member.reasons.join('; ') || (quorumLost(s) ? 'no quorum' : '');
     const behind = member.lag > 0 && { text: count(member.lag), name: member.lag > 10 ? 'odd' : '' };
     return [
       { text: member.name, href: page(member.rpc), name: `member ${colour(member.id)}` },
@@ -144,9 +154,20 @@ function cluster(s) {
       { text: member.height ?? '–' },
       behind || { text: member.lag === null ? '–' : '0' },
       { text: member.told_ms_ago === null ? 'never' : isHere ? 'now' : `${span(member.told_ms_ago)} ago` },
-      { text: [reasons || (member.eligible ? 'eligible' : '–'), ...((isHere && member.notes) || [])].join('; '), state: reasons ? 'failed' : member.eligible ? 'done' : '' },
+      { text: s.versions?.[member.name] ?? (member.id === s.raft?.member_id ? s.version : '–') },
+      condition(s, member),
     ];
   }));
+}
+
+/** A member's last cell. It has a tick only if the member has no problem at all. */
+function condition(s, member) {
+  if (!answers(member)) return { text: 'does not answer', state: 'failed' };
+  const own = problems(s).filter((problem) => problem.member === member.id);
+  const text = own.map((problem) => problem.reason ?? problem.text).join('; ');
+  if (quorumLost(s)) return { text: text || 'no quorum', state: 'failed' };
+  if (own.length) return { text, state: stateOf(own[0]) };
+  return member.eligible ? { text: 'eligible', state: 'done' } : { text: '–' };
 }
 
 /** The page of another member, where its address is one. */
@@ -188,11 +209,25 @@ function spending(figures) {
   const amount = (value, unit) => (value === null ? 'unknown' : `${rounded(value)} ${unit}`);
   put($('da-cost'), amount(cost_tia_per_day, 'TIA'));
   put($('da-fees'), amount(fees_per_day, figures.coin));
-  const left = days_left === null ? '' : `, ${amount(days_left, 'days')} left`;
+  const left = days_left === null ? '' : `, ${span(days_left * DAY)} left`;
   fill($('da-funds'), { text: amount(balance_tia, 'TIA') + left, name: figures.warning ? 'odd' : '' });
   const price = `${figures.gas_price_assumed ? 'an assumed ' : ''}${figures.gas_price_utia} utia per gas`;
   const basis = cost_tia_per_day === null ? '' : `Computed from the last ${span(figures.window_seconds * 1000)}, at ${price}. `;
   put($('da-basis'), basis + (balance_unknown ? `Funds unknown: ${balance_unknown}.` : ''));
+}
+
+function archive({ cluster }) {
+  const view = cluster?.archive;
+  $('archive').hidden = !view;
+  if (!view) return;
+  const lost = view.lost && `Blocks ${count(view.lost[0])} to ${count(view.lost[1])} are lost`;
+  const trouble = [view.trouble, lost].filter(Boolean).join('; ');
+  put($('archive-state'), trouble);
+  $('archive-state').className = trouble ? 'failed' : '';
+  put($('archive-height'), view.height === null ? 'unknown' : count(view.height));
+  put($('archive-lag'), span(view.lag_seconds * 1000));
+  put($('archive-snapshot'), view.snapshot === null ? 'none' : `block ${count(view.snapshot)}`);
+  put($('archive-check'), view.check_age_seconds === null ? 'not yet' : `${span(view.check_age_seconds * 1000)} ago`);
 }
 
 function own({ reasons, reads, queue, pool, signer, deadlines = [], disk }) {

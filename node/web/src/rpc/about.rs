@@ -13,7 +13,8 @@ use baton_ports::journal::{GetRecent, Leadership, Line, Lists, Posted, RecentVie
 use prometheus_client::metrics::gauge::Gauge;
 use serde_json::{Value, json};
 
-use crate::admin::status::da_trouble;
+use crate::admin::problems::{self, Problem};
+use crate::admin::status::{Status, da_trouble, silent_after_ms, status as cluster_status};
 use crate::explorer::{Explorer, Queue};
 use crate::pool::PoolGauges;
 use crate::spending::SpendingFeed;
@@ -65,6 +66,14 @@ impl About {
     /// Returns recent events and DA submissions, or `None` if the journal does not reply.
     pub(super) async fn recent(&self, seen: Option<u64>) -> Option<RecentView> {
         self.recent.as_ref()?.send(GetRecent { seen }).timeout(JOURNAL_REPLIES_WITHIN).await.ok()
+    }
+
+    /// Returns the problems of a member and its cluster, or `None` without a view of the cluster.
+    pub(super) fn problems(&self, node: &str, status: &NodeStatus) -> Option<Vec<Problem>> {
+        let view = status.cluster.as_ref()?;
+        let pool = self.pool.as_ref().map(|pool| pool.read(status, self.block_time));
+        let spending = self.spending.as_ref().map(|feed| feed.borrow().clone());
+        Some(problems::all(&Status { pool, spending, ..cluster_status(node, status) }, silent_after_ms(view)))
     }
 
     /// Adds the settings and recent events to the body of `/status`.

@@ -46,7 +46,7 @@ pub enum Unready {
     /// This node is the leader, and its newest block is too old. The text starts with ev-node's message.
     #[error(
         "aggregator not producing blocks at expected rate: the last one is {} old",
-        humantime::format_duration(*.0)
+        crate::units::age(*.0)
     )]
     Late(Duration),
     /// A problem reported by the observer of a full or light node.
@@ -71,7 +71,7 @@ pub enum Unready {
     #[error("{0} DA blocks are not read yet")]
     DaUnread(u64),
     /// A full or light node has received no recent block.
-    #[error("the last block is {} old", humantime::format_duration(*.0))]
+    #[error("the last block is {} old", crate::units::age(*.0))]
     Old(Duration),
 }
 

@@ -109,6 +109,25 @@ async fn the_leader_check_fails_on_a_follower_and_names_the_leader() {
 }
 
 #[tokio::test]
+async fn status_lists_the_problems_of_the_members() {
+    let mut setup = leading();
+    setup.status = crate::admin::status::tests::node_status();
+    setup.status.supervisor.as_mut().unwrap().eligibility.reasons = vec!["archive: away".to_owned()];
+    setup
+        .run(async |node| {
+            let body: Value = serde_json::from_str(&node.get("/status").await.1).unwrap();
+            let problems = body["problems"].as_array().unwrap();
+            assert_eq!(problems[0]["text"], "n3 does not answer");
+            let (member, text) = (MemberId(1).to_string(), "n1: archive: away");
+            assert_eq!(
+                problems[1],
+                json!({ "severity": "warning", "member": member, "reason": "archive: away", "text": text })
+            );
+        })
+        .await;
+}
+
+#[tokio::test]
 async fn status_reports_the_tip_da_raft_and_queue() {
     leading()
         .run(async |node| {

@@ -1,0 +1,166 @@
+//! The list of problems that the page shows: `members' reasons + the notes of the status -> problems`.
+//!
+//! The table of reasons decides the wording and the weight of a member's problem, here and in `baton cluster status`.
+//! The page only displays the list, so it needs no change for a new reason.
+
+use std::cmp::Reverse;
+
+use baton_messages::reason::{Effect, Kind, Reason, Severity};
+use serde::Serialize;
+
+use crate::admin::show::{Note, cluster_notes, production_notes};
+use crate::admin::status::{Line, Status};
+
+/// One entry of `problems` in `/status`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Problem {
+    pub severity: Severity,
+    /// The id of the member that has the problem. `None` for a problem of the cluster.
+    pub member: Option<String>,
+    /// The member's reason, as `name: text`. `None` for a silent member, and for a problem of the cluster.
+    pub reason: Option<String>,
+    /// The sentence for an operator.
+    pub text: String,
+}
+
+/// Returns the problems, the gravest first. A member is silent if its last report is older than `silent_after_ms`.
+#[must_use]
+pub fn all(status: &Status, silent_after_ms: u64) -> Vec<Problem> {
+    let mut problems: Vec<_> = production_notes(status).iter().map(of_note).collect();
+    // The vote record has notes of its own.
+    for line in status.members.iter().filter(|line| line.role != "record") {
+        if line.told_ms_ago.is_some_and(|ms| ms <= silent_after_ms) {
+            problems.extend(of_member(line));
+        } else {
+            // The reasons in its last report are outdated.
+            let text = format!("{} does not answer", line.name);
+            problems.push(Problem {
+                severity: Severity::Failure,
+                member: Some(line.id.clone()),
+                reason: None,
+                text,
+            });
+        }
+    }
+    problems.extend(cluster_notes(status).iter().map(of_note));
+    problems.sort_by_key(|problem| Reverse(problem.severity));
+    problems
+}
+
+/// Returns one problem for each reason that a healthy member lacks.
+pub(super) fn of_member(line: &Line) -> Vec<Problem> {
+    let name = &line.name;
+    let problem = |reason: &String| {
+        let Reason { kind, text, .. } = Reason::decode(reason);
+        let text = if line.witness && kind.is_normal_for_witness() {
+            return None;
+        } else if kind == Kind::HeldBack {
+            format!("{name} produces no blocks: {text}")
+        } else if kind.is_warning() || (line.witness && !kind.has(Effect::Votes)) {
+            format!("{name}: {reason}")
+        } else if kind.is_obstacle() {
+            format!("{name} cannot take over: {reason}")
+        } else {
+            format!("{name} is not preferred as leader: {reason}")
+        };
+        Some(Problem {
+            severity: kind.severity(),
+            member: Some(line.id.clone()),
+            reason: Some(reason.clone()),
+            text,
+        })
+    };
+    line.reasons.iter().chain(&line.notes).filter_map(problem).collect()
+}
+
+fn of_note(note: &Note) -> Problem {
+    let severity = match note {
+        Note::Waits { .. } | Note::Idle { .. } | Note::Alone { .. } | Note::NoQuorum(_) => Severity::Failure,
+        _ => Severity::Warning,
+    };
+    Problem { severity, member: None, reason: None, text: note.to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use baton_messages::archive::ArchiveView;
+    use baton_messages::status::NodeStatus;
+
+    use super::*;
+    use crate::admin::show::page;
+    use crate::admin::status::tests::node_status;
+    use crate::admin::status::{SILENT_MS, status};
+
+    /// Returns a node whose follower `n2` has these reasons. It omits the learner, which has never reported.
+    fn node_with(reasons: &[&str]) -> NodeStatus {
+        let mut node = node_status();
+        let members = &mut node.cluster.as_mut().unwrap().members;
+        members.remove(0);
+        members[0].condition.as_mut().unwrap().reasons =
+            reasons.iter().map(|reason| (*reason).to_owned()).collect();
+        node
+    }
+
+    fn of_members(node: &NodeStatus) -> Vec<Problem> {
+        all(&status("n1", node), SILENT_MS).into_iter().filter(|problem| problem.member.is_some()).collect()
+    }
+
+    fn texts(node: &NodeStatus) -> Vec<String> {
+        of_members(node).into_iter().map(|problem| problem.text).collect()
+    }
+
+    #[test]
+    fn every_reason_is_a_problem_and_a_line_of_the_status() {
+        assert_eq!(texts(&node_with(&[])), [""; 0]);
+        for kind in Kind::ALL {
+            let reason = kind.because("the cause").to_string();
+            let node = node_with(&[&reason]);
+            let problems = of_members(&node);
+            let [problem] = &problems[..] else { panic!("{kind:?}: {problems:?}") };
+            assert_eq!((problem.severity, problem.reason.as_ref()), (kind.severity(), Some(&reason)));
+            assert!(problem.text.starts_with("n2") && problem.text.ends_with(": the cause"), "{problem:?}");
+            assert!(page(&status("n1", &node)).lines().any(|line| line == problem.text), "{kind:?}");
+        }
+    }
+
+    #[test]
+    fn the_gravest_problem_comes_first_and_hides_no_other() {
+        let expected =
+            ["n2: fork: c", "n2 cannot take over: disk: b", "n2 is not preferred as leader: slow: a"];
+        assert_eq!(texts(&node_with(&["slow: a", "disk: b", "fork: c"])), expected);
+    }
+
+    #[test]
+    fn a_witness_has_a_problem_only_beyond_its_role() {
+        let mut node = node_with(&["witness: no engine", "execution: unknown", "disk: full"]);
+        node.cluster.as_mut().unwrap().members[0].member.witness = true;
+        assert_eq!(texts(&node), ["n2: disk: full"]);
+    }
+
+    #[test]
+    fn silence_replaces_the_reasons_of_the_last_report() {
+        let mut node = node_with(&["disk: full"]);
+        for told_ms_ago in [Some(SILENT_MS + 1), None] {
+            node.cluster.as_mut().unwrap().members[0].told_ms_ago = told_ms_ago;
+            assert_eq!(texts(&node), ["n2 does not answer"]);
+        }
+    }
+
+    #[test]
+    fn an_outage_of_the_archive_is_listed_once() {
+        let (mut node, mut archive) = (node_with(&[]), ArchiveView::default());
+        archive.trouble = Some("the bucket is away".to_owned());
+        node.archive = Some(archive);
+        // A node of an earlier release reports the outage only in its view of the archive.
+        for reasons in [vec![], vec!["archive: the bucket is away".to_owned()]] {
+            node.supervisor.as_mut().unwrap().eligibility.reasons = reasons;
+            let problems = all(&status("n1", &node), SILENT_MS);
+            assert_eq!(
+                problems.iter().filter(|problem| problem.text.contains("bucket")).count(),
+                1,
+                "{problems:?}"
+            );
+        }
+    }
+}
