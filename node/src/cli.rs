@@ -8,6 +8,7 @@ pub mod da;
 mod da_account;
 pub mod force;
 mod help;
+mod members;
 pub mod net_info;
 mod operations;
 mod owner;
@@ -40,7 +41,7 @@ use crate::cli::da::DaCommand;
 use crate::cli::snapshot::SnapshotCommand;
 use crate::config::{Env, Flags, Settings, text};
 use crate::exit::{ExitCode, ExitError};
-use crate::logging::{self, note, print};
+use crate::logging::{self, print};
 use crate::{
     backup, chain_tool, dev_da, devnet, doctor, import, init, load, recover, run, store_tool, tls_tool,
 };
@@ -65,7 +66,7 @@ pub fn main() -> ExitCode {
     match ended {
         Ok(()) => ExitCode::Clean,
         Err(error) => {
-            note(&format!("baton: {error}"));
+            logging::note_failure(&format!("baton: {error}"));
             error.code
         }
     }
@@ -97,7 +98,7 @@ fn refuse(error: &clap::Error) -> ExitCode {
     }
     let text = error.to_string();
     let cause = text.lines().find_map(|line| line.strip_prefix("error: ")).unwrap_or("no command given");
-    note(&format!("baton: {}; run `baton --help`", cause.trim_end_matches(':')));
+    logging::note_failure(&format!("baton: {}; run `baton --help`", cause.trim_end_matches(':')));
     ExitCode::Usage
 }
 
@@ -123,7 +124,7 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
         }
         Command::Start(args) => {
             ignore_hangup()?;
-            run::run(start::prepare(&with_home(*args))?)
+            run::run(start::prepare_build(&with_home(*args), &version())?)
         }
         Command::Doctor(mut args) => {
             args.node = with_home(args.node);

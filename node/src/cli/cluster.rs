@@ -6,14 +6,18 @@ use std::time::Duration;
 use baton_messages::cluster::PlannedChange;
 use baton_messages::tips::awaits_da;
 use baton_messages::types::{RECORD_NAME, is_record_address};
+use baton_web::versions::{self, Versions};
 use clap::{Args, Subcommand};
+use futures::future::join_all;
+use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use crate::admin::history::{Histories, last_copy};
 use crate::admin::protocol::{Answer, Change, Command, Kind, Prepared};
 use crate::admin::queue::Hex;
 use crate::admin::show;
-use crate::admin::status::differences;
+use crate::admin::status::{Status, differences};
+use crate::cli::members;
 use crate::cli::running::{RunningNodeArgs, ask, refused, reply, unexpected_reply};
 use crate::cli::timing::{self, TimingArgs};
 use crate::cli::wait::{WaitArgs, wait};
@@ -289,15 +293,28 @@ pub struct LogLevelArgs {
     pub node: RunningNodeArgs,
 }
 
-/// Runs `baton log-level`.
+/// Runs `baton log-level`, on every member that the arguments name.
 ///
 /// # Errors
 ///
-/// Returns an error if the level is invalid or the node is unreachable.
+/// Returns an error if the level is invalid or a node is unreachable.
 pub async fn log_level(args: LogLevelArgs) -> Result<(), ExitError> {
-    args.node.require_one_node()?;
-    match ask(&args.node, Command::LogLevel { to: args.to }).await? {
-        Answer::LogLevel { now } => print(&format!("{now}\n")),
+    let Some(members) = members::several(&args.node)? else {
+        return print(&format!("{}\n", change_log_level(&args.node, args.to).await?));
+    };
+    let results =
+        join_all(members.iter().map(|member| change_log_level(&member.node, args.to.clone()))).await;
+    let (levels, outcome) = members::split(&members, results);
+    for (url, level) in levels {
+        print(&format!("{url}\t{level}\n"))?;
+    }
+    outcome
+}
+
+/// Returns a node's log filter, after changing it if `to` is given.
+async fn change_log_level(node: &RunningNodeArgs, to: Option<String>) -> Result<String, ExitError> {
+    match ask(node, Command::LogLevel { to }).await? {
+        Answer::LogLevel { now } => Ok(now),
         other => Err(unexpected_reply(&other)),
     }
 }
@@ -413,20 +430,31 @@ async fn histories(node: &RunningNodeArgs) -> Histories {
     }
 }
 
+/// The output of `baton cluster status --json`.
+#[derive(Serialize)]
+struct StatusJson<'a> {
+    #[serde(flatten)]
+    status: &'a Status,
+    versions: &'a Versions,
+}
+
 async fn status(node: &RunningNodeArgs, json: bool) -> Result<(), ExitError> {
     let Answer::Status(mut status) = ask(node, Command::Status).await? else {
         return Err(ExitError::other("the node sent an unexpected reply"));
     };
     let (settings, histories) = futures::join!(reply(node, Command::Settings), histories(node));
     status.histories = histories;
+    let mut versions = Versions::new();
     // Ignore a failure, because a node that runs an older version does not support `Command::Settings`.
     if let Ok(Answer::Settings(settings)) = settings {
         status.differences = differences(&settings);
+        versions = versions::of(&settings);
     }
     if json {
-        print(&(serde_json::to_string_pretty(&status).expect("texts and numbers are valid JSON") + "\n"))
+        let shown = StatusJson { status: &status, versions: &versions };
+        print(&(serde_json::to_string_pretty(&shown).expect("texts and numbers are valid JSON") + "\n"))
     } else {
-        print(&show::page(&status))
+        print(&show::page_with_versions(&status, &versions))
     }
 }
 

@@ -8,12 +8,15 @@ use std::time::Duration;
 use baton_messages::wire::rpc::{GetNetInfoResponse, GetPeerInfoResponse, NetInfo, PeerInfo};
 use baton_ports::http;
 use clap::{Args, ValueEnum};
+use futures::future::join_all;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::cli::members;
 use crate::cli::place::NodeArgs;
 use crate::cli::place::StoppedNode;
 use crate::cli::remote::RemoteArgs;
+use crate::cli::running::RunningNodeArgs;
 use crate::config::table;
 use crate::config::value::reachable;
 use crate::exit::ExitError;
@@ -61,26 +64,57 @@ struct ShownPeer<'a> {
     address: &'a str,
 }
 
-/// Queries the node and prints its network information.
+/// The output for one of several members.
+#[derive(Debug, Serialize)]
+struct ShownMember<'a> {
+    url: &'a str,
+    #[serde(flatten)]
+    shown: Shown<'a>,
+}
+
+/// Queries the node, or every member that `--remote` lists, and prints the network information.
 ///
 /// # Errors
 ///
-/// Returns an error if the node does not respond or has p2p disabled.
+/// Returns an error if a node does not respond or has p2p disabled.
 pub async fn run(args: NetInfoArgs) -> Result<(), ExitError> {
+    let node = RunningNodeArgs::at(args.node.home.clone(), args.remote.clone());
+    let Some(members) = members::several(&node)? else {
+        let (info, peers) = query(args.clone()).await?;
+        return print(&match args.output {
+            Output::Text => text(&info, &peers),
+            Output::Json => json(&info, &peers),
+        });
+    };
+    let queries = members
+        .iter()
+        .map(|member| query(NetInfoArgs { remote: member.node.remote.clone(), ..args.clone() }));
+    let (replies, outcome) = members::split(&members, join_all(queries).await);
+    print(&match args.output {
+        Output::Text => {
+            let parts = replies.iter().map(|(url, (info, peers))| format!("{url}\n{}", text(info, peers)));
+            parts.collect::<Vec<_>>().join("\n")
+        }
+        Output::Json => {
+            let all =
+                replies.iter().map(|(url, (info, peers))| ShownMember { url, shown: shown(info, peers) });
+            pretty(&all.collect::<Vec<_>>())
+        }
+    })?;
+    outcome
+}
+
+async fn query(args: NetInfoArgs) -> Result<(NetInfo, Vec<PeerInfo>), ExitError> {
     let info: GetNetInfoResponse = call(&args, "GetNetInfo").await?;
     // Any JSON object is a valid message without fields.
     let info = info.net_info.ok_or_else(|| ExitError::retry_later("the reply is not from a node"))?;
     let peers: GetPeerInfoResponse = call(&args, "GetPeerInfo").await?;
-    print(&match args.output {
-        Output::Text => text(&info, &peers.peers),
-        Output::Json => json(&info, &peers.peers),
-    })
+    Ok((info, peers.peers))
 }
 
 async fn call<A: DeserializeOwned>(args: &NetInfoArgs, method: &str) -> Result<A, ExitError> {
     let path = format!("/evnode.v1.P2PService/{method}");
     if let Some(remote) = args.remote.client(args.node.home.as_deref())? {
-        remote.require_one_url()?;
         let body = remote.fetch(&path, Some(&serde_json::json!({}))).await?;
         return serde_json::from_slice(&body)
             .map_err(|error| ExitError::other(format!("unexpected reply: {error}")));
@@ -99,10 +133,17 @@ async fn call<A: DeserializeOwned>(args: &NetInfoArgs, method: &str) -> Result<A
     answer.json().await.map_err(|error| failed(format!("unexpected reply: {error}")))
 }
 
-fn json(info: &NetInfo, peers: &[PeerInfo]) -> String {
+fn shown<'a>(info: &'a NetInfo, peers: &'a [PeerInfo]) -> Shown<'a> {
     let peers = peers.iter().map(|peer| ShownPeer { id: &peer.id, address: &peer.address }).collect();
-    let shown = Shown { node_id: &info.id, listen_addresses: &info.listen_addresses, peers };
-    serde_json::to_string_pretty(&shown).expect("texts are valid JSON") + "\n"
+    Shown { node_id: &info.id, listen_addresses: &info.listen_addresses, peers }
+}
+
+fn json(info: &NetInfo, peers: &[PeerInfo]) -> String {
+    pretty(&shown(info, peers))
+}
+
+fn pretty(value: &impl Serialize) -> String {
+    serde_json::to_string_pretty(value).expect("texts are valid JSON") + "\n"
 }
 
 fn text(info: &NetInfo, peers: &[PeerInfo]) -> String {

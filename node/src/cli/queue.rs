@@ -233,7 +233,8 @@ async fn list(args: &ListArgs) -> Result<(), ExitError> {
         return print(&format!("{}\n", json!({ "txs": rows, "next": next })));
     }
     print(&rows.iter().map(|row| row.line() + "\n").collect::<String>())?;
-    let more = next.map(|next| format!("; for more, add --from {}", next.0)).unwrap_or_default();
+    let remote = source.remote_flag().filter(|_| args.remote.remote.is_none()).unwrap_or_default();
+    let more = next.map(|next| format!("; for more, add --from {}{remote}", next.0)).unwrap_or_default();
     note(&format!("{} transactions{more}", rows.len()));
     Ok(())
 }
@@ -326,7 +327,7 @@ fn page_len<'a>(txs: impl Iterator<Item = &'a Hex>) -> usize {
 }
 
 async fn drop_txs(args: &DropArgs) -> Result<(), ExitError> {
-    let source = Source::Running(args.node.clone());
+    let source = Source::of_running(args.node.clone()).await?;
     let (mut unknown, mut found) = (args.hashes.iter().collect::<HashSet<_>>(), BTreeMap::new());
     let mut next = Some(Position(0));
     while let Some(from) = next {

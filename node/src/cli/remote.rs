@@ -130,11 +130,19 @@ pub(super) struct Remote {
 }
 
 impl Remote {
-    /// Refuses several URLs, for a command that concerns one particular node.
+    /// Returns the members' URLs. There is at least one.
+    pub(super) fn urls(&self) -> &[String] {
+        &self.urls
+    }
+
+    /// Refuses several URLs, for a command whose node only the operator can choose.
     pub(super) fn require_one_url(&self) -> Result<(), ExitError> {
-        match self.urls.len() {
-            1 => Ok(()),
-            _ => Err(ExitError::usage("this command concerns one node: give --remote exactly one URL")),
+        match &self.urls[..] {
+            [first, _, ..] => Err(ExitError::usage(format!(
+                "this command concerns one node: give --remote exactly one URL, as in `--remote {first}`, or run it \
+                 on that node with --home"
+            ))),
+            _ => Ok(()),
         }
     }
 

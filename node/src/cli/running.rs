@@ -71,7 +71,7 @@ impl RunningNodeArgs {
         )
     }
 
-    /// Refuses several URLs, for a query whose answer depends on the node.
+    /// Refuses several URLs, for a command whose node only the operator can choose.
     pub(super) fn require_one_node(&self) -> Result<(), ExitError> {
         self.client()?.map_or(Ok(()), |remote| remote.require_one_url())
     }

@@ -19,6 +19,7 @@ use tokio::time::sleep;
 
 use crate::admin::protocol::{Answer, Command};
 use crate::app;
+use crate::cli::members;
 use crate::cli::place::NodeArgs;
 use crate::cli::place::StoppedNode;
 use crate::cli::remote::RemoteArgs;
@@ -109,7 +110,11 @@ fn open(place: &StoppedNode) -> Result<Snapshots, ExitError> {
 ///
 /// Returns an error if the node cannot take a snapshot now, or deletes the snapshot before it is complete.
 pub async fn create(no_wait: bool, args: &NodeArgs, remote: RemoteArgs) -> Result<(), ExitError> {
-    let running = RunningNodeArgs::at(args.home.clone(), remote);
+    let mut running = RunningNodeArgs::at(args.home.clone(), remote);
+    if let Some(member) = members::choose(&running).await? {
+        note(&format!("taking the snapshot on {}", member.url));
+        running = member.node;
+    }
     let place = running.client()?.is_none().then(|| StoppedNode::of(args)).transpose()?;
     let height = match ask(&running, Command::TakeSnapshot).await? {
         Answer::SnapshotBegun { height } => Height(height),

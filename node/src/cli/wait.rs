@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep};
 use crate::admin::history::describe;
 use crate::admin::protocol::{Answer, Command, Kind};
 use crate::admin::status::{Status, behind};
+use crate::cli::members::{self, Member};
 use crate::cli::running::{RunningNodeArgs, reply, unexpected_reply};
 use crate::exit::{ExitCode, ExitError};
 use crate::logging::print;
@@ -47,10 +48,18 @@ pub struct WaitArgs {
 /// If the timeout expires, returns an error with exit code 75 that names the unmet condition. Returns an
 /// error immediately if the user is not authorised, or if the node's version does not support the command.
 pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
-    args.node.require_one_node()?;
+    // Whether a node can stop is a question about the one that the operator is going to stop.
+    if args.can_stop {
+        args.node.require_one_node()?;
+    }
+    let members = members::several(&args.node)?;
     let deadline = Instant::now() + args.timeout;
     loop {
-        let Some(reason) = obstacle(&args).await? else { break };
+        let reason = match &members {
+            Some(members) => first_obstacle(&args, members).await?,
+            None => obstacle(&args).await?,
+        };
+        let Some(reason) = reason else { break };
         if Instant::now() + POLL_INTERVAL > deadline {
             let after = if args.timeout.is_zero() {
                 String::new()
@@ -61,11 +70,24 @@ pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
         }
         sleep(POLL_INTERVAL).await;
     }
+    if let Some(members) = members {
+        return print(&format!("the {} listed members have caught up\n", members.len()));
+    }
     match (args.caught_up || args.history, args.can_stop) {
         (true, true) => print("caught up, and can stop\n"),
         (true, false) => print("caught up\n"),
         (false, _) => print("can stop\n"),
     }
+}
+
+/// Returns the reason of the first member that has not caught up, if any.
+async fn first_obstacle(args: &WaitArgs, members: &[Member]) -> Result<Option<String>, ExitError> {
+    for Member { url, node } in members {
+        if let Some(reason) = obstacle(&WaitArgs { node: node.clone(), ..args.clone() }).await? {
+            return Ok(Some(members::named(url, &reason)));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the reason for the first unmet condition, if any.

@@ -7,11 +7,13 @@ use super::page_len;
 use crate::admin::client;
 use crate::admin::protocol::{Answer, Command};
 use crate::admin::queue::{Hex, Page, Position};
+use crate::cli::members;
 use crate::cli::place::{NodeArgs, StoppedNode};
 use crate::cli::remote::RemoteArgs;
 use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
 use crate::config::table;
 use crate::exit::ExitError;
+use crate::logging::note;
 
 /// A node's queue.
 pub(super) enum Source {
@@ -24,9 +26,7 @@ impl Source {
     pub(super) async fn of(args: &NodeArgs, remote: &RemoteArgs) -> Result<Self, ExitError> {
         let running = RunningNodeArgs::at(args.home.clone(), remote.clone());
         if running.client()?.is_some() {
-            // Positions differ between members, so all pages must come from one.
-            running.require_one_node()?;
-            return Ok(Self::Running(running));
+            return Self::of_running(running).await;
         }
         let place = StoppedNode::of(args)?;
         let probe = Command::QueueList { from: Position(u64::MAX), limit: 1 };
@@ -46,6 +46,19 @@ impl Source {
             txs: accepted.txs.into_iter().map(|(number, tx)| (Position(number), Hex(tx.0.into()))).collect(),
             next: None,
         }))
+    }
+
+    /// Returns the queue of one node. Positions differ between members, so all pages must come from the same.
+    pub(super) async fn of_running(node: RunningNodeArgs) -> Result<Self, ExitError> {
+        let Some(member) = members::choose(&node).await? else { return Ok(Self::Running(node)) };
+        note(&format!("reading the queue of {}", member.url));
+        Ok(Self::Running(member.node))
+    }
+
+    /// Returns the flag with which a later command reads the same queue, if this one is remote.
+    pub(super) fn remote_flag(&self) -> Option<String> {
+        let Self::Running(node) = self else { return None };
+        node.remote.remote.as_ref().map(|url| format!(" --remote {url}"))
     }
 
     pub(super) async fn page(&self, from: Position, limit: usize) -> Result<Page, ExitError> {

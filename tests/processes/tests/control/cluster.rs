@@ -66,6 +66,39 @@ async fn a_ticket_works_once_and_a_term_admits_one_command() {
     on_a_cluster(&[], hand_off_with_tickets_and_terms).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_about_one_node_accept_a_list_of_members() {
+    on_a_cluster(&[], with_all_members).await;
+}
+
+/// Runs the commands about one node with all members in `BATON_REMOTE`, as a plan's `env` file has them.
+async fn with_all_members(site: &mut Site) {
+    let site = &*site;
+    site.settled_on(0).await;
+    let all = async |words: &[&str]| site.remote("operator", &[1, 0, 2], words).await;
+    let leader = site.url(0);
+    // A busy member can miss the timeout of a status.
+    let version = format!("\nversion  {}\n", env!("CARGO_PKG_VERSION"));
+    for (words, wanted) in [
+        (["queue", "list"], format!("reading the queue of {leader}")),
+        (["snapshot", "create"], "taking the snapshot on https://".to_owned()),
+        (["cluster", "status"], version),
+    ] {
+        let is_shown = || async {
+            let (code, text) = all(&words).await;
+            code == Some(0) && text.contains(&wanted)
+        };
+        site.members.until(&wanted, is_shown).await;
+    }
+    expect(all(&["cluster", "wait", "--caught-up"]).await, 0, "the 3 listed members have caught up");
+    expect(all(&["cluster", "wait", "--can-stop"]).await, 64, &format!("`--remote {}`", site.url(1)));
+    let (code, peers) = all(&["net-info"]).await;
+    assert_eq!((code, peers.matches("node id: ").count()), (Some(0), 3), "{peers}");
+    let (code, levels) = all(&["log-level", "info,unused=debug", "--idempotency-key", "level"]).await;
+    assert_eq!((code, levels.matches("unused=debug").count()), (Some(0), 3), "{levels}");
+    expect(site.remote("viewer", &[2], &["log-level"]).await, 0, "unused=debug");
+}
+
 async fn hand_off_with_tickets_and_terms(site: &mut Site) {
     let site = &*site;
     let (operator, term) = (site.client("operator"), site.settled_on(0).await);
