@@ -133,7 +133,8 @@ with_directory() { # script, flags of install.sh
                     code=$?; printf "%s\n" "$said" | sed "/^ok /d" >&2; exit $code
                 fi
             }
-            '"$body" "$staged" "$@" ${staged:+--program "$staged"} ${HOST_OVERWRITE:+--overwrite}
+            '"$body" "$staged" "$@" ${staged:+--program "$staged"} ${HOST_OVERWRITE:+--overwrite} \
+            ${HOST_ALLOW_FAILURES:+--allow-failures}
     cat "$work/tar" >&2
 }
 install_with() { # flags of install.sh

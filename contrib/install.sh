@@ -15,6 +15,8 @@ usage: sh install.sh [--new-chain | --certificates | --if-empty] [--home DIR] [-
   --drill           with --home and --restore URL: try that restore beside the live chain, and remove the home
   --check           stop before the first change, and list the changes
   --overwrite       install this copy of the plan although the host has changes from another one
+  --allow-failures  continue although `baton doctor` fails on DA, the archive, the vote record or disk space
+  --like REPORT     continue if it fails on those as in this text, a report of another host
   --program FILE    use this program, and move it to /usr/local/bin/baton once it has accepted the home
 END
     exit 64
@@ -33,6 +35,7 @@ kept=/etc/baton.host
 PATH=$PATH:/usr/sbin:/sbin
 settings=$from/home/config/evnode.yaml
 system=yes backup='' confirmed='' new_chain='' certificates='' if_empty='' drill='' check='' overwrite='' staged=''
+allow_failures='' known_report=''
 while [ $# -gt 0 ]; do
     case $1 in
         --new-chain) new_chain=yes ;;
@@ -41,6 +44,8 @@ while [ $# -gt 0 ]; do
         --drill) drill=yes ;;
         --check) check=yes ;;
         --overwrite) overwrite=yes ;;
+        --allow-failures) allow_failures=yes ;;
+        --like) [ -n "${2:-}" ] || usage; known_report=$2; shift ;;
         --program) [ -n "${2:-}" ] || usage; staged=$2; shift ;;
         --others-are-gone) confirmed=$1 ;;
         --home) [ -n "${2:-}" ] || usage; home=$2 system=''; shift ;;
@@ -115,8 +120,10 @@ fi
 # It would also undo every other change since, such as the removal of an operator.
 revision=$home/plan.revision
 if [ -z "$overwrite$if_empty" ] && [ -s "$revision" ] && ! grep -qsFf "$revision" "$from/revisions"; then
-    die "this host has changes that this copy of the plan lacks: use the newest copy. If it is lost, \`--dry-run --overwrite\` \
+    grep -qsx untracked "$from/revisions" ||
+        die "this host has changes that this copy of the plan lacks: use the newest copy. If it is lost, \`--dry-run --overwrite\` \
 lists the changes that \`--overwrite\` undoes; nothing was changed"
+    echo "warning: this copy of the plan has no history, so it may undo changes from another copy: keep its directory between runs" >&2
 fi
 record_revision() { tail -n 1 "$from/revisions" | cut -d ' ' -f 1 | put /dev/stdin plan.revision; }
 if [ -n "$certificates" ]; then
@@ -193,10 +200,6 @@ list_changes() {
     [ ! -e "$from/passphrase" ] || cmp -s "$from/passphrase" "$passphrase" || echo 'change ~ passphrase (cannot be undone)'
     [ -z "$system" ] || changed_lines $unit "$from/baton.service"
 }
-if [ -n "$check" ]; then
-    list_changes
-    exit 0
-fi
 
 # The program gets the variables that the unit gives it.
 environment_files=''
@@ -204,6 +207,12 @@ if [ -n "$system" ]; then environment_files='/etc/baton.env /etc/baton.restore.e
 if [ -n "$drill" ]; then environment_files="/etc/baton.env $from/restore.env"; fi
 # shellcheck source=contrib/environment.sh
 . "$from/environment.sh"
+check_environment
+if [ -n "$check" ]; then
+    list_changes
+    exit 0
+fi
+
 node() {
     [ -n "$system" ] || { "$baton" "$@"; return; }
     (cd / && with_environment setpriv --reuid baton --regid baton --init-groups -- "$baton" "$@")
@@ -330,8 +339,14 @@ for key in $(if [ -e "$from/withdrawn" ]; then sed -n 's/^key //p' "$from/withdr
         as_node rm -f "$home/config/signer.json"
     fi
 done
-former_settings=''
-if has_store && [ -e "$home/config/evnode.yaml" ]; then former_settings=$(as_node cat "$home/config/evnode.yaml"); fi
+# Until the checks have accepted the new settings, this file has the former ones. It is empty in a new home.
+undo=config/evnode.former former_settings=''
+if [ -e "$home/$undo" ]; then
+    former_settings=$(as_node cat "$home/$undo")
+elif has_store && [ -e "$home/config/evnode.yaml" ]; then
+    former_settings=$(as_node cat "$home/config/evnode.yaml")
+fi
+[ -n "$if_empty" ] || printf '%s' "$former_settings" | put /dev/stdin $undo
 put "$settings" config/evnode.yaml
 
 # The guard and the store are made here, so that no copy of them exists.
@@ -344,14 +359,14 @@ fi
 
 # Runs `baton doctor` as a copy of the unit and its drop-ins, so that it has the node's sandbox, variables and credential.
 # It may also read the state of the clock.
-doctor_in_unit() {
+doctor_in_unit() { # flags
     copy=/run/systemd/system/baton-doctor.service findings=/run/baton-doctor.out
     {
         systemctl cat baton | awk '/^\[/ { is_kept = /^\[Service\]/ } is_kept'
         printf '%s\n' ExecStartPre= ExecStart= ExecStartPost= ExecStop= ExecStopPost= Type=oneshot Restart=no WatchdogSec=0 \
             RuntimeDirectoryPreserve=yes ProtectClock=no 'SystemCallFilter=@system-service adjtimex clock_adjtime' \
             StandardOutput=append:$findings StandardError=inherit \
-            "ExecStart=$baton doctor --home $home${key:+ --signer.passphrase_file %d/passphrase}"
+            "ExecStart=$baton doctor --home $home${key:+ --signer.passphrase_file %d/passphrase} $*"
     } >$copy
     : >$findings
     systemctl daemon-reload
@@ -362,19 +377,63 @@ doctor_in_unit() {
     rm $copy $findings
     return "$verdict"
 }
-examine() {
-    if [ -n "$system" ] && [ -S /run/systemd/private ]; then doctor_in_unit; return; fi
-    if [ -n "$system" ]; then set -- doctor; else set -- config check; fi
+examine() { # flags
+    if [ -n "$system" ] && [ -S /run/systemd/private ]; then doctor_in_unit "$@"; return; fi
+    if [ -n "$system" ]; then set -- doctor "$@"; else set -- config check; fi
     if [ -n "$key" ]; then node "$@" --home "$home" --signer.passphrase_file - <"$passphrase"; else node "$@" --home "$home"; fi
 }
 key=''
 if [ -e "$from/passphrase" ]; then key=" --signer.passphrase_file $passphrase"; fi
+put_former_settings() { printf '%s\n' "$former_settings" | put /dev/stdin config/evnode.yaml; }
 # The node may restart at any time, so it must not be left with refused settings.
-examine || {
-    code=$?
-    [ -z "$former_settings" ] || printf '%s\n' "$former_settings" | put /dev/stdin config/evnode.yaml
-    exit $code
+refuse() { # exit code
+    if [ -n "$former_settings" ]; then
+        put_former_settings
+        as_node rm "$home/$undo"
+    fi
+    exit "$1"
 }
+
+# Prints `CHECK: REMEDY` for each failure in a report. Two failures are the same if they need the same repair.
+repairs() { printf '%s\n' "$1" | awk -F '  +' '/^FAIL/ { check = $2; getline; sub(/^ *-> /, ""); print check ": " $0 }'; }
+# Any other failure may keep the node from starting or from joining, even if the running one has it too.
+can_start_with() { [ -n "$1" ] && ! printf '%s\n' "$1" | grep -Eqv '^(da|posting|archive|record|disk space): '; }
+is_known() { ! printf '%s\n' "$1" | grep -qvxF -e "$(repairs "$known_report")"; }
+archive_url() { sed -n '/^archive:/,/^[a-z]/s/^  url: //p'; }
+# The former settings show the node's present state only with the variables of its last start, which has written CURRENT.
+# The new unit also mounts no former archive.
+can_repeat_last_start() {
+    [ -n "$former_settings" ] && [ "$(printf '%s\n' "$former_settings" | archive_url)" = "$(archive_url <"$settings")" ] &&
+        [ -z "$(find -L /etc/baton.env -newer "$home/data/baton/CURRENT" 2>/dev/null)" ]
+}
+# Stops only for a failure that this installation adds.
+judge_failures() { # exit code, report
+    needed=$(repairs "$2")
+    if ! can_start_with "$needed"; then
+        printf '%s\n' "$2" >&2
+        refuse "$1"
+    fi
+    if [ -z "$allow_failures" ] && ! is_known "$needed" && can_repeat_last_start; then
+        put_former_settings
+        # With the timeout of a restore, the passphrase cannot come from stdin.
+        known_report=$(examine --node.catchup_timeout=0s 2>&1) || true
+        put "$settings" config/evnode.yaml
+    fi
+    if [ -z "$allow_failures" ] && ! is_known "$needed"; then
+        printf '%s\n' "$2" "install.sh: the failures above may be new to this host: correct them, or add --allow-failures" >&2
+        refuse "$1"
+    fi
+    printf '%s\n' "$2" | sed -n 's/^FAIL/warn/; /^warn/p'
+    printf '%s\n' "$needed" | sed 's/^/warning: continuing despite the failure of /'
+}
+if [ -z "$system" ]; then
+    examine || refuse $?
+elif report=$(examine 2>&1); then
+    printf '%s\n' "$report"
+else
+    judge_failures $? "$report"
+fi
+as_node rm "$home/$undo"
 adopt_program
 if [ -n "$system" ] && has_systemd; then
     echo "installed; start the node with \`systemctl enable --now baton\`, or restart it"

@@ -5,6 +5,7 @@
 mod accounts;
 mod families;
 mod files;
+mod findings;
 
 use std::collections::BTreeMap;
 use std::fs;

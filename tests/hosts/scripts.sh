@@ -192,6 +192,31 @@ celestia_accounts() {
     for host in node{1,2,4}; do [ "$(sh cluster/host.sh "$host" baton da account show)" = "$(account_of "$host")" ]; done
 }
 
+# The thief has spent the treasury. Only the retirement of the old key waits for new funds.
+empty_treasury() {
+    local host
+    baton da --strict --listen "${strict_da#http://}" --block-time 1s >"$STAGE/strict.log" 2>&1 &
+    until_true strict dev.Fund "\"$treasury\", 1000000000"
+    make_host node4
+    sed -i "s|$DA|$strict_da|; s/, mempool_ttl: 1//; s/id: my-chain/&, fund: ['$OWNER=1'], proposer_admin: '$OWNER'/" cluster.yaml
+    sed -i "1i engine: evm\nda.tx_signer: { enabled: true, grpc_address: '$strict_da' }" cluster.yaml
+    sed -i "1i da.submit_options: { fee_granter_address: $treasury }" cluster.yaml
+    baton cluster plan cluster.yaml --insecure-fast-kdf
+    for host in node{1..3}; do grant "$host"; done
+    launch
+
+    lose node3
+    echo '  node4: 10.0.0.4' >>cluster.yaml
+    baton cluster plan cluster.yaml --insecure-fast-kdf
+    grant node4
+    strict dev.SetBalance "\"$treasury\", 0"
+    script rotate --stolen node3 --key-file admin.key &
+    until_true grep -q 'announce the new key' said
+    grep "warn *posting .*the granter $treasury has 0 utia" said
+    strict dev.Fund "\"$treasury\", 1000000000"
+    wait $!
+}
+
 # Compares contrib/environment.sh with systemd on random files, and lets the sandbox refuse an archive. Needs machines.sh.
 real_units() {
     local pieces=(V_a V_b $'\nV_c=' $'\nV_d = ' $'\nV_e=' '=' ' ' $'\t' $'\n' $'\r\n' '"' "'" "\\" '#' $'\n;' '$' '`' x é) text round count

@@ -68,6 +68,8 @@ struct Run<'a> {
     is_balancer_safe: Cell<bool>,
     /// The hosts that are neither stolen nor skipped.
     nodes: Vec<Node<'a>>,
+    /// The hosts on which a dry run could not log in.
+    uncompared: Vec<String>,
     journal: Journal,
 }
 
@@ -116,8 +118,10 @@ pub fn run(operation: &Operation) -> Result<(), ExitError> {
         sockets: Scratch::new(Path::new("/tmp"))?,
         is_balancer_safe: Cell::new(operation.stolen().is_empty()),
         nodes,
+        uncompared: vec![],
     };
     let steps = run.prepare()?;
+    let tries_checks = operation.changes_running_cluster() && run.reaches_a_member();
     for (number, step) in (1..).zip(&steps) {
         let is_done = run.journal.is_done(step);
         let mark = if is_done {
@@ -128,7 +132,7 @@ pub fn run(operation: &Operation) -> Result<(), ExitError> {
             ""
         };
         print(&format!("[{number}/{}] {step}{mark}\n", steps.len()))?;
-        if is_done || (common.dry_run && !(operation.changes_running_cluster() && step.is_check())) {
+        if is_done || (common.dry_run && !(tries_checks && step.is_check())) {
             continue;
         }
         run.perform(step).map_err(|error| {
@@ -143,11 +147,17 @@ pub fn run(operation: &Operation) -> Result<(), ExitError> {
     }
     if is_recorded {
         super::update(&chain::root(&run.out).join(LAUNCHED), b"")?;
+        run.nodes.iter().try_for_each(|node| revisions::confirm(&node.directory))?;
         run.journal.close()?;
     }
     if common.dry_run {
-        let limit = if operation.changes_running_cluster() { "" } else { ", and no step was tried" };
-        print(&format!("dry run: nothing was changed{limit}\n"))
+        let limit = if tries_checks { "" } else { ", and no step was tried" };
+        let uncompared = if run.uncompared.is_empty() {
+            String::new()
+        } else {
+            format!("; not compared: {}", run.uncompared.join(", "))
+        };
+        print(&format!("dry run: nothing was changed{limit}{uncompared}\n"))
     } else {
         print(&format!("{}\n", run.closing_words()))
     }
@@ -176,12 +186,18 @@ impl Run<'_> {
                 self.journal.begin_restore(&first);
             }
         }
+        let is_dry = self.operation.common().dry_run;
+        if self.operation.changes_running_cluster() && is_dry {
+            self.uncompared = self.preview()?;
+        }
         let mut hosts: Vec<_> = self.nodes.iter().map(|node| node.host).collect();
         let mut can_restart = false;
-        if self.operation.changes_running_cluster() {
+        if self.operation.changes_running_cluster() && self.reaches_a_member() {
             let status = self.patiently(|| self.status())?;
             self.check_members(&status)?;
-            self.preview()?;
+            if !is_dry {
+                self.preview()?;
+            }
             can_restart = seats::can_restart(&status.members, &self.plan.stolen);
             let line = |name: &str| status.members.iter().find(|line| line.name == name);
             let new = hosts.iter().filter(|host| host.role != Role::Full && line(&host.name).is_none());
@@ -261,6 +277,10 @@ impl Run<'_> {
 
     fn members(&self) -> impl Iterator<Item = &Node<'_>> {
         self.nodes.iter().filter(|node| node.host.role == Role::Member)
+    }
+
+    fn reaches_a_member(&self) -> bool {
+        self.members().any(|node| !self.uncompared.contains(&node.host.name))
     }
 
     /// Returns the member on which a restore begins. A backup has the addresses of the host that made it.

@@ -2,16 +2,22 @@
 //!
 //! Each line has a revision and the hash of the files. A revision is the hash of the previous line and the files, so
 //! two copies share it only if they have the same history. A host accepts a directory that lists its own revision.
+//!
+//! A pipeline may restore the directory from secrets that are older than these histories. Its history then begins with
+//! the line [`UNTRACKED`], for which a host only warns.
 
 use std::path::Path;
 
 use baton_actors::signing::signer::files::{self, FileError};
 use baton_messages::types::Hash;
 
+use super::nodes::Node;
 use super::{names_in, update};
 use crate::exit::ExitError;
 
 const FILE: &str = "revisions";
+/// The first line of a history that may lack earlier revisions. `install.sh` has the same word.
+const UNTRACKED: &str = "untracked\n";
 /// Number of revisions that a host can miss before it needs `--overwrite`.
 const MAX_REVISIONS: usize = 1000;
 const MAX_BYTES: u64 = 1 << 20;
@@ -27,14 +33,35 @@ pub(super) fn digest(directory: &Path) -> String {
     Hash::of(hashes.as_bytes()).to_string()
 }
 
+/// Marks a host that an earlier run has written, if it has no history.
+pub(super) fn mark_untracked(node: &Node<'_>) -> Result<(), ExitError> {
+    let path = node.directory.join(FILE);
+    if node.config.files.node_key().exists() && !path.exists() {
+        update(&path, UNTRACKED.as_bytes())?;
+    }
+    Ok(())
+}
+
+/// Removes that mark once an operation has ended. Copies that are made from now on have a history.
+pub(super) fn confirm(directory: &Path) -> Result<(), ExitError> {
+    let path = directory.join(FILE);
+    if let Some(revisions) = read(&path)?.strip_prefix(UNTRACKED) {
+        update(&path, revisions.as_bytes())?;
+    }
+    Ok(())
+}
+
+fn read(path: &Path) -> Result<String, ExitError> {
+    match files::read_public(path, MAX_BYTES) {
+        Err(FileError::Missing { .. }) => Ok(String::new()),
+        bytes => Ok(String::from_utf8_lossy(&bytes.map_err(ExitError::config)?).into_owned()),
+    }
+}
+
 /// Adds a revision if a file of the host has changed since the last one.
 pub(super) fn record(directory: &Path) -> Result<(), ExitError> {
     let path = directory.join(FILE);
-    let bytes = match files::read_public(&path, MAX_BYTES) {
-        Err(FileError::Missing { .. }) => vec![],
-        bytes => bytes.map_err(ExitError::config)?,
-    };
-    let text = String::from_utf8_lossy(&bytes);
+    let text = read(&path)?;
     let mut lines: Vec<_> = text.lines().collect();
     let last = lines.last().copied().unwrap_or_default();
     let contents = digest(directory);

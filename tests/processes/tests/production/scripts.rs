@@ -55,3 +55,9 @@ fn checks_have_the_units_variables_and_sandbox() {
 fn celestia_accounts_outlive_every_script() {
     trial("celestia_accounts_outlive_every_script", Stage::new, "celestia_accounts");
 }
+
+#[test]
+#[ignore = "takes a minute"]
+fn an_empty_treasury_does_not_stop_a_rotation() {
+    trial("an_empty_treasury_does_not_stop_a_rotation", Stage::new, "empty_treasury");
+}

@@ -78,6 +78,9 @@ pub struct Common {
     /// Restart a member even if the chain stops meanwhile.
     #[arg(long)]
     pub(super) allow_downtime: bool,
+    /// Install a host although `baton doctor` finds a new failure of DA, the archive, the vote record or disk space.
+    #[arg(long)]
+    pub(super) allow_failures: bool,
     /// Install this copy of the plan although a host has changes from another one.
     #[arg(long)]
     pub(super) overwrite: bool,

@@ -5,14 +5,14 @@ use std::process::Stdio;
 
 use baton_runtime::backup::failed;
 
-use super::reach::{explained_output, later, output};
+use super::reach::{execute, explained_output, later, output};
 use super::steps::Step;
 use super::{Operation, Run, seats};
 use crate::admin::status::Status;
 use crate::backup::drill;
 use crate::config::value::show_duration;
 use crate::config::{Flags, table};
-use crate::exit::ExitError;
+use crate::exit::{ExitCode, ExitError};
 use crate::keys::{Entry, Source, layout};
 use crate::logging::{note, print};
 use crate::plan::certificates::TLS_DIRECTORY;
@@ -29,7 +29,7 @@ impl Run<'_> {
             (Step::InstallFounder(host), _) => self.install(host, &["install", "--new-chain"]),
             (Step::Start(host), _) => self.start(host),
             (Step::Await(host), _) => self.await_node(host, "--history"),
-            (Step::Join(host), _) => self.install(host, &["install"]).and_then(|()| self.start_safely(host)),
+            (Step::Join(host), _) => self.install_new_host(host).and_then(|()| self.start_safely(host)),
             (Step::Restart(host) | Step::Withdraw(host) | Step::Open(host), _) => {
                 self.install(host, &["install"])?;
                 self.start_safely(host)?;
@@ -120,6 +120,22 @@ impl Run<'_> {
         let findings = self.patiently(|| explained_output(host, &mut self.command(host, words)))?;
         findings.lines().for_each(|line| note(&format!("  {line}")));
         Ok(())
+    }
+
+    /// Installs a new host of a running chain. It has no former settings with which `install.sh` could compare a
+    /// failure, such as an empty treasury, so a member's report takes their place.
+    fn install_new_host(&self, host: &str) -> Result<(), ExitError> {
+        let refusal = match self.install(host, &["install"]) {
+            Err(error) if error.code == ExitCode::Config => error,
+            result => return result,
+        };
+        let Ok(status) = self.status() else { return Err(refusal) };
+        let doctor = execute(&mut self.command(&status.node, &["baton", "doctor"]))?;
+        if doctor.status.success() || doctor.stdout.is_empty() {
+            return Err(refusal);
+        }
+        note(&format!("  `baton doctor` fails on {} too: comparing the failures", status.node));
+        self.install(host, &["install", "--like", &String::from_utf8_lossy(&doctor.stdout)])
     }
 
     fn start(&self, host: &str) -> Result<(), ExitError> {

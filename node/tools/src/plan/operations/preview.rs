@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use super::reach::{execute, is_unreachable, judge};
 use super::{Operation, Run};
 use crate::config::file::File;
 use crate::config::{Env, Flags, Settings, config_file, table};
@@ -14,19 +15,30 @@ use crate::plan::file::Role;
 pub(super) const PERMANENT: &str = " (cannot be undone)";
 
 impl Run<'_> {
-    /// Fails before any host is changed if one of them refuses the plan.
-    pub(super) fn preview(&self) -> Result<(), ExitError> {
-        let is_urgent = matches!(self.operation, Operation::Rotate(_)) && !self.operation.common().dry_run;
+    /// Fails before any host is changed if one of them refuses the plan. Returns the hosts that were not compared.
+    pub(super) fn preview(&self) -> Result<Vec<String>, ExitError> {
+        let is_dry = self.operation.common().dry_run;
+        // A host that is down must not delay a revocation.
+        let is_urgent = matches!(self.operation, Operation::Rotate(_)) && !is_dry;
         let mut changes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        let mut uncompared = vec![];
         for host in self.nodes.iter().map(|node| node.host.name.as_str()) {
-            let report = match self.on(host, &["preview"]) {
-                // A host that is down must not delay a revocation.
-                Err(error) if is_urgent && error.code != ExitCode::Config => {
+            let output = execute(&mut self.command(host, &["preview"]))?;
+            let report = match judge(host, &output) {
+                Err(error)
+                    if (is_urgent && error.code != ExitCode::Config)
+                        || (is_dry && is_unreachable(&output)) =>
+                {
                     note(&format!("warning: {error}"));
+                    uncompared.push(host.to_owned());
                     continue;
                 }
                 report => report?,
             };
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            for warning in stderr.lines().filter_map(|line| line.strip_prefix("warning: ")) {
+                note(&format!("warning: {host}: {warning}"));
+            }
             let file = config_file(&self.files.join("hosts").join(host).join("home"));
             for change in
                 describe(&report, &Settings::gather(Some(&file), &Flags::default(), &Env::default())?)
@@ -38,12 +50,14 @@ impl Run<'_> {
         for (change, hosts) in changes {
             groups.entry(hosts.join(", ")).or_default().push(change);
         }
-        if groups.is_empty() {
-            return print("the hosts have the plan's files and this program\n");
+        for (hosts, lines) in &groups {
+            print(&format!("changes on {hosts}:\n  {}\n", lines.join("\n  ")))?;
         }
-        groups
-            .iter()
-            .try_for_each(|(hosts, lines)| print(&format!("changes on {hosts}:\n  {}\n", lines.join("\n  "))))
+        if groups.is_empty() && uncompared.len() < self.nodes.len() {
+            let hosts = if uncompared.is_empty() { "the hosts" } else { "the other hosts" };
+            print(&format!("{hosts} have the plan's files and this program\n"))?;
+        }
+        Ok(uncompared)
     }
 
     /// Fails if a full node refuses this copy of the plan, as it would at the end of a restore. A refusal of the `member`

@@ -34,11 +34,17 @@ pub(super) fn explained_output(place: &str, command: &mut Command) -> Result<Str
     judge(place, &output)
 }
 
-fn execute(command: &mut Command) -> Result<Output, ExitError> {
+pub(super) fn execute(command: &mut Command) -> Result<Output, ExitError> {
     command.output().map_err(|error| ExitError::other(format!("cannot run {command:?}: {error}")))
 }
 
-fn judge(place: &str, output: &Output) -> Result<String, ExitError> {
+/// Returns whether `host.sh` could not log in.
+pub(super) fn is_unreachable(output: &Output) -> bool {
+    output.status.code() == Some(UNREACHABLE)
+}
+
+/// Returns what [`output`] would for a command that has ended.
+pub(super) fn judge(place: &str, output: &Output) -> Result<String, ExitError> {
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     let codes =
         [ExitCode::Clean, ExitCode::Usage, ExitCode::Integrity, ExitCode::RetryLater, ExitCode::Config];
@@ -47,7 +53,7 @@ fn judge(place: &str, output: &Output) -> Result<String, ExitError> {
     let text = match code {
         ExitCode::Clean => return Ok(stdout.into_owned()),
         // The last line of ssh is often only "Connection closed".
-        _ if output.status.code() == Some(UNREACHABLE) => {
+        _ if is_unreachable(output) => {
             let cause = stderr.split_whitespace().collect::<Vec<_>>().join(" ");
             format!(
                 "cannot log in: \"{cause:.2000}\". Check ssh_user, or add `--skip {place}` if this node is down"
@@ -64,13 +70,21 @@ pub(super) fn later(error: ExitError) -> ExitError {
     ExitError::retry_later(error.message)
 }
 
+/// Returns the reason to wait for DA, with the leader's error, which may name an empty account.
+pub(super) fn awaiting_da(blocks: &str, status: &Status) -> ExitError {
+    let cause = status.da.trouble.as_ref().map(|trouble| format!(" ({trouble})")).unwrap_or_default();
+    ExitError::retry_later(format!("DA has not included {blocks} yet{cause}"))
+}
+
 impl Run<'_> {
     pub(super) fn command(&self, host: &str, words: &[&str]) -> Command {
         let mut command = Command::new("sh");
         command.arg(self.files.join("host.sh")).arg(host).args(words).stdin(Stdio::null());
         command.env("HOST_PROGRAM", self.operation.common().program.clone().unwrap_or_default());
         command.env("HOST_SOCKETS", &self.sockets.path);
-        command.env("HOST_OVERWRITE", if self.operation.common().overwrite { "yes" } else { "" });
+        let switch = |is_on: bool| if is_on { "yes" } else { "" };
+        command.env("HOST_OVERWRITE", switch(self.operation.common().overwrite));
+        command.env("HOST_ALLOW_FAILURES", switch(self.operation.common().allow_failures));
         command
     }
 

@@ -8,7 +8,7 @@ use baton_messages::types::Hash;
 
 use super::Run;
 use super::args::RotateArgs;
-use super::reach::{later, output};
+use super::reach::{awaiting_da, later, output};
 use crate::admin::keys::KeysStatus;
 use crate::config::table;
 use crate::exit::ExitError;
@@ -194,7 +194,7 @@ impl Run<'_> {
             if !needed.is_empty() && needed.iter().all(|key| key.address.0 == new.0) {
                 Ok(())
             } else {
-                Err(ExitError::retry_later("DA has not included the old key's last blocks yet"))
+                Err(awaiting_da("the old key's last blocks", &self.status()?))
             }
         })?;
         let is_old = |key: Hash| key != new && self.journal.earlier_keys.contains(&key.to_string());

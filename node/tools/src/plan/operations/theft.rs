@@ -1,6 +1,7 @@
 //! The steps against a thief who uses the key: they keep users off the stolen host, and new homes off its branch.
 
 use super::Run;
+use super::reach::awaiting_da;
 use crate::config::table;
 use crate::exit::ExitError;
 use crate::keys::layout;
@@ -54,8 +55,9 @@ impl Run<'_> {
             return Ok(());
         };
         self.patiently(|| {
-            if self.status()?.da.included < height {
-                return Err(ExitError::retry_later(format!("DA has not included block {height} yet")));
+            let status = self.status()?;
+            if status.da.included < height {
+                return Err(awaiting_da(&format!("block {height}"), &status));
             }
             Ok(())
         })?;
