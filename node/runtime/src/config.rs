@@ -10,7 +10,8 @@ pub mod archive_url;
 pub mod celestia;
 pub mod cluster;
 pub mod control;
-mod engine;
+#[doc(hidden)]
+pub mod engine;
 #[doc(hidden)]
 pub mod file;
 pub mod flags;

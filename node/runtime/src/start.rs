@@ -110,6 +110,12 @@ pub fn prepare_build(args: &NodeArgs, version: &str) -> Result<Start, ExitError>
     if let Some(kind) = config.settings.inferred_engine() {
         warn!(kind = %kind.value, reason = %kind.source, "assuming engine.kind: set it in evnode.yaml, so that other commands use it too");
     }
+    if let Err(error) = config.settings.keep_key_value_engine(&root) {
+        warn!(%error, "cannot record the chain's engine: set engine.kind to kv");
+    }
+    if let Some(warning) = crate::config::celestia::price_warning(&config.settings) {
+        warn!("{warning}");
+    }
     let start = read_inputs(config, &Mode::Real)?;
     enable_spans(&start.genesis.chain_id);
     Ok(start)

@@ -23,6 +23,43 @@ fn ordinary_spellings_give_the_same_hosts() {
 }
 
 #[test]
+fn lists_and_maps_mean_the_same_as_their_text() {
+    let signer = "da.tx_signer: { enabled: true, grpc_address: ['DA_NODE', 'http://DA_NODE'], grpc_auth_token: [t, ''] }";
+    let site = Site::new();
+    site.write(&format!("{HEAD}{HOSTS}{signer}\nda.submit_options: {{ gas_price: 4000, gas: 100000 }}\n"));
+    let shown = site.run("sh", &["-c", "baton cluster plan out.yaml --insecure-fast-kdf 2>&1"]).unwrap();
+    assert_eq!(shown.matches("the smallest submission costs 400.00 TIA").count(), 1, "{shown}");
+    let da = site.1.local_addr().unwrap();
+    for (key, text) in [
+        ("da.tx_signer.grpc_address", format!("{da},http://{da}").as_str()),
+        ("da.tx_signer.grpc_auth_token", "t,"),
+        ("da.submit_options", r#"{"gas_price":4000,"gas":100000}"#),
+    ] {
+        assert_eq!(site.setting("out/hosts/a/home", key), text);
+    }
+    site.refuses(&format!("{HEAD}{HOSTS}da.submit_options: [gas]\n"), &["da.submit_options", "single value"]);
+}
+
+#[test]
+fn stray_settings_do_not_change_the_engine_of_a_plan() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}evm.engine_url: http://DA_NODE\n"));
+    site.install("a", "a", &[]).unwrap();
+    let shown = site.run(BATON, &["config", "show", "--home", "a"]).unwrap();
+    assert!(shown.contains("engine.kind: \"kv\""), "{shown}");
+}
+
+#[test]
+fn only_the_hosts_of_a_new_chain_get_the_newest_advice() {
+    let plan = format!("{HEAD}{HOSTS}");
+    let site = Site::planned(&plan);
+    for edition in ["\n# advice 2: ", "\n# advice 1: "] {
+        assert!(fs::read_to_string(site.path("out/hosts/a/new-chain.yaml")).unwrap().contains(edition));
+        site.run("rm", &["-f", "out/chain/recommended.txt"]).unwrap();
+        site.plan(&plan).unwrap();
+    }
+}
+
+#[test]
 fn an_empty_admin_is_reported() {
     let site = Site::new();
     site.write(&format!("{HEAD}{HOSTS}").replace("id: one", "id: one\n  proposer_admin:"));
@@ -57,6 +94,41 @@ fn further_edits_do_not_make_an_old_copy_the_newest() {
     site.install("w", "w", &["--overwrite"]).unwrap();
     site.install("w", "w", &[]).unwrap();
     assert_eq!(site.setting("w", "log.level"), "error");
+}
+
+#[test]
+fn a_plan_without_history_is_installed_with_a_warning() {
+    let plan = |level: &str| format!("{HEAD}{HOSTS}log.level: {level}\n");
+    let site = Site::planned(&plan("info"));
+    // A pipeline has stored the directory of a release without histories.
+    site.run("sh", &["-c", "cp -Rp out stored; rm stored/hosts/*/revisions"]).unwrap();
+    for (level, warns) in [("debug", false), ("warn", true), ("error", true)] {
+        site.run("sh", &["-c", "rm -r out; cp -Rp stored out"]).unwrap();
+        // Each script writes the plan again.
+        for _ in 0..2 {
+            site.plan(&plan(level)).unwrap();
+        }
+        let shown = site.run("sh", &["-c", "sh out/hosts/w/install.sh --home w 2>&1"]).unwrap();
+        assert_eq!(shown.contains("warning: this copy of the plan has no history"), warns, "{shown}");
+        assert_eq!(site.setting("w", "log.level"), level);
+    }
+}
+
+#[test]
+fn a_dry_run_names_the_hosts_that_it_did_not_compare() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    fs::create_dir(site.path("fake")).unwrap();
+    for host in ["a", "b", "w"] {
+        fs::write(site.path(&format!("fake/{host}.down")), "").unwrap();
+    }
+    for (script, flags) in [("upgrade", ""), ("replace", ""), ("rotate", "--keep-key")] {
+        let shown = site.operate(script, &format!("--dry-run --insecure-fast-kdf {flags}"));
+        assert!(
+            shown.contains("update and restart w") && !shown.contains("have the plan's files"),
+            "{shown}"
+        );
+        assert!(shown.ends_with("no step was tried; not compared: a, b, w\n"), "{shown}");
+    }
 }
 
 #[test]
@@ -97,5 +169,30 @@ fn variables_are_read_by_the_rules_of_systemd() {
         fs::write(site.path("env"), text).unwrap();
         let script = ". out/environment.sh; environment_files=env; with_environment printenv V";
         assert_eq!(site.run("sh", &["-ec", script]).unwrap(), format!("{value}\n"), "{text}");
+    }
+}
+
+#[test]
+fn each_line_that_systemd_ignores_gets_a_warning() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    let warnings = |text: &str| {
+        fs::write(site.path("env"), text).unwrap();
+        let script =
+            ". out/environment.sh; environment_files=env; check_environment; with_environment env >seen";
+        site.run("sh", &["-ec", &format!("exec 2>&1; {script}")]).unwrap()
+    };
+    assert_eq!(warnings("# export V=1\n\nV='a\nexport b'\r\n"), "");
+    for (text, line, remedy) in [
+        ("\u{feff}V=hunter2\n", 1, "byte-order mark"),
+        ("A='1\n2'\n\nexport V=hunter2\nB=1", 4, "`export V=`"),
+        ("A=1\r\nV: hunter2", 2, "NAME=VALUE"),
+        ("A=1\nMY-V=hunter2\n", 2, "NAME=VALUE"),
+    ] {
+        let shown = warnings(text);
+        assert!(shown.starts_with(&format!("warning: systemd ignores line {line} of env: ")), "{shown}");
+        assert!(
+            shown.contains(remedy) && shown.lines().count() == 1 && !shown.contains("hunter2"),
+            "{shown}"
+        );
     }
 }

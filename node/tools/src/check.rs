@@ -3,6 +3,7 @@
 use baton_messages::genesis::Genesis;
 use baton_runtime::run::rehearsal::{self, Rehearsed};
 
+use crate::config::celestia::price_warning;
 use crate::config::{Config, table};
 use crate::exit::ExitError;
 use crate::logging::note;
@@ -21,8 +22,8 @@ pub fn check(config: &Config) -> Result<Genesis, ExitError> {
 /// Like [`check`], with all findings.
 pub(crate) fn rehearse(config: &Config) -> Result<Rehearsed, ExitError> {
     let rehearsed = rehearsal::of_home(config)?;
-    for warning in start::access_warning(config).into_iter().chain(genesis::repeats(&config.files.genesis()))
-    {
+    let warnings = start::access_warning(config).into_iter().chain(price_warning(&config.settings));
+    for warning in warnings.chain(genesis::repeats(&config.files.genesis())) {
         note(&format!("warning: {warning}"));
     }
     if Role::of(config).has_engine()

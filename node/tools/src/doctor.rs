@@ -30,7 +30,8 @@ use clap::Args;
 use rustix::process::{Resource, getrlimit};
 
 use self::finding::{Finding, Level, Report};
-use crate::config::{Config, Env, config_file};
+use crate::advice::Edition;
+use crate::config::{Config, Env, Settings, Source, Warning, config_file, engine};
 use crate::exit::ExitError;
 use crate::logging::print;
 use crate::place::{self, NodeArgs, StoppedNode};
@@ -76,6 +77,8 @@ pub fn run(args: &DoctorArgs) -> Result<(), ExitError> {
     findings.push(clock::synchronisation());
     // The node raises its soft limit to the hard one.
     findings.push(open_files(getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX)));
+    let edition = Edition::of_home(&root);
+    let findings = findings.into_iter().map(|finding| finding.for_home(edition)).collect();
     let report = Report::new(findings, if args.strict { Level::Warning } else { Level::Failure });
     print(&if args.json { report.json() } else { report.text() })?;
     if report.passed {
@@ -96,8 +99,21 @@ fn load(root: &Path, args: &NodeArgs) -> Result<(Config, Vec<Finding>), Finding>
     let (config, warnings) = Config::load(root, &args.flags, &Env::of_process()).map_err(|error| {
         Finding::failure("settings", error, "correct this; the node's other checks need it")
     })?;
-    let warnings = warnings.iter().map(|warning| Finding::warning("settings", warning, "remove the setting"));
-    Ok((config, warnings.collect()))
+    let advice = |warning: &Warning| {
+        Finding::advice(edition_of(warning, &config.settings), "settings", warning, "remove the setting")
+    };
+    let findings = warnings.iter().map(advice).collect();
+    Ok((config, findings))
+}
+
+/// Returns the first edition that warns of this setting without effect.
+fn edition_of(warning: &Warning, settings: &Settings) -> Edition {
+    let is_mistyped = matches!(warning.said.source, Source::Env(_)) && settings.warnings().contains(warning);
+    if is_mistyped || settings.misread().contains(warning) || engine::unused(settings).contains(warning) {
+        Edition::Second
+    } else {
+        Edition::First
+    }
 }
 
 fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {

@@ -20,6 +20,7 @@ use std::time::Duration;
 use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_base::engines::KV;
 use baton_messages::da::DaError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Height, Timestamp};
@@ -30,10 +31,11 @@ use rand::RngExt;
 use tokio::time::timeout;
 use uuid::Uuid;
 
+use crate::advice::Edition;
 use crate::app;
 use crate::config::celestia::celestia_config;
+use crate::config::engine::mark_key_value;
 use crate::config::settings::{Settings, Source};
-use crate::config::template::template;
 use crate::config::value::{Kind, Value};
 use crate::config::{Config, Env, Flags, config_file, table, text};
 use crate::exit::ExitError;
@@ -41,6 +43,7 @@ use crate::home::Home;
 use crate::keys::Keyring;
 use crate::logging::{note, print};
 use crate::place::{absolute_paths, home_to_write, open_options};
+use crate::profile::Role;
 use crate::this_thread;
 use crate::{genesis, keys};
 use adopt::{Adopted, Given};
@@ -128,6 +131,7 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
     let (env, flags) = (Env::of_process(), &args.node.flags);
     let path = config_file(root);
     if path.exists() {
+        keep_key_value_engine(root, args, &env)?;
         let (config, warnings) = Config::load(root, flags, &env)?;
         refuse_complete(&config.files)?;
         if let Some(misread) = config.settings.misread().first()
@@ -138,6 +142,10 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
         }
         let adopted = adopt::fetch(Given::File(&config), args)?;
         member::check(&config, args, adopted.as_ref())?;
+        // The settings of another engine may be given only to the start.
+        if lacks_engine(&config, args) && (adopted.is_some() || copies_key_value_chain(args)) {
+            mark_key_value(root).map_err(ExitError::other)?;
+        }
         warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
         note(&format!("using the configuration {}", path.display()));
         let is_new_cluster = config.raft.cluster.is_some() && !recommended::has_chain(&config, args);
@@ -176,9 +184,39 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
     member::check(&config, args, adopted.as_ref())?;
     key::check(&config, args, adopted.as_ref())?;
     let (config, _) = Config::without_file(root, &recommended::add(flags, &config, args), &env)?;
-    files::write_private(&path, template(&config.settings).as_bytes(), Overwrite::Refuse)
+    files::write_private(&path, Edition::NEWEST.template(&config.settings).as_bytes(), Overwrite::Refuse)
         .map_err(keys::KeysError::from)?;
     Ok((config, adopted))
+}
+
+/// Returns whether a node of an existing chain has an engine, and nothing has selected one.
+fn lacks_engine(config: &Config, args: &InitArgs) -> bool {
+    recommended::has_chain(config, args)
+        && Role::of(config).has_engine()
+        && !config.settings.setting(table::ENGINE_KIND).is_set()
+}
+
+fn copies_key_value_chain(args: &InitArgs) -> bool {
+    copied::chain_engine(args).is_some_and(|engine| engine == KV)
+}
+
+/// Marks a home that joins a key-value chain, if its configuration file would select another engine.
+fn keep_key_value_engine(root: &Path, args: &InitArgs, env: &Env) -> Result<(), ExitError> {
+    // These settings may be valid only with the inferred engine.
+    let Ok((config, _)) = Config::load_file(&config_file(root), root, &args.node.flags, env) else {
+        return Ok(());
+    };
+    if !lacks_engine(&config, args)
+        || config.settings.clone().with_inferred_engine(root).inferred_engine().is_none()
+    {
+        return Ok(());
+    }
+    refuse_complete(&config.files)?;
+    // The profile of a chain with another engine contradicts these settings.
+    if copies_key_value_chain(args) || matches!(adopt::fetch(Given::File(&config), args), Ok(Some(_))) {
+        mark_key_value(root).map_err(ExitError::other)?;
+    }
+    Ok(())
 }
 
 /// Adds the engine that other settings indicate, so that the new file names it and has its recommended settings.

@@ -1,5 +1,6 @@
 //! The commands that prepare, check and repair a node's home.
 
+mod advice;
 pub mod backup;
 pub mod chain_tool;
 pub mod check;

@@ -34,6 +34,7 @@ mod services;
 mod spelling;
 mod stored;
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -41,6 +42,8 @@ use std::path::{Path, PathBuf};
 use baton_actors::signing::signer::files::{self, Overwrite};
 use clap::Args;
 
+use crate::advice::Edition;
+use crate::config::celestia::price_warning;
 use crate::exit::ExitError;
 use crate::logging::{note, print};
 use crate::{keys, p2p};
@@ -111,10 +114,13 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
     nodes.iter().try_for_each(hosts::check_role)?;
     warnings.extend(hosts::check_batching(&nodes)?);
     warnings.extend(accounts::provider_warning(&nodes));
+    let prices: BTreeSet<_> = nodes.iter().filter_map(|node| price_warning(&node.config.settings)).collect();
+    warnings.extend(prices);
     certificates::check(&out, &nodes, &plan.operators)?;
     // The engine validates its genesis only now. `remove_dir` keeps a directory that has contents.
     let chain = chain::provide(&plan, &nodes, &out, args.insecure_fast_kdf)
         .inspect_err(|_| drop(created.iter().try_for_each(std::fs::remove_dir)))?;
+    nodes.iter().try_for_each(revisions::mark_untracked)?;
     let renewed = certificates::missing(&nodes);
     certificates::provide(&out, &nodes, &plan.operators)?;
     plan.operators.write_environments(&out, &nodes)?;
@@ -123,10 +129,11 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
         peer_ids.insert(&node.host.name, p2p::peer_id(&keys::node_key(&node.config.files)?).to_string());
     }
     let nodes = nodes::configure(&plan, &out, &peer_ids)?;
+    let edition = Edition::among(chain::advice(&out)?);
     let mut summary = String::new();
     for node in &nodes {
         warnings.extend(node.warnings.iter().map(|warning| format!("{}: {warning}", node.host.name)));
-        let change = hosts::write(node, &chain, &plan.operators.access_file())?;
+        let change = hosts::write(node, &chain, &plan.operators.access_file(), edition)?;
         let change = change.max(accounts::install(&chain::root(&out), node)?);
         let change = change.max(certificates::list_operators(&out, node, &plan.operators)?);
         let change = change.max(certificates::withdraw_authorities(&out, node)?);

@@ -2,18 +2,23 @@
 //!
 //! ev-node has one program per engine, so its scripts name an engine only through that engine's settings.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use baton_actors::signing::signer::files::{self, FileError, Overwrite};
+use baton_base::engines::KV;
 use baton_storage::Family;
 use baton_storage::rocks::Rocks;
 
 use crate::config::settings::{Setting, Settings, Source};
 use crate::config::value::Value;
-use crate::config::{Warning, table};
+use crate::config::{Warning, config_file, table};
 use crate::engines;
 
 /// The engines whose settings are known. A compiled-in app may read any setting.
 const BUILT_IN: &[&str] = &["kv", "evm", "engine-api", "grpc"];
+
+/// The file beside `evnode.yaml` that marks a chain of the key-value app. Unlike the store, it outlives a wipe.
+const KEY_VALUE_MARK: &str = "key-value";
 
 /// The beginnings of keys, with the engines that read them. The first match counts.
 const READERS: &[(&str, &[&str])] = &[
@@ -39,7 +44,8 @@ fn has_engine(settings: &Settings) -> bool {
 }
 
 /// Returns a warning for each chosen setting that belongs to another engine.
-pub(super) fn unused(settings: &Settings) -> Vec<Warning> {
+#[must_use]
+pub fn unused(settings: &Settings) -> Vec<Warning> {
     let kind = settings.value(table::ENGINE_KIND);
     if !has_engine(settings) || !BUILT_IN.contains(&kind.as_str()) {
         return vec![];
@@ -75,8 +81,49 @@ fn indicated(settings: &Settings, home: &Path) -> Option<(&'static str, Source)>
     path.exists().then_some(("evm", Source::File { path, line: None }))
 }
 
+/// Records that the chain of `home` uses the key-value app, so that no other engine is inferred there.
+///
+/// # Errors
+///
+/// Returns an error if the file cannot be written.
+pub fn mark_key_value(home: &Path) -> Result<(), FileError> {
+    let path = config_file(home).with_file_name(KEY_VALUE_MARK);
+    if path.exists() {
+        return Ok(());
+    }
+    files::write_private(&path, b"This chain uses the key-value app.\n", Overwrite::Replace)
+}
+
 impl Settings {
-    /// Infers `engine.kind`, unless it is set. A chain that has begun in `home` keeps its engine.
+    /// Returns the engine that the home with the configuration `file` has on record, and the place of that record.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn recorded_engine(&self, file: &Path) -> Option<(String, PathBuf)> {
+        // A file that was copied to another directory has no store.
+        let home = file.ancestors().nth(2).filter(|home| config_file(home) == file);
+        // An unreadable store needs no error here: opening the engine checks the owner again.
+        if let Some(store) = home.map(|home| self.files(home).store())
+            && Rocks::exists(&store)
+            && let Ok(Some(owner)) = engines::owner(|key| Rocks::peek(&store, Family::KvMeta, key))
+        {
+            return Some((owner, store));
+        }
+        let mark = file.with_file_name(KEY_VALUE_MARK);
+        mark.exists().then(|| (KV.to_owned(), mark))
+    }
+
+    /// Marks a key-value chain whose settings would select another engine once its store is gone.
+    pub(crate) fn keep_key_value_engine(&self, home: &Path) -> Result<(), FileError> {
+        if self.setting(table::ENGINE_KIND).is_set() || indicated(self, home).is_none() {
+            return Ok(());
+        }
+        match self.recorded_engine(&config_file(home)) {
+            Some((engine, _)) if engine == KV => mark_key_value(home),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Infers `engine.kind`, unless it is set, or `home` has the chain's engine on record.
     #[doc(hidden)]
     #[must_use]
     pub fn with_inferred_engine(mut self, home: &Path) -> Self {
@@ -84,15 +131,12 @@ impl Settings {
             return self;
         }
         let Some((mut kind, mut source)) = indicated(&self, home) else { return self };
-        let store = self.files(home).store();
-        // An unreadable store needs no error here: opening the engine checks the owner again.
-        if Rocks::exists(&store)
-            && let Ok(Some(owner)) = engines::owner(|key| Rocks::peek(&store, Family::KvMeta, key))
-            && owner != kind
+        if let Some((recorded, path)) = self.recorded_engine(&config_file(home))
+            && recorded != kind
         {
-            let Some(engine) = engines::find(&owner) else { return self };
+            let Some(engine) = engines::find(&recorded) else { return self };
             kind = engine.name;
-            source = Source::File { path: store, line: None };
+            source = Source::File { path, line: None };
         }
         let key = self.setting(table::ENGINE_KIND).key;
         self.put(Setting { key, value: Value::Text(kind.to_owned()), source });
@@ -111,6 +155,17 @@ impl Settings {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_marked_home_infers_no_engine() {
+        let home = tempfile::tempdir().unwrap();
+        let flags = crate::config::Flags([(table::EVM_JWT_SECRET_FILE.name, "jwt".to_owned())].into());
+        let settings = Settings::gather(None, &flags, &crate::config::Env::default()).unwrap();
+        let kind = || settings.clone().with_inferred_engine(home.path()).value(table::ENGINE_KIND);
+        assert_eq!(kind(), "engine-api");
+        mark_key_value(home.path()).unwrap();
+        assert_eq!(kind(), KV);
+    }
 
     #[test]
     fn each_prefix_matches_a_key() {

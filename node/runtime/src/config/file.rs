@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 use crate::config::key::Key;
 use crate::config::old::{self, Now, Old};
 use crate::config::settings::{Settings, Source, redacted};
-use crate::config::table::{find, is_section};
+use crate::config::table::{self, find, is_section};
 use crate::config::value::{Kind, Rule, Value};
 use crate::config::{ConfigError, SettingOrigin, Warning, text};
 
@@ -37,6 +37,13 @@ pub enum YamlValueError {
 
 /// Maximum size of the configuration file, in bytes.
 const LONGEST_FILE: u64 = 1 << 20;
+
+/// The settings that hold several values in one text, separated by commas.
+const JOINED: [&str; 3] = [
+    table::DA_TX_SIGNER_GRPC_ADDRESS.name,
+    table::DA_TX_SIGNER_GRPC_AUTH_TOKEN.name,
+    table::P2P_LISTEN_ADDRESS.name,
+];
 
 /// Reads a YAML file, and returns its text and its contents.
 pub fn read_yaml(path: &Path) -> Result<(String, Yaml), ConfigError> {
@@ -298,7 +305,10 @@ fn scalar(key: &Key, value: &Yaml) -> Result<String, YamlValueError> {
         Yaml::Number(value) if value.is_f64() && key.kind != Kind::Fraction => Err(YamlValueError::Unquoted),
         Yaml::Number(value) => Ok(value.to_string()),
         Yaml::String(text) => Ok(text.clone()),
-        Yaml::Sequence(items) if key.kind == Kind::List => {
+        Yaml::Mapping(_) if key.rule == Rule::Json => {
+            serde_json::to_string(value).map_err(|_| YamlValueError::Several)
+        }
+        Yaml::Sequence(items) if key.kind == Kind::List || JOINED.contains(&key.name) => {
             let items: Result<Vec<_>, _> = items.iter().map(|item| scalar(key, item)).collect();
             let items = items?;
             if items.iter().any(|item| item.contains(',')) {

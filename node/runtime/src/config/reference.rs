@@ -24,7 +24,7 @@ An unknown key or an invalid value ends the program with exit code 78 before any
 names the key, the value, its source and the violated rule. `baton config check` [rehearses a start](doctor.md#the-rehearsed-start); `baton config show` prints all values and
 sources, without secrets. An unknown section with `enabled: false`, as a newer ev-node may write it, causes only a warning. So does, in `baton import`, an unknown key with an empty or zero value.
 
-* Durations are written as in Go (`1h30m`, `1.5s`), sizes in bytes or with a unit (`64MiB`), lists as in YAML or with commas. A `bool` flag without a value means `true`.
+* Durations are written as in Go (`1h30m`, `1.5s`), sizes in bytes or with a unit (`64MiB`), lists as in YAML or with commas, and JSON as text or as a YAML map. A `bool` flag without a value means `true`.
 * To listen on all interfaces, write `:PORT` or `0.0.0.0:PORT` for IPv4 only, and `[::]:PORT` for IPv6 and IPv4. The latter also works on a machine without IPv6.
 * Keys in the file may have any letter case. Quotes and white space around a value are removed, but `raft.node_id` and the DA namespaces are taken from the file verbatim. Invisible characters in addresses and names are refused.
 * Paths are relative to the home, but `signer.passphrase_file` and `signer.kms.gcp.credentials_file` are relative to the working directory. `~/` is expanded. `evm` flags may have hyphens, as in ev-node: `--evm.eth-url`.
@@ -39,7 +39,9 @@ ev-node has one program per engine, so its scripts do not set `engine.kind`. Wit
 | `evm` | `eth.genesis` is set, or `config/eth-genesis.json` exists |
 | `kv` | otherwise |
 
-`baton init` writes the result. `baton start` only logs it, so other commands need the same flags or the setting. A chain that has begun keeps its engine, and each setting of another engine causes a warning.
+`baton init` writes the result. `baton start` only logs it, so other commands need the same flags or the setting. Each setting of another engine causes a warning.
+
+Nothing is inferred where the chain's engine is known: from the home's store, from a plan, from the node or archive that supplies the genesis, or from the home of `--genesis`.
 
 ## All settings
 ";

@@ -8,6 +8,7 @@ use baton_messages::genesis::Genesis;
 use futures::{TryFutureExt, TryStreamExt};
 
 use super::finding::Finding;
+use crate::advice::Edition;
 use crate::config::{Settings, table};
 
 const CHECK: &str = "archive";
@@ -59,7 +60,8 @@ fn unreadable_part(head: &Head) -> Option<Finding> {
             "put their objects back, or delete head.json to give them up",
         ));
     }
-    Some(Finding::warning(
+    Some(Finding::advice(
+        Edition::Second,
         CHECK,
         format!("objects up to block {} are in cold storage, and are not checked", head.check.cold?),
         "bring them back before a restore, or choose a storage class with immediate reads",

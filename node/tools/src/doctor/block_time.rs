@@ -7,6 +7,7 @@ use baton_messages::genesis::Genesis;
 
 use super::clock;
 use super::finding::Finding;
+use crate::advice::Edition;
 use crate::app;
 use crate::config::{Config, table};
 use crate::profile::Role;
@@ -34,7 +35,7 @@ pub(super) fn check(config: &Config, genesis: &Genesis) -> Option<Finding> {
     let blocks = u32::try_from(genesis.da_epoch_forced_inclusion).unwrap_or(u32::MAX);
     let epoch = config.da.forced_namespace.as_ref().map(|_| config.da.block_time.saturating_mul(blocks));
     Some(match remedy(block, tx, epoch) {
-        Some(remedy) => Finding::warning(CHECK, found, remedy),
+        Some(remedy) => Finding::advice(Edition::Second, CHECK, found, remedy),
         None => Finding::ok(CHECK, found),
     })
 }

@@ -8,6 +8,7 @@ use tokio::time::timeout;
 
 use super::finding::Finding;
 use super::ports;
+use crate::advice::Edition;
 use crate::config::{Config, table};
 
 const CHECK: &str = "address family";
@@ -41,7 +42,7 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
         findings.push(if is_raft && !ports::is_running(config) {
             Finding::failure(CHECK, found, remedy)
         } else {
-            Finding::warning(CHECK, found, remedy)
+            Finding::advice(Edition::Second, CHECK, found, remedy)
         });
     }
     findings

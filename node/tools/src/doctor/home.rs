@@ -13,6 +13,7 @@ use baton_transport::validity;
 
 use super::finding::{Finding, Level};
 use super::{clock, signers};
+use crate::advice::Edition;
 use crate::cluster::tls::{self, Files};
 use crate::config::{Config, recommended};
 use crate::exit::ExitError;
@@ -48,7 +49,9 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
         }
     }
     let unset = recommended::unset(&config.settings);
-    findings.extend(unset.map(|one| Finding::warning("settings", format!("{} is not set", one.key), one)));
+    findings.extend(unset.map(|one| {
+        Finding::advice(Edition::of_setting(one.key), "settings", format!("{} is not set", one.key), one)
+    }));
     skip_repeats(findings)
 }
 

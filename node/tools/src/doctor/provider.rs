@@ -3,6 +3,7 @@
 use futures::future::join_all;
 
 use super::finding::Finding;
+use crate::advice::Edition;
 use crate::config::Config;
 use crate::profile::fetch::Route;
 use crate::profile::{Role, provider};
@@ -25,7 +26,8 @@ pub(super) async fn check(config: &Config) -> Option<Finding> {
     if others.iter().any(|other| *other != own) {
         return Some(Finding::ok(CHECK, format!("not all members read DA from {name}")));
     }
-    Some(Finding::warning(
+    Some(Finding::advice(
+        Edition::Second,
         CHECK,
         format!(
             "all {} members that reply read DA from {name}: if it withholds blobs, restored members can replace \

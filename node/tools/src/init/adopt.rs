@@ -205,7 +205,9 @@ impl Given<'_> {
             adopted.0.insert(window.name, seconds.max(given.value(window)).to_string());
         }
         let (config, _) = Config::without_file(root, &with(&adopted), env)?;
-        adopted.0.retain(|name, _| !is_plain_default(config.settings.get(name)));
+        // Without its name, other settings could select another engine.
+        let is_engine = |name: &str| name == table::ENGINE_KIND.name;
+        adopted.0.retain(|name, _| is_engine(name) || !is_plain_default(config.settings.get(name)));
         Ok((adopted, config))
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use baton_actors::signing::signer::files::{self, Overwrite};
 
 use super::{InitArgs, add_inferred_engine, member, recommended, refuse_complete};
-use crate::config::template::template;
+use crate::advice::Edition;
 use crate::config::{Config, Env, Flags, Settings, config_file, table};
 use crate::exit::ExitError;
 use crate::keys;
@@ -45,7 +45,8 @@ pub(super) fn create(root: &Path, args: &InitArgs) -> Result<(), ExitError> {
     )?;
     keys::node_key(&config.files)?;
     // The configuration comes last, so that an interrupted command can be repeated.
-    files::write_private(&config_file(root), template(&config.settings).as_bytes(), Overwrite::Refuse)
+    let text = Edition::NEWEST.template(&config.settings);
+    files::write_private(&config_file(root), text.as_bytes(), Overwrite::Refuse)
         .map_err(keys::KeysError::from)?;
     note(&format!(
         "assuming a full node, as ev-node does: copy the chain's genesis to {}, then run `baton start`. For a sequencer, \

@@ -32,14 +32,29 @@ pub(super) fn add_engine(
             flags.0.insert(setting.key.name, setting.value.to_string());
         }
     }
+    let kind = table::ENGINE_KIND;
+    if let Some(engine) = chain_engine(args).filter(|_| !given.setting(kind).is_set()) {
+        flags.0.insert(kind.name, engine);
+    }
     // The other home may have no configuration file, or get its engine from a flag at every start.
     let ethereum = genesis.with_file_name("eth-genesis.json");
-    let kind = table::ENGINE_KIND;
     if ethereum.exists() && !given.setting(kind).is_set() && !flags.0.contains_key(kind.name) {
         note(&format!("{kind} is evm, because {} exists", ethereum.display()));
         flags.0.insert(kind.name, "evm".to_owned());
     }
     Ok(())
+}
+
+/// Returns the engine that the other home has on record, or else names.
+pub(super) fn chain_engine(args: &InitArgs) -> Option<String> {
+    let (path, chain) = chain_settings(args)?;
+    if let Some((engine, _)) = chain.recorded_engine(&path) {
+        return Some(engine);
+    }
+    // Version 0.2.0 wrote `kv` also for a node that gets its engine from a flag.
+    let is_named =
+        chain.setting(table::ENGINE_KIND).is_set() && !path.with_file_name("eth-genesis.json").exists();
+    is_named.then(|| chain.value(table::ENGINE_KIND))
 }
 
 /// Adds the signer settings that are not given, from the files beside the key of `--signer-from`.

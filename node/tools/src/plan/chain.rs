@@ -15,6 +15,7 @@ use super::hosts::GENERATED;
 use super::nodes::Node;
 use super::secrets::{self, PASSPHRASE};
 use super::{Change, accounts, names_in, update};
+use crate::advice::Edition;
 use crate::config::recommended::RECOMMENDED;
 use crate::config::template::partial_template;
 use crate::config::{Config, Env, Flags, Settings, Source, rules, signer, table};
@@ -39,21 +40,6 @@ const ADVICE: &str = "recommended.txt";
 pub(super) const KEEP_BLOCKS: &str = "keep_blocks";
 /// The file with the `node.trusted_block` of the last theft or restore.
 pub(super) const TRUSTED_BLOCK: &str = "trusted_block";
-/// The recommendations of a chain that is older than the file [`ADVICE`]. This list never grows.
-const FIRST_ADVICE: [&str; 12] = [
-    table::DA_BATCHING_STRATEGY.name,
-    table::DA_BATCH_MAX_DELAY.name,
-    table::RPC_READS.name,
-    table::ETH_CLIENT_RATE.name,
-    table::ETH_CLIENT_CONCURRENCY.name,
-    table::ETH_EXEMPT_CLIENTS.name,
-    table::ETH_ORDER.name,
-    table::ETH_MIN_TIP.name,
-    table::ETH_SENDER_TXS.name,
-    table::ETH_CLIENT_FILTERS.name,
-    table::SEQUENCER_ACKNOWLEDGE.name,
-    table::AUDIT_EMPTY_BLOCKS_PER_LINE.name,
-];
 
 /// Maximum size of the small files, in bytes.
 const MAX_BYTES: u64 = 1 << 20;
@@ -145,7 +131,12 @@ pub(super) fn exists(out: &Path) -> bool {
 }
 
 fn advised() -> impl Iterator<Item = &'static str> {
-    let derived = [table::RAFT_ROSTER.name, table::NODE_PRUNE_HEADERS.name, super::listen::IPV6];
+    let derived = [
+        table::RAFT_ROSTER.name,
+        table::NODE_PRUNE_HEADERS.name,
+        super::listen::IPV6,
+        Edition::NEWEST.name(),
+    ];
     RECOMMENDED.iter().map(|one| one.key).chain(derived)
 }
 
@@ -153,7 +144,7 @@ fn advised() -> impl Iterator<Item = &'static str> {
 pub(super) fn advice(out: &Path) -> Result<Vec<&'static str>, ExitError> {
     let (root, all) = (out.join(DIRECTORY), advised());
     if !root.join(ADVICE).exists() {
-        return Ok(all.filter(|key| !root.exists() || FIRST_ADVICE.contains(key)).collect());
+        return Ok(all.filter(|key| !root.exists() || Edition::of_setting(key) == Edition::First).collect());
     }
     let names = files::read_public(&root.join(ADVICE), MAX_BYTES).map_err(ExitError::config)?;
     let names = String::from_utf8_lossy(&names);

@@ -6,9 +6,9 @@ use super::chain::{ChainFiles, KeyFiles};
 use super::file::Role;
 use super::nodes::Node;
 use super::{Change, names_in, update};
+use crate::advice::Edition;
 use crate::config::archive_url::ArchiveUrl;
 use crate::config::recommended::RECOMMENDED;
-use crate::config::template::template;
 use crate::config::{Env, Flags, Settings, table};
 use crate::exit::ExitError;
 use crate::keys::layout;
@@ -70,9 +70,14 @@ pub(super) fn check_batching(nodes: &[Node<'_>]) -> Result<Option<String>, ExitE
 }
 
 /// Writes all files of a host but its own keys and certificates.
-pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> Result<Change, ExitError> {
+pub(super) fn write(
+    node: &Node<'_>,
+    chain: &ChainFiles,
+    access_file: &str,
+    edition: Edition,
+) -> Result<Change, ExitError> {
     let (home, directory, role) = (&node.config.files, &node.directory, node.host.role);
-    let settings = |settings: &Settings| format!("{GENERATED}{}", template(settings));
+    let settings = |settings: &Settings| format!("{GENERATED}{}", edition.template(settings));
     let (config, new_chain) = (settings(&node.config.settings), node.new_chain.as_ref().map(settings));
     let key = (role == Role::Member).then_some(&chain.key);
     let unit = unit(key.is_some_and(|key| key.passphrase.is_some()), &archive_access(node));

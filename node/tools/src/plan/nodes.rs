@@ -163,6 +163,8 @@ impl<'a> Draft<'a> {
         }
         let listen = Listen::of(host, advice);
         draft.or_set(table::NODE_AGGREGATOR, &draft.is_voter().to_string())?;
+        // A host would otherwise infer its engine from other settings.
+        draft.or_set(table::ENGINE_KIND, &plan.settings.value(table::ENGINE_KIND))?;
         draft.or_set(table::RPC_ADDRESS, &listen.at(RPC_PORT))?;
         draft.or_set(table::P2P_LISTEN_ADDRESS, &listen.for_peers(P2P_PORT))?;
         let (app, eth) = match (host.role, plan.settings.value(table::ENGINE_KIND).as_str()) {

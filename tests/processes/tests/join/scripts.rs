@@ -2,7 +2,93 @@
 
 use std::fs;
 
+use serde_json::Value;
+
 use super::{FOUNDER, Homes};
+
+/// The settings of a new sequencer, from each release that has `baton doctor`. These files never change.
+const RELEASES: [&str; 3] = [
+    include_str!("releases/0.2.0.yaml"),
+    include_str!("releases/0.3.0.yaml"),
+    include_str!("releases/0.4.0.yaml"),
+];
+
+fn write_settings(homes: &Homes, node: u16, text: &str) {
+    let file = homes.home(node).config();
+    fs::create_dir_all(file.with_file_name("")).expect("a directory is made");
+    fs::write(file, text).expect("a file is written");
+}
+
+/// Returns the findings that fail `doctor --strict`, without those that depend on this machine.
+async fn objections(homes: &Homes, node: u16, flags: &str) -> Vec<Value> {
+    let ports = "--rpc.address 127.0.0.1:0 --p2p.listen_address= --kv.listen= --eth.address=";
+    let line = format!("doctor --strict --json --home n{node} {} {ports} {flags}", homes.da());
+    let (_, stdout, stderr) = homes.run(&line).await;
+    let report: Value = serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{stderr}"));
+    let of_machine = ["clock", "disk space", "disk sync", "open files"];
+    let objects = |finding: &&Value| {
+        (finding["level"] == "warning" || finding["level"] == "failure")
+            && of_machine.iter().all(|check| finding["check"] != *check)
+    };
+    report["findings"].as_array().expect("a list").iter().filter(objects).cloned().collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_strict_doctor_passes_the_home_of_each_release() {
+    let homes = Homes::new();
+    let da = ("127.0.0.1", homes.port);
+    homes.until(0, "DA", || async { tokio::net::TcpStream::connect(da).await.is_ok() }).await;
+    // No release before 0.4.0 has warned of a setting of another engine.
+    let stray = "--engine.kv_pool";
+    for (node, settings) in (0..).zip(RELEASES) {
+        write_settings(&homes, node, settings);
+        homes.init(node, &format!("--fund-dev-accounts {}", homes.da())).await;
+        let found = objections(&homes, node, stray).await;
+        assert!(found.is_empty(), "{settings}{found:#?}");
+    }
+
+    homes.init(3, &format!("--signer.passphrase_file passphrase {}", homes.da())).await;
+    let settings = fs::read_to_string(homes.home(3).config()).expect("init made one");
+    write_settings(&homes, 3, &settings.replace("detect_silence: true", ""));
+    let found = objections(&homes, 3, "").await;
+    assert!(found.len() == 1 && found[0]["found"] == "raft.detect_silence is not set", "{found:#?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stray_settings_do_not_change_a_known_engine() {
+    let homes = Homes::new();
+    homes.init(0, &format!("{FOUNDER} {}", homes.member(0))).await;
+    let stray = format!("--evm.engine_url http://127.0.0.1:{}", homes.port(7, 0));
+    let founder = homes.start(0, "");
+    homes.follows(0).await;
+    let copied = format!(
+        "--node.aggregator=false --genesis n0/config/genesis.json --da.namespace headers {}",
+        homes.da()
+    );
+    let in_file = "da: { namespace: headers, data_namespace: bodies }\nnode: { aggregator: false }\n";
+    for node in [4, 5, 6] {
+        write_settings(&homes, node, in_file);
+    }
+    for (node, flags) in [
+        (1, homes.joiner(1)),
+        (2, format!("{} {stray}", homes.follower())),
+        (3, format!("{copied} {stray}")),
+        (4, format!("{} {stray}", homes.follower())),
+        (5, format!("{copied} {stray}")),
+        (6, homes.follower()),
+    ] {
+        homes.init(node, &flags).await;
+        prints(&homes, node, &format!("config show {stray}"), "engine.kind: \"kv\"").await;
+    }
+
+    // The engine stays known after the loss of the store.
+    founder.kill().await;
+    let founder = homes.start(0, &stray);
+    homes.follows(0).await;
+    founder.kill().await;
+    fs::remove_dir_all(homes.home(0).store()).expect("it has a store");
+    prints(&homes, 0, &format!("config show {stray}"), "engine.kind: \"kv\"").await;
+}
 
 /// Repeats a command on a node's home until it prints `text`.
 async fn prints(homes: &Homes, node: u16, command: &str, text: &str) {
