@@ -34,6 +34,28 @@ tests:
               runbook: "docs/ethereum/transactions.md#monitoring"
               summary: "b: a ready transaction has waited 540 s for a block"
               description: "If blocks are full, higher tips overtake it. Otherwise check this node's connection to the leader."
+  - name: pruning and snapshots alert after half an hour of standstill
+    interval: 1m
+    input_series:
+      - { series: 'evnode_retention_pruning_stalled_seconds{chain_id="c", instance="a"}', values: 0+60x40 }
+      - { series: 'evnode_retention_snapshots_stalled_seconds{chain_id="c", instance="b"}', values: 0+60x40 }
+    alert_rule_test:
+      - { eval_time: 29m, alertname: BatonPruningStalls }
+      - { eval_time: 29m, alertname: BatonSnapshotsStall }
+      - eval_time: 32m
+        alertname: BatonPruningStalls
+        exp_alerts:
+          - exp_labels: { chain_id: c, instance: a, severity: ticket }
+            exp_annotations:
+              runbook: "docs/operate/snapshots.md#if-pruning-or-snapshots-stand-still"
+              summary: "a: pruning has stood still for half an hour, so the disk grows"
+      - eval_time: 32m
+        alertname: BatonSnapshotsStall
+        exp_alerts:
+          - exp_labels: { chain_id: c, instance: b, severity: ticket }
+            exp_annotations:
+              runbook: "docs/operate/snapshots.md#if-pruning-or-snapshots-stand-still"
+              summary: "b: a snapshot has been overdue for half an hour"
   - name: one forced command pages for a quarter of an hour
     interval: 1m
     input_series:

@@ -355,6 +355,18 @@ groups:
         annotations:
           runbook: "docs/operate/archive.md#if-the-archive-fails"
           summary: "{{ $labels.instance }}: the last complete check of the archive began more than two weeks ago"
+      - alert: BatonPruningStalls
+        expr: evnode_retention_pruning_stalled_seconds > 1800
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/snapshots.md#if-pruning-or-snapshots-stand-still"
+          summary: "{{ $labels.instance }}: pruning has stood still for half an hour, so the disk grows"
+      - alert: BatonSnapshotsStall
+        expr: evnode_retention_snapshots_stalled_seconds > 1800
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/snapshots.md#if-pruning-or-snapshots-stand-still"
+          summary: "{{ $labels.instance }}: a snapshot has been overdue for half an hour"
       - alert: BatonForcedInclusionLeftOut
         # The counter never falls. It stands in on nodes of earlier versions, which lack the gauge.
         expr: evnode_node_forced_left_out == 1

@@ -1,6 +1,6 @@
 //! Baton's actors: a cluster of them sequences one chain, and never signs two blocks for one height.
 //!
-//! A *member* is a node of the cluster. The *engine* executes transactions, for example the EVM. P1 to P14 are the
+//! A *member* is a node of the cluster. The *engine* executes transactions, for example the EVM. P1 to P15 are the
 //! promises in `docs/concepts/promises.md`.
 //!
 //! # The six core actors

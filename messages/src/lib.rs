@@ -32,6 +32,8 @@ pub mod genesis;
 pub mod hint;
 pub mod history;
 #[doc(hidden)]
+pub mod holds;
+#[doc(hidden)]
 pub mod key_proof;
 pub mod mutation;
 pub mod p2p;

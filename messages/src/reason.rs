@@ -158,6 +158,7 @@ table! {
     DaRead "da_read", [], Own, OnRecovery, "The member's DA node serves no blobs";
     DaMove "da_move", [], Own, ByItself, "The member has moved to another DA network, and the chain has not yet";
     Archive "archive", [], Own, OnRecovery, "The member cannot read or write the archive, or the archive has lost blocks";
+    Retention "retention", [], Own, OnRepair, "Pruning or snapshots have stood still for half an hour";
 }
 
 impl Kind {

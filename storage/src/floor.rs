@@ -45,6 +45,13 @@ impl Reader {
         self.chain().first_header.max(self.initial_height())
     }
 
+    /// Returns the lowest block that the Raft log refers to. Pruning stops below it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lowest_logged_block(&self) -> Option<Height> {
+        self.inner.log.lock().lowest_block()
+    }
+
     /// Returns the inclusive ranges of the stored blocks, in ascending order.
     #[doc(hidden)]
     #[must_use]

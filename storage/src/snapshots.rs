@@ -11,6 +11,8 @@
 
 mod directory;
 mod memory;
+#[cfg(test)]
+mod tests;
 
 use std::io;
 use std::ops::ControlFlow;
@@ -20,11 +22,13 @@ use std::sync::{Arc, PoisonError};
 use baton_messages::chain::{SignedHeader, Signer};
 use baton_messages::codec;
 use baton_messages::engine::EnginePosition;
+use baton_messages::holds::{self, Shortage};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::snapshot::{Manifest, Offer};
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::{Hash, Height};
 use bytes::Bytes;
+use tracing::info;
 
 pub use directory::{Directory, Folder};
 pub use memory::MemoryFiles;
@@ -126,6 +130,8 @@ pub struct Snapshots {
     genesis: Hash,
     keep: usize,
     chunk: usize,
+    /// Whether the node prunes its blocks.
+    prunes: bool,
     creation: Arc<Mutex<CreationState>>,
     /// The height of the newest complete snapshot, or zero if there is none.
     newest: Arc<AtomicU64>,
@@ -147,7 +153,7 @@ impl Snapshots {
     pub fn open(files: Arc<dyn SnapshotFiles>, genesis: Hash, keep: usize) -> io::Result<Self> {
         let newest = Arc::default();
         let (keep, creation) = (keep.max(1), Arc::default());
-        let snapshots = Self { files, genesis, keep, chunk: CHUNK, creation, newest };
+        let snapshots = Self { files, genesis, keep, chunk: CHUNK, prunes: false, creation, newest };
         for height in snapshots.files.heights()? {
             let is_written = snapshots.files.read(height, MANIFEST)?.is_some();
             match snapshots.files.read(height, NEXT)? {
@@ -177,16 +183,46 @@ impl Snapshots {
         Some(Height(self.newest.load(Ordering::Relaxed))).filter(|height| *height > Height(0))
     }
 
-    /// Frees disk space by removing the oldest snapshot other than the pending one. Returns its height, or
-    /// `None` if there is no such snapshot.
+    /// Sets whether the node prunes its blocks. Its newest snapshot then gives way only to the next one (P15).
+    #[must_use]
+    pub fn with_pruning(mut self, prunes: bool) -> Self {
+        self.prunes = prunes;
+        self
+    }
+
+    /// Frees disk space by removing the oldest snapshot that is neither pending nor needed for pruning. Returns its
+    /// height, or `None` if there is no such snapshot.
     ///
     /// # Errors
     ///
     /// Returns an error if the snapshots cannot be listed or removed.
     pub fn make_room(&self) -> io::Result<Option<Height>> {
+        self.remove_for(Shortage::Disk)
+    }
+
+    /// Writes a chunk of a new snapshot, of which `written` bytes are stored. Earlier snapshots make room for it.
+    fn write_chunk(&self, height: Height, index: u32, chunk: &[u8], written: u64) -> io::Result<()> {
+        loop {
+            let error = match self.files.write(height, &chunk_name(index), chunk) {
+                Err(error) if error.kind() == io::ErrorKind::StorageFull => error,
+                result => return result,
+            };
+            let manifest = self.newest().and_then(|newest| self.manifest(newest).ok().flatten());
+            let newest = manifest.map_or(0, |manifest| manifest.bytes);
+            let Some(removed) = self.remove_for(Shortage::NextSnapshot { written, newest })? else {
+                return Err(error);
+            };
+            info!(height = removed.0, "removed a snapshot early, to make room for the next one");
+        }
+    }
+
+    fn remove_for(&self, shortage: Shortage) -> io::Result<Option<Height>> {
+        let mut stored = self.files.heights()?;
         let pending = self.pending();
-        let complete = self.files.heights()?.into_iter().find(|height| Some(*height) != pending);
-        let Some(height) = complete else { return Ok(None) };
+        stored.retain(|height| Some(*height) != pending);
+        let Some(height) = holds::expendable_snapshot(&stored, self.newest(), self.prunes, shortage) else {
+            return Ok(None);
+        };
         let _ = self.newest.compare_exchange(height.0, 0, Ordering::Relaxed, Ordering::Relaxed);
         self.files.remove(height)?;
         Ok(Some(height))
@@ -266,7 +302,7 @@ impl Snapshots {
         let height = at.height;
         self.files.remove(height)?;
         let mut chunks = Chunks {
-            files: &*self.files,
+            snapshots: self,
             limit: self.chunk,
             height,
             next: ChunkWriter::new(),
@@ -351,8 +387,9 @@ impl Snapshots {
             return Err(SnapshotError::Wrong { height, reason });
         }
         self.files.write(height, NEXT, &codec::encode(&next))?;
-        *self.creation() = CreationState::Idle;
+        // In this order, a shortage of space always sees the snapshot as pending or as the newest.
         self.newest.fetch_max(height.0, Ordering::Relaxed);
+        *self.creation() = CreationState::Idle;
         self.remove_old()?;
         Ok(Some(manifest))
     }
@@ -507,7 +544,7 @@ fn read<T: serde::de::DeserializeOwned>(
 
 /// Packs records into chunks and writes each chunk to a file.
 struct Chunks<'a> {
-    files: &'a dyn SnapshotFiles,
+    snapshots: &'a Snapshots,
     limit: usize,
     height: Height,
     next: ChunkWriter,
@@ -529,7 +566,7 @@ impl Chunks<'_> {
         }
         let chunk = self.next.take();
         let index = u32::try_from(self.written.len()).map_err(io::Error::other)?;
-        self.files.write(self.height, &chunk_name(index), &chunk)?;
+        self.snapshots.write_chunk(self.height, index, &chunk, self.bytes)?;
         self.written.push(Hash::of(&chunk));
         self.bytes += chunk.len() as u64;
         Ok(())

@@ -99,7 +99,7 @@ pub trait Execution: 'static {
     /// Deletes the data that is only needed to roll back below `height`.
     async fn prune(&mut self, height: Height) -> Result<(), EngineError>;
 
-    /// Returns the highest final block that an engine outside the node's store reports as stored.
+    /// Returns the highest final block that an engine outside the node's store would still have after a crash.
     ///
     /// With `node.prune_headers`, members delete blocks below that height, and a new member needs a copy of such an
     /// engine's data. The default, `None`, makes the cluster keep every block for this engine.

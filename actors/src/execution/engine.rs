@@ -120,6 +120,8 @@ pub struct Engine {
     /// `Some` while a background task completes a state snapshot whose data is already written (see
     /// `exporting.rs`). Holds the height of the latest final block.
     completing: Option<Height>,
+    /// The time of the last snapshot that the schedule did not ask for.
+    unscheduled_snapshot: Option<Instant>,
     /// The snapshot import in progress, if any.
     importing: Importing,
     /// `Some` while the history is being pruned.
@@ -206,6 +208,7 @@ impl Engine {
             calls: 0,
             snapshots: None,
             completing: None,
+            unscheduled_snapshot: None,
             importing: Importing::default(),
             pruning: None,
             is_stopped: false,

@@ -27,6 +27,8 @@ pub mod floor;
 pub mod follow;
 pub mod pruning;
 mod released;
+#[doc(hidden)]
+pub mod retention;
 mod setup;
 pub mod signatures;
 pub mod snapshots;
@@ -290,6 +292,8 @@ pub struct Syncer {
     /// Whether pruning also deletes headers.
     prunes_headers: bool,
     floor: floor::State,
+    /// The holds on old data, and their report.
+    retention: retention::State,
     /// Timer for the next retry after a failure.
     retry: Option<Timer>,
     /// Sync state of a full or light node. `None` on a cluster member.
@@ -315,6 +319,7 @@ impl Syncer {
             prunes_headers,
             follow,
             proofs,
+            retention,
         } = setup;
         Self {
             config,
@@ -342,6 +347,7 @@ impl Syncer {
             prune_limit: has_archive.then_some(Height(0)),
             prunes_headers,
             floor: floor::State::new(floor),
+            retention: retention::State::new(retention),
             retry: None,
             follow,
             closing: None,
@@ -425,6 +431,7 @@ impl Syncer {
                 info!(height = position.height.0, root = %position.root, "the engine's state matches the chain");
                 self.final_height = position.final_height;
                 self.set_position(position.height, position.root);
+                self.begin_asking_holders(ctx);
             }
             Ok(Step::Executed(executed)) => {
                 trace!(height = executed.height.0, root = %executed.root, "block executed");
@@ -589,6 +596,7 @@ impl Actor for Syncer {
         ctx.run_interval(self.config.retry_after * IDLE_CHECK_FACTOR, Self::recheck_idle_engine);
         ctx.run_interval(self.config.backfill.longest_pause, Self::begin_signature_repair);
         self.start_progress_timer(ctx);
+        self.report_retention();
     }
 }
 

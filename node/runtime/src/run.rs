@@ -189,6 +189,9 @@ async fn serve(
         lookout.metrics.register(outside.registry.registry());
     }
     extras.archiver = archive::writing(&mut outside)?;
+    extras.retention = outside.retention.clone();
+    extras.retention.has_room = Some(outside.has_room());
+    let retention = outside.retention.feed.subscribe();
     extras.da_fees.register(outside.registry.registry());
     extras.da_meter.register(outside.registry.registry());
     let engine_metrics = wiring.metrics.engine.clone();
@@ -214,6 +217,7 @@ async fn serve(
         da_head: node.da.head.clone(),
         pricing,
         spending: spending.clone(),
+        retention: retention.clone(),
         reader: store.reader(),
         world: world.clone(),
     });
@@ -237,7 +241,8 @@ async fn serve(
         checkpoints: has_engine.then(|| admin_data::checkpoints(&config, &store)),
         control: Some(Arc::new(
             Control::new(node.control.clone(), store.reader(), admin_metrics.forced)
-                .proving_keys(extra.prove_key),
+                .proving_keys(extra.prove_key)
+                .with_retention(retention),
         )),
         ..admin_links(&node, board, journal, stop_requested.clone())
     };

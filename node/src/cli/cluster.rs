@@ -4,13 +4,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use baton_messages::cluster::PlannedChange;
+use baton_messages::holds::RetentionView;
 use baton_messages::tips::awaits_da;
 use baton_messages::types::{RECORD_NAME, is_record_address};
+use baton_web::admin::retention;
 use baton_web::versions::{self, Versions};
 use clap::{Args, Subcommand};
 use futures::future::join_all;
 use serde::Serialize;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::admin::history::{Histories, last_copy};
 use crate::admin::protocol::{Answer, Change, Command, Kind, Prepared};
@@ -25,6 +27,9 @@ use crate::config::cluster::{is_dialled, is_name};
 use crate::exit::ExitError;
 use crate::logging::{note, print};
 use crate::plan::{self, PlanArgs};
+
+/// Timeout for the part of the status that reports pruning and snapshots.
+const RETENTION_WITHIN: Duration = Duration::from_secs(5);
 
 /// Arguments of `handoff`.
 #[derive(Clone, Debug, Args)]
@@ -430,19 +435,31 @@ async fn histories(node: &RunningNodeArgs) -> Histories {
     }
 }
 
+/// Returns the report of the member `name`, or `None` if another member replies or the node's version has none.
+async fn retention_of(node: &RunningNodeArgs, name: &str) -> Option<RetentionView> {
+    let request = serde_json::json!(retention::Request::Retention(()));
+    let reply =
+        timeout(RETENTION_WITHIN, node.post(retention::PATH, &request, RETENTION_WITHIN)).await.ok()?.ok()?;
+    let report = serde_json::from_slice::<retention::Reply>(&reply).ok()?.ok()?;
+    (report.node == name).then_some(report.retention)
+}
+
 /// The output of `baton cluster status --json`.
 #[derive(Serialize)]
 struct StatusJson<'a> {
     #[serde(flatten)]
     status: &'a Status,
     versions: &'a Versions,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    retention: Option<RetentionView>,
 }
 
 async fn status(node: &RunningNodeArgs, json: bool) -> Result<(), ExitError> {
     let Answer::Status(mut status) = ask(node, Command::Status).await? else {
         return Err(ExitError::other("the node sent an unexpected reply"));
     };
-    let (settings, histories) = futures::join!(reply(node, Command::Settings), histories(node));
+    let (settings, histories, retention) =
+        futures::join!(reply(node, Command::Settings), histories(node), retention_of(node, &status.node));
     status.histories = histories;
     let mut versions = Versions::new();
     // Ignore a failure, because a node that runs an older version does not support `Command::Settings`.
@@ -451,10 +468,10 @@ async fn status(node: &RunningNodeArgs, json: bool) -> Result<(), ExitError> {
         versions = versions::of(&settings);
     }
     if json {
-        let shown = StatusJson { status: &status, versions: &versions };
+        let shown = StatusJson { status: &status, versions: &versions, retention };
         print(&(serde_json::to_string_pretty(&shown).expect("texts and numbers are valid JSON") + "\n"))
     } else {
-        print(&show::page_with_versions(&status, &versions))
+        print(&show::page_with(&status, &versions, retention.as_ref()))
     }
 }
 

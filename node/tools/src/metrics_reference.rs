@@ -88,6 +88,7 @@ fn add_shared(registrar: &mut Registrar<'_>) {
     disk::Metrics::default().add_to(registrar);
     disk::GrowthMetrics::default().add_to(registrar);
     baton_web::deadlines::Metrics::default().add_to(registrar);
+    baton_actors::execution::syncer::retention::Metrics::default().add_to(registrar);
     baton_ports::files::Metrics::default().add_to(registrar);
     for listener in ["kv_http", "metrics_http", "app_http"] {
         rpc::serve::Metrics::default().add_to(&mut registrar.prefixed(listener));

@@ -24,6 +24,8 @@ pub mod protocol;
 pub mod queue;
 mod restoring;
 #[doc(hidden)]
+pub mod retention;
+#[doc(hidden)]
 pub mod roster;
 pub mod routing;
 pub mod show;

@@ -12,6 +12,7 @@ mod evnode;
 mod key_proof;
 mod methods;
 pub mod rate_limit;
+mod retention;
 mod roster;
 
 use std::net::SocketAddr;
@@ -174,6 +175,7 @@ pub fn router_with_backups(
         Router::new().route(download::PATH, download::route(api.clone(), home))
     })
     .route(crate::admin::key_proof::PATH, key_proof::route(api.clone()))
+    .route(crate::admin::retention::PATH, retention::route(api.clone()))
     .route(crate::admin::roster::PATH, roster::route(api.clone()))
     .route_service("/evnode.admin.v1.ControlService/{method}", by_role.clone())
     .route_service("/baton.admin.v1.AdminService/{method}", by_role)

@@ -167,6 +167,13 @@ impl Server {
         Self { router: self.router.layer(Extension(deadlines)), ..self }
     }
 
+    /// Adds the floor, the newest snapshot and the hold that limits pruning to `/status`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_retention(self, feed: admin::retention::RetentionFeed) -> Self {
+        Self { router: self.router.layer(Extension(feed)), ..self }
+    }
+
     /// Returns the routes, so that another listener can serve them too.
     pub fn routes(&self) -> Router {
         self.router.clone()
@@ -416,6 +423,7 @@ async fn status(
     deadlines: Option<Extension<Deadlines>>,
     meter: Option<Extension<Meter>>,
     survey: Option<Extension<Survey>>,
+    retention: Option<Extension<admin::retention::RetentionFeed>>,
     seen: Result<Query<StatusQuery>, QueryRejection>,
 ) -> Response {
     let seen = seen.ok().and_then(|Query(seen)| seen.recent);
@@ -432,6 +440,9 @@ async fn status(
     if let (Some(Extension(survey)), Some(view)) = (survey, &status.cluster) {
         let versions = survey.versions(view).await;
         body["versions"] = json!(versions);
+    }
+    if let Some(Extension(feed)) = retention {
+        body["retention"] = json!(*feed.borrow());
     }
     let fresh = (header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     ([fresh], Json(body)).into_response()

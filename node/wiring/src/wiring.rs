@@ -252,6 +252,8 @@ pub struct Extras {
     pub da_meter: baton_actors::production::da_meter::Metrics,
     #[doc(hidden)]
     pub da_fees: baton_actors::availability::da_submitter::fees::Metrics,
+    #[doc(hidden)]
+    pub retention: baton_actors::execution::syncer::retention::Setup,
 }
 
 /// The handles that a [`Node`] lacks.

@@ -23,7 +23,7 @@ pub struct Directory {
 }
 
 impl Directory {
-    /// Creates a snapshot storage under `path`, which need not exist yet. A write fails if it would leave
+    /// Creates a snapshot storage under `path`, which need not exist yet. Writing a chunk fails if it would leave
     /// less than `min_free` bytes on the file system.
     #[must_use]
     pub fn new(path: impl Into<PathBuf>, min_free: u64) -> Self {
@@ -91,7 +91,10 @@ impl SnapshotFiles for Directory {
             fs::create_dir_all(&folder).map_err(at(&folder))?;
             sync_directory(&self.path)?;
         }
-        self.expect_room(&folder, bytes.len()).map_err(at(&folder))?;
+        // These two small files complete a snapshot, which lets pruning free space.
+        if name != MANIFEST && name != NEXT {
+            self.expect_room(&folder, bytes.len()).map_err(at(&folder))?;
+        }
         let (path, part) = (folder.join(name), folder.join(format!("{name}.{UNFINISHED}")));
         let mut file = File::create(&part).map_err(at(&part))?;
         file.write_all(bytes).and_then(|()| file.sync_all()).map_err(at(&part))?;
@@ -101,6 +104,10 @@ impl SnapshotFiles for Directory {
 
     fn remove(&self, height: Height) -> io::Result<()> {
         let folder = self.folder(height);
+        // After a crash in between, the remaining chunks must not count as a snapshot.
+        for name in [MANIFEST, NEXT] {
+            absent(fs::remove_file(folder.join(name))).map_err(at(&folder))?;
+        }
         absent(fs::remove_dir_all(&folder)).map(drop).map_err(at(&folder))
     }
 }
@@ -146,6 +153,15 @@ impl Folder {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_shortage_of_space_refuses_chunks_but_completes_a_snapshot() {
+        let root = tempfile::tempdir().expect("a directory");
+        let directory = Directory::new(root.path(), u64::MAX);
+        let write = |name: &str| directory.write(Height(1), name, b"x").map_err(|error| error.kind());
+        assert_eq!(write(&chunk_name(0)), Err(io::ErrorKind::StorageFull));
+        assert_eq!([MANIFEST, NEXT].map(write), [Ok(()), Ok(())]);
+    }
 
     #[test]
     fn a_file_error_has_its_path_and_its_kind() {

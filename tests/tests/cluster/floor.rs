@@ -19,7 +19,7 @@ use super::highest_tip;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn plan() -> ClusterPlan {
+pub(super) fn plan() -> ClusterPlan {
     ClusterPlan {
         snapshots_every: Some(20),
         keep_blocks: Some(24),
@@ -30,7 +30,7 @@ fn plan() -> ClusterPlan {
     }
 }
 
-fn until_all(cluster: &mut Cluster, what: &str, holds: impl Fn(&Reader) -> bool) {
+pub(super) fn until_all(cluster: &mut Cluster, what: &str, holds: impl Fn(&Reader) -> bool) {
     cluster.pass(SECOND);
     cluster.until(what, |cluster| cluster.up().all(|index| holds(&cluster.reader(index))));
 }

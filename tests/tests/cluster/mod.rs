@@ -28,6 +28,7 @@ mod gossip;
 mod handoff;
 mod hints;
 mod history;
+mod holds;
 mod keys;
 mod links;
 mod log;

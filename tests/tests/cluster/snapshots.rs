@@ -255,6 +255,24 @@ fn a_full_node_with_stored_blocks_does_not_skip_to_a_snapshot() {
     });
 }
 
+#[test]
+fn a_full_node_that_joined_by_a_snapshot_keeps_its_blocks() {
+    cluster_run(45, |seed| {
+        let (mut cluster, _) = beside_a_full_node(seed, 160, |_| {});
+        follow_from_a_snapshot(&mut cluster);
+        let height = Height(highest_tip(&cluster).0 + 50);
+        cluster.until("some history", |cluster| cluster.full_is_level(height));
+        let pruned = |cluster: &Cluster| cluster.full_node().expect("it runs").reader().pruned();
+        let before = pruned(&cluster);
+        cluster.crash_full(baton_storage::memory::Keep::All);
+        grow(&mut cluster, height.0 + 120);
+        let height = highest_tip(&cluster);
+        cluster.start_full();
+        cluster.until("the full node to follow", |cluster| cluster.full_is_level(height));
+        assert!(before > Height(0) && pruned(&cluster) == before, "P15: it had the blocks above {before}");
+    });
+}
+
 /// Returns the peers that the full node has banned.
 fn banned(net: &P2pNet) -> Vec<String> {
     let bans = net.bans().into_iter().filter(|(by, _)| &*by.0 == "full");

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use baton_messages::command::Lane;
 use baton_messages::floor::{Claim, Floor};
+use baton_messages::holds::window_below;
 use baton_messages::types::{Height, LogIndex, MemberId};
 use baton_storage::Namespaces;
 use serde::{Deserialize, Serialize};
@@ -59,17 +60,31 @@ pub(crate) fn next(old: &Floor, survey: &Survey, tip: Height) -> Floor {
     }
 }
 
-/// Returns the highest block that the absent member `id` may keep, and that no member in the survey has.
+/// Returns the highest block that only the member `id` has. An absent member may have every block in its window.
 pub(crate) fn last_copy(floor: &Floor, survey: &Survey, id: MemberId, tip: Height) -> Option<Height> {
-    let stored = survey.values().flatten().flat_map(|report| report.stored.iter().copied());
-    let first = complete_from(stored.collect(), tip);
-    (first > presumed_first(floor, id, tip)).then(|| first.previous())
+    let others = survey.iter().filter(|(other, _)| **other != id).filter_map(|(_, report)| report.as_ref());
+    let lacked =
+        complete_from(others.flat_map(|report| report.stored.iter().copied()).collect(), tip).previous();
+    let stored = match survey.get(&id) {
+        Some(Some(report)) => report.stored.clone(),
+        _ => vec![(presumed_first(floor, id, tip), tip)],
+    };
+    stored.into_iter().filter(|(first, _)| *first <= lacked).map(|(_, last)| last.min(lacked)).max()
+}
+
+/// Returns the lowest block that a member with an engine, other than `id`, is still fetching for its retention.
+pub(crate) fn fetched_from(floor: &Floor, survey: &Survey, id: MemberId, tip: Height) -> Option<Height> {
+    let others = survey.iter().filter(|(other, _)| **other != id).filter_map(|(_, report)| report.as_ref());
+    let wanted = others.filter(|report| !report.is_witness).filter_map(|report| {
+        let from = window_below(tip, report.claim.window).max(report.claim.released.next()).max(floor.height);
+        (complete_from(report.stored.clone(), report.tip) > from).then_some(from)
+    });
+    wanted.min()
 }
 
 /// Returns the lowest block that an absent member would keep if it returned now.
 fn presumed_first(floor: &Floor, id: MemberId, tip: Height) -> Height {
-    let window = floor.windows.get(&id).copied().unwrap_or(u64::MAX);
-    Height(tip.0.saturating_sub(window)).next().max(floor.height)
+    window_below(tip, floor.windows.get(&id).copied()).max(floor.height)
 }
 
 /// Returns the height from which the ranges cover every block up to `tip`.
@@ -161,6 +176,21 @@ mod tests {
         assert_eq!(lacked([None, pruned(601)], 0), Some(Height(601)));
         assert_eq!(lacked([pruned(9), None], 1), None);
         assert_eq!(lacked([member(0, &[(1, 20), (90, 1_000)]), None], 1), Some(Height(89)));
+    }
+
+    #[test]
+    fn a_running_member_has_the_last_copy_of_what_the_others_lack() {
+        let new = || member(0, &[(900, 1_000)]);
+        for (case, reports, copy, fetched) in [
+            ("a second copy", [pruned(600), pruned(600)], None, None),
+            ("it has pruned less", [pruned(500), pruned(600)], Some(600), None),
+            ("a new member fetches down to the floor", [pruned(0), new()], Some(899), Some(10)),
+            ("its own gap is no copy", [member(0, &[(1, 50), (950, 1_000)]), new()], Some(50), Some(10)),
+        ] {
+            let survey = survey(reports);
+            assert_eq!(last_copy(&old(), &survey, MemberId(0), TIP), copy.map(Height), "{case}");
+            assert_eq!(fetched_from(&old(), &survey, MemberId(0), TIP), fetched.map(Height), "{case}");
+        }
     }
 
     #[test]

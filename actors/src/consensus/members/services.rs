@@ -28,6 +28,7 @@ use std::sync::{Arc, OnceLock};
 
 use actix::Recipient;
 use baton_messages::app_calls::AppHandler;
+use baton_messages::archive::GetArchiveView;
 use baton_messages::cluster::{ConditionReceived, ForwardedTxs, MemberSettings};
 use baton_messages::da::{GetDaHead, TryPosting};
 use baton_messages::hint::HintShared;
@@ -66,6 +67,7 @@ pub(crate) struct Services {
 #[derive(Default)]
 pub(crate) struct Registered {
     pub(crate) history: OnceLock<ServedHistory>,
+    pub(crate) archive: OnceLock<Recipient<GetArchiveView>>,
     pub(crate) keys: OnceLock<Recipient<GetSignerView>>,
     pub(crate) da_reads: OnceLock<da_reads::Probe>,
     pub(crate) da_trials: OnceLock<Recipient<TryPosting>>,

@@ -22,8 +22,8 @@ use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::timing::MeasureTiming;
 use baton_messages::tips::{CollectFreshEvidence, FinishResume, SupportWitnesses, SurveyTips};
 
+use super::Raft;
 use super::requests::{control, da_network, floor, pausing, relaying, reposting};
-use super::{Raft, change};
 use crate::consensus::members::services::{
     app_calls, blocks, clocks, compare_settings, da_heads, da_reads, da_trials, forwarding, fresh_evidence,
     hints, history, keys, peer_addresses, reporting, snapshots, step_times, timing, tips,
@@ -55,10 +55,9 @@ macro_rules! delegate {
 
 delegate! { async:
     // Requests that end in a log entry.
-    ChangeMembers => |shared, message|
-        change::carry_out(&shared, &message.change, message.version, message.force, None);
+    ChangeMembers => |services, message| floor::change_members(&services, message);
     DaNetworkSeen => |services, message| da_network::review(&services, message);
-    PlanChange => |shared, message| change::plan(&shared, &message.0);
+    PlanChange => |services, message| floor::plan_change(&services, message.0);
     RepairMembers => |services, message| floor::repair(&services, message);
     ReviewFloor => |services, message| floor::review(&services, message.0);
     Pause => |shared, message| pausing::send(&shared, Some(message.reason));

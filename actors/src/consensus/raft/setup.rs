@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use actix::Recipient;
+use baton_messages::archive::GetArchiveView;
 use baton_messages::da::{GetBlobs, Namespace, TryPosting};
 use baton_messages::forced::NextForced;
 use baton_messages::pace::{GetStepTimes, StepTimed};
@@ -37,6 +38,8 @@ pub struct Setup {
     pub world: Option<World>,
     /// Serves this node's history to other members.
     pub history: Option<ServedHistory>,
+    /// Reports the archive's progress, before a member is removed.
+    pub archive: Option<Recipient<GetArchiveView>>,
     /// Reports this node's keys to other members.
     pub keys: Option<Recipient<GetSignerView>>,
     /// Reports the times of this node's steps to other members.
@@ -120,6 +123,7 @@ impl Setup {
             detects_silence: false,
             world: None,
             history: None,
+            archive: None,
             keys: None,
             step_times: None,
             timed: None,
@@ -145,6 +149,7 @@ impl Raft {
             detects_silence,
             world,
             history,
+            archive,
             keys,
             step_times,
             timed,
@@ -159,6 +164,7 @@ impl Raft {
         let services = &raft.services.registered;
         register(&services.clock, world);
         register(&services.history, history);
+        register(&services.archive, archive);
         register(&services.keys, keys);
         register(&services.step_times, step_times);
         register(&services.timed, timed);

@@ -5,13 +5,17 @@
 //! then *completes* the snapshot: it checks the snapshot against that header and makes the snapshot
 //! available.
 
+use std::time::Duration;
+
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, ResponseFuture, WrapFuture};
 use baton_messages::engine::{EngineError, EnginePosition};
+use baton_messages::holds;
 use baton_messages::snapshot::{Manifest, TakeSnapshot};
 use baton_messages::types::Height;
 use baton_storage::StateExport;
 use baton_storage::snapshots::SnapshotError;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
 use crate::support::blocking::blocking;
@@ -19,7 +23,19 @@ use crate::support::snapshot_plan::SnapshotPlan;
 
 use super::{Engine, Execution, Finish, Job, Metrics, Reply, Step};
 
+/// Minimum time between two snapshots outside the schedule, so that a failing write is not repeated for each block.
+const UNSCHEDULED_INTERVAL: Duration = Duration::from_secs(600);
+
 impl SnapshotPlan {
+    /// Returns whether this member has neither a snapshot nor the blocks for a new member, as after a restore (P15).
+    fn is_lacking(&self) -> bool {
+        let reader = self.store.reader();
+        self.every > 0
+            && holds::lacks_snapshot(self.snapshots.newest(), reader.pruned())
+            && self.snapshots.pending().is_none()
+            && reader.follow().is_none()
+    }
+
     fn is_due(&self, height: Height) -> bool {
         self.every > 0 && height.0.is_multiple_of(self.every)
     }
@@ -80,7 +96,14 @@ impl Engine {
     /// Queues a snapshot if one is due at the height just executed. The next block waits only until the state
     /// is captured.
     pub(super) fn snapshot_if_due(&mut self, height: Height) {
-        let Some(plan) = self.snapshots.as_ref().filter(|plan| plan.is_due(height)) else { return };
+        let Some(plan) = &self.snapshots else { return };
+        if !plan.is_due(height) {
+            let is_recent = self.unscheduled_snapshot.is_some_and(|at| at.elapsed() < UNSCHEDULED_INTERVAL);
+            if is_recent || !plan.is_lacking() {
+                return;
+            }
+            self.unscheduled_snapshot = Some(Instant::now());
+        }
         match plan.snapshots.pending() {
             None => self.queue_snapshot(None),
             Some(pending) => {

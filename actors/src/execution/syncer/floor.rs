@@ -5,7 +5,7 @@ use std::time::Duration;
 use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
 use baton_messages::engine::{EnginePosition, GetPosition};
 use baton_messages::floor::{Claim, GetDurableHeight, LostRange, ResumeBefore, ReviewFloor};
-use baton_messages::types::Height;
+use baton_messages::holds::{Holds, Need};
 use baton_storage::{Filler, QueueStore};
 use tracing::{debug, info, warn};
 
@@ -36,8 +36,6 @@ pub(super) struct State {
     /// `None` outside a cluster.
     links: Option<Links>,
     is_reviewing: bool,
-    /// The external engine's last reply to `GetDurableHeight`, or zero.
-    pub(super) durable: Height,
     /// The lost ranges that no longer hold pruning.
     pub(super) settled: Vec<LostRange>,
 }
@@ -49,6 +47,10 @@ impl State {
 
     pub(super) fn external(&self) -> Option<&ExternalEngine> {
         self.links.as_ref()?.external.as_ref()
+    }
+
+    pub(super) fn queue(&self) -> Option<&QueueStore> {
+        self.links.as_ref().map(|links| &links.queue)
     }
 }
 
@@ -67,6 +69,8 @@ impl Syncer {
         if self.closing.is_some() {
             return;
         }
+        self.report_retention();
+        self.begin_asking_holders(ctx);
         self.begin_review(ctx);
         self.begin_abandoning(ctx);
         // The engine accepts no call during an import, and a new state has no position until it is located.
@@ -84,9 +88,11 @@ impl Syncer {
         if !replays && (self.config.executes || self.prunes_headers) {
             claim.window = Some(links.keep);
         }
-        if self.waits_for_floor() {
-            // The store reports its own failures.
-            claim.released = claim.released.max(self.releasable(links).unwrap_or_default());
+        // The store reports its own failures.
+        if let Ok(facts) = self.facts()
+            && facts.waits_for_floor()
+        {
+            claim.released = Holds::of(&facts).released();
         }
         claim
     }
@@ -97,19 +103,11 @@ impl Syncer {
         }
         let Some(links) = &self.floor.links else { return };
         let review = links.review.send(ReviewFloor(self.claim())).timeout(REVIEW_WITHIN);
-        let engine =
-            if self.links.pruning.is_some() && !self.has_error { links.external.clone() } else { None };
-        let within = self.config.reply_within;
-        let durable =
-            async move { engine?.durable_height.send(GetDurableHeight).timeout(within).await.ok()?.ok()? };
         self.floor.is_reviewing = true;
-        ctx.spawn(futures::future::join(review, durable).into_actor(self).map(
-            |(settled, durable), this, _| {
-                this.floor.is_reviewing = false;
-                this.floor.settled = settled.unwrap_or_default();
-                this.floor.durable = durable.unwrap_or_default();
-            },
-        ));
+        ctx.spawn(review.into_actor(self).map(|settled, this, _| {
+            this.floor.is_reviewing = false;
+            this.floor.settled = settled.unwrap_or_default();
+        }));
     }
 
     /// Ends the backfill once the members have failed to serve a block below the floor.
@@ -118,13 +116,12 @@ impl Syncer {
             return;
         }
         let Some(links) = &self.floor.links else { return };
-        let floor = match links.queue.needed() {
-            // Only those blocks can show whether a queued transaction is committed already (P3).
-            Ok(Some(checked)) => self.reader.floor().min(checked.next()),
-            Ok(None) => self.reader.floor(),
-            Err(error) => return debug!(%error, "cannot read the queue"),
+        let Some((_, missing)) = self.reader.gaps().pop() else { return };
+        let floor = match self.holds() {
+            Ok(holds) => holds.first(Need::Missing).unwrap_or_default(),
+            Err(error) => return debug!(%error, "cannot read the holds on missing blocks"),
         };
-        if self.reader.gaps().pop().is_none_or(|(_, missing)| missing >= floor) {
+        if missing >= floor {
             return;
         }
         let filler = links.filler.clone();

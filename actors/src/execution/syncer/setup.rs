@@ -4,7 +4,7 @@ use baton_messages::settings::Rules;
 use baton_storage::Reader;
 
 use super::follow::{Following, Proofs};
-use super::{Config, Links, Metrics, floor};
+use super::{Config, Links, Metrics, floor, retention};
 use crate::support::patience::Patience;
 
 /// Everything that a syncer needs.
@@ -29,6 +29,9 @@ pub struct Setup {
     pub follow: Option<Following>,
     /// Lets a full node verify the parts of a peer's snapshot that the state root does not cover.
     pub proofs: Option<Proofs>,
+    /// The sources of the holds on old data, and the targets of their report.
+    #[doc(hidden)]
+    pub retention: retention::Setup,
 }
 
 impl Setup {
@@ -47,6 +50,7 @@ impl Setup {
             prunes_headers: false,
             follow: None,
             proofs: None,
+            retention: retention::Setup::default(),
         }
     }
 }

@@ -514,17 +514,8 @@ impl Syncer {
         };
         let own_tip = self.reader.tip().height;
         let pruned = self.reader.pruned();
-        // After an import, all blocks below the snapshot count as pruned. A full node without pruning is
-        // meant to keep every block. Such a node skips the import if it already has a long history.
         let history = self.snapshot.history(own_tip);
-        let has_history =
-            history.0 >= source.config.min_gain && pruned == Height(0) && self.links.pruning.is_none();
-        let is_short = history.0 < source.config.min_gain;
-        let keeps_blocks =
-            self.follow.as_ref().is_some_and(|follow| has_history || !follow.may_skip_blocks(is_short));
-        if keeps_blocks && self.snapshot.download.is_none() {
-            return None;
-        }
+        let join_blocks = source.config.min_gain;
         source.config.min_gain = self.snapshot.min_gain(source.config.min_gain, at, tip);
         let lacks_blocks = pruned > at;
         if self.backfill.lacks_source() || lacks_blocks {
@@ -532,7 +523,7 @@ impl Syncer {
             // can help, so accept one even if it is just one block ahead.
             source.config.min_gain = 1;
         }
-        let state = &mut self.snapshot;
+        let state = &self.snapshot;
         // A header of any key starts a search on a new node, which can then report an untrusted offer. A search delays
         // execution, so strangers cannot start one later.
         let is_new = own_tip == Height(0) || state.has_just_started();
@@ -545,8 +536,12 @@ impl Syncer {
         if state.download.is_none() && !(is_far && may_search) {
             return None;
         }
-        let download = state.download.take();
-        let refused = state.refused.clone();
+        // An import discards the engine's receipts, and on a full node all stored blocks.
+        if !self.snapshot.is_importing() && !self.may_import(at, tip, history, join_blocks) {
+            return None;
+        }
+        let download = self.snapshot.download.take();
+        let refused = self.snapshot.refused.clone();
         if let Some(follow) = &mut self.follow
             && download.as_ref().is_some_and(|download| download.has_all_chunks())
         {

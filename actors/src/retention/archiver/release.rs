@@ -20,6 +20,19 @@ pub(super) struct Release {
     lost: Option<(Height, Height)>,
 }
 
+impl Release {
+    /// Returns the highest block that pruning may remove. `last_missing` is the top of this member's highest gap.
+    ///
+    /// Nothing is read back until that gap closes. A gap beyond the retention need not be fetched as far as the head
+    /// lists its blocks. The rest of it may soon have no other copy.
+    pub(super) fn limit(&self, head: &Head, tip: Height, last_missing: Option<Height>) -> Height {
+        let due = self.keep_blocks.map(|keep| Height(tip.0.saturating_sub(keep)));
+        let old_gap = last_missing.filter(|last| Some(*last) <= due).unwrap_or_default();
+        let listed = head.lost().map_or(old_gap, |(from, _)| old_gap.min(from.previous()));
+        self.height.max(listed).min(head.sealed)
+    }
+}
+
 impl Task {
     /// Reads and repairs the blocks that this member is about to prune, and those that the leader could not replace.
     pub(super) async fn release(&self, release: &mut Release, head: &Head) -> Result<(), Error> {
@@ -52,5 +65,29 @@ impl Task {
             release.height = end.previous();
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gap_is_released_only_as_far_as_the_archive_has_it() {
+        let release = Release { keep_blocks: Some(100), height: Height(20), lost: None };
+        for (case, sealed, last_missing, limit) in [
+            ("no gap", 990, None, 20),
+            ("a gap among the blocks to keep", 990, Some(901), 20),
+            ("an old gap", 990, Some(900), 900),
+            ("the archive lags", 500, Some(900), 500),
+            ("an empty archive", 0, Some(900), 0),
+        ] {
+            let head = Head { first: Height(1), sealed: Height(sealed), ..Head::default() };
+            assert_eq!(
+                release.limit(&head, Height(1_000), last_missing.map(Height)),
+                Height(limit),
+                "{case}"
+            );
+        }
     }
 }

@@ -3,7 +3,6 @@
 use actix::Context;
 use baton_messages::archive::{ArchiveView, LimitPruning};
 use baton_messages::reason::Kind;
-use baton_messages::types::Height;
 use tracing::warn;
 
 use super::{Archiver, Setup};
@@ -50,8 +49,11 @@ impl Archiver {
         let unchecked = pass.map_or(self.began.elapsed(), |pass| self.world.now().distance(pass.began));
         metrics.check_age.set(to_gauge(view.check_age_seconds.unwrap_or(unchecked.as_secs())));
         metrics.lost.set(to_gauge(view.lost.map_or(0, |(from, to)| to.next().0.saturating_sub(from.0))));
-        let sealed = self.head.as_ref().map_or(Height(0), |head| head.sealed);
-        let limit = has_room().then_some(sealed.min(self.release.height));
+        let reader = &self.task.reader;
+        let last_missing = reader.gaps().pop().map(|(_, last)| last);
+        let released =
+            self.head.as_ref().map(|head| self.release.limit(head, reader.tip().height, last_missing));
+        let limit = has_room().then_some(released.unwrap_or_default());
         if limit.is_none() && view.trouble.is_some() && self.room_throttle.should_log("no room") {
             warn!("the disk is nearly full: pruning no longer waits for the archive");
         }

@@ -1,6 +1,7 @@
 //! Chooses the heights of the next batch. This module does no I/O.
 
 use baton_messages::history::{Parts, ReadHistory};
+use baton_messages::holds::window_below;
 use baton_messages::types::Height;
 
 /// Maximum number of blocks in a batch.
@@ -27,7 +28,7 @@ pub(super) struct Watermarks {
 
 /// Returns the lowest height within the retention limit. Pruning removes only lower blocks.
 pub(super) fn wanted(floor: Height, tip: Height, keep_blocks: Option<u64>) -> Height {
-    keep_blocks.map_or(floor, |keep| Height(tip.0.saturating_sub(keep)).next().max(floor))
+    window_below(tip, keep_blocks).max(floor)
 }
 
 /// Returns the next batch, or `None` if the history is complete or the syncer must store blocks first.

@@ -13,6 +13,8 @@ pub mod client;
 #[doc(hidden)]
 pub mod code_limit;
 pub mod driver;
+#[doc(hidden)]
+pub mod durability;
 mod evolve;
 mod execution;
 mod filtering;

@@ -152,9 +152,11 @@ fn rules(genesis: B256, fee_recipient: Address) -> Rules {
     Rules { fixed: fixed.into(), ..Rules::default() }
 }
 
-/// Checks that the client has the configured block 0, and that it accepts the secret.
-async fn probe(config: remote::Config) -> Result<String, String> {
-    let block = Driver::new(&config)?.block(0).await.map_err(|error| error.to_string())?;
+/// Checks that the client has the configured block 0, and that it accepts the secret. If the node `prunes`, also
+/// checks that the client has its state on disk.
+async fn probe(config: remote::Config, prunes: bool) -> Result<String, String> {
+    let driver = Driver::new(&config)?;
+    let block = driver.block(0).await.map_err(|error| error.to_string())?;
     let first = block.ok_or("the client has no block 0")?.hash;
     if first != config.genesis {
         return Err(format!(
@@ -166,6 +168,10 @@ async fn probe(config: remote::Config) -> Result<String, String> {
     let engine = Client::new(&config.engine_url, Some((config.secret, config.clock)), config.within)?;
     let capabilities = engine.call::<Vec<String>>("engine_exchangeCapabilities", [[""; 0]]).await;
     capabilities.map_err(|error| error.to_string())?;
+    if prunes {
+        let latest = driver.latest().await.map_err(|error| error.to_string())?;
+        driver.check_durable(latest.header.state_root).await.map_err(|error| error.to_string())?;
+    }
     Ok(format!("{} accepts the secret, and the client has the chain's block 0", engine.shown()))
 }
 
@@ -188,8 +194,11 @@ impl App for EngineApi {
     }
 
     fn probe<'a>(&self, files: &'a Home, settings: &'a Settings) -> Option<EngineProbe<'a>> {
+        // A member with an external engine prunes only together with its headers.
+        let prunes = settings.value(table::NODE_KEEP_BLOCKS) > 0
+            && (settings.value(table::NODE_PRUNE_HEADERS) || !settings.value(table::NODE_AGGREGATOR));
         // `open` reports invalid settings.
-        Some(Box::pin(probe(config(files, settings).ok()?)))
+        Some(Box::pin(probe(config(files, settings).ok()?, prunes)))
     }
 
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {

@@ -16,9 +16,6 @@ use crate::following::ReadArchive;
 use crate::namespaces::signpost;
 use crate::start::Mode;
 
-/// Free space, in multiples of `disk.min_free`, below which pruning stops waiting for the archive. Snapshots need two,
-/// and the store needs room to free any.
-const ROOM_FACTOR: u64 = 4;
 /// Time for which the archive may delay a start.
 const START_WITHIN: Duration = Duration::from_secs(3);
 
@@ -27,7 +24,6 @@ pub(super) fn writing(resources: &mut Resources) -> Result<Option<Setup>, ExitEr
     let (config, metrics) = (&resources.config, Metrics::default());
     metrics.register(resources.registry.registry());
     let (settings, publisher) = (&config.settings, resources.publisher.clone());
-    let (free, room) = (resources.about().disk_free, config.min_free_disk.saturating_mul(ROOM_FACTOR));
     let home = config.files.clone();
     Ok(archive::open(settings)?.map(|archive| Setup {
         archive,
@@ -43,8 +39,7 @@ pub(super) fn writing(resources: &mut Resources) -> Result<Option<Setup>, ExitEr
         },
         profile: Arc::new(move || publisher.for_archive()),
         moved: Arc::new(move || signpost::due(&home)),
-        // Zero is also the value before the first measurement.
-        has_room: Arc::new(move || !(1..room).contains(&free.get().unsigned_abs())),
+        has_room: resources.has_room(),
         metrics,
     }))
 }

@@ -115,6 +115,8 @@ impl Checks {
             if let Some(member) = member {
                 member.report(reason::Kind::Deadline, near);
                 member.report(reason::Kind::Files, self.failing.borrow().values().flatten().cloned());
+                let standstills = member.retention.borrow().warnings();
+                member.report(reason::Kind::Retention, standstills);
             }
             sleep(TICK).await;
         }

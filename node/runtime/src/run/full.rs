@@ -89,7 +89,12 @@ pub(super) async fn serve(
         _ => following::OnOmission::Stop,
     };
     let prunes_headers = config.settings.value(table::NODE_PRUNE_HEADERS);
-    let node = following.start_pruning(on_omission, archive, prunes_headers).await.map_err(cannot_follow)?;
+    let mut retention = outside.retention.clone();
+    retention.is_restoring = catches_up;
+    let node = following
+        .start_retaining(on_omission, archive, prunes_headers, retention)
+        .await
+        .map_err(cannot_follow)?;
 
     let board = board::Config {
         reply_within: Duration::from_millis(500),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use baton_ports::files::ClientFiles;
+use baton_web::admin::retention::RetentionFeed;
 use baton_web::da_limit::Meter;
 use baton_web::deadlines::Deadlines;
 use baton_web::versions::Survey;
@@ -102,7 +103,7 @@ impl Ports {
     pub(super) fn serve(
         self,
         mut rpc: rpc::Parts,
-        (deadlines, meter, versions): (Deadlines, Meter, Survey),
+        (deadlines, meter, versions, retention): (Deadlines, Meter, Survey, RetentionFeed),
         kv: Option<KvHttp>,
         app: Option<Opened>,
         intake: &Intake,
@@ -123,7 +124,8 @@ impl Ports {
         let server = rpc::Server::on(self.rpc, rpc)
             .with_deadlines(deadlines)
             .with_meter(meter.clone())
-            .with_versions(versions);
+            .with_versions(versions)
+            .with_retention(retention);
         info!(address = %server.local_addr(), "serving RPC");
         servers.rpc_routes = server.routes();
         servers.add(|closed| server.serve(closed));

@@ -9,6 +9,7 @@ use std::time::Duration;
 use actix::{Addr, Recipient};
 use baton_actors::execution::engine::kv::View;
 use baton_actors::execution::engine::{self, Execution, SnapshotPlan};
+use baton_actors::execution::syncer::retention;
 use baton_actors::support::journal::{self, Journal};
 use baton_actors::support::record_file::Rotation;
 use baton_messages::chain::Signer;
@@ -43,6 +44,10 @@ use crate::{keys, metrics, p2p};
 /// Size of the reserve file, in bytes. The file is deleted when the disk is nearly full.
 const RESERVE_BYTES: u64 = 32 << 20;
 
+/// Free space, in multiples of `disk.min_free`, below which pruning stops waiting for the archive and for absent
+/// members. Snapshots need two, and the store needs room to free any.
+const ROOM_FACTOR: u64 = 4;
+
 /// The resources that are opened at startup and used by the node's servers.
 pub(super) struct Resources {
     pub(super) config: Config,
@@ -61,6 +66,8 @@ pub(super) struct Resources {
     pub(super) member: Option<checks::Member>,
     pub(super) meter: Meter,
     pub(super) versions: Survey,
+    /// The syncer's report on pruning and snapshots.
+    pub(super) retention: retention::Setup,
     view: Option<View>,
     snapshot_files: Option<Snapshots>,
     limits: Limits,
@@ -122,6 +129,8 @@ impl Resources {
         disk_metrics.register(registry.registry());
         let disk_growth = disk::GrowthMetrics::default();
         disk_growth.register(registry.registry());
+        let retention = retention::Setup::default();
+        retention.metrics.register(registry.registry());
         if let Some(register) = app.as_mut().and_then(|app| app.register.take()) {
             register(registry.registry());
         }
@@ -132,6 +141,7 @@ impl Resources {
             member: None,
             meter: Meter::default(),
             versions: Survey::default(),
+            retention,
             config,
             genesis,
             store,
@@ -158,6 +168,14 @@ impl Resources {
     pub(super) async fn bind(&mut self) -> Result<Ports, ExitError> {
         let Self { config, app, limits, rpc_metrics, registry, .. } = self;
         Ports::bind(config, app.as_ref(), *limits, rpc_metrics, registry).await
+    }
+
+    /// Returns the test of whether the disk has room for blocks beyond the retention.
+    pub(super) fn has_room(&self) -> Arc<dyn Fn() -> bool + Send + Sync> {
+        let free = self.disk_metrics.free.clone();
+        let room = self.config.min_free_disk.saturating_mul(ROOM_FACTOR);
+        // Zero is also the value before the first measurement.
+        Arc::new(move || !(1..room).contains(&free.get().unsigned_abs()))
     }
 
     /// Returns the details that the node's web page shows for every kind of node.
@@ -228,7 +246,8 @@ impl Resources {
             config: kv_http::Config::of(&config.queue),
             metrics: self.kv_metrics,
         });
-        ports.serve(rpc_parts, (deadlines.list, self.meter, self.versions), kv, app, &intake, servers);
+        let extensions = (deadlines.list, self.meter, self.versions, self.retention.feed.subscribe());
+        ports.serve(rpc_parts, extensions, kv, app, &intake, servers);
         let watch = disk::Config {
             relief: self.snapshot_files.map(snapshots::relief),
             directory: config.files.data().to_owned(),

@@ -29,11 +29,11 @@ pub(super) fn plan(
     // leave twice that much space free.
     let files = Directory::new(config.files.snapshots(), config.min_free_disk.saturating_mul(2));
     let opened = Snapshots::open(Arc::new(files), genesis.hash(), config.snapshot.keep);
-    let snapshots = opened.map_err(ExitError::retry_later)?;
+    let snapshots = opened.map_err(ExitError::retry_later)?.with_pruning(config.node.keep_blocks.is_some());
     Ok(SnapshotPlan::new(snapshots, store.clone(), signer.clone(), config.snapshot.interval))
 }
 
-/// Returns a callback that removes snapshots, oldest first, when disk space is low.
+/// Returns a callback that removes snapshots, oldest first, when disk space is low. A node that prunes keeps its newest.
 pub(super) fn relief(snapshot_files: Snapshots) -> FreeSpaceHook {
     let removed =
         move || Ok(snapshot_files.make_room()?.map(|height| format!("the snapshot of height {height}")));

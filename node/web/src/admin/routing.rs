@@ -29,6 +29,7 @@ use crate::admin::answer::{AdminService, ask};
 use crate::admin::call::Call;
 use crate::admin::commands::Route;
 use crate::admin::protocol::{Answer, Kind, Refusal};
+use crate::admin::retention::RetentionFeed;
 use crate::admin::roster::{Edit, Reply};
 use crate::admin::status::leader;
 use crate::admin::tickets::Tickets;
@@ -52,6 +53,7 @@ pub struct Control {
     pub(super) running: Mutex<BTreeSet<Hash>>,
     forwards: Semaphore,
     pub(super) prove_key: Option<Recipient<ProveKey>>,
+    pub(super) retention: Option<RetentionFeed>,
 }
 
 impl Control {
@@ -67,6 +69,7 @@ impl Control {
             running,
             forwards: Semaphore::new(MAX_FORWARDS),
             prove_key: None,
+            retention: None,
         }
     }
 
@@ -75,6 +78,13 @@ impl Control {
     #[must_use]
     pub fn proving_keys(self, prove_key: Option<Recipient<ProveKey>>) -> Self {
         Self { prove_key, ..self }
+    }
+
+    /// Connects the syncer's report on pruning and snapshots.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_retention(self, feed: RetentionFeed) -> Self {
+        Self { retention: Some(feed), ..self }
     }
 }
 

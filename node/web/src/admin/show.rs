@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use baton_messages::archive::ArchiveView;
+use baton_messages::holds::RetentionView;
 use baton_messages::reason::Kind;
 use baton_messages::tips::PauseKind;
 use baton_messages::types::Role;
@@ -22,14 +23,14 @@ const TEXT_COLUMNS: usize = 4;
 /// Formats the full output: a cluster summary, the member table and any warnings.
 #[must_use]
 pub fn page(status: &Status) -> String {
-    page_with_versions(status, &Versions::new())
+    page_with(status, &Versions::new(), None)
 }
 
-/// Like [`page`], with a line for the members' versions if any is known.
+/// Like [`page`], with a line for the members' versions if any is known, and the asked member's holds.
 #[doc(hidden)]
 #[must_use]
-pub fn page_with_versions(status: &Status, versions: &Versions) -> String {
-    let mut page = head(status);
+pub fn page_with(status: &Status, versions: &Versions, retention: Option<&RetentionView>) -> String {
+    let mut page = head(status, retention);
     if !versions.is_empty() {
         let _ = writeln!(page, "version  {}", describe_versions(status, versions));
     }
@@ -45,7 +46,7 @@ pub fn page_with_versions(status: &Status, versions: &Versions) -> String {
     page
 }
 
-fn head(status: &Status) -> String {
+fn head(status: &Status, retention: Option<&RetentionView>) -> String {
     let cluster = status.cluster.as_deref().unwrap_or("none yet");
     let joint = if status.joint { ", being changed" } else { "" };
     let mut head = format!("cluster  {cluster}   config version {}{joint}\n", status.version);
@@ -79,6 +80,7 @@ fn head(status: &Status) -> String {
             view.lag_seconds
         );
     }
+    head.extend(retention.map(crate::admin::retention::lines));
     if let Some(view) = &status.history {
         let _ = writeln!(head, "history  {}", history::describe(view));
     }
@@ -307,7 +309,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
         let versions = Versions::from(
             [("n1", "0.5.0"), ("n2", "0.4.0")].map(|(name, version)| (name.to_owned(), version.to_owned())),
         );
-        let page = page_with_versions(&status("n1", &node_status()), &versions);
+        let page = page_with(&status("n1", &node_status()), &versions, None);
         assert!(page.contains("\nversion  0.4.0 on n2, 0.5.0 on n1, unknown on n3\n"), "{page}");
     }
 

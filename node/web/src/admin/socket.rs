@@ -24,6 +24,7 @@ use crate::admin::call::Call;
 use crate::admin::protocol::{Answer, Kind, MAX_LINE_BYTES, Refusal, Request, Response, VERSION};
 use crate::admin::queue::MAX_TXS_LINE_BYTES;
 use crate::admin::restoring;
+use crate::admin::retention;
 
 /// Maximum length of a Unix socket path, slightly below the operating system's limit.
 const MAX_PATH_BYTES: usize = 100;
@@ -197,6 +198,12 @@ async fn handle_connection(
         if let (Ok(request), Service::Member(desk)) = (serde_json::from_slice(&line), service) {
             let reply = desk.prove_key(request).await;
             write_line(&mut writing, serde_json::to_vec(&reply)?, config.line_within).await?;
+            continue;
+        }
+        if let (Ok(retention::Request::Retention(())), Service::Member(desk)) =
+            (serde_json::from_slice(&line), service)
+        {
+            write_line(&mut writing, serde_json::to_vec(&desk.retention())?, config.line_within).await?;
             continue;
         }
         let request = read(&line);

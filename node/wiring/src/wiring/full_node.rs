@@ -7,7 +7,7 @@ use baton_actors::availability::da::Da;
 use baton_actors::availability::da_network::Gate;
 use baton_actors::execution::engine;
 use baton_actors::execution::syncer::follow::forced;
-use baton_actors::execution::syncer::{self, Syncer, follow};
+use baton_actors::execution::syncer::{self, Syncer, follow, retention};
 use baton_actors::following::archive_source::{ArchiveSource, Peers, Purpose};
 use baton_actors::following::da_retriever::{self, DaRetriever};
 use baton_actors::following::header_verifier::HeaderVerifier;
@@ -75,10 +75,22 @@ impl Following {
     /// Like [`Self::start_reading`], with the value of `node.prune_headers`.
     #[doc(hidden)]
     pub async fn start_pruning(
+        self,
+        on_omission: OnOmission,
+        archive: Option<ReadArchive>,
+        prunes_headers: bool,
+    ) -> Result<FullNode, FollowError> {
+        self.start_retaining(on_omission, archive, prunes_headers, retention::Setup::default()).await
+    }
+
+    /// Like [`Self::start_pruning`], and reports the holds on old data.
+    #[doc(hidden)]
+    pub async fn start_retaining(
         mut self,
         on_omission: OnOmission,
         archive: Option<ReadArchive>,
         prunes_headers: bool,
+        retention: retention::Setup,
     ) -> Result<FullNode, FollowError> {
         let history_ctx = context::<History>();
         let builder = Builder {
@@ -134,6 +146,10 @@ impl Following {
         let mut syncer = self.syncer_setup(&builder, &actors, &engine);
         syncer.follow = Some(following);
         syncer.prunes_headers = prunes_headers;
+        syncer.retention = builder.retention(retention);
+        if builder.snapshots.is_none() {
+            syncer.retention.durable_height = engine.actor.as_ref().map(port);
+        }
         syncer_ctx.run(Syncer::from_setup(syncer));
         if let (Some(ctx), Some(da)) = (retriever_ctx, &actors.da) {
             ctx.run(self.retriever(&actors, da, cursor)?.strict_from(strict_from));

@@ -95,10 +95,17 @@ impl Wiring {
 
     /// Like [`Self::start`], with optional actors.
     #[must_use]
-    pub fn start_with_extras(
-        mut self,
-        Extras { lookout: verifier, archiver, da_start, da_fees, detects_silence, prunes_headers, da_meter }: Extras,
-    ) -> (Node, ExtraPorts) {
+    pub fn start_with_extras(mut self, extras: Extras) -> (Node, ExtraPorts) {
+        let Extras {
+            lookout: verifier,
+            archiver,
+            da_start,
+            da_fees,
+            detects_silence,
+            prunes_headers,
+            da_meter,
+            retention,
+        } = extras;
         let verifier = verifier.map(|setup| (setup, context::<TipVerifier>()));
         let verifier_address = verifier.as_ref().map(|(_, ctx)| ctx.address());
         let history_ctx = context::<History>();
@@ -175,6 +182,8 @@ impl Wiring {
             syncer.floor = Some(floor);
             syncer.has_archive = archive.is_some();
             syncer.prunes_headers = prunes_headers;
+            syncer.retention = builder.retention(retention);
+            syncer.retention.cluster = Some(port(&actors.raft));
             syncer_ctx.run(syncer);
         }
         let history = history_ctx.run(self.history(&actors));
@@ -183,6 +192,7 @@ impl Wiring {
         let mut raft = self.into_raft_setup(actors, reads_da);
         raft.detects_silence = detects_silence;
         raft.history = Some(ServedHistory { read: port(&history), view: port(&history) });
+        raft.archive.clone_from(&archive);
         raft.step_times = Some(port(&supervisor));
         raft.timed = Some(port(&supervisor));
         raft.tip_verifier = verifier_address.as_ref().map(|verifier| {

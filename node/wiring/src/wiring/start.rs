@@ -9,7 +9,7 @@ use baton_actors::availability::da::{self, Da, DaLayer};
 use baton_actors::execution::engine::{self, Activity, Engine, Execution, SnapshotPlan};
 use baton_actors::execution::slow_block_monitor::SlowBlockMonitor;
 use baton_actors::execution::syncer::follow::runner::Runner;
-use baton_actors::execution::syncer::{self, pruning, snapshots};
+use baton_actors::execution::syncer::{self, pruning, retention, snapshots};
 use baton_actors::following::p2p::{self, P2p};
 use baton_actors::retention::history::{self, History};
 use baton_actors::support::patience::Patience;
@@ -108,6 +108,13 @@ impl Builder {
     ) -> Option<snapshots::Source> {
         let import = engine.state.import.clone()?;
         Some(snapshots::Source::of(config?, self.snapshots.as_ref()?, find, fetch, import))
+    }
+
+    /// Adds the snapshots and the clock to the sources of the syncer's holds.
+    pub(super) fn retention(&self, mut setup: retention::Setup) -> retention::Setup {
+        setup.snapshots.clone_from(&self.snapshots);
+        setup.world = Some(self.world.clone());
+        setup
     }
 
     /// Returns the syncer's links for pruning, or `None` if the node keeps all blocks.

@@ -3,6 +3,7 @@
 use std::fs;
 
 use baton_evm_engine::rules::genesis;
+use serde_json::json;
 use sim::process::{FEES, Geth};
 
 use super::{FOUNDER, Homes};
@@ -44,6 +45,45 @@ async fn a_node_joins_a_pruned_chain_or_is_told_why_not() {
     logs(&homes, 1, "the cluster has pruned the remaining old blocks").await;
 }
 
+fn engine_flags(geth: &Geth, genesis_hash: &str) -> String {
+    format!(
+        "--engine.kind engine-api --evm.dialect testing --evm.genesis-hash {genesis_hash} --evm.fee-recipient {FEES} \
+         --evm.jwt-secret-file {} --evm.eth-url {} --evm.engine-url {}",
+        geth.secret(),
+        geth.eth_url(),
+        geth.engine_url()
+    )
+}
+
+#[tokio::test]
+async fn no_block_is_pruned_while_geth_has_its_state_in_memory() {
+    let Some(program) = Geth::program() else {
+        return sim::skip(
+            "no_block_is_pruned_while_geth_has_its_state_in_memory",
+            "geth",
+            "BATON_GETH is not set",
+        );
+    };
+    let homes = Homes::new();
+    let genesis = genesis::new(31_337, &genesis::dev_accounts());
+    let mut geth = Geth::new(&program, &homes.path("geth0"), &genesis).await;
+    geth.start_with(&["--gcmode", "full"]).await;
+    let engine = engine_flags(&geth, &geth.hash(0).await.expect("block 0"));
+    let chain = format!("{} {PRUNING} --node.prune_headers", FOUNDER.replace("50ms", "1s"));
+    homes.init(0, &format!("{chain} {} {engine}", homes.member(0))).await;
+    let _founder = homes.start(0, "");
+    let status = || homes.json(0, "/status");
+    // Two further blocks give the node time to ask geth about a final block beyond the retention.
+    homes.until(0, "finality", || async { status().await["da"]["included"].as_u64() > Some(11) }).await;
+    let retention = status().await["retention"].clone();
+    assert_eq!(
+        retention["limit"],
+        json!({ "holder": "engine_disk", "need": "blocks", "from": 1 }),
+        "{retention}"
+    );
+    assert_eq!(retention["first_block"], 1, "{retention}");
+}
+
 #[tokio::test]
 async fn a_member_joins_a_pruned_chain_with_a_copy_of_geth() {
     let Some(program) = Geth::program() else {
@@ -59,15 +99,7 @@ async fn a_member_joins_a_pruned_chain_with_a_copy_of_geth() {
     let mut second = Geth::new(&program, &homes.path("geth1"), &genesis).await;
     tokio::join!(first.start(), second.start());
     let hash = first.hash(0).await.expect("block 0");
-    let engine = |geth: &Geth| {
-        format!(
-            "--engine.kind engine-api --evm.dialect testing --evm.genesis-hash {hash} --evm.fee-recipient {FEES} \
-             --evm.jwt-secret-file {} --evm.eth-url {} --evm.engine-url {}",
-            geth.secret(),
-            geth.eth_url(),
-            geth.engine_url()
-        )
-    };
+    let engine = |geth: &Geth| engine_flags(geth, &hash);
     let chain = format!("{} {PRUNING} --node.prune_headers", FOUNDER.replace("50ms", "1s"));
     homes.init(0, &format!("{chain} {} {}", homes.member(0), engine(&first))).await;
     let founder = homes.start(0, "");

@@ -1,10 +1,12 @@
-//! Records the floor in the log, and keeps a repair from removing the last copy of a block (ADR 81).
+//! Records the floor in the log, and keeps the member with the last copy of a needed block (ADR 81, ADR 89).
 
-use baton_messages::cluster::ChangeError;
+use baton_messages::archive::GetArchiveView;
+use baton_messages::cluster::{ChangeError, ChangeMembers, PlannedChange};
 use baton_messages::codec;
 use baton_messages::command::{Command, SHARED_VERSION, Verdict};
 use baton_messages::control::KeyEntry;
 use baton_messages::floor::{Claim, FLOOR_KEY, Floor, LostRange};
+use baton_messages::holds::{self, Holder};
 use baton_messages::repair::{Repair, RepairMembers};
 use baton_messages::types::{LogIndex, MemberId, Term};
 use tracing::{debug, info};
@@ -12,6 +14,7 @@ use tracing::{debug, info};
 use crate::consensus::members::floor::{self, Survey};
 use crate::consensus::members::services::{Services, holdings};
 use crate::consensus::raft::change;
+use crate::consensus::raft::membership::leaver;
 use crate::consensus::raft::proposing::confirmed;
 
 pub(crate) async fn review(services: &Services, claim: Claim) -> Vec<LostRange> {
@@ -67,6 +70,64 @@ fn report_absent(services: &Services, survey: &Survey, floor: &Floor) {
     if !members.is_empty() && holdings::state(services).throttle.should_log(&members) {
         info!(floor = floor.height.0, members, "the floor waits for members: start, upgrade or remove them");
     }
+}
+
+/// Executes an operator's change, unless it removes a running member with the last copy of a needed block.
+pub(crate) async fn change_members(
+    services: &Services,
+    order: ChangeMembers,
+) -> Result<LogIndex, ChangeError> {
+    check_leaver(services, &order).await?;
+    change::carry_out(&services.cluster, &order.change, order.version, order.force, None).await
+}
+
+/// Returns the outcome of `change_members` without changing anything.
+pub(crate) async fn plan_change(
+    services: &Services,
+    order: ChangeMembers,
+) -> Result<PlannedChange, ChangeError> {
+    check_leaver(services, &order).await?;
+    change::plan(&services.cluster, &order).await
+}
+
+/// Asks the holds on the blocks that only the leaving member has. A member that is down serves no block, so its
+/// removal loses none.
+async fn check_leaver(services: &Services, order: &ChangeMembers) -> Result<(), ChangeError> {
+    let shared = &services.cluster;
+    let reader = shared.reader();
+    let Some(name) = leaver(&order.change) else { return Ok(()) };
+    if order.force || reader.first_height_with_body() <= reader.initial_height() {
+        return Ok(());
+    }
+    let (_, view) = change::leading(shared)?;
+    let reachable = change::reachable(shared, &view);
+    // Of two disks under one name, an operator means the lost one.
+    let named = view.membership_config.membership().nodes().filter(|(_, member)| member.name == name);
+    let id = named.map(|(id, _)| *id).min_by_key(|id| reachable.contains(id));
+    let Some(id) = id.filter(|id| *id != shared.id() && reachable.contains(id)) else { return Ok(()) };
+
+    let tip = reader.tip().height;
+    let survey = holdings::survey(services, &reachable).await;
+    // A member of an earlier release sends no report.
+    if [id, shared.id()].iter().any(|id| !matches!(survey.get(id), Some(Some(_)))) {
+        return Ok(());
+    }
+    let record = reader.floor_record();
+    let Some(last) = floor::last_copy(&record, &survey, id, tip) else { return Ok(()) };
+    let mut archived = None;
+    if let Some(archiver) = services.registered.archive.get() {
+        let archive = archiver.send(GetArchiveView).timeout(shared.times.request_timeout).await;
+        archived = Some(archive.ok().and_then(|archive| archive.height).unwrap_or_default());
+    }
+    let Some(hold) = holds::against_removal(last, archived, floor::fetched_from(&record, &survey, id, tip))
+    else {
+        return Ok(());
+    };
+    let needy = if hold.holder == Holder::Archive { "the archive" } else { "another member" };
+    Err(ChangeError::Refused(format!(
+        "{name} has the last copy of block {last}, which {needy} still lacks: wait until it is copied, or give it up \
+         with --force"
+    )))
 }
 
 /// Executes a step of a repair, unless it removes a disk that may have the last copy of a block.

@@ -33,6 +33,8 @@ const MAX_ERROR_CHARS: usize = 300;
 pub mod code {
     /// The method does not exist.
     pub const NO_METHOD: i64 = -32601;
+    /// The client cannot read the parameters.
+    pub(crate) const INVALID_PARAMS: i64 = -32602;
     /// The client has failed internally.
     pub(crate) const INTERNAL: i64 = -32603;
     /// geth has given up on a request that outlasted its HTTP write timeout.

@@ -128,11 +128,11 @@ struct Updated {
 
 /// A handle to a client's Ethereum JSON-RPC and Engine API endpoints.
 pub struct Driver {
-    eth: Client,
+    pub(super) eth: Client,
     /// The endpoint `eth`, for building blocks.
     builder: Client,
-    engine: Client,
-    dialect: Dialect,
+    pub(super) engine: Client,
+    pub(super) dialect: Dialect,
     /// Index in `GET_PAYLOAD` of the last successful version.
     get_payload: Cell<usize>,
 }

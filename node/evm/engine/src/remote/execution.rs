@@ -261,7 +261,16 @@ impl Execution for Remote {
     }
 
     async fn durable_height(&mut self) -> Result<Option<Height>, EngineError> {
-        Ok(Some(self.position().await?.final_height))
+        let height = self.position().await?.final_height;
+        // An error would make the engine unhealthy, although it executes blocks.
+        let Ok(Some(block)) = self.driver.block(height.0).await else { return Ok(Some(Height(0))) };
+        match self.driver.check_durable(block.header.state_root).await {
+            Ok(()) => Ok(Some(height)),
+            Err(error) => {
+                tracing::debug!(%error, height = height.0, "the engine's state may not be on disk");
+                Ok(Some(Height(0)))
+            }
+        }
     }
 
     async fn resume_before(&mut self, next: &Header) -> Result<(), EngineError> {

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::client::CallError;
 use super::driver::{BuildError, Driver, Fault};
+use super::durability::NotDurable;
 use super::payload::BlockAttributes;
 use super::token::Secret;
 use super::{Config, Dialect, code_limit};
@@ -59,6 +60,17 @@ async fn a_gateway_answers_no_read_of_an_ethereum_client() {
         }
     }
     assert!(wrong.is_empty(), "{} wrong:\n{}", wrong.len(), wrong.join("\n"));
+}
+
+#[tokio::test]
+async fn a_gateway_proves_no_state_on_disk() {
+    let gateway = Gateway::start();
+    let driver = driver(&gateway, Dialect::Testing);
+    for reply in table() {
+        gateway.inject(reply);
+        let result = driver.check_durable(B256::ZERO).await;
+        assert!(matches!(&result, Err(NotDurable::Call(error)) if is_no_reply(error)), "{reply}: {result:?}");
+    }
 }
 
 #[tokio::test]

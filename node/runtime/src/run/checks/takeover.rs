@@ -11,6 +11,7 @@ use baton_ports::da_cost::{Pricing, UTIA_PER_TIA};
 use baton_ports::health::{MIN_SILENCE, NEEDS_LEADER};
 use baton_storage::Reader;
 use baton_transport::inquiry::InquiryError;
+use baton_web::admin::retention::RetentionFeed;
 use baton_web::spending::SpendingFeed;
 use futures::future::join_all;
 use prometheus_client::metrics::gauge::Gauge;
@@ -38,6 +39,7 @@ pub(in crate::run) struct Member {
     pub pricing: Pricing,
     /// `None` on a witness.
     pub spending: Option<SpendingFeed>,
+    pub retention: RetentionFeed,
     pub reader: Reader,
     pub world: World,
 }

@@ -1,0 +1,255 @@
+//! Collects the facts from which this node's holds follow. The rules are in [`baton_messages::holds`].
+
+mod report;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
+use baton_messages::cluster::{ClusterView, GetCluster};
+use baton_messages::command::Lane;
+use baton_messages::floor::GetDurableHeight;
+use baton_messages::holds::{self, Facts, Holder, Holds, Import, Need, RetentionView, Role};
+use baton_messages::types::{Height, MemberId};
+use baton_storage::StoreError;
+use futures::future::OptionFuture;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tracing::warn;
+
+pub use self::report::{HolderLabel, Metrics};
+use super::Syncer;
+use crate::support::log_throttle::LogThrottle;
+use crate::support::snapshot_plan::SnapshotPlan;
+use crate::world::World;
+
+/// Time without a new block after which a full node that is far behind assumes that no source has the next one.
+const STRANDED_AFTER: Duration = Duration::from_secs(60);
+
+/// The sources of a node's holds beside its store, and the targets of their report.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct Setup {
+    pub metrics: Metrics,
+    /// Receives the status at intervals.
+    pub feed: watch::Sender<RetentionView>,
+    /// Returns whether the disk has room for blocks beyond the retention. Without it, the disk always has.
+    pub has_room: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
+    /// Whether the node is a sequencer that follows its chain until it takes over.
+    pub is_restoring: bool,
+    /// The node's snapshots and their schedule.
+    pub snapshots: Option<SnapshotPlan>,
+    /// The clock for the age of a snapshot.
+    pub world: Option<World>,
+    /// Reports the voters' executed heights to a witness.
+    pub cluster: Option<Recipient<GetCluster>>,
+    /// A full node's engine, if its state is outside the store.
+    pub durable_height: Option<Recipient<GetDurableHeight>>,
+}
+
+baton_ports::debug_with!(Setup { is_restoring });
+
+#[derive(Debug)]
+pub(super) struct State {
+    setup: Setup,
+    is_asking: bool,
+    /// The last reply to `GetDurableHeight`, or zero if there was none.
+    durable: Option<Height>,
+    /// The last result of `executed_after_any_loss`, or zero.
+    voter_executed: Height,
+    /// The engine's height when an import was last considered, and the time of the first such attempt there.
+    waiting_at: Option<(Height, Instant)>,
+    throttle: LogThrottle,
+    report: report::State,
+}
+
+impl State {
+    pub(super) fn new(setup: Setup) -> Self {
+        Self {
+            setup,
+            is_asking: false,
+            durable: Some(Height(0)),
+            voter_executed: Height(0),
+            waiting_at: None,
+            throttle: LogThrottle::default(),
+            report: report::State::default(),
+        }
+    }
+}
+
+fn voter_executed(view: &ClusterView) -> Height {
+    let voters = || view.members.iter().filter(|member| member.voter);
+    let engines = voters().filter(|voter| !voter.member.witness);
+    let executed = engines.map(|voter| voter.condition.as_ref().map_or(Height(0), |report| report.executed));
+    holds::executed_after_any_loss(executed.collect(), voters().count())
+}
+
+impl Syncer {
+    fn role(&self) -> Role {
+        match (&self.follow, self.config.executes) {
+            (Some(_), false) => Role::Light,
+            (Some(_), true) if self.retention.setup.is_restoring => Role::Restoring,
+            (Some(_), true) => Role::Full,
+            (None, false) => Role::Witness,
+            (None, true) if self.floor.external().is_some() => Role::External,
+            (None, true) => Role::Member,
+        }
+    }
+
+    fn durable_link(&self) -> Option<&Recipient<GetDurableHeight>> {
+        let of_member = self.floor.external().map(|engine| &engine.durable_height);
+        of_member.or(self.retention.setup.durable_height.as_ref())
+    }
+
+    fn cluster_link(&self) -> Option<&Recipient<GetCluster>> {
+        let is_pruning_witness = self.role() == Role::Witness && self.prunes_headers;
+        self.retention.setup.cluster.as_ref().filter(|_| is_pruning_witness)
+    }
+
+    /// Renews the facts that come from other actors. A missing reply holds every block.
+    pub(super) fn begin_asking_holders(&mut self, ctx: &mut Context<Self>) {
+        if self.retention.is_asking || self.links.pruning.is_none() {
+            return;
+        }
+        let within = self.config.reply_within;
+        let engine = self.durable_link().filter(|_| !self.has_error);
+        let durable = engine.map(|engine| engine.send(GetDurableHeight).timeout(within));
+        let cluster = self.cluster_link().map(|raft| raft.send(GetCluster).timeout(within));
+        if durable.is_none() && cluster.is_none() {
+            self.retention.durable = Some(Height(0));
+            return;
+        }
+        self.retention.is_asking = true;
+        let replies = futures::future::join(OptionFuture::from(durable), OptionFuture::from(cluster));
+        ctx.spawn(replies.into_actor(self).map(|(durable, cluster), this, _| {
+            this.retention.is_asking = false;
+            this.retention.durable = match durable {
+                Some(Ok(Ok(durable))) => durable,
+                _ => Some(Height(0)),
+            };
+            this.retention.voter_executed = match cluster {
+                Some(Ok(view)) => voter_executed(&view),
+                _ => Height(0),
+            };
+        }));
+    }
+
+    /// Returns the first block of a lane that will be posted to DA again.
+    fn first_to_repost(&self, lane: Lane) -> Option<Height> {
+        let mut lost = self.reader.lost_ranges().into_iter();
+        lost.find(|range| range.0 == lane && !self.floor.settled.contains(range)).map(|(_, from, _)| from)
+    }
+
+    /// Returns the current facts. A node that keeps all blocks and lacks none reads nothing from its disk for them.
+    pub(super) fn facts(&self) -> Result<Facts, StoreError> {
+        let role = self.role();
+        let pruning = self.links.pruning.as_ref();
+        let record = self.reader.floor_record();
+        let last_missing = self.reader.gaps().pop().map(|(_, last)| last);
+        let queue = match pruning {
+            Some(links) => Some(&links.queue),
+            None if last_missing.is_some() => self.floor.queue(),
+            None => None,
+        };
+        let snapshot = pruning.and_then(|links| {
+            let newest = links.snapshots.as_ref()?.newest();
+            newest.or(links.needs_snapshot.then_some(Height(0)))
+        });
+        let durable = match role {
+            Role::External => Some(self.retention.durable.unwrap_or_default()),
+            _ => self.durable_link().and(self.retention.durable),
+        };
+        let mut repost_headers = None;
+        if pruning.is_some() && self.prunes_headers && self.first_to_repost(Lane::Header).is_some() {
+            repost_headers = self.reader.first_lost(Lane::Header)?.map(|(from, _)| from);
+        }
+        Ok(Facts {
+            role,
+            tip: self.reader.tip().height,
+            pruned: self.reader.pruned(),
+            keep_blocks: pruning.map(|links| links.keep),
+            prunes_headers: self.prunes_headers,
+            executed: self.position.as_ref().map_or(Height(0), |(height, _)| *height),
+            durable,
+            included: self.reader.da_progress().included,
+            repost_data: self.first_to_repost(Lane::Data),
+            repost_headers,
+            queue_checked: queue.map(|queue| queue.needed()).transpose()?.flatten(),
+            snapshot,
+            archived: self.prune_limit,
+            voter_executed: self.cluster_link().map(|_| self.retention.voter_executed),
+            is_disk_short: self.retention.setup.has_room.as_ref().is_some_and(|has_room| !has_room()),
+            unchecked_from: None,
+            floor: record.height,
+            first_header: record.first_header,
+            logged_from: pruning.and_then(|_| self.reader.lowest_logged_block()),
+            unfillable: last_missing.filter(|_| self.backfill.lacks_source()),
+            import: None,
+        })
+    }
+
+    /// Returns the holds on this node's data.
+    pub(super) fn holds(&self) -> Result<Holds, StoreError> {
+        let mut facts = self.facts()?;
+        // Finding this hold reads one record per block, so only the blocks that nothing else holds are searched.
+        let released = Holds::of(&facts).released();
+        if released > facts.pruned {
+            let checked = self.cap_pruning_for_forced_check(released)?;
+            facts.unchecked_from = (checked < released).then(|| checked.next());
+        }
+        Ok(Holds::of(&facts))
+    }
+
+    /// Returns whether a snapshot may replace the engine's state at `at`, and with it the node's history.
+    ///
+    /// `highest` is the chain's highest known block. `history` is the stored tip, without the blocks of a new node's
+    /// first minute. A node with fewer than `join_blocks` blocks counts as new.
+    pub(super) fn may_import(
+        &mut self,
+        at: Height,
+        highest: Height,
+        history: Height,
+        join_blocks: u64,
+    ) -> bool {
+        // The store reports its own failures.
+        let Ok(facts) = self.facts() else { return false };
+        let since = match self.retention.waiting_at {
+            Some((height, since)) if height == at => since,
+            _ => Instant::now(),
+        };
+        let (last, is_stranded) = match &self.follow {
+            Some(_) => (history, since.elapsed() >= STRANDED_AFTER),
+            None => (at, self.backfill.lacks_source() || facts.pruned > at),
+        };
+        let is_new = history.0 < join_blocks;
+        let import = Import {
+            highest,
+            has_history: last.0.saturating_sub(facts.pruned.0) >= join_blocks,
+            checks_every_block: self.follow.as_ref().is_some_and(|follow| !follow.may_skip_blocks(is_new)),
+            is_stranded,
+            keeps_most: self.follow.is_none() && self.keeps_most(facts.keep_blocks),
+        };
+        let hold = Holds::of(&Facts { import: Some(import), ..facts }).against(Need::History, at);
+        self.retention.waiting_at = Some((at, since));
+        let Some(hold) = hold else { return true };
+        if is_stranded && hold.holder == Holder::Retention && self.retention.throttle.should_log("stranded") {
+            warn!(
+                height = at.next().0,
+                "no source serves the next block, and a snapshot would delete this node's history: add a peer or an \
+                 archive with old blocks, or give the history up with node.keep_blocks"
+            );
+        }
+        false
+    }
+
+    /// Returns whether the floor's record shows a shorter retention for every other member with an engine.
+    fn keeps_most(&self, keep_blocks: Option<u64>) -> bool {
+        let windows = self.reader.floor_record().windows;
+        let own = keep_blocks.unwrap_or(u64::MAX);
+        let membership = self.reader.membership();
+        let engines = membership.nodes().filter(|(_, member)| !member.witness);
+        let as_long = |id: &MemberId| windows.get(id).is_none_or(|window| *window >= own);
+        // The one member that keeps as many is this one.
+        engines.filter(|(id, _)| as_long(id)).count() <= 1
+    }
+}

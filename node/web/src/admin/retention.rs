@@ -1,0 +1,88 @@
+//! Reports this member's floor, newest snapshot and limiting hold, for `baton cluster status`.
+//!
+//! The request is no `Command` and the reply no part of `Status`, because other programs match both exhaustively.
+
+use baton_messages::holds::{Holder, RetentionView};
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+use crate::admin::answer::AdminService;
+use crate::admin::protocol::{Kind, Refusal};
+
+/// The route on the control API. Every role may use it.
+pub const PATH: &str = "/retention";
+
+/// The syncer's latest report.
+pub type RetentionFeed = watch::Receiver<RetentionView>;
+
+/// The request on the admin socket: `{"retention": null}`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Request {
+    Retention(()),
+}
+
+/// One member's report.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// The member's name.
+    pub node: String,
+    pub retention: RetentionView,
+}
+
+pub type Reply = Result<Report, Refusal>;
+
+impl AdminService {
+    pub(crate) fn retention(&self) -> Reply {
+        let feed = self.links.control.as_ref().and_then(|control| control.retention.as_ref());
+        let feed = feed.ok_or_else(|| Refusal::new(Kind::Unavailable, "this node reports no holds"))?;
+        let retention = feed.borrow().clone();
+        Ok(Report { node: self.node.clone(), retention })
+    }
+}
+
+/// Formats the lines `blocks` and `snapshot` of the status.
+#[must_use]
+pub fn lines(view: &RetentionView) -> String {
+    let floor = view.floor.map(|floor| format!(", floor {floor}")).unwrap_or_default();
+    let limit = match view.limit.map(|hold| hold.holder) {
+        None | Some(Holder::Retention) => "kept by the settings".to_owned(),
+        Some(holder) => format!("{} more held by {}", view.held_blocks, holder.name()),
+    };
+    let snapshot = match (view.snapshot, view.snapshot_age_seconds) {
+        (None, _) => "none".to_owned(),
+        (Some(height), None) => format!("block {height}"),
+        (Some(height), Some(age)) => format!("block {height}, {} h {} min old", age / 3600, age / 60 % 60),
+    };
+    format!("blocks   from {}{floor}, {limit}\nsnapshot {snapshot}\n", view.first_block)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn request_and_reply_are_stable() {
+        assert_eq!(json!(Request::Retention(())), json!({ "retention": null }));
+        assert!(serde_json::from_value::<Request>(json!({ "v": 1, "command": "status" })).is_err());
+        let retention = json!({
+            "floor": 480,
+            "first_block": 500,
+            "limit": { "holder": "archive", "need": "blocks", "from": 500 },
+            "held_blocks": 301,
+            "pruning_stalled_seconds": 40,
+            "snapshot": 950,
+            "snapshot_age_seconds": 3_725,
+            "snapshots_stalled_seconds": 0,
+        });
+        let golden = json!({ "Ok": { "node": "n1", "retention": retention } });
+        let reply: Reply = serde_json::from_value(golden.clone()).unwrap();
+        assert_eq!(json!(reply), golden);
+        assert_eq!(
+            lines(&reply.unwrap().retention),
+            "blocks   from 500, floor 480, 301 more held by archive\nsnapshot block 950, 1 h 2 min old\n"
+        );
+    }
+}

@@ -1,0 +1,124 @@
+//! Tests that pruning never removes the last way back (P15).
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use baton_actors::execution::syncer::Syncer;
+use baton_actors::retention::archiver::{Retention, Setup};
+use baton_messages::cluster::{ChangeError, MemberChange};
+use baton_messages::holds::{Holder, RetentionView};
+use baton_messages::types::Height;
+use baton_storage::snapshots::SnapshotFiles;
+use sim::{Bucket, Cluster, ClusterPlan, cluster_run, name};
+use tokio::sync::watch;
+
+use super::floor::{plan, until_all};
+use super::highest_tip;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[test]
+fn a_witness_keeps_the_blocks_that_an_absent_voter_needs() {
+    cluster_run(1, |seed| {
+        let (feed, status) = watch::channel(RetentionView::default());
+        let plan = ClusterPlan {
+            witness: Some(2),
+            adjust: Some(Rc::new(move |index, wiring| {
+                if index == 2 {
+                    let feed = feed.clone();
+                    wiring.replace_syncer(move |mut setup| {
+                        setup.retention.feed = feed.clone();
+                        Syncer::from_setup(setup)
+                    });
+                }
+            })),
+            ..plan()
+        };
+        let mut cluster = Cluster::start_with(3, seed, plan);
+        cluster.machine(0).prune_headers();
+        until_all(&mut cluster, "pruning", |reader| reader.pruned() > Height(0));
+        cluster.elect(0);
+        let last = cluster.reader(1).tip().height;
+        cluster.kill(1);
+        cluster.until("a long outage", |cluster| cluster.reader(0).pruned().0 > last.0 + 60);
+        let view = status.borrow().clone();
+        assert_eq!(view.limit.map(|hold| hold.holder), Some(Holder::Member), "{view:?}");
+        assert!(view.first_block <= last && view.pruning_stalled_seconds > 0, "{view:?}");
+
+        let end = highest_tip(&cluster);
+        cluster.kill(0);
+        cluster.restart(1);
+        cluster.reach(end.0 + 20);
+        cluster.restart(0);
+        until_all(&mut cluster, "further pruning", |reader| reader.pruned() > end);
+    });
+}
+
+#[test]
+fn no_change_of_members_loses_blocks_that_the_archive_lacks() {
+    cluster_run(2, |seed| {
+        let plan = ClusterPlan {
+            adjust: Some(Rc::new(|index, wiring| wiring.settings.keep_blocks = (index != 2).then_some(24))),
+            ..plan()
+        };
+        let (mut cluster, bucket) = (Cluster::start_with(3, seed, plan), Bucket::default());
+        // The first members' disks are nearly full, so that only n2 keeps the old blocks.
+        let archive = bucket.setup(Retention::default());
+        cluster.machine(0).use_archive(Setup { has_room: Arc::new(|| false), ..archive.clone() });
+        cluster.reach_everywhere(5);
+        bucket.lock().fails = true;
+        cluster.elect(0);
+        cluster.until("pruning", |cluster| (0..2).all(|index| cluster.reader(index).pruned() > Height(150)));
+        let removal = cluster.change(0, MemberChange::Remove(name(2)), false);
+        assert!(
+            matches!(&removal, Err(ChangeError::Refused(reason)) if reason.contains("the archive still lacks")),
+            "{removal:?}"
+        );
+
+        // The new member's gap leaves its retention while no member can fill it.
+        cluster.kill(2);
+        cluster.machine(0).use_archive(archive);
+        let new = cluster.join();
+        cluster.pass(SECOND * 15);
+        assert!(cluster.reader(new).bodies_missing() > 0 && cluster.reader(new).pruned() == Height(0));
+        cluster.restart(2);
+        cluster.until("the backfill", |cluster| cluster.reader(new).gaps().is_empty());
+        assert_eq!(cluster.reader(new).first_height_with_body(), Height(1));
+        cluster.change_at_leader(&MemberChange::Replace { old: name(2), new: name(new) });
+    });
+}
+
+#[test]
+fn members_without_blocks_and_snapshot_take_one_at_once() {
+    cluster_run(3, |seed| {
+        let interval = Rc::new(Cell::new(20));
+        let every = interval.clone();
+        let plan = ClusterPlan {
+            adjust: Some(Rc::new(move |_, wiring| {
+                if let Some(snapshots) = &mut wiring.parts.snapshots {
+                    snapshots.every = every.get();
+                }
+            })),
+            ..plan()
+        };
+        let mut cluster = Cluster::start_with(3, seed, plan);
+        until_all(&mut cluster, "pruning", |reader| reader.pruned() > Height(100));
+        // A restored backup has no snapshots.
+        interval.set(1_000_000);
+        for index in 0..3 {
+            cluster.kill(index);
+            let files = cluster.machine(index).snapshots;
+            for height in files.heights().expect("memory can be read") {
+                files.remove(height).expect("memory can be written");
+            }
+        }
+        (0..3).for_each(|index| cluster.restart(index));
+        cluster.pass(SECOND * 3);
+        let tip = highest_tip(&cluster).0.cast_signed();
+        let new = cluster.join();
+        cluster.pass(SECOND);
+        cluster.until("the new member to execute", |cluster| cluster.metrics(new).syncer.height.get() > tip);
+    });
+}
