@@ -18,6 +18,8 @@ pub mod da;
 pub mod da_deadline;
 pub mod da_limit;
 #[doc(hidden)]
+pub mod da_move;
+#[doc(hidden)]
 pub mod da_network;
 pub mod engine;
 pub mod epoch;

@@ -44,6 +44,7 @@ const CLUSTER_RECORDS: &[&[u8]] = &[
     meta::BELONGED,
     meta::OTHERS_SIGN,
     meta::DA_NOTES,
+    meta::LEFT_NAMESPACES,
     meta::SHARED_QUEUE,
     meta::SETTINGS,
     meta::KEYS,

@@ -5,6 +5,7 @@ use std::sync::PoisonError;
 
 use baton_messages::codec::encode;
 use baton_messages::command::{ForcedPosition, Lane};
+use baton_messages::da_move::without;
 use baton_messages::da_network::{DA_NETWORK_KEY, is_far_below};
 use baton_messages::epoch::Epochs;
 use baton_messages::forced_network::ForcedNetwork;
@@ -73,11 +74,12 @@ impl Reader {
         if self.moved_after()?.is_some() {
             return Ok(place);
         }
-        // The recorded maximum covers all networks, and a member that has joined after a move has no record of it.
+        // The recorded maximum covers all networks, and a move by an earlier release may have no record.
         Ok(if lost.is_none() && is_far_below(place, progress.da_height) { place } else { progress.da_height })
     }
 
-    /// Returns the DA height of the first header that this node knows on the network to which the chain has moved.
+    /// Returns the DA height at which the chain has arrived on the network to which it has moved. Without the log's
+    /// record, that is the DA height of the first header that this node knows there.
     ///
     /// # Errors
     ///
@@ -85,7 +87,15 @@ impl Reader {
     #[doc(hidden)]
     pub fn da_arrival(&self) -> Result<Option<DaHeight>, StoreError> {
         let Some(last) = self.moved_after()? else { return Ok(None) };
-        self.present_header_place(last.next().max(self.initial_height()))
+        let recorded = self.da_move().filter(|record| record.to.network == self.logged_da_network());
+        if let Some(arrival) = recorded.and_then(|record| record.network_arrival) {
+            return Ok(Some(arrival));
+        }
+        let kept = [(last.next().max(self.first_header()), Height(u64::MAX))];
+        match without(&kept, &self.da_notes(Lane::Header).lost).first() {
+            Some((first, _)) => self.present_header_place(*first),
+            None => Ok(None),
+        }
     }
 
     /// Returns the network from which forced transactions are read after the position `logged`.
@@ -122,9 +132,7 @@ impl Reader {
     /// Returns an error if the device fails or a record is damaged.
     #[doc(hidden)]
     pub fn present_header_place(&self, height: Height) -> Result<Option<DaHeight>, StoreError> {
-        let is_lost =
-            self.da_notes(Lane::Header).lost.iter().any(|(from, to)| (*from..=*to).contains(&height));
-        if is_lost || self.moved_after()?.is_some_and(|last| height <= last) {
+        if self.is_lost(Lane::Header, height) || self.moved_after()?.is_some_and(|last| height <= last) {
             return Ok(None);
         }
         Ok(self.da_height(Lane::Header, height)?.filter(|place| place.0 > 0))
@@ -139,6 +147,10 @@ impl Reader {
     pub fn moved_after(&self) -> Result<Option<Height>, StoreError> {
         if let Some(bytes) = self.inner.report_err(self.inner.backend.get(Family::Meta, meta::DA_MOVED))? {
             return self.inner.report_err(decode("DA move", &bytes)).map(Some);
+        }
+        // A member that has joined after the move has only the log's record.
+        if self.da_move().is_some_and(|record| record.network_arrival.is_some()) {
+            return Ok(Some(Height(0)));
         }
         // A full node that was created after the move has found the chain below the genesis' DA height.
         let start = self.genesis().da_start_height;
@@ -204,6 +216,7 @@ impl Store {
     pub async fn allow_da_move(&self, id: &str) -> Result<(), StoreError> {
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::DA_DESTINATION, encode(&id));
+        batch.delete(Family::Meta, meta::LAST_MOVED);
         self.read_da_anew(batch).await
     }
 

@@ -4,11 +4,12 @@
 //! their own, so they reuse `Submitted`. A `Submitted` entry normally records a newly posted range of blocks.
 //! If the entry names a range that is already recorded, the entry is read as a note instead.
 //!
-//! Notes are not included in Raft snapshots. After installing a snapshot, a member has no notes until the
-//! next submission. The member cannot know whether a submission is pending, so it waits instead of risking a
-//! duplicate post.
+//! Notes are not included in Raft snapshots. After installing one, a member takes the lost blocks from the record of
+//! the last move (ADR 92). It cannot know whether a submission is pending, so it waits instead of risking a duplicate
+//! post.
 
 use baton_messages::command::{DaNote, Lane, Submitted};
+use baton_messages::da_move::{DaMove, without};
 use baton_messages::types::{DaHeight, Height};
 use serde::{Deserialize, Serialize};
 
@@ -57,6 +58,25 @@ impl DaNotes {
         }
     }
 
+    /// Replaces a lane's lost blocks by those that the record lists.
+    pub(crate) fn adopt(&mut self, lane: Lane, record: &DaMove) {
+        self.lane_mut(lane).lost.clone_from(record.pending.get(lane));
+    }
+
+    /// Applies the record that has replaced `old`.
+    pub(crate) fn follow_move(&mut self, old: Option<&DaMove>, new: &DaMove) {
+        for lane in [Lane::Header, Lane::Data] {
+            if new.namespace_moves > old.map_or(0, |old| old.namespace_moves) {
+                self.adopt(lane, new);
+            } else if let Some(old) = old {
+                // A revision only removes blocks, because a note that precedes it in the log may be newer.
+                let posted = without(old.pending.get(lane), new.pending.get(lane));
+                let notes = self.lane_mut(lane);
+                notes.lost = without(&notes.lost, &posted);
+            }
+        }
+    }
+
     /// Marks a lane's pending submission as complete. Called when the lane's progress advances.
     pub(crate) fn submitted(&mut self, lane: Lane) {
         let submitting = &mut self.lane_mut(lane).submitting;
@@ -89,16 +109,7 @@ impl DaNotes {
 impl LaneNotes {
     /// Removes the heights `from..=to` from the lost ranges.
     fn remove_lost(&mut self, from: Height, to: Height) {
-        let cut = |(first, last): (Height, Height)| {
-            let below = (first, last.min(from.previous()));
-            let above = (first.max(to.next()), last);
-            [below, above].into_iter().filter(|(first, last)| first <= last)
-        };
-        let apart = |(first, last): &(Height, Height)| *last < from || *first > to;
-        self.lost = std::mem::take(&mut self.lost)
-            .into_iter()
-            .flat_map(|range| if apart(&range) { vec![range] } else { cut(range).collect() })
-            .collect();
+        self.lost = without(&self.lost, &[(from, to)]);
     }
 }
 
@@ -121,6 +132,18 @@ mod tests {
         assert_eq!(note(&mut notes, 6, 6, DaNote::Moved(DaHeight(8))), [(4, 5), (7, 10)]);
         assert_eq!(note(&mut notes, 5, 8, DaNote::Lost), [(4, 4), (5, 8), (9, 10)]);
         assert_eq!(note(&mut notes, 2, 20, DaNote::Moved(DaHeight(9))), []);
+    }
+
+    #[test]
+    fn a_recorded_move_replaces_the_notes_of_a_member() {
+        let pending = |from| baton_messages::da_move::PerLane::from_fn(|_| vec![(Height(from), Height(10))]);
+        let moved = DaMove { namespace_moves: 1, pending: pending(3), ..DaMove::default() };
+        let mut notes = DaNotes::default();
+        note(&mut notes, 1, 8, DaNote::Lost);
+        notes.follow_move(None, &moved);
+        assert_eq!(note(&mut notes, 20, 21, DaNote::Lost), [(3, 10), (20, 21)]);
+        notes.follow_move(Some(&moved), &DaMove { pending: pending(7), ..moved.clone() });
+        assert_eq!(note(&mut notes, 20, 20, DaNote::Moved(DaHeight(9))), [(7, 10), (21, 21)]);
     }
 
     #[test]

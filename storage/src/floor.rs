@@ -68,13 +68,13 @@ impl Reader {
         ranges
     }
 
-    /// Returns the ranges that DA has lost, except those that this store has pruned entirely.
+    /// Returns the ranges that DA has lost, except those that are pruned entirely, or that a leader could not sign.
     #[doc(hidden)]
     #[must_use]
     pub fn lost_ranges(&self) -> Vec<LostRange> {
         let mut ranges = vec![];
         for (lane, first) in [(Lane::Header, self.first_header()), (Lane::Data, self.pruned().next())] {
-            let lost = self.da_notes(lane).lost.into_iter().filter(|(_, to)| *to >= first);
+            let lost = self.signable_lost(lane).into_iter().filter(|(_, to)| *to >= first);
             ranges.extend(lost.map(|(from, to)| (lane, from, to)));
         }
         ranges
@@ -87,7 +87,16 @@ impl Reader {
     /// Returns an error if the device fails or the data is corrupt.
     #[doc(hidden)]
     pub fn first_lost(&self, lane: Lane) -> Result<Option<(Height, Height)>, StoreError> {
-        for (from, to) in self.da_notes(lane).lost {
+        self.first_stored_of(lane, self.signable_lost(lane))
+    }
+
+    /// Returns the lowest of these blocks whose blobs this store can build now.
+    pub(crate) fn first_stored_of(
+        &self,
+        lane: Lane,
+        ranges: Vec<(Height, Height)>,
+    ) -> Result<Option<(Height, Height)>, StoreError> {
+        for (from, to) in ranges {
             let from = match lane {
                 Lane::Header => self.first_signed_from(from)?,
                 Lane::Data => from.max(self.pruned().next()),

@@ -11,6 +11,7 @@ pub mod backend;
 mod base;
 mod chain;
 mod checkpoint;
+mod da_move;
 mod da_network;
 mod da_notes;
 mod da_searched;

@@ -6,7 +6,8 @@ use std::sync::PoisonError;
 
 use baton_messages::codec::encode;
 use baton_messages::command::{DaNote, Lane, Submitted};
-use baton_messages::types::Height;
+use baton_messages::da_move::PerLane;
+use baton_messages::types::{Hash, Height};
 use serde::{Deserialize, Serialize};
 
 use crate::backend::{Batch, Family, StoreError};
@@ -28,6 +29,11 @@ pub struct Namespaces {
 }
 
 impl Namespaces {
+    /// Returns the form in which the log records the namespaces of blocks.
+    pub(crate) fn hashes(&self) -> PerLane<Hash> {
+        PerLane { header: Hash::of(self.header.as_bytes()), data: Hash::of(self.data.as_bytes()) }
+    }
+
     /// Reads the recorded namespaces of the store at `path`, and the highest block height posted to them.
     ///
     /// The store is opened read-only and may be in use by another process. Returns `None` if no namespaces
@@ -61,9 +67,8 @@ impl Store {
 
     /// Durably records the chain's namespaces. The store must not be in use concurrently.
     ///
-    /// If the header namespace changes, a cluster reposts all headers, starting at the first block. If the
-    /// data namespace changes, it reposts all data. After either change, a full or light node rereads DA from
-    /// the genesis DA height.
+    /// If the namespace of headers or of data changes, a member keeps those blocks until a leader has recorded the move
+    /// and posted them again. A full or light node rereads DA from the genesis DA height.
     ///
     /// # Errors
     ///
@@ -81,13 +86,23 @@ impl Store {
             let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
             (chain.follow.clone(), chain.da_notes.clone(), chain.applied.da)
         };
+        let reader = self.reader();
+        let recorded =
+            reader.da_move().filter(|recorded| recorded.to.namespaces == Some(namespaces.hashes()));
         for (lane, _) in moved.into_iter().filter(|(_, moves)| *moves) {
             let (first, done) =
                 (inner.genesis.initial_height, if lane == Lane::Header { da.headers } else { da.data });
-            match record.as_mut() {
-                Some(record) => record.cursor = self.reader().first_da_height()?,
-                None if done >= first => notes.note(&Submitted::noting(lane, (first, done), DaNote::Lost)),
-                None => {}
+            if let Some(record) = &mut record {
+                record.cursor = reader.first_da_height()?;
+                batch.put(Family::Meta, meta::LEFT_NAMESPACES_AFTER, encode(&da.included));
+            } else if let Some(recorded) = &recorded {
+                notes.adopt(lane, recorded);
+                batch.delete(Family::Meta, meta::LEFT_NAMESPACES);
+            } else if done >= first {
+                notes.note(&Submitted::noting(lane, (first, done), DaNote::Lost));
+                if reader.left_namespaces()?.is_none() {
+                    batch.put(Family::Meta, meta::LEFT_NAMESPACES, encode(&before));
+                }
             }
         }
         if let Some(record) = &record {

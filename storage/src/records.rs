@@ -117,6 +117,14 @@ pub(crate) mod meta {
     /// Present once the chain has changed its DA network: the last block whose recorded DA heights remain those of a
     /// former network. Older versions ignore this key.
     pub(crate) const DA_MOVED: &[u8] = b"da_moved";
+    /// The `Namespaces` that `baton da move` has replaced on a member, until the log has the move. Older versions ignore
+    /// this key.
+    pub(crate) const LEFT_NAMESPACES: &[u8] = b"left_namespaces";
+    /// The last block that a full node has found in its former namespaces. Older versions ignore this key.
+    pub(crate) const LEFT_NAMESPACES_AFTER: &[u8] = b"left_namespaces_after";
+    /// The highest block that may be only at a former destination, as the archive or a peer names it. Older versions
+    /// ignore this key.
+    pub(crate) const LAST_MOVED: &[u8] = b"last_moved";
 }
 
 /// Decodes a stored value. A decoding failure is reported as corruption of the record named `what`.

@@ -17,6 +17,7 @@ use baton_messages::command::{
     Submitted, Verdict,
 };
 use baton_messages::control::{KeyEntry, KeyTable};
+use baton_messages::da_move::{DA_MOVE_KEY, DaMove};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::settings::{SettingsEntry, SettingsRecord};
 use baton_messages::sync::RwLockWriteGuard;
@@ -27,7 +28,7 @@ use openraft::EntryPayload;
 
 use crate::backend::{Batch, Family, StoreError};
 use crate::chain::{self, Chain};
-use crate::da_notes::DaNotes;
+use crate::da_notes::{DaNotes, Submitting};
 use crate::follow::{self, FollowRecord};
 use crate::head::{Head, HeadError};
 use crate::jobs::Kind;
@@ -497,7 +498,15 @@ impl Writer {
         }
         let shared_queue = shared_queue.map(SharedQueue::from).unwrap_or_default();
         // Snapshots carry no DA notes, and the stored notes may be outdated.
-        batch.delete(Family::Meta, meta::DA_NOTES);
+        let mut da_notes = DaNotes::default();
+        if let Some(record) = DaMove::of(&head.keys) {
+            da_notes.adopt(Lane::Header, &record);
+            da_notes.adopt(Lane::Data, &record);
+            batch.put(Family::Meta, meta::DA_NOTES, encode(&da_notes));
+            batch.delete(Family::Meta, meta::LEFT_NAMESPACES);
+        } else {
+            batch.delete(Family::Meta, meta::DA_NOTES);
+        }
         if head.command_version != FIRST_COMMAND_VERSION {
             put_command_version(&mut batch, head.command_version);
         }
@@ -522,7 +531,7 @@ impl Writer {
         }
         chain.settings.clone_from(&head.settings);
         chain.keys.clone_from(&head.keys);
-        chain.da_notes = DaNotes::default();
+        chain.da_notes = da_notes;
         chain.shared_queue = shared_queue;
         Ok(())
     }
@@ -808,8 +817,15 @@ impl Draft<'_> {
     fn change_keys(&mut self, entry: &KeyEntry) -> Verdict {
         let stored = || self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).keys.clone();
         let mut keys = self.keys.clone().unwrap_or_else(stored);
+        let is_move =
+            matches!(entry, KeyEntry::Claim(key, _) | KeyEntry::Settle(key, _) if *key == DA_MOVE_KEY);
+        let old_move = if is_move { DaMove::of(&keys) } else { None };
         if !Arc::make_mut(&mut keys).apply(entry) {
             return Verdict::Refused(Refusal::OutOfOrder, self.applied.tip);
+        }
+        if is_move && let Some(new_move) = DaMove::of(&keys) {
+            self.change_notes(|notes| notes.follow_move(old_move.as_ref(), &new_move));
+            self.batch.delete(Family::Meta, meta::LEFT_NAMESPACES);
         }
         put_keys(&mut self.batch, &keys);
         self.keys = Some(keys);
@@ -845,8 +861,16 @@ impl Draft<'_> {
     /// This function deliberately does not read the stored ranges, because they lack the changes of the
     /// current batch. Its result must not depend on how the log is split into batches.
     fn note_da(&mut self, range: &Submitted) {
-        self.change_notes(|notes| notes.note(range));
+        let mut was_reposting = false;
+        self.change_notes(|notes| {
+            was_reposting = matches!(notes.lane(range.lane).submitting, Submitting::AgainSince(_));
+            notes.note(range);
+        });
         if let DaNote::Moved(_) = range.note() {
+            if was_reposting {
+                // A leader of an earlier release moves the chain without a record. This member must not begin anew.
+                self.batch.delete(Family::Meta, meta::LEFT_NAMESPACES);
+            }
             let (first, last) = (range_key(range.lane, range.from), range_key(range.lane, range.to));
             self.batch.delete_range(Family::DaHeights, first, last);
             put_range(&mut self.batch, range);

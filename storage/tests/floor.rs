@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use baton_messages::chain::{Block, Header};
 use baton_messages::command::{Command, DaNote, Lane, Submitted};
+use baton_messages::da_move::{DaMove, PerLane};
 use baton_messages::types::{DaHeight, Height, Tip};
 use baton_storage::memory::{Disk, Keep};
 use baton_storage::raft_types::Entry;
@@ -125,4 +126,29 @@ async fn an_abandoned_gap_deletes_nothing_until_the_retention_does() {
     assert!(reader.block(Height(1)).unwrap().is_some());
     store.filler().prune(Height(65)).await.unwrap();
     assert_eq!(reader.block(Height(1)), Ok(None));
+}
+
+#[tokio::test]
+async fn a_snapshot_carries_the_move_and_recent_blocks_go_first() {
+    let store = store_of(&Disk::new(), &blocks(1_100));
+    let record = DaMove {
+        namespace_moves: 1,
+        network_arrival: Some(DaHeight(7)),
+        last_moved: Height(1_100),
+        pending: PerLane::from_fn(|_| vec![(Height(1), Height(1_100))]),
+        unsigned: PerLane::from_fn(|_| vec![(Height(1), Height(40))]),
+        ..DaMove::default()
+    };
+    let reader = store.reader();
+    let writer = store.writer(no_notify());
+    writer.commit(&[normal(1, 9_000, record.command(&reader.idempotency_keys()))]).unwrap();
+    let recent = (Height(101), Height(1_100));
+    assert_eq!(reader.next_repost(Lane::Data, &[]), Ok(Some(recent)));
+    assert_eq!(reader.next_repost(Lane::Data, &[recent]), Ok(Some((Height(1), Height(100)))));
+
+    let newcomer = create(&Disk::new());
+    newcomer.writer(no_notify()).install_head(writer.build_head().unwrap()).await.unwrap();
+    let held = [Lane::Header, Lane::Data].map(|lane| (lane, Height(41), Height(1_100)));
+    assert_eq!(newcomer.reader().lost_ranges(), held);
+    assert_eq!(newcomer.reader().da_arrival(), Ok(Some(DaHeight(7))));
 }

@@ -134,6 +134,33 @@ fn unposted_data_is_not_included_after_a_move() {
 }
 
 #[test]
+fn only_blocks_from_before_a_move_are_presumed_included() {
+    let machine = produced(2, 12);
+    let goal = included(&machine);
+    let with_txs: Vec<u64> =
+        (1..=goal.0).filter(|height| !block(&machine, *height).data().txs.is_empty()).collect();
+    let (pruned, unposted) = (Height(with_txs[0]), Height(with_txs[1]));
+    // Headers keep arriving on the new network, but no data does.
+    let mut follower = machine.another(1);
+    follower.ledger = sim::Ledger::default();
+    let namespace = Namespace::of("headers");
+    let later = machine.genesis.start_time.plus(Duration::from_secs(60));
+    for (data, _) in machine.ledger.places_of(namespace) {
+        follower.ledger.append(vec![Blob { namespace, data }]);
+        (0..50).for_each(|_| follower.ledger.make_block_at(later));
+    }
+    futures::executor::block_on(follower.open().note_former_da_network()).unwrap();
+    futures::executor::block_on(follower.open().note_last_moved(Some(pruned))).unwrap();
+    sim_run(3, move || async move {
+        let node = FollowingNode::start(&FollowPlan::on(follower, Power::default())).await.expect("on");
+        give(&node, &Neighbours::of(machine.open().reader(), machine.signer(), None), goal.0).await;
+        assert!(node.reach(unposted.previous()).await);
+        tokio::time::sleep(Duration::from_secs(20)).await;
+        assert_eq!(node.reader().da_progress().included, unposted.previous());
+    });
+}
+
+#[test]
 fn a_full_node_follows_a_node_while_it_produces() {
     let machine = Machine::new(2);
     let second = machine.another(1);

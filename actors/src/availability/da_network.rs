@@ -143,9 +143,13 @@ async fn has_header(layer: &dyn DaLayer, headers: Namespace, place: DaHeight, he
 
 /// Returns whether a blob is this header, with or without an envelope.
 pub(crate) fn is_header(blob: &[u8], header: &Header) -> bool {
+    decode_header(blob).is_some_and(|found| found.height == header.height && found.hash() == header.hash())
+}
+
+/// Decodes a header, with or without an envelope. Verifies no signature.
+pub(crate) fn decode_header(blob: &[u8]) -> Option<Header> {
     let signed = DaHeaderEnvelope::decode(blob).map(|envelope| envelope.signed);
-    let signed = signed.or_else(|_| SignedHeader::decode(blob));
-    signed.is_ok_and(|signed| signed.header.height == header.height && signed.header.hash() == header.hash())
+    signed.or_else(|_| SignedHeader::decode(blob)).ok().map(|signed| signed.header)
 }
 
 fn unreadable(error: StoreError) -> DaError {

@@ -9,7 +9,7 @@
 //! - `Search`: a submission has an unknown outcome. Look for its blobs on DA before sending them again
 //!   (hazards D3, D4).
 //! - `Verify`: check periodically that DA still has the accepted blobs. Lost blobs are posted again (D6).
-//! - `Post`: submit the next blobs.
+//! - `Post`: submit the next blobs. New blocks go before those that must be posted again (`moving`).
 //!
 //! The start and the result of each submission are recorded in the Raft log. The next leader therefore knows
 //! whether a submission is in flight, and resumes at the right height (P7, hazard E13).
@@ -22,6 +22,7 @@ pub mod fees;
 mod lane;
 mod last_blob;
 mod loss_monitor;
+mod moving;
 mod outage;
 pub mod posting;
 mod released;
@@ -198,6 +199,7 @@ pub struct DaSubmitter {
     signatures: blobs::SignatureCache,
     patience: Patience,
     drain: draining::DrainState,
+    moving: moving::MoveState,
     mempool: Option<Recipient<HasMempool>>,
     has_mempool: bool,
     submit_until: Option<Recipient<SubmitUntil>>,
@@ -245,6 +247,7 @@ impl DaSubmitter {
             signatures: blobs::SignatureCache::default(),
             patience,
             drain: draining::DrainState::default(),
+            moving: moving::MoveState::default(),
             mempool,
             has_mempool: false,
             submit_until,
@@ -342,10 +345,10 @@ impl DaSubmitter {
     }
 
     fn begin_posting(&mut self, lane: Lane, ctx: &mut Context<Self>) {
-        if self.lane(lane).busy || self.drain.has_begun() {
+        if self.lane(lane).busy || self.drain.has_begun() || self.begin_recording_move(lane, ctx) {
             return;
         }
-        let lost = match self.reader.first_lost(lane) {
+        let lost = match self.next_repost(lane) {
             Ok(lost) => lost,
             Err(error) => return self.end_in_failure(lane, Target::Next, &error.into(), ctx),
         };
@@ -373,6 +376,7 @@ impl DaSubmitter {
         self.lane(lane).busy = true;
         if step == Step::Post {
             self.drain.post_began(lane);
+            self.lane(lane).reposts.on_post(target);
         }
         // Reuse a recent DA head, so that back-to-back submissions need no extra request.
         let head = self.head.filter(|(_, at)| at.elapsed() < self.config.da_block_time);
@@ -526,8 +530,10 @@ impl DaSubmitter {
                 state.busy = false;
                 state.failures = 0;
                 state.unknown_outcomes = 0;
-                state.batch_due = full;
-                state.last_posted_at = Some(Instant::now());
+                if target == Target::Next {
+                    state.batch_due = full;
+                    state.last_posted_at = Some(Instant::now());
+                }
                 state.max_blobs = (state.max_blobs * 2).min(max_blobs);
                 if target == Target::Next
                     && let Some(previous_da_height) = went_back
@@ -556,13 +562,14 @@ impl DaSubmitter {
             Err(Failed { error: Error::Sign(SignError::Invalid(reason)), .. }) if target != Target::Next => {
                 if self.unsigned_log.should_log("unsigned") {
                     warn!(%lane, what = ?target, %reason,
-                        "cannot post old blocks again: new blocks continue; add their key with `baton keys add`");
+                        "cannot post old blocks again: skipping them; add their key with `baton keys add` before they are pruned");
                 }
                 let retry_at = Instant::now() + self.config.da_block_time * MISSING_KEY_RETRY_BLOCKS;
                 let state = self.lane(lane);
                 state.unconfirmed = None;
-                state.repost_suspended = true;
-                state.repost_not_before = retry_at;
+                if let Target::Lost(from, to) = target {
+                    state.reposts.on_unsigned((from, to), retry_at);
+                }
                 self.resume_after(Duration::ZERO, lane, ctx);
             }
             Err(failed) => self.end_in_failure(lane, target, &failed, ctx),
@@ -754,9 +761,7 @@ impl Actor for DaSubmitter {
         self.begin_limit_check(ctx);
         self.poll_lanes(ctx);
         ctx.run_interval(self.config.interval, |this, ctx| {
-            this.lanes
-                .values_mut()
-                .for_each(|lane| lane.repost_suspended = Instant::now() < lane.repost_not_before);
+            this.lanes.values_mut().for_each(|lane| lane.repost_suspended = false);
             this.begin_limit_check(ctx);
             this.poll_lanes(ctx);
         });

@@ -192,6 +192,9 @@ impl Inbox {
     fn follow_log(&mut self) {
         // The store reports its own failures.
         let _ = self.follow_network();
+        if let Some(head) = self.head {
+            let _ = self.arrive(head.height);
+        }
         let position = self.position();
         if !self.stream.taken(position) {
             info!(from = self.stream.next().0, "reading forced transactions from another DA height");

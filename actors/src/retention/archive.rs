@@ -120,6 +120,9 @@ pub struct Head {
     /// Whether the chain has left its first DA network, so that the present one may lack old blocks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_former_network: bool,
+    /// The highest block that DA may lack because the chain has moved. A writer of an earlier version removes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_moved: Option<Height>,
     /// The id of the chain's DA network. A writer of an earlier version removes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub da_network: Option<String>,

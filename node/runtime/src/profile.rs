@@ -96,6 +96,9 @@ struct ReplyWithNetwork {
     reply: Reply,
     #[serde(skip_serializing_if = "Option::is_none")]
     da_network: Option<String>,
+    /// The highest block that DA may lack because the chain has moved.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_moved: Option<u64>,
 }
 
 /// A node's authority on the settings of its chain.
@@ -128,9 +131,13 @@ mod tests {
     fn a_reply_with_a_network_is_still_a_reply() {
         let history = History::default();
         let reply = Reply { profile: "p".to_owned(), standing: Standing::New, history, proposer: None };
-        let named = ReplyWithNetwork { reply: reply.clone(), da_network: Some("mocha-4".to_owned()) };
+        let named = ReplyWithNetwork {
+            reply: reply.clone(),
+            da_network: Some("mocha-4".to_owned()),
+            last_moved: Some(9),
+        };
         let text = serde_json::to_string(&named).unwrap();
-        assert!(text.ends_with(r#"},"da_network":"mocha-4"}"#), "{text}");
+        assert!(text.ends_with(r#"},"da_network":"mocha-4","last_moved":9}"#), "{text}");
         assert_eq!(serde_json::from_str::<Reply>(&text).unwrap(), reply);
     }
 

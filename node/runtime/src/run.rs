@@ -15,6 +15,7 @@ mod control;
 mod execution;
 mod full;
 mod join_gate;
+mod last_moved;
 mod members;
 mod newcomer;
 mod opening;

@@ -6,7 +6,7 @@ use baton_actors::availability::da_network;
 use baton_core::this_thread;
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::da_network::{DaNetworkSeen, Standing, is_far_below};
-use baton_messages::types::{DaHeight, Height};
+use baton_messages::types::DaHeight;
 use baton_runtime::run::takeover;
 use baton_storage::{Namespaces, Reader, Store};
 use clap::Subcommand;
@@ -60,9 +60,7 @@ fn heights(text: &str) -> Result<(u64, u64), String> {
 /// Returns an error if the node is not the leader, or if the blocks have not been included on DA yet.
 pub async fn repost((from, to): (u64, u64), node: RunningNodeArgs) -> Result<(), ExitError> {
     match ask(&node, Command::Repost { from, to }).await? {
-        Answer::Reposting { from, to } => {
-            print(&format!("posting blocks {from} to {to} to DA again, before later ones\n"))
-        }
+        Answer::Reposting { from, to } => print(&format!("posting blocks {from} to {to} to DA again\n")),
         other => Err(unexpected_reply(&other)),
     }
 }
@@ -115,7 +113,7 @@ fn move_store(yes: bool, place: &StoppedNode, store: &Store) -> Result<(), ExitE
     if !yes {
         note(&format!(
             "The chain will continue in {target}. Change the settings and run this command on every member and every full node. The \
-             sequencer will post all blocks there again, from the first one, and pay for them."
+             sequencer will post all stored blocks there again, between the new ones, and pay for them."
         ));
         return Err(ExitError::usage("nothing was changed: run the command again with --yes"));
     }
@@ -147,21 +145,11 @@ fn warn_of_missing_keys(place: &StoppedNode, reader: &Reader) -> Result<(), Exit
     let mut first = reader.first_header().max(reader.initial_height());
     while let Some(header) = reader.header(first)? {
         let key = header.proposer_address;
-        // A key signs consecutive blocks, so a binary search finds its last one.
-        let mut last = first;
-        let mut beyond = reader.tip().height.next();
-        while last.next() < beyond {
-            let middle = Height(last.0.midpoint(beyond.0));
-            if reader.header(middle)?.is_some_and(|header| header.proposer_address == key) {
-                last = middle;
-            } else {
-                beyond = middle;
-            }
-        }
+        let last = reader.last_of_proposer(first, reader.tip().height.max(first))?;
         if !ring.entries().iter().any(|entry| entry.address().to_bytes() == key) {
             note(&format!(
-                "warning: this member lacks the key of blocks {first} to {last}, so it posts only new blocks: \
-                 add that key with `baton keys add` to post the stored ones too"
+                "warning: this member lacks the key of blocks {first} to {last}, so it skips them: add that key with \
+                 `baton keys add` to post them too"
             ));
         }
         first = last.next();

@@ -764,6 +764,32 @@ fn the_block_limit_ends_when_da_accepts_the_refused_block() {
 }
 
 #[test]
+fn blocks_of_a_retired_key_hold_no_pruning() {
+    sim_run(1, || async {
+        let mut rig = Rig::new(5, 5, 5);
+        rig.stage.apply(Command::Activate(baton_messages::command::SHARED_VERSION));
+        let submitter = rig.start();
+        pass(5_000).await;
+        submitter.stop().await;
+        rig.on_da.borrow_mut().iter_mut().for_each(Vec::clear);
+        let has_key = Rc::new(Cell::new(false));
+        let signs = has_key.clone();
+        rig.links.sign_envelope = probe(move |_: &SignEnvelope| {
+            let signature = signs.get().then(|| Bytes::from(vec![8; 64]));
+            signature.ok_or_else(|| SignError::Invalid("no such key".to_owned()))
+        })
+        .0;
+        let _submitter = rig.start();
+        pass(5_000).await;
+        assert_eq!(header_notes(&rig).lost, [(Height(1), Height(5))]);
+        assert!(rig.stage.reader().lost_ranges().is_empty());
+        has_key.set(true);
+        pass(30_000).await;
+        assert_eq!((rig.header_blobs(), header_notes(&rig).lost), (5, vec![]));
+    });
+}
+
+#[test]
 fn a_retired_key_does_not_hold_up_new_blocks() {
     sim_run(1, || async {
         let mut rig = Rig::new(5, 5, 5);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 
+use baton_messages::chain::{DaHeaderEnvelope, SignedData};
 use baton_messages::command::FORCED_VERSION;
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::epoch::Epoch;
@@ -222,5 +223,66 @@ fn pruning_keeps_the_blocks_of_unchecked_epochs_and_never_stops_finality() {
             node.drain().await;
         });
         follow(true);
+    }
+}
+
+/// Returns a copy of the machine's DA layer with the first three forced transactions. The blobs of the blocks that
+/// `is_late` selects arrive long after the rest, behind the last header.
+fn reposted(machine: &Machine, is_late: fn(Height) -> bool) -> sim::Ledger {
+    let mut blocks = vec![vec![]; usize::try_from(machine.ledger.head().0).expect("small")];
+    let mut late = vec![];
+    let last = included(machine);
+    for name in ["forced", "headers", "data"] {
+        let namespace = Namespace::of(name);
+        let count = if name == "forced" { 9 } else { usize::MAX };
+        for (data, at) in machine.ledger.places_of(namespace).into_iter().take(count) {
+            let height = match name {
+                "headers" => Some(DaHeaderEnvelope::decode(&data).expect("a header").signed.header.height),
+                "data" => SignedData::decode(&data).expect("data").data.metadata.map(|meta| meta.height),
+                _ => None,
+            };
+            let is_last_header = name == "headers" && height == Some(last);
+            let blob = Blob { namespace, data };
+            if height.is_some_and(is_late) && !is_last_header {
+                late.push(blob);
+            } else {
+                blocks[usize::try_from(at.0 - 1).expect("small")].push(blob);
+            }
+        }
+    }
+    let ledger = sim::Ledger::default();
+    for blobs in blocks {
+        ledger.append(blobs);
+    }
+    (0..5 * EPOCH).for_each(|_| ledger.make_block());
+    for blobs in late.chunks(16) {
+        ledger.append(blobs.to_vec());
+    }
+    ledger
+}
+
+#[test]
+fn a_repost_accuses_no_honest_proposer_and_excuses_no_censor() {
+    let (honest, censor) = (produced(81, true), produced(81, false));
+    let one_block: fn(Height) -> bool = |height| height == Height(2);
+    let after_the_first: fn(Height) -> bool = |height| height > Height(1);
+    let whole_chain: fn(Height) -> bool = |_| true;
+    for (case, machine, is_late, is_final) in [
+        ("later blocks have the transactions in time", &honest, one_block, true),
+        ("no block has them", &censor, one_block, false),
+        ("the blocks that have them are late too", &honest, after_the_first, false),
+        ("the chain has moved into the namespace", &honest, whole_chain, true),
+        ("a censor has moved into the namespace", &censor, whole_chain, false),
+    ] {
+        let goal = included(machine);
+        let full = machine.another(1).beside(reposted(machine, is_late));
+        let plan = FollowPlan { clock_offset: 3_600_000_000_000, ..checking(full, Power::default()) };
+        sim_run(81, move || async move {
+            let node = FollowingNode::start(&plan).await.expect("on");
+            let included = |node: &FollowingNode| node.reader().da_progress().included;
+            node.until(case, |node| included(node) >= goal || node.reader().left_out().is_some()).await;
+            assert_eq!(node.reader().left_out().is_none(), is_final, "{case}");
+            assert!(is_final || included(&node) <= Height(1), "{case}");
+        });
     }
 }

@@ -375,6 +375,47 @@ fn forced_inclusion_continues_after_a_move() {
 }
 
 #[test]
+fn a_paused_move_without_old_headers_skips_no_forced_tx() {
+    cluster_run(1, |_| {
+        let plan = ClusterPlan {
+            snapshots_every: Some(20),
+            keep_blocks: Some(24),
+            replay_window: 10,
+            snapshot_after: 20,
+            keep_entries: 10,
+            ..forcing()
+        };
+        let (mut cluster, networks) = start(1, Some(DEVELOPMENT), plan);
+        let machine = cluster.machine(0);
+        machine.prune_headers();
+        (1..=8).for_each(|step| cluster.reach(step * 40));
+        cluster.until("deleted headers", |cluster| cluster.reader(0).first_header() > Height(1));
+        cluster.record(0, Command::Pause(Some("move".to_owned()))).unwrap();
+        cluster.pass(SECOND * 3);
+        cluster.kill(0);
+        networks.on_second[0].set(true);
+        cluster.restart(0);
+        cluster.until("the repost", |_| networks.second.blobs() > 0);
+        cluster.pass(SECOND * 3);
+
+        let tx = sim::tx("paused=1");
+        machine.oracle.attempt(&tx);
+        networks.second.append(vec![Blob { namespace: Namespace::of("forced"), data: tx.0.clone() }]);
+        (0..60).for_each(|_| networks.second.make_block());
+        cluster.kill(0);
+        cluster.restart(0);
+        cluster.pass(SECOND * 3);
+        cluster.record(0, Command::Pause(None)).unwrap();
+        cluster.until("the forced transaction", |cluster| {
+            let reader = cluster.reader(0);
+            let heights = reader.pruned().next().0..=reader.tip().height.0;
+            let mut blocks = heights.filter_map(|height| reader.block(Height(height)).unwrap());
+            blocks.any(|block| block.txs().contains(&tx))
+        });
+    });
+}
+
+#[test]
 fn a_lower_network_confirms_the_tip_during_the_repost() {
     cluster_run(1, |_| {
         let adjust = |_, wiring: &mut sim::prelude::Wiring| wiring.settings.da_submitter.max_blobs = 2;

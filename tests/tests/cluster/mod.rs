@@ -14,6 +14,7 @@ mod da;
 mod da_budget;
 mod da_calls;
 mod da_hiccups;
+mod da_move;
 mod da_network;
 mod da_nodes;
 mod da_timeouts;

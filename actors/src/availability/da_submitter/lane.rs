@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::Config;
 use super::loss_monitor::{LossCheck, LossMonitor};
+use super::moving::Reposts;
 use super::posting::{Target, posted_height};
 use super::sending::Terms;
 use super::unconfirmed::{Resubmissions, Unconfirmed};
@@ -58,8 +59,7 @@ pub(super) struct LaneState {
     pub(super) loss_monitor: LossMonitor,
     /// Whether reposting of lost blocks is suspended until the submitter's next tick. New blocks are still posted.
     pub(super) repost_suspended: bool,
-    /// The time before which no tick ends that suspension.
-    pub(super) repost_not_before: Instant,
+    pub(super) reposts: Reposts,
 }
 
 /// A lane's next step.
@@ -100,7 +100,7 @@ impl LaneState {
             resubmissions: Resubmissions::default(),
             loss_monitor: LossMonitor::restore(reader, lane),
             repost_suspended: false,
-            repost_not_before: Instant::now(),
+            reposts: Reposts::default(),
         }
     }
 
@@ -144,7 +144,7 @@ fn restore_unconfirmed(reader: &Reader, lane: Lane, pool_blocks: u64) -> Option<
         Submitting::Since(began) => (Target::Next, began),
         Submitting::AgainSince(began) => {
             // Pruned blocks stay lost, so the submission began above them.
-            let (from, to) = reader.first_lost(lane).ok().flatten().or(notes.lost.first().copied())?;
+            let (from, to) = reader.next_repost(lane, &[]).ok().flatten().or(notes.lost.first().copied())?;
             (Target::Lost(from, to), began)
         }
     };

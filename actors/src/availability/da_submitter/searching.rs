@@ -126,6 +126,11 @@ impl Posting {
     async fn find_lost(&self, check: LossCheck) -> Result<Option<(Height, Height)>, Error> {
         let LossCheck { up_to, after_rollback } = check;
         let first = self.reader.initial_height();
+        // The absence of a blob that waits for its repost shows no further loss.
+        if self.newest_blob(up_to, first).await?.is_some_and(|height| self.reader.is_lost(self.lane, height))
+        {
+            return Ok(None);
+        }
         for attempt in 0..2 {
             if up_to < first || self.is_on_da(up_to, first, after_rollback).await? != Some(false) {
                 return Ok(None);
@@ -155,23 +160,29 @@ impl Posting {
         Ok(Some((self.reader.range_begins(self.lane, first_lost)?.unwrap_or(first_lost), up_to)))
     }
 
+    /// Returns the highest block in `lowest..=height` that has a blob in this lane.
+    async fn newest_blob(&self, height: Height, lowest: Height) -> Result<Option<Height>, Error> {
+        if height < lowest {
+            return Ok(None);
+        }
+        if self.lane == Lane::Header {
+            return Ok(Some(height));
+        }
+        let lowest = lowest.max(self.reader.first_height_with_body());
+        Ok(self.last_blob.within(&self.reader, lowest..=height).await?)
+    }
+
     /// Returns whether DA still has one of the lane's blobs, at the DA height recorded in the log.
     ///
     /// Searches down from `height` for a block that has a blob, and checks that blob. Returns `None` if there
     /// is no such block, or if the check is inconclusive.
     async fn is_on_da(
         &self,
-        mut height: Height,
+        height: Height,
         lowest: Height,
         after_rollback: bool,
     ) -> Result<Option<bool>, Error> {
-        if self.lane == Lane::Data {
-            let lowest = lowest.max(self.reader.first_height_with_body());
-            let Some(last) = self.last_blob.within(&self.reader, lowest..=height).await? else {
-                return Ok(None);
-            };
-            height = last;
-        }
+        let Some(height) = self.newest_blob(height, lowest).await? else { return Ok(None) };
         let da_height = self.reader.da_height(self.lane, height)?.filter(|da_height| da_height.0 > 0);
         let (Some(da_height), Some(header)) = (da_height, self.reader.header(height)?) else {
             return Ok(None);

@@ -35,20 +35,28 @@ impl Inbox {
         Ok(())
     }
 
-    /// Chooses the first position on a new network, unless there is one.
+    /// Chooses the first position on a new network, unless the log has one. The record of the move may lower it later.
     ///
     /// Full nodes demand the epochs after the one in which they find the chain there, so it must not be later.
     pub(super) fn arrive(&mut self, head: DaHeight) -> Result<(), StoreError> {
-        if self.logged().is_some() {
+        if self.network.read(self.reader.forced()).is_some() {
             return Ok(());
         }
         let epochs = self.network.epochs;
         let first_posted = self.restart.map(|restart| restart.at).or(self.reader.da_arrival()?);
+        if let Some(chosen) = self.arrival
+            && first_posted.is_none_or(|at| at >= chosen.da_height)
+        {
+            return Ok(());
+        }
         let mut from = first_posted.map_or(head, |arrival| arrival.min(head));
         if forced_switch::is_off(self.reader.forced()) {
             from = from.max(forced_switch::look_back(epochs, self.reader.last_da_height()?.min(head)));
         }
         let arrival = ForcedPosition { da_height: epochs.at(from).start, tx_index: 0 };
+        if self.arrival.is_some_and(|chosen| chosen <= arrival) {
+            return Ok(());
+        }
         info!(from = arrival.da_height.0, "forced inclusion continues on the new DA network");
         self.arrival = Some(arrival);
         self.stream = Stream::new(epochs, arrival, self.config.max_tx_bytes);

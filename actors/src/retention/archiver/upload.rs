@@ -79,7 +79,8 @@ impl Task {
         head.revoked = self.revoked();
         head.idle_seconds = self.idle_seconds(last);
         head.moved = (self.setup.moved)();
-        // A member that has joined after the move has no record of it.
+        head.last_moved = self.reader.da_move().map(|record| record.last_moved);
+        // A restored cluster may have no record of the move.
         head.has_former_network |= matches!(self.reader.moved_after(), Ok(Some(_)));
         head.da_network = self.reader.da_network()?;
         head.included = head.included.max(self.reader.da_progress().included).min(last);
@@ -101,6 +102,7 @@ impl Task {
         if is_resumed
             || rewrites
             || (&head.revoked, &head.moved) != (&old.revoked, &old.moved)
+            || head.last_moved != old.last_moved
             || (head.has_former_network, &head.da_network) != (old.has_former_network, &old.da_network)
             || (&head.snapshots, &head.profile, head.first, &head.check.gap)
                 != (&old.snapshots, &old.profile, old.first, &old.check.gap)

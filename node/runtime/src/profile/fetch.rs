@@ -36,6 +36,13 @@ pub enum Error {
     Invalid(String),
 }
 
+/// The fields of a profile's reply that describe the chain's place on DA.
+#[derive(Default, Deserialize)]
+struct DaPlace {
+    da_network: Option<String>,
+    last_moved: Option<Height>,
+}
+
 fn invalid(reason: impl fmt::Display) -> Error {
     Error::Invalid(reason.to_string())
 }
@@ -136,17 +143,22 @@ impl Session {
     ///
     /// Returns an error if the source does not send a valid profile.
     pub async fn da_network(&mut self, genesis: &Genesis) -> Result<Option<String>, Error> {
-        #[derive(Deserialize)]
-        struct Named {
-            da_network: Option<String>,
-        }
+        Ok(self.da_place(genesis).await?.da_network.filter(|id| id.len() <= MAX_NETWORK_ID_BYTES))
+    }
+
+    /// Requests the highest block that DA may lack because the chain of `genesis` has moved.
+    pub(crate) async fn last_moved(&mut self, genesis: &Genesis) -> Result<Option<Height>, Error> {
+        Ok(self.da_place(genesis).await?.last_moved)
+    }
+
+    async fn da_place(&mut self, genesis: &Genesis) -> Result<DaPlace, Error> {
         let reply = self.request(Request::Profile).await?;
         let fetched = Fetched::read(&reply)?;
-        let Named { da_network } = serde_json::from_slice(&reply).map_err(invalid)?;
+        let place: DaPlace = serde_json::from_slice(&reply).map_err(invalid)?;
         let knows_chain = fetched.standing == Standing::Established
             && fetched.genesis.chain_id == genesis.chain_id
             && fetched.genesis.proposer_address == genesis.proposer_address;
-        Ok(da_network.filter(|id| knows_chain && id.len() <= MAX_NETWORK_ID_BYTES))
+        Ok(if knows_chain { place } else { DaPlace::default() })
     }
 
     /// Requests a full node's newest header, and the one at `next`. They are not verified.

@@ -114,7 +114,8 @@ impl Publisher {
                     proposer: self.proposer(),
                 };
                 let da_network = self.store.reader().da_network().ok().flatten();
-                let reply = ReplyWithNetwork { reply, da_network };
+                let last_moved = self.store.reader().da_move().map(|record| record.last_moved.0);
+                let reply = ReplyWithNetwork { reply, da_network, last_moved };
                 Ok(serde_json::to_vec(&reply).expect("a reply is valid JSON").into())
             }
             Request::File { offset } => {

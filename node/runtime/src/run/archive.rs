@@ -61,6 +61,7 @@ pub(super) async fn reading(
             config.snapshot.join_blocks =
                 config.snapshot.join_blocks.min(head.first.0 - reader.next_height().0);
         }
+        store.note_last_moved(head.last_moved).await?;
         if head.has_former_network {
             store.note_former_da_network().await?;
         }

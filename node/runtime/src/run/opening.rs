@@ -121,6 +121,9 @@ pub(super) async fn open(start: Start, mode: &Mode) -> Result<(OpenHome, Newcome
             }
         }
         let archive = archive::reading(&mut config, &store, mode).await?;
+        if mode.is_real() {
+            super::last_moved::ask_peers(&config, &genesis, &store).await?;
+        }
         (Role::Follower(Follower { da, archive }), followed_signer(&store, &genesis))
     };
     let world = World::bounded(

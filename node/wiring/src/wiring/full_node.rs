@@ -137,6 +137,8 @@ impl Following {
         if let (Some(config), Some(da)) = (self.settings.forced, &actors.da) {
             left_out = reader.held_by().map(|left_out| forced::describe(&left_out));
             following = following.checking(config, forced_links(&actors, da, &engine.ports))?;
+            let retriever = &self.settings.retriever;
+            following.find_later_blocks_in(retriever.header_namespace, retriever.data_namespace);
             if on_omission == OnOmission::Wait {
                 following.wait_for_late_forced(port(&actors.observer));
             }

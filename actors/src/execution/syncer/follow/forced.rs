@@ -2,13 +2,14 @@
 //!
 //! DA heights are grouped into epochs, and each epoch is followed by a grace period. The first block that
 //! reaches DA after the grace period is the deadline. Every transaction forced in the epoch must be in that
-//! block or in an earlier one.
+//! block or in an earlier one. `reposted` has the exception for blocks that were posted again.
 //!
 //! Blocks are checked in chain order once they are found on DA, even if they first came from a peer. A block
 //! becomes final only after this check. The check reads each block's DA height from the store, and it reads
 //! the forced transactions from DA. It keeps no other durable state, so a restart loses nothing.
 
 mod awaiting;
+mod reposted;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,6 +32,7 @@ use super::inclusion::{Inclusion, UNKNOWN};
 use crate::availability::da_reader::DaReader;
 use crate::availability::da_tail;
 use crate::support::log_throttle::LogThrottle;
+use reposted::Later;
 
 /// Settings for the forced inclusion check.
 #[derive(Clone, Copy, Debug)]
@@ -155,7 +157,8 @@ impl Progress {
         {
             let height = self.admitted.next();
             if (self.is_moving && da != UNKNOWN) || is_far_below(da, self.epochs.first().start) {
-                self.arrive(da);
+                // New blocks precede those that are posted again.
+                self.arrive(inclusion.first_header_place().unwrap_or(da));
             }
             if let Some(epoch) = self.due(da) {
                 self.wanted = Some(PendingCheck { epoch, height, da });
@@ -178,6 +181,7 @@ pub(super) struct Check {
     /// Set if the node waits for late transactions instead of stopping.
     included: Option<Recipient<ForcedIncluded>>,
     awaited: Option<awaiting::Awaited>,
+    reposted: reposted::State,
     busy: bool,
     throttle: LogThrottle,
 }
@@ -193,6 +197,7 @@ impl Check {
             left_out,
             included: None,
             awaited: None,
+            reposted: reposted::State::default(),
             busy: false,
             throttle: LogThrottle::default(),
         })
@@ -263,6 +268,8 @@ enum EpochOutcome {
     Complete,
     /// Some transactions are missing, but the grace period lasts until this DA height.
     GraceExtended(DaHeight),
+    /// The block was posted again, and later blocks have or may have the missing transactions.
+    Reposted(Later),
     /// These transactions are missing after the end of the grace period.
     LeftOut(Vec<Hash>),
     /// The DA node has no block below this height.
@@ -294,6 +301,7 @@ struct EpochCheck {
     epochs: Epochs,
     wanted: PendingCheck,
     recent: BTreeMap<Height, DaHeight>,
+    view: reposted::View,
 }
 
 impl EpochCheck {
@@ -329,10 +337,12 @@ impl EpochCheck {
         let PendingCheck { epoch, da, .. } = self.wanted;
         let size = self.epochs.size().max(1);
         let until = epoch.end.0.saturating_add(grace(bytes, size).saturating_mul(size));
-        Ok(if until >= da.0 {
-            EpochOutcome::GraceExtended(DaHeight(until))
-        } else {
-            EpochOutcome::LeftOut(missing.into_iter().collect())
+        if until >= da.0 {
+            return Ok(EpochOutcome::GraceExtended(DaHeight(until)));
+        }
+        Ok(match self.search_later(&missing, DaHeight(until)).await? {
+            Later::Absent => EpochOutcome::LeftOut(missing.into_iter().collect()),
+            later => EpochOutcome::Reposted(later),
         })
     }
 
@@ -406,11 +416,17 @@ impl EpochCheck {
 impl Syncer {
     /// Starts to check the epoch that holds up finality, unless a check is already running.
     pub(super) fn begin_epoch_check(&mut self, ctx: &mut Context<Self>) {
-        let Some(check) = self.follow.as_mut().and_then(|follow| follow.check.as_mut()) else { return };
+        let Some(follow) = &mut self.follow else { return };
+        let is_reading = follow.read.is_none_or(|read| read.next <= read.head);
+        let Some(check) = &mut follow.check else { return };
         if check.busy || check.holds_finality() {
             return;
         }
         let Some(wanted) = check.progress.wanted else { return };
+        let view = check.reposted.view(self.reader.tip(), is_reading);
+        if view.is_waiting(wanted.epoch) {
+            return;
+        }
         check.busy = true;
         let epoch_check = EpochCheck {
             config: check.config,
@@ -419,6 +435,7 @@ impl Syncer {
             epochs: check.progress.epochs,
             wanted,
             recent: check.progress.recent.clone(),
+            view,
         };
         let task = epoch_check.run().into_actor(self);
         ctx.spawn(task.map(move |outcome, this, ctx| this.end_epoch_check(wanted, outcome, ctx)));
@@ -431,10 +448,11 @@ impl Syncer {
         ctx: &mut Context<Self>,
     ) {
         let Some(follow) = &mut self.follow else { return };
+        let now = follow.wall();
         let Some(check) = &mut follow.check else { return };
         check.busy = false;
         let PendingCheck { epoch, .. } = wanted;
-        if check.progress.wanted.is_none_or(|now| now.epoch != epoch) {
+        if check.progress.wanted.is_none_or(|current| current.epoch != epoch) {
             return self.resume_finality(ctx);
         }
         match outcome {
@@ -446,6 +464,18 @@ impl Syncer {
                 );
                 check.throttle.is_over();
                 check.progress.checked_to = Some(epoch.end);
+            }
+            Ok(EpochOutcome::Reposted(later)) => {
+                info!(
+                    to = epoch.end.0,
+                    ?later,
+                    "a block was posted again: later blocks decide forced inclusion"
+                );
+                check.throttle.is_over();
+                check.reposted.record(epoch, later, now);
+                if let Later::Found(_) = later {
+                    check.progress.checked_to = Some(epoch.end);
+                }
             }
             Ok(EpochOutcome::Pruned(tail)) => {
                 check.await_recorded(&self.reader, tail);
@@ -574,6 +604,13 @@ mod tests {
             assert_eq!(progress.up_to(&inclusion, Height(0), Height(9)), Height(2));
             assert_eq!(progress.wanted.map(|wanted| wanted.epoch.start), Some(DaHeight(505)));
         }
+    }
+
+    #[test]
+    fn a_late_repost_exempts_no_epoch_on_a_new_network() {
+        let mut progress = Progress { is_moving: true, ..Progress::new(EPOCHS, Height(0), None) };
+        assert_eq!(progress.up_to(&seen(&[(1, 600), (2, 502)]), Height(0), Height(9)), Height(0));
+        assert_eq!(progress.wanted.map(|wanted| wanted.epoch.start), Some(DaHeight(505)));
     }
 
     #[test]

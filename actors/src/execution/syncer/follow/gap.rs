@@ -27,8 +27,20 @@ pub(super) struct Gap {
     /// The cursor stays here, so that a restart finds the gap again, or reads it from a DA node that has it.
     pub(super) from: DaHeight,
     tail: DaHeight,
-    /// A later block cannot have been posted in the gap.
-    newest: Timestamp,
+    /// A later block cannot have been posted in the gap. `None` if the DA node has pruned nothing.
+    newest_pruned: Option<Timestamp>,
+    /// The same for a former network. It is the time of this node's start, so `last_moved` is the tighter bound.
+    newest_moved: Option<Timestamp>,
+    last_moved: Option<Height>,
+}
+
+impl Gap {
+    /// Returns whether a block with this height and time may have been posted in the gap.
+    fn may_hold(&self, height: Height, time: Timestamp) -> bool {
+        let precedes_move =
+            Some(time) <= self.newest_moved && self.last_moved.is_none_or(|last| height <= last);
+        precedes_move || Some(time) <= self.newest_pruned
+    }
 }
 
 /// The position of this node's chain relative to the gap.
@@ -60,6 +72,15 @@ impl Following {
             _ if tail == DaHeight(1) => time,
             _ => time.plus(CLOCK_MARGIN),
         };
+        let mut newest_pruned = self.gap.and_then(|gap| gap.newest_pruned);
+        let mut newest_moved = self.gap.and_then(|gap| gap.newest_moved);
+        if tail == DaHeight(1) {
+            newest_moved = newest_moved.max(Some(newest));
+        } else {
+            newest_pruned = newest_pruned.max(Some(newest));
+        }
+        // A failing store is reported by the next write, and presumes nothing.
+        let last_moved = self.store.reader().last_moved().unwrap_or(Some(Height(0)));
         let tail = self.gap.map_or(tail, |gap| gap.tail.max(tail));
         if self.gap.is_none() && tail > DaHeight(1) {
             info!(
@@ -68,8 +89,7 @@ impl Following {
                 "the DA node has pruned old blocks: reading from its oldest one"
             );
         }
-        let newest = self.gap.map_or(newest, |gap| gap.newest.max(newest));
-        self.gap = Some(Gap { from, tail, newest });
+        self.gap = Some(Gap { from, tail, newest_pruned, newest_moved, last_moved });
         self.da_tail = tail;
         self.reread_from = self.reread_from.map(|from| from.max(tail));
         if let Some(check) = &mut self.check {
@@ -87,13 +107,13 @@ impl Following {
         }
         // A block that is not stored is at least as new as the tip.
         let header = self.store.reader().header(height).ok().flatten();
-        header.map_or_else(|| self.tip().time, |header| header.time) <= gap.newest
+        gap.may_hold(height, header.map_or_else(|| self.tip().time, |header| header.time))
     }
 
     fn crossing(&self, gap: Gap) -> Result<Crossing, StoreError> {
         let reader = self.store.reader();
         let done = if self.is_headers_only() { self.floor() } else { reader.da_progress().included };
-        if reader.header(done)?.is_some_and(|header| header.time > gap.newest) {
+        if reader.header(done)?.is_some_and(|header| !gap.may_hold(done, header.time)) {
             return Ok(Crossing::Complete);
         }
         // A light node reports no inclusion, so it waits for no confirmation.
@@ -141,11 +161,17 @@ impl Following {
         let unread = unread.into_iter().flatten().min().unwrap_or_default();
         let is_old = |height| {
             height <= up_to
-                && reader.header(height).ok().flatten().is_some_and(|header| header.time <= gap.newest)
+                && reader
+                    .header(height)
+                    .ok()
+                    .flatten()
+                    .is_some_and(|header| gap.may_hold(height, header.time))
         };
         // A former network's gap includes the newest blocks. If their sequencer was lost before it posted their data,
         // the restored one must post it. So the wait for data counts only while headers keep arriving.
-        let now = if gap.tail == DaHeight(1) { self.inclusion.last_header_place() } else { unread };
+        // With the record of the move, the gap has only blocks that were posted whole.
+        let is_unbounded = gap.tail == DaHeight(1) && gap.last_moved.is_none();
+        let now = if is_unbounded { self.inclusion.last_header_place() } else { unread };
         self.inclusion.presume(&reader.da_progress(), reader.initial_height(), unread, now, is_old)
     }
 }

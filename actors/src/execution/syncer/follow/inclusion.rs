@@ -147,6 +147,11 @@ impl Inclusion {
         self.seen.values().rev().find_map(|places| places.header).unwrap_or_default()
     }
 
+    /// Returns the lowest DA height at which a header was seen.
+    pub(super) fn first_header_place(&self) -> Option<DaHeight> {
+        self.seen.values().filter_map(|places| places.header).min()
+    }
+
     /// Returns the DA height at which a block's header was seen.
     pub(super) fn header_place(&self, height: Height) -> Option<DaHeight> {
         self.seen.get(&height)?.header

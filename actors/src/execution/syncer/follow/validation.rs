@@ -49,6 +49,9 @@ impl Following {
         now: Timestamp,
     ) -> Result<PieceStatus, StoreError> {
         let height = signed.header.height;
+        if origin.da().is_some() {
+            self.note_posted_header(height);
+        }
         let hash = signed.header.hash();
         let reader = self.store.reader();
         let tip = self.tip().height;
