@@ -88,6 +88,33 @@ pub struct SubmitUntil {
     pub timeout_height: DaHeight,
 }
 
+/// Get the id of the transaction that carries a [`SubmitUntil`]. The reply is `None` until it is signed.
+///
+/// Sent by the DA submitter while the submission is open. A repeat is harmless.
+#[doc(hidden)]
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Option<Hash>")]
+#[non_exhaustive]
+pub struct GetTxId {
+    pub blobs: Vec<Blob>,
+    pub timeout_height: DaHeight,
+}
+
+impl GetTxId {
+    #[must_use]
+    pub const fn new(blobs: Vec<Blob>, timeout_height: DaHeight) -> Self {
+        Self { blobs, timeout_height }
+    }
+}
+
+/// Get the DA block that includes a transaction of any account. The reply `None` proves nothing.
+///
+/// Sent by the DA submitter before it searches DA. A repeat is harmless.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Option<DaHeight>")]
+pub struct GetTxHeight(pub Hash);
+
 /// What a DA layer reports about an included submission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

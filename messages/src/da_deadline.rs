@@ -1,7 +1,9 @@
-//! The log's record of the DA height at which a lane's open submission ends (ADR 79).
+//! The log's records of a lane's open submission: the DA height at which it ends (ADR 79), and its transaction (ADR 91).
 //!
-//! The record is an idempotency key, so every release applies it. It counts only beside the note that announces the
+//! A record is an idempotency key, so every release applies it. It counts only beside the note that announces the
 //! same submission. A leader that writes no records therefore cannot seem to have a deadline.
+
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -10,8 +12,23 @@ use crate::command::{Command, Lane};
 use crate::control::{KeyEntry, KeyTable};
 use crate::types::{DaHeight, Hash, Height};
 
-/// Number of DA blocks after its start in which a submission with a timeout height can be included.
+/// Minimum number of DA blocks after its start in which a submission with a timeout height can be included.
 pub const TIMEOUT_BLOCKS: u64 = 10;
+
+/// Returns the number of DA blocks that take at least `time`, or zero if the block time is zero.
+#[must_use]
+pub fn blocks_in(time: Duration, block_time: Duration) -> u64 {
+    if block_time.is_zero() {
+        return 0;
+    }
+    u64::try_from(time.as_nanos().div_ceil(block_time.as_nanos())).unwrap_or(u64::MAX)
+}
+
+/// Returns the time that a number of DA blocks takes.
+#[must_use]
+pub fn time_of(blocks: u64, block_time: Duration) -> Duration {
+    block_time.saturating_mul(u32::try_from(blocks).unwrap_or(u32::MAX))
+}
 
 /// The fee of a submission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,10 +77,53 @@ impl DaDeadline {
     /// Returns the entry that makes this the lane's record.
     #[must_use]
     pub fn command(&self, keys: &KeyTable, lane: Lane) -> Command {
-        let key = Self::key(lane);
-        let entry = if keys.get(&key).is_some() { KeyEntry::Settle } else { KeyEntry::Claim };
-        Command::Key(entry(key, codec::encode(self).into()))
+        store(keys, Self::key(lane), self)
     }
+
+    /// Returns the number of DA blocks between the start and the deadline.
+    #[must_use]
+    pub const fn blocks(&self) -> u64 {
+        self.until.0.saturating_sub(self.since.0)
+    }
+}
+
+/// The transaction of one submission. Any leader can request its status, instead of reading DA blocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DaTransaction {
+    /// The same as in the submission's [`DaDeadline`].
+    pub after: Height,
+    pub since: DaHeight,
+    /// The first and the last block that the transaction covers.
+    pub from: Height,
+    pub to: Height,
+    pub id: Hash,
+}
+
+impl DaTransaction {
+    const fn key(lane: Lane) -> Hash {
+        match lane {
+            Lane::Header => Hash(*b"baton: a DA header's transaction"),
+            Lane::Data => Hash(*b"baton: the DA data's transaction"),
+        }
+    }
+
+    /// Returns the transaction of one submission, if the log has it.
+    #[must_use]
+    pub fn of(keys: &KeyTable, lane: Lane, after: Height, since: DaHeight) -> Option<Self> {
+        let record: Self = codec::decode(keys.get(&Self::key(lane))?).ok()?;
+        (record.after == after && record.since == since).then_some(record)
+    }
+
+    /// Returns the entry that makes this the lane's record.
+    #[must_use]
+    pub fn command(&self, keys: &KeyTable, lane: Lane) -> Command {
+        store(keys, Self::key(lane), self)
+    }
+}
+
+fn store(keys: &KeyTable, key: Hash, record: &impl Serialize) -> Command {
+    let entry = if keys.get(&key).is_some() { KeyEntry::Settle } else { KeyEntry::Claim };
+    Command::Key(entry(key, codec::encode(record).into()))
 }
 
 #[cfg(test)]
@@ -82,6 +142,21 @@ mod tests {
         assert_eq!(hex::encode(codec::encode(&RECORD)), "01040711010203");
         assert_eq!(&DaDeadline::key(Lane::Header).0, b"baton: deadline of the DA header");
         assert_eq!(&DaDeadline::key(Lane::Data).0, b"baton: a deadline of the DA data");
+    }
+
+    #[test]
+    fn a_transaction_is_stable_and_belongs_to_one_submission() {
+        let DaDeadline { after, since, .. } = RECORD;
+        let record = DaTransaction { after, since, from: Height(5), to: Height(6), id: Hash([0xab; 32]) };
+        assert_eq!(hex::encode(codec::encode(&record)), format!("0104070506{}", "ab".repeat(32)));
+        assert_eq!(&DaTransaction::key(Lane::Header).0, b"baton: a DA header's transaction");
+        assert_eq!(&DaTransaction::key(Lane::Data).0, b"baton: the DA data's transaction");
+        let mut keys = KeyTable::default();
+        let Command::Key(entry) = record.command(&keys, Lane::Data) else { panic!("no key") };
+        assert!(keys.apply(&entry));
+        let of = |lane, after, since| DaTransaction::of(&keys, lane, Height(after), DaHeight(since));
+        assert_eq!(of(Lane::Data, 4, 7), Some(record));
+        assert_eq!([of(Lane::Header, 4, 7), of(Lane::Data, 5, 7), of(Lane::Data, 4, 6)], [None; 3]);
     }
 
     #[test]

@@ -141,9 +141,11 @@ fn init_leaves_an_existing_file_unchanged() {
 
 #[test]
 fn members_of_a_new_chain_batch_unless_da_is_a_dev_server() {
-    for (flags, expected) in
-        [("--da.block_time 2600ms", ["adaptive", "30s"]), ("--da.block_time 1s", ["immediate", "0s"])]
-    {
+    for (flags, expected) in [
+        ("--da.block_time 2600ms", ["adaptive", "30s"]),
+        ("--da.block_time 800ms", ["adaptive", "30s"]),
+        ("--da.block_time 1s", ["immediate", "0s"]),
+    ] {
         let homes = Homes::with_first(flags, &[]);
         homes.init("member", MEMBER, &[]);
         assert_eq!([homes.batching("first"), homes.batching("member")], [expected; 2]);

@@ -29,6 +29,9 @@ pub trait DaLayer {
     /// The caller posts the blobs again once it has searched up to that height. An implementation must therefore never
     /// raise the height, and must get the blobs included at most once per call. Calls may overlap, and may be dropped.
     ///
+    /// A submission that fails only because its timeout height has passed returns [`DaError::NotIncluded`]. The caller
+    /// then allows more DA blocks.
+    ///
     /// The default refuses, for a layer that cannot enforce a timeout.
     async fn submit_until(
         &self,
@@ -37,6 +40,12 @@ pub trait DaLayer {
     ) -> Result<DaReceipt, SubmitFailure> {
         let text = format!("this DA layer cannot end a submission at height {timeout_height}");
         Err(SubmitFailure::settled(DaError::NotSent(text)))
+    }
+
+    /// Returns the tracker of the transactions that this layer signs. A layer that wraps another forwards it.
+    #[doc(hidden)]
+    fn tracker(&self) -> Option<&dyn signer::TxTracker> {
+        None
     }
 
     /// Returns all blobs of the given namespaces at a height, in order. The list may be empty. A height that

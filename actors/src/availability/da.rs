@@ -18,9 +18,12 @@ use baton_messages::da::{
     AwaitDaBlock, Blob, DaError, DaHead, DaReceipt, DaTrial, GetBlobs, GetDaHead, GetDaHeader, HasMempool,
     SubmitBlobs, SubmitFailure, SubmitUntil,
 };
+use baton_messages::da_deadline::time_of;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::ReasonsFound;
 use baton_messages::types::{DaHeight, Grant, Term};
+#[doc(hidden)]
+pub use baton_ports::da::signer::TxTracker;
 pub use baton_ports::da::{DaLayer, Proof, credentials, json};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -40,12 +43,13 @@ pub mod celestia;
 mod read_watch;
 mod rpc;
 mod socket;
+mod tracking;
 mod trial;
 
 /// Limits of the DA actor.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Timeout of each request.
+    /// Timeout of each request. A submission with a timeout height also gets the time until that height.
     pub request_timeout: Duration,
     /// Maximum number of concurrent submissions. A submission counts until it ends, even if its caller has
     /// timed out.
@@ -121,15 +125,21 @@ pub struct Da {
     reads: Arc<Semaphore>,
     heads: Arc<Semaphore>,
     block_time_estimator: BlockTimeEstimator,
+    /// The height of the last head that the DA layer has reported.
+    head: Option<DaHeight>,
     read_watch: Option<ReadWatch>,
+    /// The total of the fees that the layer's account has paid, in utia.
+    fees: Option<Counter>,
     /// The last trial of posting, and the time of its last change.
     trial: Option<(DaTrial, Instant)>,
     /// Whether the warning about a wrong configured block time has been logged.
     warned_block_time: bool,
 }
 
-/// Block times below this value indicate a development server: no public DA layer is that fast.
+/// Block times below this value indicate a development server, unless the layer has a mempool.
 const MIN_PUBLIC_BLOCK_TIME: Duration = Duration::from_secs(1);
+/// The same for a layer with a mempool.
+const MIN_CELESTIA_BLOCK_TIME: Duration = Duration::from_millis(600);
 
 impl Da {
     /// Creates the actor. Sends nothing to the DA layer until the first request.
@@ -148,7 +158,9 @@ impl Da {
             reads,
             heads,
             block_time_estimator: BlockTimeEstimator::default(),
+            head: None,
             read_watch: None,
+            fees: None,
             trial: None,
             warned_block_time: false,
         }
@@ -179,7 +191,8 @@ impl Da {
         let is_off = measured * 2 > configured * 3 || configured * 2 > measured * 3;
         // Do not warn if the measured block time is very short. Such a time indicates the development server,
         // which makes a block for each submission and so has no fixed block time.
-        let is_off = is_off && measured >= MIN_PUBLIC_BLOCK_TIME;
+        let shortest = if self.layer.has_mempool() { MIN_CELESTIA_BLOCK_TIME } else { MIN_PUBLIC_BLOCK_TIME };
+        let is_off = is_off && measured >= shortest;
         if is_off && !configured.is_zero() && !std::mem::replace(&mut self.warned_block_time, true) {
             warn!(
                 ?configured,
@@ -196,12 +209,22 @@ impl Da {
         permits: &Arc<Semaphore>,
         work: impl Future<Output = Result<T, DaError>> + 'static,
     ) -> ResponseFuture<Result<T, DaError>> {
+        self.run_within(self.config.request_timeout, request, permits, work)
+    }
+
+    /// Like [`Self::run`], with the timeout `limit`.
+    fn run_within<T: 'static>(
+        &self,
+        limit: Duration,
+        request: &'static str,
+        permits: &Arc<Semaphore>,
+        work: impl Future<Output = Result<T, DaError>> + 'static,
+    ) -> ResponseFuture<Result<T, DaError>> {
         let Ok(permit) = Arc::clone(permits).try_acquire_owned() else {
             let busy = DaError::NotSent(format!("too many {request} requests are in progress"));
             return self.refuse(request, busy);
         };
         let metrics = self.metrics.clone();
-        let limit = self.config.request_timeout;
         Box::pin(async move {
             let labels = RequestLabels { request };
             let in_flight = metrics.in_flight.get_or_create(&labels).clone();
@@ -231,6 +254,10 @@ impl Da {
 
 impl Actor for Da {
     type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Context<Self>) {
+        self.begin_counting_fees(ctx);
+    }
 }
 
 impl Handler<SubmitBlobs> for Da {
@@ -253,7 +280,9 @@ impl Handler<SubmitUntil> for Da {
         let admitted = self.admit(submission.grant);
         let layer = Rc::clone(&self.layer);
         let metrics = self.metrics.clone();
-        let reply = self.run("submit", &self.submits, async move {
+        let blocks = self.head.map_or(0, |head| timeout_height.0.saturating_sub(head.0));
+        let limit = self.config.request_timeout.saturating_add(time_of(blocks, self.config.block_time));
+        let reply = self.run_within(limit, "submit", &self.submits, async move {
             admitted?;
             let reply = layer.submit_until(&submission.blobs, timeout_height).await;
             Ok(reply.inspect_err(|failure| count_failure(&metrics, "submit", &failure.error)))
@@ -308,6 +337,7 @@ impl Handler<GetDaHead> for Da {
         let head = self.run("head", &self.heads, async move { layer.head().await });
         Box::pin(head.into_actor(self).map(|head, this, _| {
             if let Ok(head) = &head {
+                this.head = Some(head.height);
                 this.measure(*head);
             }
             head

@@ -14,6 +14,7 @@ use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFail
 use baton_messages::da_network::{DaNetworkSeen, MAX_NETWORK_ID_BYTES, Standing};
 use baton_messages::reason::{Kind, ReasonsFound};
 use baton_messages::types::{DaHeight, Hash};
+use baton_ports::da::signer::TxTracker;
 use baton_ports::da::{DaLayer, Proof};
 use baton_storage::{Reader, Store, StoreError};
 use futures::future::{FutureExt, LocalBoxFuture, Shared};
@@ -308,6 +309,10 @@ impl DaLayer for Gate {
 
     fn enforces_timeout(&self) -> bool {
         self.layer.enforces_timeout()
+    }
+
+    fn tracker(&self) -> Option<&dyn TxTracker> {
+        self.layer.tracker()
     }
 
     async fn submit_until(

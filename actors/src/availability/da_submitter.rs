@@ -10,6 +10,7 @@
 //!   (hazards D3, D4).
 //! - `Verify`: check periodically that DA still has the accepted blobs. Lost blobs are posted again (D6).
 //! - `Post`: submit the next blobs. New blocks go before those that must be posted again (`moving`).
+//!   After an expiry, the submission is smaller and gets more time (`timeouts`).
 //!
 //! The start and the result of each submission are recorded in the Raft log. The next leader therefore knows
 //! whether a submission is in flight, and resumes at the right height (P7, hazard E13).
@@ -30,10 +31,13 @@ mod searching;
 mod sending;
 mod setup;
 mod spans;
+mod timeouts;
+mod tracking;
 mod unconfirmed;
 mod waiting;
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Recipient, WrapFuture};
@@ -55,6 +59,7 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
+use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
@@ -67,6 +72,9 @@ use outage::Outage;
 use posting::{Error, Failed, Posted, Posting, Sent, Target, posted_height};
 use sending::Terms;
 pub use setup::Setup;
+use timeouts::Timeouts;
+#[doc(hidden)]
+pub use tracking::Tracking;
 use unconfirmed::Unconfirmed;
 
 /// Settings of the DA submitter.
@@ -203,6 +211,9 @@ pub struct DaSubmitter {
     mempool: Option<Recipient<HasMempool>>,
     has_mempool: bool,
     submit_until: Option<Recipient<SubmitUntil>>,
+    tracking: Option<Tracking>,
+    timeouts: Timeouts,
+    account: Rc<Mutex<()>>,
     fee_metrics: fees::Metrics,
     wait_changed: Option<Recipient<MempoolWaitChanged>>,
     /// The value that was last sent to `wait_changed`.
@@ -225,10 +236,12 @@ impl DaSubmitter {
             patience,
             mempool,
             submit_until,
+            tracking,
             fee_metrics,
             wait_changed,
             da_limit,
         } = setup;
+        let timeouts = Timeouts::new(config.da_block_time, config.submit_within);
         let lanes = [Lane::Header, Lane::Data].map(|lane| (lane, LaneState::new(&config, &reader, lane)));
         Self {
             config,
@@ -251,6 +264,9 @@ impl DaSubmitter {
             mempool,
             has_mempool: false,
             submit_until,
+            tracking,
+            timeouts,
+            account: Rc::default(),
             fee_metrics,
             wait_changed,
             published_wait: MempoolWaitChanged::Ended,
@@ -373,6 +389,9 @@ impl DaSubmitter {
             Some(limit) if lane == Lane::Data && step == Step::Post => max_bytes.min(limit.submission_bytes),
             Some(_) | None => max_bytes,
         };
+        // A search must cover all blobs of its submission.
+        let max_bytes =
+            if step == Step::Post { max_bytes.min(self.timeouts.max_bytes(lane)) } else { max_bytes };
         self.lane(lane).busy = true;
         if step == Step::Post {
             self.drain.post_began(lane);
@@ -396,6 +415,9 @@ impl DaSubmitter {
             patience: self.patience.clone(),
             permits: self.drain.permits.clone(),
             submit_until: self.submit_until.clone(),
+            tracking: self.tracking.clone(),
+            timeouts: self.timeouts,
+            account: Rc::clone(&self.account),
             // A predecessor's fee does not predict the price that this member's DA node chooses.
             last_fee: if self.submit_until.is_some() { last_fee } else { None },
         };
@@ -463,6 +485,7 @@ impl DaSubmitter {
                     info!(%lane, found, "found unconfirmed blobs on DA");
                     self.metrics.found.inc_by(found);
                     self.count_fee(lane);
+                    self.count_inclusion(lane, head);
                     self.lane(lane).unknown_outcomes = 0;
                 }
                 self.head = Some((head, Instant::now()));
@@ -494,6 +517,9 @@ impl DaSubmitter {
                 }
                 state.busy = false;
                 state.unconfirmed = None;
+                if missing {
+                    self.count_expiry(lane);
+                }
                 self.begin_posting(lane, ctx);
             }
             Ok(Posted::Verified { lost }) => {
@@ -522,6 +548,7 @@ impl DaSubmitter {
                 self.metrics.blobs.inc_by(blobs as u64);
                 self.metrics.bytes.inc_by(bytes as u64);
                 self.count_fee(lane);
+                self.count_inclusion(lane, range.da_height);
                 if blobs > 0 {
                     self.head = Some((range.da_height, Instant::now()));
                 }
@@ -592,6 +619,9 @@ impl DaSubmitter {
             let block_time = self.config.da_block_time;
             self.lane(lane).loss_monitor.on_outage(posted_to, block_time);
         }
+        if self.lane(lane).terms.is_settled {
+            self.count_expiry(lane);
+        }
         let pool_blocks = self.config.pool_blocks;
         let state = self.lane(lane);
         state.busy = true;
@@ -644,6 +674,21 @@ impl DaSubmitter {
         self.resume_after(pause, lane, ctx);
     }
 
+    /// Learns from the lane's last submission, which DA has included at or below `height`.
+    fn count_inclusion(&mut self, lane: Lane, height: DaHeight) {
+        if let Some(attempt) = self.lane(lane).terms.attempt.take() {
+            self.timeouts.included(lane, attempt, height);
+        }
+    }
+
+    /// Makes the lane's next submission differ from the last one, which has expired.
+    fn count_expiry(&mut self, lane: Lane) {
+        if let Some(attempt) = self.lane(lane).terms.attempt.take() {
+            debug!(%lane, ?attempt, "a submission has expired");
+            self.timeouts.expired(lane, attempt);
+        }
+    }
+
     /// Handles a single blob that DA refuses as too large.
     ///
     /// The blob cannot be split, because readers expect a block's data in one blob. So neither this block nor
@@ -671,10 +716,15 @@ impl DaSubmitter {
         self.max_block_bytes =
             Some(self.max_block_bytes.map_or(max_block_bytes, |before| before.min(max_block_bytes)));
         let limit_text = limit.map_or_else(String::new, |limit| format!(", which is {limit} bytes"));
+        let endpoint = if self.submit_until.is_some() {
+            "da.tx_signer.grpc_address to a consensus node"
+        } else {
+            "da.address to a DA node"
+        };
         let da_error = format!(
             "block {} has a {lane} blob of {} bytes, over the limit of the DA layer{limit_text}: it and all later blocks cannot \
-             reach DA. Set da.address to a DA node that accepts it. New blocks have at most {max_block_bytes} bytes; set \
-             block.max_bytes to that",
+             reach DA. Raise a proxy's limit, or set {endpoint} that accepts it. New blocks have at most \
+             {max_block_bytes} bytes; set block.max_bytes to that",
             sent.first, sent.bytes
         );
         if self.da_error.as_ref() != Some(&da_error) {

@@ -10,9 +10,13 @@ use baton_messages::types::DaHeight;
 const WHOLE_WINDOW: Duration = Duration::from_secs(5 * 86_400);
 /// A longer block time is taken for a wrong setting, or for a measurement across a halt.
 const MAX_BLOCK_TIME: Duration = Duration::from_secs(3);
-/// Number of blocks at the start of a long window that count as pruned: about an hour. celestia-node removes data and
-/// headers separately, and can report a block without data as one without blobs.
-const EDGE_BLOCKS: u64 = 1_400;
+/// Number of hours for which celestia-node keeps a block.
+const WINDOW_HOURS: u64 = 169;
+/// Number of blocks from which a window may be a whole one. That has 101,400 blocks of 6 s.
+const MIN_WINDOW_BLOCKS: u64 = 100_000;
+/// An hour in blocks of 2.6 s, and of 0.8 s.
+const MIN_EDGE_BLOCKS: u64 = 1_400;
+const MAX_EDGE_BLOCKS: u64 = 4_500;
 
 /// Returns the first height above `pruned` that `read` does not report as pruned; at most the one after `last`.
 ///
@@ -33,7 +37,16 @@ pub async fn find<T>(
             Err(error) => return Err(error),
         }
     }
-    Ok(DaHeight(if last.0.saturating_sub(kept) > 100 * EDGE_BLOCKS { kept + EDGE_BLOCKS } else { kept }))
+    Ok(DaHeight(kept + edge_blocks(last.0.saturating_sub(kept))))
+}
+
+/// Returns the number of blocks at the start of a window that count as pruned: at least an hour of a whole window.
+/// celestia-node removes data and headers separately, and can report a block without data as one without blobs.
+fn edge_blocks(window_blocks: u64) -> u64 {
+    if window_blocks <= MIN_WINDOW_BLOCKS {
+        return 0;
+    }
+    (window_blocks / WINDOW_HOURS).clamp(MIN_EDGE_BLOCKS, MAX_EDGE_BLOCKS)
 }
 
 /// Returns whether the blocks below `tail` are gone for everyone. Otherwise the DA node is only young.
@@ -60,9 +73,15 @@ mod tests {
 
     #[tokio::test]
     async fn the_tail_of_a_year_takes_few_requests() {
-        for (tail, edge) in
-            [(6, 1_400), (11_770_000, 1_400), (11_990_000, 0), (12_000_000, 0), (12_000_001, 0)]
-        {
+        for (tail, edge) in [
+            (6, 4_500),
+            (11_239_500, 4_500),
+            (11_770_000, 1_400),
+            (11_898_600, 1_400),
+            (11_990_000, 0),
+            (12_000_000, 0),
+            (12_000_001, 0),
+        ] {
             let requests = Cell::new(0);
             let read = async |height: DaHeight| {
                 requests.set(requests.get() + 1);

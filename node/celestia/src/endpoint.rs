@@ -38,7 +38,8 @@ use crate::reply;
 
 /// Timeout of a connection attempt, and of a call without its upload: about two blocks of Celestia.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-const MIN_UPLOAD_BYTES_PER_SECOND: usize = 256 << 10;
+/// The slowest uplink. It is low, because a submission's timeout height ends its upload, and follows the real rate.
+const MIN_UPLOAD_BYTES_PER_SECOND: usize = 4 << 10;
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 const MAX_QUOTED_CHARS: usize = 400;
 const MAX_ENDPOINTS: usize = 8;
@@ -141,6 +142,11 @@ impl Endpoint {
     /// Records a height that the DA node has reached at some time.
     pub(crate) fn raise_head(&self, head: DaHeight) {
         self.head.fetch_max(head.0, Ordering::Relaxed);
+    }
+
+    /// Returns the DA node's height, as far as it is known.
+    pub(crate) fn head(&self) -> DaHeight {
+        DaHeight(self.head.load(Ordering::Relaxed))
     }
 
     /// Closes the idle connection.

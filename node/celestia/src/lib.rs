@@ -10,6 +10,7 @@ pub mod fee;
 pub mod funds;
 pub mod key;
 pub mod poster;
+pub mod probe;
 pub mod proto;
 mod reply;
 pub mod tx;

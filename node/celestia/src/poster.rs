@@ -4,19 +4,22 @@
 //! are sent, to any endpoint, until a block includes them or the chain reaches their timeout height. A node's
 //! `EVICTED`, `REJECTED` or `UNKNOWN` describes only its own mempool, so it closes nothing.
 
+mod tracking;
+
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaReceipt, SubmitFailure};
-use baton_messages::types::DaHeight;
+use baton_messages::types::{DaHeight, Hash};
 use baton_ports::da::json::SubmitOptions;
-use baton_ports::da::signer::{TxSigner, Window};
+use baton_ports::da::signer::{TxSigner, TxTracker, Window};
 use futures::future::LocalBoxFuture;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
+use self::tracking::Payments;
 use crate::address::Address;
 use crate::endpoint::{Endpoint, Target, printable};
 use crate::fee;
@@ -29,11 +32,13 @@ use crate::proto::{
 use crate::tx::{self, MAX_TX_BYTES, Signed, Terms};
 use crate::verdict::{self, Verdict};
 
+/// The status of a transaction that is in a block, and has paid its fee.
+const COMMITTED: &str = "COMMITTED";
 const POLLS_PER_BLOCK: u32 = 5;
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Block times after which a waiting transaction also goes to the next endpoint, or over a new connection to the only
-/// one: the node may have lost its peers.
+/// one: the node may have lost its peers. The upload, and the same time for its gossip, do not count.
 const FAILOVER_BLOCKS: u32 = 3;
 
 /// The settings of a [`Poster`].
@@ -57,6 +62,7 @@ pub struct Poster {
     current: AtomicUsize,
     /// The last inclusion. The lock is fair, and admits one submission at a time.
     turn: Mutex<Option<Inclusion>>,
+    payments: Payments,
 }
 
 /// An included transaction. A node reports it before its queries show the new sequence number.
@@ -71,8 +77,10 @@ struct Submission<'a> {
     window: &'a Window,
     tx: Option<Signed>,
     is_open: bool,
-    /// The time of the last broadcast to each endpoint.
+    /// The end of the last broadcast to each endpoint.
     sent_at: Vec<Option<Instant>>,
+    /// The duration of the last broadcast.
+    upload_time: Duration,
     /// The most informative error since a mempool last had the transaction.
     error: Option<DaError>,
 }
@@ -89,7 +97,7 @@ impl Submission<'_> {
         // A refusal explains more than a spare endpoint that is down.
         if !matches!(
             (&self.error, &error),
-            (Some(DaError::Rejected(_) | DaError::TooBig(_)), DaError::NotSent(_))
+            (Some(DaError::Rejected(_) | DaError::TooBig(_) | DaError::NotIncluded(_)), DaError::NotSent(_))
         ) {
             self.error = Some(error);
         }
@@ -103,12 +111,7 @@ impl Submission<'_> {
                 let text = format!("transaction {} with the timeout height {timeout}{cause}", id(&tx));
                 SubmitFailure::open(DaError::NotIncluded(text)).with_fee(tx.terms.fee_utia)
             }
-            _ => SubmitFailure::settled(self.error.unwrap_or_else(|| {
-                DaError::NotSent(format!(
-                    "no broadcast before DA height {timeout}: the account was busy, the consensus node is slow, or \
-                     the DA node lags"
-                ))
-            })),
+            _ => SubmitFailure::settled(self.error.unwrap_or_else(|| too_late(timeout))),
         }
     }
 }
@@ -123,7 +126,15 @@ impl Poster {
     pub fn new(config: Config, key: AccountKey) -> Self {
         assert!(!config.targets.is_empty(), "a poster needs an endpoint");
         let endpoints = config.targets.iter().cloned().map(Endpoint::new).collect();
-        Self { config, address: key.address(), key, endpoints, current: 0.into(), turn: Mutex::default() }
+        Self {
+            config,
+            address: key.address(),
+            key,
+            endpoints,
+            current: 0.into(),
+            turn: Mutex::default(),
+            payments: Payments::default(),
+        }
     }
 
     /// Polls until the submission is included or ends, or until every endpoint has failed one that is not open.
@@ -153,7 +164,9 @@ impl Poster {
             if failures >= self.endpoints.len() && !submission.is_open {
                 return None;
             }
-            if failures > 0 || chosen_at.elapsed() >= block_time.saturating_mul(FAILOVER_BLOCKS) {
+            let patience =
+                block_time.saturating_mul(FAILOVER_BLOCKS).saturating_add(submission.upload_time * 2);
+            if failures > 0 || chosen_at.elapsed() >= patience {
                 self.endpoints[index].disconnect();
                 index = next;
                 chosen_at = Instant::now();
@@ -180,11 +193,10 @@ impl Poster {
         }
         let mut is_pending = false;
         if let Some(tx) = &submission.tx {
-            let reply =
-                node.query(&window.network, method::TX_STATUS, TxStatusRequest { tx_id: id(tx) }).await;
-            let status: TxStatusResponse = reply.map_err(|status| node.error(&status))?.into_inner();
-            if status.status == "COMMITTED" {
+            let status = tx_status(node, &window.network, tx.hash).await?;
+            if status.status == COMMITTED {
                 submission.is_open = true;
+                self.payments.close(tx.hash, true);
                 let receipt = receipt(tx, &status)?;
                 *last = Some(Inclusion {
                     height: receipt.height.0,
@@ -196,6 +208,9 @@ impl Poster {
             submission.is_open |= is_pending;
         }
         if account.height >= Some(window.timeout_height.0) {
+            if !submission.is_open {
+                submission.record(too_late(window.timeout_height));
+            }
             return Ok(Progress::Ended);
         }
         let tx = match &submission.tx {
@@ -210,8 +225,18 @@ impl Poster {
         if is_pending || !is_due {
             return Ok(Progress::Waiting);
         }
+        let hash = tx.hash;
+        if !submission.is_open {
+            self.payments.open(&tx, submission.blobs);
+        }
+        let began = Instant::now();
+        let sent = broadcast(node, submission, tx).await;
+        submission.upload_time = began.elapsed();
         submission.sent_at[index] = Some(Instant::now());
-        match broadcast(node, submission, tx).await {
+        if !submission.is_open {
+            self.payments.close(hash, false);
+        }
+        match sent {
             // Another transaction of this account is waiting. Its outcome decides the next number, so only the
             // chain is followed, and never the number that the mempool expects.
             Err(error @ DaError::AccountSequence(_)) => {
@@ -267,7 +292,9 @@ impl TxSigner for Poster {
             return Err(SubmitFailure::settled(DaError::Rejected("no blobs provided".to_owned())));
         }
         let sent_at = vec![None; self.endpoints.len()];
-        let mut submission = Submission { blobs, window, tx: None, is_open: false, sent_at, error: None };
+        let upload_time = Duration::ZERO;
+        let mut submission =
+            Submission { blobs, window, tx: None, is_open: false, sent_at, upload_time, error: None };
         // This also refuses the height zero, which Celestia reads as no timeout.
         if window.timeout_height <= window.head {
             return Err(submission.failure());
@@ -299,6 +326,14 @@ impl TxSigner for Poster {
         for node in &self.endpoints {
             node.set_head(head);
         }
+    }
+
+    fn block_time(&self) -> Duration {
+        self.config.block_time
+    }
+
+    fn tracker(&self) -> Option<&dyn TxTracker> {
+        Some(self)
     }
 }
 
@@ -337,6 +372,21 @@ async fn broadcast(node: &Endpoint, submission: &mut Submission<'_>, tx: Signed)
         }
         Verdict::Unknown(error) => Err(error),
     }
+}
+
+async fn tx_status(node: &Endpoint, network: &str, hash: Hash) -> Result<TxStatusResponse, DaError> {
+    let request = TxStatusRequest { tx_id: hex::encode_upper(hash.0) };
+    let reply = node.query(network, method::TX_STATUS, request).await;
+    let status: TxStatusResponse = reply.map_err(|status| node.error(&status))?.into_inner();
+    Ok(status)
+}
+
+/// Returns the error of a submission whose timeout height has passed before any mempool had it.
+fn too_late(timeout_height: DaHeight) -> DaError {
+    DaError::NotIncluded(format!(
+        "no broadcast before DA height {timeout_height}: the account was busy, the consensus node is slow, or the DA \
+         node lags"
+    ))
 }
 
 /// Checks the status of a committed transaction. After an error, the caller has to search DA for the blobs.

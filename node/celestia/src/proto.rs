@@ -31,6 +31,7 @@ pub mod code {
     pub const UNAUTHORIZED: u32 = 4;
     pub const INSUFFICIENT_FUNDS: u32 = 5;
     pub const UNKNOWN_ADDRESS: u32 = 9;
+    pub const INSUFFICIENT_FEE: u32 = 13;
     pub const IN_MEMPOOL: u32 = 19;
     pub const MEMPOOL_FULL: u32 = 20;
     pub const TX_TOO_LARGE: u32 = 21;

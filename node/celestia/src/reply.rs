@@ -9,7 +9,7 @@ use tonic::Status;
 use crate::proto::HEIGHT_HEADER;
 
 /// Number of blocks by which a consensus node may lag behind the DA node.
-const MAX_LAG_BLOCKS: u64 = 4;
+pub(crate) const MAX_LAG_BLOCKS: u64 = 4;
 
 /// The reason why a reply proves nothing. Its connection counts as failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

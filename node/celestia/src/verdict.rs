@@ -35,7 +35,7 @@ pub(crate) fn of_failure(node: &Endpoint, status: &Status) -> Verdict {
     let message = status.message();
     if message.contains("tx already exists in mempool") {
         Verdict::Accepted
-    } else if REQUEST_TOO_LARGE.iter().any(|text| message.contains(text)) {
+    } else if REQUEST_TOO_LARGE.iter().any(|text| message.to_ascii_lowercase().contains(text)) {
         Verdict::Refused(DaError::TooBig(printable(message.as_bytes())))
     } else if reply::gateway_status(status) == Some(StatusCode::PAYLOAD_TOO_LARGE) {
         Verdict::Refused(DaError::TooBig(format!(
@@ -55,7 +55,7 @@ pub(crate) fn of_reply(reply: BroadcastResponse) -> Verdict {
         (_, 0) | ("sdk", code::IN_MEMPOOL) => return Verdict::Accepted,
         ("sdk", code::WRONG_SEQUENCE) => DaError::AccountSequence(text),
         ("sdk", code::MEMPOOL_FULL) => DaError::NotSent("the consensus node's mempool is full".to_owned()),
-        ("sdk", code::TIMEOUT_HEIGHT) => DaError::NotSent(text),
+        ("sdk", code::TIMEOUT_HEIGHT) => DaError::NotIncluded(text),
         ("sdk", code::TX_TOO_LARGE) => {
             DaError::TooBig("the transaction exceeds the mempool's limit".to_owned())
         }

@@ -13,6 +13,7 @@ use crate::config::Config;
 /// Number of DA block times within which a DA node must serve a block that it has announced.
 const MAX_DA_LAG_BLOCKS: u32 = 4;
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+const MIN_WAIT: Duration = Duration::from_secs(5);
 const MAX_WAIT: Duration = Duration::from_secs(10);
 
 /// Reads a block with the node's reader. A DA node announces a block shortly before it can serve it.
@@ -26,7 +27,8 @@ pub(crate) async fn read_blobs(config: &Config, client: &Celestia, height: DaHei
         return Ok(());
     }
     let reader = DaReader::direct(client, &[Namespace::of(&config.da.namespace)], config.da.request_timeout);
-    let deadline = Instant::now() + config.da.block_time.saturating_mul(MAX_DA_LAG_BLOCKS).min(MAX_WAIT);
+    let deadline =
+        Instant::now() + config.da.block_time.saturating_mul(MAX_DA_LAG_BLOCKS).clamp(MIN_WAIT, MAX_WAIT);
     loop {
         match reader.block(height).await {
             Err(_) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,

@@ -14,6 +14,7 @@ mod home;
 mod peers;
 mod ports;
 mod posting;
+mod probes;
 mod provider;
 mod roster;
 mod services;

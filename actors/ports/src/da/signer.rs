@@ -1,8 +1,10 @@
 //! The interface through which the Celestia client posts from the node's own account.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaReceipt, SubmitFailure};
-use baton_messages::types::DaHeight;
+use baton_messages::types::{DaHeight, Hash};
 use futures::future::LocalBoxFuture;
 
 /// The DA blocks that may include a submission.
@@ -31,4 +33,27 @@ pub trait TxSigner: Send + Sync {
 
     /// Records the DA node's newest block. Replies from a state far below it are stale.
     fn observe_head(&self, _head: DaHeight) {}
+
+    /// Returns the network's block time, or zero if it is unknown.
+    fn block_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Returns the tracker of this account's transactions.
+    fn tracker(&self) -> Option<&dyn TxTracker> {
+        None
+    }
+}
+
+/// Follows transactions beyond the call that has sent them.
+#[async_trait(?Send)]
+pub trait TxTracker {
+    /// Returns the id of the newest transaction, if it has exactly these blobs and this timeout height.
+    fn tx_id(&self, blobs: &[Blob], timeout_height: DaHeight) -> Option<Hash>;
+
+    /// Returns the block that includes a transaction. `None` proves nothing: the network's node may be down or lag.
+    async fn tx_height(&self, network: &str, id: Hash) -> Option<DaHeight>;
+
+    /// Returns the fees in utia that the account has paid since the last call. Each transaction counts once.
+    async fn take_fees(&self, network: &str) -> u64;
 }

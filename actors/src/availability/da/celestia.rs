@@ -18,7 +18,7 @@ use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure, blob_commitment};
 use baton_messages::sync::Mutex;
 use baton_messages::types::{DaHeight, Hash, Timestamp};
-use baton_ports::da::signer::TxSigner;
+use baton_ports::da::signer::{TxSigner, TxTracker};
 use baton_ports::dial::Dialler;
 pub use baton_ports::http::is_local;
 use baton_ports::http::{self, Proxy};
@@ -346,7 +346,11 @@ impl DaLayer for Celestia {
     async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
         if self.signer.is_some() {
             let posted = self.post_signed(blobs, None).await;
-            return posted.map(|receipt| receipt.height).map_err(|failure| failure.error);
+            return posted.map(|receipt| receipt.height).map_err(|failure| match failure.error {
+                // Without `is_open`, only the kind of error shows that nothing can be included.
+                DaError::NotIncluded(text) if !failure.is_open => DaError::NotSent(text),
+                error => error,
+            });
         }
         let payer = self.payers.next().await;
         let mut options = self.submit_options.clone();
@@ -381,6 +385,10 @@ impl DaLayer for Celestia {
 
     fn enforces_timeout(&self) -> bool {
         self.signer.is_some()
+    }
+
+    fn tracker(&self) -> Option<&dyn TxTracker> {
+        self.signer.as_ref()?.tracker()
     }
 
     async fn submit_until(

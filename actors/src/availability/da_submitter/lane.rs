@@ -14,6 +14,7 @@ use super::loss_monitor::{LossCheck, LossMonitor};
 use super::moving::Reposts;
 use super::posting::{Target, posted_height};
 use super::sending::Terms;
+use super::timeouts::Attempt;
 use super::unconfirmed::{Resubmissions, Unconfirmed};
 use crate::availability::da_backlog::PendingSizes;
 
@@ -82,6 +83,10 @@ impl LaneState {
         // post records it, even if there are no new blocks.
         let progress = reader.da_progress();
         let inclusion_unrecorded = progress.headers.min(progress.data) > progress.included;
+        let logged = DaDeadline::newest(&reader.idempotency_keys(), lane);
+        // If the last leader's submission expires, the next one gets a longer timeout.
+        let attempt =
+            logged.map(|record| Attempt { since: record.since, blocks: record.blocks(), bytes: None });
         Self {
             busy: false,
             step_started_at: Instant::now(),
@@ -91,8 +96,8 @@ impl LaneState {
             last_posted_at: None,
             max_blobs: config.max_blobs,
             max_bytes: config.max_bytes,
-            terms: Terms::default(),
-            last_fee: DaDeadline::newest(&reader.idempotency_keys(), lane).and_then(|record| record.last_fee),
+            terms: Terms { attempt, ..Terms::default() },
+            last_fee: logged.and_then(|record| record.last_fee),
             unconfirmed,
             awaits_mempool: false,
             unknown_outcomes: 0,
@@ -140,7 +145,14 @@ fn restore_unconfirmed(reader: &Reader, lane: Lane, pool_blocks: u64) -> Option<
     }
     let (target, began) = match notes.submitting {
         Submitting::No => return None,
-        Submitting::Unknown => return Some(Unconfirmed::new(Target::Next, None, pool_blocks)),
+        Submitting::Unknown => {
+            // Without its note, a deadline may be of another submission or network. It can only lengthen the wait.
+            let logged_blocks = match DaDeadline::newest(&reader.idempotency_keys(), lane) {
+                Some(record) if record.after >= posted_height(reader, lane) => record.blocks(),
+                Some(_) | None => 0,
+            };
+            return Some(Unconfirmed::new(Target::Next, None, pool_blocks.max(logged_blocks)));
+        }
         Submitting::Since(began) => (Target::Next, began),
         Submitting::AgainSince(began) => {
             // Pruned blocks stay lost, so the submission began above them.

@@ -1,6 +1,8 @@
 //! One attempt to post in a lane (headers or data): select the blocks, build and sign their blobs, submit
 //! them, and record the result in the Raft log.
 
+use std::rc::Rc;
+
 use actix::{MailboxError, Recipient};
 use baton_messages::command::{Command, Lane, Submitted};
 use baton_messages::da::{Blob, DaError, DaHead, GetDaHead, Namespace, SubmitUntil};
@@ -14,11 +16,14 @@ use baton_messages::types::{DaHeight, Grant, Hash, Height};
 use baton_storage::Reader;
 use baton_storage::backend::StoreError;
 use bytes::Bytes;
+use tokio::sync::Mutex;
 
 use super::blobs::SignatureCache;
 use super::draining::Permits;
 use super::last_blob::LastBlob;
 use super::sending::Terms;
+use super::timeouts::Timeouts;
+use super::tracking::Tracking;
 use super::{Config, Links};
 use crate::support::patience::Patience;
 
@@ -187,6 +192,10 @@ pub struct Posting {
     pub(super) patience: Patience,
     /// Set if the DA layer enforces timeout heights.
     pub(super) submit_until: Option<Recipient<SubmitUntil>>,
+    pub(super) tracking: Option<Tracking>,
+    pub(super) timeouts: Timeouts,
+    /// Held by the lane whose submission with a timeout height is in flight.
+    pub(super) account: Rc<Mutex<()>>,
     pub(super) permits: Permits,
     pub(super) last_fee: Option<Fee>,
 }
@@ -232,7 +241,7 @@ impl Posting {
             da_height
         } else {
             let submission = sent.insert(Sent { since: None, first, last: to, blobs: count, bytes });
-            self.send(blobs, submission, terms).await?
+            self.send(blobs, from, submission, terms).await?
         };
         fail::fail_point!("da.after_submit");
         let range = Submitted { lane: self.lane, from, to, da_height };

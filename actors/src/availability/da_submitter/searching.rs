@@ -2,12 +2,14 @@
 //! with an unknown outcome. `verify` checks that DA still has the blobs that it accepted.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use baton_messages::chain::{Header, SignedData};
 use baton_messages::command::{Command, DaNote, Lane, Submitted};
 use baton_messages::da::DaError;
 use baton_messages::types::{DaHeight, Height};
 use bytes::Bytes;
+use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use super::loss_monitor::LossCheck;
@@ -20,6 +22,8 @@ const IN_FLIGHT: usize = 16;
 const MAX_SEARCH_BLOCKS: u64 = 10_000;
 /// The same for a submission whose start is known. It expires long before, so the length of a downtime must not matter.
 const MAX_SEARCH_BLOCKS_FROM_START: u64 = 1_000;
+/// Pause between the reads of a DA block that the DA node refuses.
+const REREAD_PAUSE: Duration = Duration::from_millis(500);
 
 impl Posting {
     /// Searches DA for the blobs of a submission with an unknown outcome, and records the blobs that it
@@ -32,6 +36,12 @@ impl Posting {
     pub async fn search(self, began: Option<DaHeight>, searched: DaHeight) -> Result<Posted, Failed> {
         // Request the head first, so that no blobs are read and signed while DA is unreachable.
         let head = self.head().await?.height;
+        if head > searched
+            && let Some(since) = began
+            && let Some(found) = self.find_transaction(since).await?
+        {
+            return Ok(Posted::Searched { found, to: searched, head, missing: false });
+        }
         let (items, _) = self.next_items().await?;
         if items.is_empty() {
             self.include().await?;
@@ -45,6 +55,8 @@ impl Posting {
         let mut scan = Scan::new(self.da(), from, IN_FLIGHT);
         let mut start = from;
         let max_blocks = if began.is_some() { MAX_SEARCH_BLOCKS_FROM_START } else { MAX_SEARCH_BLOCKS };
+        // A DA node may serve a block only a while after its header. All blocks up to `head` share this wait.
+        let skip_from = Instant::now() + self.config.submit_within / 2;
         while let Some(block) = scan.read(start.0.saturating_add(max_blocks), head).await {
             match block {
                 Ok((da_height, blobs)) => {
@@ -61,6 +73,10 @@ impl Posting {
                 Err(Gap::Lagging) => break,
                 Err(Gap::Unreadable(error)) => {
                     match error {
+                        DaError::Other(_) if Instant::now() < skip_from => {
+                            tokio::time::sleep(REREAD_PAUSE).await;
+                            continue;
+                        }
                         DaError::Other(_) => {}
                         DaError::Unavailable(_) if scan.da.lacks(scan.position()).await => {}
                         _ => return Err(Error::Da(error).into()),

@@ -1,13 +1,15 @@
-//! Sends one submission: `announce in the log -> submit -> withdraw the announcement, if DA has refused`.
+//! Sends one submission: `wait for the account -> announce in the log -> submit -> withdraw it, if DA has refused`.
 //!
 //! Nothing leaves before the log shows it, with its timeout height if the DA layer enforces one. Any later leader
 //! therefore knows how far it must search before it may pay for the same blocks (ADR 79).
 
+use std::time::Duration;
+
 use actix::MailboxError;
 use baton_messages::command::{Command, DaNote, SHARED_VERSION, Submitted};
 use baton_messages::control::KeyEntry;
-use baton_messages::da::{Blob, DaReceipt, SubmitBlobs, SubmitFailure, SubmitUntil};
-use baton_messages::da_deadline::{DaDeadline, Fee, TIMEOUT_BLOCKS};
+use baton_messages::da::{Blob, DaError, DaReceipt, GetTxId, SubmitBlobs, SubmitFailure, SubmitUntil};
+use baton_messages::da_deadline::{DaDeadline, Fee, blocks_in, time_of};
 use baton_messages::types::{DaHeight, Height};
 use baton_storage::Submitting;
 use futures::future::{FutureExt, LocalBoxFuture, TryFutureExt};
@@ -15,10 +17,14 @@ use tracing::debug;
 
 use super::fees;
 use super::posting::{Error, Failed, Posting, Sent, Target};
+use super::timeouts::Attempt;
+use super::tracking::Tracked;
 
-/// The facts about a submission that only a layer with timeout heights provides.
+/// The facts about a submission. Except for `attempt`, only a layer with timeout heights provides them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Terms {
+    /// Set until the submission's inclusion or expiry has been counted.
+    pub(super) attempt: Option<Attempt>,
     /// The DA height up to which to search, unless the submission is known to have failed.
     pub(super) open_until: Option<DaHeight>,
     /// Whether the submission is known to have failed.
@@ -30,44 +36,62 @@ pub(super) struct Terms {
 type Reply = Result<Result<DaReceipt, SubmitFailure>, MailboxError>;
 
 impl Posting {
-    /// Announces and submits blobs. Returns their DA height, and fills in `sent.since` and `terms`.
+    /// Announces and submits the blobs of the blocks `from..=sent.last`. Returns their DA height, and fills in
+    /// `sent.since` and `terms`.
     pub(super) async fn send(
         &self,
         blobs: Vec<Blob>,
+        from: Height,
         sent: &mut Sent,
         terms: &mut Terms,
     ) -> Result<DaHeight, Failed> {
+        // An account has one transaction in flight. The wait for the other lane must not use up the timeout.
+        let _turn = if self.submit_until.is_some() { Some(self.account.lock().await) } else { None };
         sent.since = self.start_height().await?;
+        let blocks = self.timeout_blocks(sent.bytes);
         let timeout_height = match (&self.submit_until, sent.since) {
-            (Some(_), Some(since)) => Some(DaHeight(since.0.saturating_add(TIMEOUT_BLOCKS))),
+            (Some(_), Some(since)) => Some(DaHeight(since.0.saturating_add(blocks))),
             _ => None,
         };
         // Without the record, this leader waits as long as its successor would.
         let unlogged_blocks =
-            if self.logs_deadlines() { 0 } else { self.config.pool_blocks.saturating_sub(TIMEOUT_BLOCKS) };
+            if self.logs_deadlines() { 0 } else { self.config.pool_blocks.saturating_sub(blocks) };
         let permit = self.permits.take(1).await;
         if let Some(since) = sent.since {
             self.announce(since, timeout_height).await?;
         }
         terms.open_until = timeout_height.map(|height| DaHeight(height.0.saturating_add(unlogged_blocks)));
+        terms.attempt = sent.since.map(|since| Attempt { since, blocks, bytes: Some(sent.bytes) });
         let gas = fees::gas(&blobs);
+        let tracked = match (sent.since, timeout_height) {
+            (Some(since), Some(height)) if self.tracking.is_some() && self.logs_deadlines() => {
+                Some(Tracked { request: GetTxId::new(blobs.clone(), height), since, from, to: sent.last })
+            }
+            _ => None,
+        };
         fail::fail_point!("da.before_submit");
-        let reply = self.submit(blobs, timeout_height);
+        let reply = self.submit(blobs, timeout_height, time_of(blocks, self.config.da_block_time));
         // After a failure, another refusal is likely. A hand-off then also waits for its withdrawal.
         if !self.has_failed {
             drop(permit);
         }
-        let error = match reply.await {
+        let error = match self.track(tracked.as_ref(), reply).await {
             Ok(Ok(receipt)) => {
                 terms.fee = receipt.fee.map(|utia| Fee { utia, gas });
                 return Ok(receipt.height);
             }
             Ok(Err(failure)) if failure.is_open => {
                 terms.fee = failure.fee.map(|utia| Fee { utia, gas });
+                // The transaction may have been signed, or signed again, since the last request for its id.
+                if let Some(tracked) = &tracked {
+                    self.record_transaction(tracked).await;
+                }
                 Error::Da(failure.error)
             }
             Ok(Err(failure)) => {
-                *terms = Terms { is_settled: timeout_height.is_some(), ..Terms::default() };
+                let has_expired = matches!(failure.error, DaError::NotIncluded(_));
+                let attempt = if has_expired { terms.attempt } else { None };
+                *terms = Terms { attempt, is_settled: timeout_height.is_some(), ..Terms::default() };
                 if let Some(since) = sent.since {
                     self.withdraw(since).await;
                 }
@@ -78,12 +102,29 @@ impl Posting {
         Err(Failed { error, sent: Some(*sent) })
     }
 
-    /// Puts a submission into the DA actor's mailbox.
-    fn submit(&self, blobs: Vec<Blob>, timeout_height: Option<DaHeight>) -> LocalBoxFuture<'static, Reply> {
+    /// Returns the number of DA blocks that a submission gets. Without a timeout height, its request limits it.
+    fn timeout_blocks(&self, bytes: usize) -> u64 {
+        if self.submit_until.is_none() {
+            blocks_in(self.config.submit_within, self.config.da_block_time)
+        } else if self.logs_deadlines() && self.can_be_noted() {
+            self.timeouts.blocks(self.lane, bytes)
+        } else {
+            self.timeouts.unlogged_blocks(self.lane, bytes, self.config.pool_blocks)
+        }
+    }
+
+    /// Puts a submission into the DA actor's mailbox. `window` is the time until its timeout height.
+    fn submit(
+        &self,
+        blobs: Vec<Blob>,
+        timeout_height: Option<DaHeight>,
+        window: Duration,
+    ) -> LocalBoxFuture<'static, Reply> {
         let submission = SubmitBlobs { grant: self.grant, blobs };
         let within = self.config.submit_within;
         if let Some((link, timeout_height)) = self.submit_until.as_ref().zip(timeout_height) {
-            return link.send(SubmitUntil { submission, timeout_height }).timeout(within).boxed_local();
+            let reply = link.send(SubmitUntil { submission, timeout_height });
+            return reply.timeout(within.saturating_add(window)).boxed_local();
         }
         let reply = self.links.submit.send(submission).timeout(within);
         reply.map_ok(|height| height.map(DaReceipt::at).map_err(SubmitFailure::from)).boxed_local()
@@ -108,7 +149,7 @@ impl Posting {
         self.reader.command_version() >= SHARED_VERSION
     }
 
-    fn block_before(&self) -> Height {
+    pub(super) fn block_before(&self) -> Height {
         self.target.block_before(self.posted_height())
     }
 

@@ -5,7 +5,7 @@ use baton_messages::da::{HasMempool, MempoolWaitChanged, SubmitUntil};
 use baton_messages::da_limit::GetDaLimit;
 use baton_storage::Reader;
 
-use super::{Config, Links, Metrics, fees};
+use super::{Config, Links, Metrics, Tracking, fees};
 use crate::support::patience::Patience;
 use crate::world::World;
 
@@ -24,7 +24,9 @@ pub struct Setup {
     pub mempool: Option<Recipient<HasMempool>>,
     /// Submits blobs with a timeout height. `None` unless the DA layer enforces that height.
     pub submit_until: Option<Recipient<SubmitUntil>>,
-    /// Counts the fees of the submissions through `submit_until`.
+    /// Finds the transactions of those submissions without a search. `None` unless the DA layer tracks them.
+    pub tracking: Option<Tracking>,
+    /// Counts the fees of the submissions through `submit_until`. Not exported if the DA actor counts them.
     pub fee_metrics: fees::Metrics,
     /// Notified when posting only waits for DA's mempool.
     pub wait_changed: Option<Recipient<MempoolWaitChanged>>,
@@ -45,6 +47,7 @@ impl Setup {
             patience: Patience::default(),
             mempool: None,
             submit_until: None,
+            tracking: None,
             fee_metrics: fees::Metrics::default(),
             wait_changed: None,
             da_limit: None,

@@ -45,8 +45,11 @@ pub struct Recommendation {
     reason: &'static str,
 }
 
-/// A DA layer with this block time or less is a development server, on which batching saves nothing.
-const DEV_DA_BLOCK_TIME: Duration = Duration::from_secs(1);
+/// Returns whether a DA block time is that of a development server, on which batching saves nothing. Such a server has
+/// 1 s by default, and tests choose 500 ms or less. The values between are left for a faster Celestia.
+fn is_development(da_block_time: Duration) -> bool {
+    da_block_time == Duration::from_secs(1) || da_block_time <= Duration::from_millis(500)
+}
 
 pub(super) const ETHEREUM: Nodes = Nodes::WithEngine(&["evm", "engine-api"]);
 
@@ -80,7 +83,7 @@ impl Recommendation {
             Nodes::Payers => {
                 has_engine
                     && settings.value(table::NODE_AGGREGATOR)
-                    && settings.value(table::DA_BLOCK_TIME) > DEV_DA_BLOCK_TIME
+                    && !is_development(settings.value(table::DA_BLOCK_TIME))
             }
             Nodes::Members => settings.value(table::NODE_AGGREGATOR),
             Nodes::WithEngine(kinds) => {

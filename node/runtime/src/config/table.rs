@@ -175,7 +175,7 @@ settings! {
     .doc("Attempts per round.");
     DA_FORCED_OMISSION = own("da.forced_omission", Text, "stop").rule(Rule::OneOf(&["stop", "wait"])).doc("A full node's reaction to forced transactions that miss their deadline: `stop` accepts no further block, as ev-node does; `wait` follows the chain, and holds finality until a later block has them."),
         recommended("wait", Nodes::Checkers, "an outage of DA or a slow block does not stop this node for good");
-    DA_REQUEST_TIMEOUT = same("da.request_timeout", Duration, "60s").rule(Rule::Positive).doc("Timeout of a DA call.");
+    DA_REQUEST_TIMEOUT = same("da.request_timeout", Duration, "60s").rule(Rule::Positive).doc("Timeout of a DA call. A third of it is the shortest lifetime of a transaction that the member signs.");
     DA_BATCHING_STRATEGY = translated(
         "da.batching_strategy",
         Text,
@@ -183,7 +183,7 @@ settings! {
         "the default is `immediate`, not `time`, because blobs accumulate during each submission anyway. Every strategy posts once the backlog reaches half of `node.max_pending_headers_and_data`",
     )
     .rule(Rule::OneOf(&["immediate", "size", "time", "adaptive"]))
-    .doc("When to post headers and data: `immediate`, by `size`, by `time`, or by either (`adaptive`). `baton init` writes `adaptive` for a new chain, unless `da.block_time` is 1s or less."),
+    .doc("When to post headers and data: `immediate`, by `size`, by `time`, or by either (`adaptive`). `baton init` writes `adaptive` for a new chain, unless `da.block_time` is a development server's: 1s, or up to 500ms."),
         scope(Shared, PRODUCERS),
         recommended("adaptive", Nodes::Payers, "blocks share the fixed cost of a DA submission");
     DA_BATCH_SIZE_THRESHOLD = same("da.batch_size_threshold", Fraction, "0.8")

@@ -12,6 +12,7 @@ use baton_actors::availability::da_reader::DaReader;
 use baton_messages::chain::{DaHeaderEnvelope, Header};
 use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash, Height};
+use baton_ports::da::signer::TxTracker;
 use baton_storage::Reader;
 use futures::StreamExt;
 use tracing::info;
@@ -158,6 +159,10 @@ impl<L: DaLayer> DaLayer for Branch<L> {
 
     fn enforces_timeout(&self) -> bool {
         self.layer.enforces_timeout()
+    }
+
+    fn tracker(&self) -> Option<&dyn TxTracker> {
+        self.layer.tracker()
     }
 
     async fn submit_until(

@@ -62,6 +62,9 @@ pub(super) async fn da(config: &Config) -> Vec<Finding> {
                         .await
                         .unwrap_or_else(late),
                 );
+                if client.has_mempool() {
+                    findings.extend(super::probes::da_node(config).await);
+                }
             }
             findings
         }

@@ -52,6 +52,9 @@ pub(super) async fn check(config: &Config, network: &str, head: DaHeight) -> Vec
             findings.push(Finding::warning(CHECK, format!("the fee grant expires at {end}"), remedy));
         }
     }
+    let answering: Vec<&Endpoint> =
+        nodes.iter().zip(&probes).filter(|(_, probe)| probe.is_ok()).map(|(node, _)| node).collect();
+    findings.extend(super::probes::consensus_nodes(config, network, &answering, &signing.options).await);
     findings.extend(posting::limits(&signing.options, config.max_block_bytes, Level::Failure));
     findings
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use actix::{Actor, Addr, AsyncContext, Recipient};
 use baton_actors::availability::da::Da;
 use baton_actors::availability::da_network::{self, Gate};
-use baton_actors::availability::da_submitter::fees;
+use baton_actors::availability::da_submitter::{Tracking, fees};
 use baton_actors::consensus::members::history::ServedHistory;
 use baton_actors::consensus::raft;
 use baton_actors::execution::barrier::{Barrier, Reads};
@@ -71,6 +71,8 @@ struct Actors {
     mempool: Option<Recipient<HasMempool>>,
     /// Set if the DA layer enforces timeout heights.
     submit_until: Option<Recipient<SubmitUntil>>,
+    /// Set if the DA layer tracks its transactions.
+    da_tracking: Option<Tracking>,
     try_posting: Option<Recipient<TryPosting>>,
     meter: Option<Addr<DaMeter>>,
     timekeeper: Addr<Timekeeper>,
@@ -133,7 +135,7 @@ impl Wiring {
         let sequencer_ctx = context::<Sequencer>();
         let mut actors = self.start_dependencies(
             &builder,
-            da_start,
+            (da_start, &da_fees),
             &sequencer_ctx.address(),
             raft_ctx.address(),
             &syncer_ctx.address(),
@@ -216,7 +218,7 @@ impl Wiring {
     fn start_dependencies(
         &mut self,
         builder: &Builder,
-        da_start: DaHeight,
+        (da_start, da_fees): (DaHeight, &fees::Metrics),
         sequencer: &Addr<Sequencer>,
         raft: RaftAddress,
         syncer: &SyncerAddress,
@@ -246,6 +248,7 @@ impl Wiring {
             self.signer.take().map_or_else(|| self.start_signer(builder), |ports| (ports, None));
         let keys = self.start_key_tracker(tracking, &signer, &engine, &raft);
         let enforces_timeout = self.parts.da.as_ref().is_some_and(|layer| layer.enforces_timeout());
+        let tracks_txs = self.parts.da.as_ref().is_some_and(|layer| layer.tracker().is_some());
         let mut da_actor = None;
         let da = self.da.take().unwrap_or_else(|| match self.parts.da.take() {
             Some(layer) => {
@@ -253,7 +256,7 @@ impl Wiring {
                 let reasons = gate_links.reasons.clone();
                 let layer = Gate::around(layer, builder.store.clone(), headers, Some(gate_links));
                 let da = Da::new(layer, self.settings.da.clone(), self.metrics.da.clone());
-                DaPorts::of(da_actor.insert(da.with_reasons(reasons).start()))
+                DaPorts::of(da_actor.insert(da.with_reasons(reasons).with_fees(da_fees.paid.clone()).start()))
             }
             None => DaPorts::of(&Absent.start()),
         });
@@ -283,6 +286,11 @@ impl Wiring {
             da,
             mempool: da_actor.as_ref().map(port),
             submit_until: if enforces_timeout { da_actor.as_ref().map(port) } else { None },
+            da_tracking: if tracks_txs {
+                da_actor.as_ref().map(|da| Tracking::new(port(da), port(da)))
+            } else {
+                None
+            },
             try_posting: da_actor.as_ref().map(port),
             meter: None,
             timekeeper,
@@ -534,8 +542,10 @@ impl Wiring {
         da_fees: fees::Metrics,
     ) -> Producers {
         Producers {
-            da_fees,
+            // With a tracker, the DA actor counts the fees.
+            da_fees: if actors.da_tracking.is_some() { fees::Metrics::default() } else { da_fees },
             submit_until: actors.submit_until.clone(),
+            da_tracking: actors.da_tracking.clone(),
             mempool_wait: port(supervisor),
             da_limit: actors.meter.as_ref().map(port),
             check_backlog: actors.pool.as_ref().and_then(|pool| pool.check_backlog.clone()),

@@ -45,6 +45,7 @@ pub(super) struct Producers {
     pub(super) mempool: Option<Recipient<HasMempool>>,
     pub(super) mempool_wait: Recipient<MempoolWaitChanged>,
     pub(super) submit_until: Option<Recipient<SubmitUntil>>,
+    pub(super) da_tracking: Option<da_submitter::Tracking>,
     pub(super) da_fees: da_submitter::fees::Metrics,
     pub(super) supervisor: SupervisorPorts,
     pub(super) p2p: Option<P2pPorts>,
@@ -156,6 +157,7 @@ impl Producers {
         setup.patience = self.patience.clone();
         setup.mempool = self.mempool.clone();
         setup.submit_until = self.submit_until.clone();
+        setup.tracking = self.da_tracking.clone();
         setup.fee_metrics = self.da_fees.clone();
         setup.wait_changed = Some(self.mempool_wait.clone());
         setup.da_limit = self.da_limit.clone();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::json;
 use sim::process::{DaNetwork, Members, baton};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
@@ -82,6 +82,15 @@ async fn a_member_and_its_commands_post_through_tls() {
     network.fund(address, FUNDS_UTIA).await;
     let report = expect(&members, &["doctor"], 0, "can spend 100.00 TIA").await;
     assert!(report.contains(&format!("{untrusted}: TLS failed")), "{report}");
+    assert!(!report.contains("a full block"), "{report}");
+    let (narrow, _) = relay(&network, |socket| {
+        let (reader, writer) = socket.into_split();
+        std::future::ready(Ok(tokio::io::join(reader.take(1 << 20), writer)))
+    })
+    .await;
+    let narrow = format!("--da.tx_signer.grpc_address=http://{narrow}");
+    let (_, report) = members.command(0, &["doctor", &narrow, "--da.request_timeout=10s"]).await;
+    assert!(report.contains("a full block"), "{report}");
 
     network.get("dev.Evict", json!([2])).await;
     network.get("dev.LoseReplies", json!([3])).await;

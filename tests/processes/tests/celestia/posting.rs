@@ -102,6 +102,7 @@ async fn check_doctor(network: &DaNetwork) {
         (&["--da.auth_token", &network.read_token], "failure", "may not post"),
         (&["--da.signing_addresses=celestia1mistyped"], "failure", "address"),
         (&[r#"--da.submit_options={"gas_price":0.001}"#], "failure", "minimum"),
+        (&[r#"--da.submit_options={"gas_price":0.001}"#], "failure", "refuses the gas price"),
         (&[r#"--da.submit_options={"max_gas_price":0.001}"#], "failure", "minimum"),
         (&["--block.max_bytes=9000000", "--da.max_blob_bytes=10000000"], "failure", "8 MiB"),
     ] {

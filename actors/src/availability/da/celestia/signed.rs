@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use baton_messages::da::{Blob, DaError, DaReceipt, SubmitFailure};
+use baton_messages::da_deadline::blocks_in;
 use baton_messages::types::DaHeight;
 use baton_ports::da::DaLayer;
 use baton_ports::da::signer::{TxSigner, Window};
@@ -10,8 +11,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Celestia;
 
-/// Lifetime of a submission whose caller sets no timeout height. It is below the 36 blocks of Celestia's mempool.
-const DEFAULT_TIMEOUT_BLOCKS: u64 = 20;
+/// Minimum lifetime of a submission whose caller sets no timeout height. With short blocks, it lasts for the request.
+const MIN_TIMEOUT_BLOCKS: u64 = 20;
 const HEAD_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Celestia {
@@ -39,22 +40,40 @@ impl Celestia {
         if checked.is_some_and(|checked| checked != network) {
             return Err(unsent("its network has changed"));
         }
-        let timeout_height =
-            timeout_height.unwrap_or(DaHeight(head.0.saturating_add(DEFAULT_TIMEOUT_BLOCKS)));
+        // A caller's window may be longer than the request timeout, for example for a large upload.
+        let (timeout_height, time_left) = match timeout_height {
+            Some(height) => (height, Duration::MAX),
+            None => {
+                let blocks = blocks_in(self.request_timeout, signer.block_time()).max(MIN_TIMEOUT_BLOCKS);
+                (
+                    DaHeight(head.0.saturating_add(blocks)),
+                    self.request_timeout.saturating_sub(began.elapsed()),
+                )
+            }
+        };
         let deadline = async {
-            let left = self.request_timeout.saturating_sub(began.elapsed());
             // Either event ends the submission.
-            let _ = timeout(left, self.await_block_above(timeout_height)).await;
+            let _ = timeout(time_left, self.await_end(head, timeout_height)).await;
         };
         signer.post(blobs, &Window { network, head, timeout_height }, Box::pin(deadline)).await
     }
 
-    /// Detects the end of a window also while every consensus node is down or stuck.
-    async fn await_block_above(&self, height: DaHeight) {
+    /// Waits until a window has ended, or the DA node has shown no new block for the request timeout. This works also
+    /// while every consensus node is down or stuck.
+    async fn await_end(&self, mut head: DaHeight, timeout_height: DaHeight) {
+        while head <= timeout_height {
+            let Ok(next) = timeout(self.request_timeout, self.await_block_above(head)).await else { return };
+            head = next;
+        }
+    }
+
+    async fn await_block_above(&self, height: DaHeight) -> DaHeight {
         loop {
             sleep(HEAD_POLL_INTERVAL).await;
-            if self.head().await.is_ok_and(|head| head.height > height) {
-                return;
+            if let Ok(head) = self.head().await
+                && head.height > height
+            {
+                return head.height;
             }
         }
     }

@@ -6,14 +6,17 @@ use std::pin::pin;
 use std::time::Duration;
 
 use baton_celestia::address::Address;
-use baton_celestia::endpoint::Target;
+use baton_celestia::endpoint::{Endpoint, Target};
 use baton_celestia::key::AccountKey;
 use baton_celestia::poster::{self, Poster};
+use baton_celestia::probe::{self, Obstacle};
 use baton_celestia::tx::{self, Decoded, Terms};
 use baton_messages::da::{Blob, DaError, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::types::DaHeight;
 use baton_ports::da::json::SubmitOptions;
-use baton_ports::da::signer::{TxSigner, Window};
+use baton_ports::da::signer::{TxSigner, TxTracker, Window};
+use rand::SeedableRng;
+use rand::rngs::StdRng;
 use serde_json::Value;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep, timeout};
@@ -172,6 +175,39 @@ async fn a_deadline_leaves_a_broadcast_open() {
     assert!(posted.unwrap_err().is_open);
     make_block(&network.shared).await;
     assert_eq!(network.committed().await, 1);
+}
+
+#[tokio::test]
+async fn a_transaction_is_followed_after_its_call_has_ended() {
+    let network = Network::start().await;
+    let poster = network.poster();
+    let posted = poster.post(&blobs(1), &until(FAR), Box::pin(network.await_broadcast())).await;
+    let fee = posted.unwrap_err().fee.unwrap();
+    assert_eq!([poster.tx_id(&blobs(2), DaHeight(FAR)), poster.tx_id(&blobs(1), DaHeight(9))], [None; 2]);
+    let id = poster.tx_id(&blobs(1), DaHeight(FAR)).unwrap();
+    assert_eq!((poster.tx_height("private", id).await, poster.take_fees("private").await), (None, 0));
+    make_block(&network.shared).await;
+    let height = DaHeight(network.shared.store.height());
+    assert_eq!(network.poster().tx_height("private", id).await, Some(height));
+    assert_eq!([poster.take_fees("private").await, poster.take_fees("private").await], [fee, 0]);
+    let receipt = network.producing(post(&poster, 2, until(FAR))).await.unwrap();
+    assert_eq!(Some(poster.take_fees("private").await), receipt.fee);
+}
+
+#[tokio::test]
+async fn a_probe_finds_the_limits_and_costs_nothing() {
+    let network = Network::start().await;
+    let node = Endpoint::new(Target::list(&network.address.to_string(), "token", false).unwrap().remove(0));
+    let mut random = StdRng::seed_from_u64(1);
+    let usual = SubmitOptions::default();
+    let cheap = SubmitOptions { gas_price: 0.001, is_gas_price_set: true, ..SubmitOptions::default() };
+    assert_eq!(probe::broadcast(&node, "private", &usual, 100_000, &mut random).await, Ok(()));
+    let priced = probe::broadcast(&node, "private", &cheap, 1, &mut random).await;
+    assert!(matches!(priced, Err(Obstacle::Price { .. })), "{priced:?}");
+    let sized = probe::broadcast(&node, "private", &usual, 8 << 20, &mut random).await;
+    assert!(matches!(sized, Err(Obstacle::Size(_))), "{sized:?}");
+    make_block(&network.shared).await;
+    assert_eq!(network.committed().await, 0);
 }
 
 #[tokio::test]
