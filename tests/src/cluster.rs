@@ -69,7 +69,7 @@ use crate::vote_store::FakeVoteStore;
 pub(crate) use answers::Accepting;
 pub(crate) use checks::ALARM;
 use checks::{Checks, Recorder};
-pub use da_nodes::{DaCall, DaCluster, DaState, Mishap};
+pub use da_nodes::{DaCall, DaCluster, DaState, Hardship, Mishap};
 pub use full::Sources;
 pub(crate) use full::{AdjustFull, FULL, FULL_NAME, Full};
 pub(crate) use host::Host;

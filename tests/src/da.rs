@@ -434,7 +434,11 @@ impl DaLayer for FakeDa {
         if !self.power.effect("da.submit") {
             return Err(DaError::Unavailable("no power".to_owned()).into());
         }
-        Ok(DaReceipt::at(self.ledger.broadcast(self.poster, blobs, Some(timeout_height)).await?))
+        match self.ledger.broadcast(self.poster, blobs, Some(timeout_height)).await {
+            Ok(height) => Ok(DaReceipt::at(height)),
+            Err(error @ DaError::NotIncluded(_)) => Err(SubmitFailure::settled(error)),
+            Err(error) => Err(error.into()),
+        }
     }
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {

@@ -87,8 +87,8 @@ pub use client::{Ack, Oracle};
 #[doc(hidden)]
 pub use cluster::log_position;
 pub use cluster::{
-    AdjustNode, Cluster, ClusterPlan, DaCall, DaCluster, DaState, HEARTBEAT, Mishap, Readers, Reading,
-    Sources, Way, address, cluster_run, member, name,
+    AdjustNode, Cluster, ClusterPlan, DaCall, DaCluster, DaState, HEARTBEAT, Hardship, Mishap, Readers,
+    Reading, Sources, Way, address, cluster_run, member, name,
 };
 pub use da::{FakeDa, Ledger};
 pub use engine::{CALLS, FakeEngine, Script};

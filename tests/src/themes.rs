@@ -56,7 +56,7 @@ pub enum Theme {
     Lasting,
     /// A pruning cluster replaces members, changes its retention, moves on DA, upgrades, and is restored.
     Floor,
-    /// Submissions to DA are lost, evicted or refused, while the lead changes.
+    /// Submissions to DA are lost, evicted, refused or slow, while the lead changes.
     Posting,
 }
 

@@ -1,8 +1,9 @@
 //! A cluster in which each member has its own DA node, on a network that has a mempool and makes blocks by itself.
 
+mod hardship;
 mod node;
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use baton_messages::types::{DaHeight, Height, Timestamp, Tx};
 use baton_storage::memory::Keep;
 use baton_wiring::wiring::Wiring;
 
+pub use self::hardship::Hardship;
 use self::node::{Control, DaNode};
 pub use self::node::{DaCall, DaState, Mishap};
 use super::{Cluster, ClusterPlan};
@@ -30,6 +32,8 @@ const WITHIN: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(super) struct Network {
     times: RefCell<Vec<Timestamp>>,
+    /// The chain's own network. Set once the cluster exists.
+    pub(super) ledger: OnceCell<Ledger>,
     pub(super) foreign: Ledger,
 }
 
@@ -107,6 +111,7 @@ impl DaCluster {
         cluster.verify_inclusions();
         cluster.machine(0).confirm_tips(waits, "");
         cluster.ledger().use_mempool(ttl_blocks, u64::MAX);
+        network.ledger.get_or_init(|| cluster.machine(0).ledger);
         network.foreign.use_mempool(ttl_blocks, u64::MAX);
         let mut this = Self { cluster, network, nodes };
         this.finalize();

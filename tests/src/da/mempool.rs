@@ -3,6 +3,7 @@
 //! The test makes each block, so the network halts when it makes none.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use baton_actors::availability::da_cost::Pricing;
@@ -17,8 +18,12 @@ pub(super) struct Mempool {
     ttl_blocks: u64,
     max_gas: u64,
     read_only: BTreeSet<Uuid>,
-    /// By submission number: the last height that may include it, its poster and its blobs.
-    waiting: BTreeMap<u64, (u64, Uuid, Vec<Blob>)>,
+    /// Number of blocks that pass over a new submission.
+    delay_blocks: u64,
+    /// By submission number: the heights that may include it, its poster and its blobs.
+    waiting: BTreeMap<u64, (RangeInclusive<u64>, Uuid, Vec<Blob>)>,
+    /// The submission number of each transaction with a timeout height.
+    transactions: BTreeMap<Hash, u64>,
 }
 
 impl Ledger {
@@ -39,15 +44,40 @@ impl Ledger {
         let inner = &mut *self.lock();
         let (height, mut block) = (inner.blocks.len() as u64 + 1, vec![]);
         let Some(Mempool { waiting, .. }) = &mut inner.mempool else { return };
-        waiting.retain(|_, (last, ..)| *last >= height);
-        for (number, (_, poster, blobs)) in
-            if is_congested { BTreeMap::new() } else { std::mem::take(waiting) }
-        {
+        waiting.retain(|_, (heights, ..)| *heights.end() >= height);
+        let (due, later): (BTreeMap<_, _>, BTreeMap<_, _>) = std::mem::take(waiting)
+            .into_iter()
+            .partition(|(_, (heights, ..))| !is_congested && heights.contains(&height));
+        *waiting = later;
+        for (number, (_, poster, blobs)) in due {
             blobs.iter().for_each(|blob| inner.check_blob(poster, blob));
             block.extend(blobs);
             inner.included.insert(number, DaHeight(height));
         }
         inner.blocks.push(block);
+    }
+
+    /// Makes this number of blocks pass over each new submission.
+    pub(crate) fn delay_inclusion(&self, blocks: u64) {
+        if let Some(mempool) = &mut self.lock().mempool {
+            mempool.delay_blocks = blocks;
+        }
+    }
+
+    /// Returns the id of the transaction with these blobs and this timeout height.
+    pub(crate) fn tx_id(blobs: &[Blob], timeout_height: DaHeight) -> Hash {
+        let mut bytes = timeout_height.0.to_be_bytes().to_vec();
+        for blob in blobs {
+            bytes.extend_from_slice(&blob.data);
+        }
+        Hash::of(&bytes)
+    }
+
+    /// Returns the block that includes a transaction.
+    pub(crate) fn tx_height(&self, id: Hash) -> Option<DaHeight> {
+        let inner = self.lock();
+        let number = inner.mempool.as_ref()?.transactions.get(&id)?;
+        inner.included.get(number).copied()
     }
 
     /// Drops all waiting submissions.
@@ -74,7 +104,8 @@ impl Ledger {
         self.lock().mempool.as_ref().map_or(0, |mempool| mempool.waiting.len())
     }
 
-    /// Admits a submission, and waits until it is included or expires.
+    /// Admits a submission, and waits until it is included or expires. Fails with `NotIncluded` only if it is too late
+    /// to be admitted.
     pub(super) async fn broadcast(
         &self,
         poster: Uuid,
@@ -94,13 +125,16 @@ impl Ledger {
                 return Err(DaError::TooBig("not enough gas to pay for blobs".to_owned()));
             }
             let head = inner.blocks.len() as u64;
-            let timeout_height = timeout_height.map_or(u64::MAX, |height| height.0);
-            if timeout_height <= head {
-                return Err(DaError::Rejected("tx timeout height".to_owned()));
+            let last = timeout_height.map_or(u64::MAX, |height| height.0);
+            if last <= head {
+                return Err(DaError::NotIncluded("tx timeout height".to_owned()));
             }
             inner.submissions += 1;
-            let last = timeout_height.min(head + mempool.ttl_blocks);
-            mempool.waiting.insert(inner.submissions, (last, poster, blobs.to_vec()));
+            if let Some(timeout_height) = timeout_height {
+                mempool.transactions.insert(Self::tx_id(blobs, timeout_height), inner.submissions);
+            }
+            let heights = head + 1 + mempool.delay_blocks..=last.min(head + mempool.ttl_blocks);
+            mempool.waiting.insert(inner.submissions, (heights, poster, blobs.to_vec()));
             inner.submissions
         };
         while self.lock().mempool.as_ref().is_some_and(|mempool| mempool.waiting.contains_key(&number)) {

@@ -416,6 +416,32 @@ fn an_unreadable_da_block_does_not_prevent_submissions() {
     });
 }
 
+#[test]
+fn a_da_block_that_is_served_late_is_not_skipped() {
+    sim_run(1, || async {
+        let before = Rig::new(5, 5, 5);
+        let submitter = before.start();
+        pass(1_000).await;
+        submitter.stop().await;
+        let mut rig = Rig::new(5, 5, 5);
+        rig.on_da.borrow_mut().extend(before.on_da.borrow().iter().cloned());
+        let blocks = rig.on_da.clone();
+        let served_from = tokio::time::Instant::now() + Duration::from_millis(1_800);
+        rig.links.get = probe(move |request: &GetBlobs| {
+            let index = usize::try_from(request.height.0).expect("small") - 1;
+            let blobs = blocks.borrow().get(index).cloned().unwrap_or_default();
+            if !blobs.is_empty() && tokio::time::Instant::now() < served_from {
+                return Err(DaError::Other("no shares".to_owned()));
+            }
+            Ok(blobs)
+        })
+        .0;
+        let _submitter = rig.start();
+        pass(5_000).await;
+        assert_eq!((rig.header_blobs(), rig.stage.reader().da_progress().included), (5, Height(5)));
+    });
+}
+
 /// The submitter must repeat a submission less and less often while DA produces no blocks. The DA mempool
 /// keeps every copy, and each copy costs a fee when DA resumes.
 #[test]

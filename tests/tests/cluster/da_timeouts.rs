@@ -10,7 +10,7 @@ use baton_messages::da_deadline::{DaDeadline, TIMEOUT_BLOCKS};
 use baton_messages::types::DaHeight;
 use baton_storage::Submitting;
 use baton_wiring::wiring::Wiring;
-use sim::{ClusterPlan, DaCluster, DaState, Mishap, cluster_run};
+use sim::{ClusterPlan, DaCluster, DaState, Hardship, Mishap, cluster_run};
 
 /// Starts three members, of which the first leads.
 fn started(signs: [bool; 3], seed: u64) -> DaCluster {
@@ -49,6 +49,65 @@ fn a_lost_submission_costs_ten_da_blocks() {
             let took = sim.blocks_until_included();
             assert!(blocks.contains(&took), "{mishap:?}: {took}");
             assert_eq!((sim.cluster.leader(), paid_twice(&sim)), (Some(0), 0));
+        });
+    }
+}
+
+/// The record is the one that release 0.4.0 reads, and that release also waits exactly until its height.
+#[test]
+fn the_log_has_the_longer_timeout_of_a_retry() {
+    cluster_run(8, |seed| {
+        let mut sim = started([true; 3], seed);
+        sim.strike(Mishap::LostRequest);
+        sim.strike(Mishap::Delay);
+        let reader = sim.cluster.reader(0);
+        let Submitting::Since(since) = reader.da_notes(Lane::Header).submitting else { panic!("no note") };
+        let until =
+            DaDeadline::of(&reader.idempotency_keys(), Lane::Header, reader.da_progress().headers, since);
+        assert_eq!(until, Some(DaHeight(since.0 + 2 * TIMEOUT_BLOCKS)));
+        sim.cluster.kill(0);
+        let took = sim.blocks_until_included();
+        assert!((19..=26).contains(&took), "{took}");
+    });
+}
+
+#[test]
+fn a_backlog_becomes_final_under_each_hardship() {
+    for (signs, hardship, blocks) in [
+        (true, Hardship::Uplink(16_000), 160),
+        (false, Hardship::Uplink(32_000), 200),
+        // Each lane fits into the first timeout, unless it counts the wait for the other lane.
+        (true, Hardship::SlowInclusion(7), 60),
+        (true, Hardship::SlowInclusion(14), 160),
+        (true, Hardship::Lag(12), 80),
+        (true, Hardship::SizeLimit(24_000), 80),
+    ] {
+        cluster_run(9, move |seed| {
+            let mut sim = DaCluster::start_for_hardships(&[signs], seed);
+            sim.impose(hardship);
+            sim.pile_up(12);
+            assert!(sim.is_included_within(blocks), "{hardship:?}: {}", sim.cluster.describe());
+            assert_eq!(paid_twice(&sim), 0, "{hardship:?}");
+        });
+    }
+}
+
+#[test]
+fn a_transaction_in_an_unreadable_da_block_is_paid_once() {
+    for is_killed in [false, true] {
+        cluster_run(10, move |seed| {
+            let mut sim = started([true; 3], seed);
+            sim.strike(Mishap::LostReply);
+            sim.cluster.pass(Duration::from_millis(250));
+            for index in 0..3 {
+                sim.set(index, DaState::LacksBlock, sim.head());
+            }
+            if is_killed {
+                sim.cluster.kill(0);
+            }
+            sim.blocks_until_included();
+            sim.pass(2 * TIMEOUT_BLOCKS);
+            assert_eq!(paid_twice(&sim), 0, "killed: {is_killed}");
         });
     }
 }

@@ -5,14 +5,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::availability::da::{DaLayer, Proof};
+use baton_actors::availability::da::{DaLayer, Proof, TxTracker};
 use baton_actors::availability::da_cost::Pricing;
 use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{DaCluster, Network};
-use crate::da::FakeDa;
+use crate::da::{FakeDa, Ledger};
 use crate::power::Power;
 
 /// Additional latency of a slow node.
@@ -108,6 +108,10 @@ pub(super) struct Control {
     pub(super) mishap: Cell<Option<Mishap>>,
     /// Whether the member signs its own transactions, with a timeout height.
     pub(super) signs: Cell<bool>,
+    /// The rate at which submissions leave the member, in bytes per second.
+    pub(super) uplink: Cell<Option<u32>>,
+    /// The size above which a proxy refuses a submission, in bytes.
+    pub(super) size_limit: Cell<Option<usize>>,
 }
 
 impl Control {
@@ -190,6 +194,7 @@ impl DaNode {
     /// Passes a submission to the network, under the node's faults.
     async fn relay<'a, T, E: From<DaError>, F: Future<Output = Result<T, E>>>(
         &'a self,
+        blobs: &[Blob],
         submit: impl FnOnce(&'a dyn DaLayer) -> F,
     ) -> Result<T, E> {
         if self.control.refuses_once.take() {
@@ -199,6 +204,13 @@ impl DaNode {
         let newest = self.network.newest();
         if self.control.head(newest) < newest && self.control.state.get() != DaState::Lagging {
             return Err(DaError::Unavailable("syncing in progress".to_owned()).into());
+        }
+        let bytes: usize = blobs.iter().map(|blob| blob.data.len()).sum();
+        if self.control.size_limit.get().is_some_and(|limit| bytes > limit) {
+            return Err(DaError::TooBig("413 Payload Too Large".to_owned()).into());
+        }
+        if let Some(bytes_per_second) = self.control.uplink.get() {
+            sleep(Duration::from_secs(bytes as u64) / bytes_per_second).await;
         }
         match self.control.mishap.take() {
             None => submit(layer).await,
@@ -240,11 +252,15 @@ impl DaNode {
 #[async_trait(?Send)]
 impl DaLayer for DaNode {
     async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
-        self.relay(|layer| layer.submit(blobs)).await
+        self.relay(blobs, |layer| layer.submit(blobs)).await
     }
 
     fn enforces_timeout(&self) -> bool {
         self.control.signs.get()
+    }
+
+    fn tracker(&self) -> Option<&dyn TxTracker> {
+        if self.control.signs.get() { Some(self) } else { None }
     }
 
     async fn submit_until(
@@ -255,7 +271,7 @@ impl DaLayer for DaNode {
         let _account = self.account.lock().await;
         let pricing = Pricing { gas_price: Some(DaCluster::SIGNED_GAS_PRICE), gas_limit: None };
         let fee = pricing.fee(blobs.iter().map(|blob| blob.data.len()));
-        match self.relay(|layer| layer.submit_until(blobs, timeout_height)).await {
+        match self.relay(blobs, |layer| layer.submit_until(blobs, timeout_height)).await {
             Ok(receipt) => Ok(receipt.with_fee(fee)),
             Err(SubmitFailure { error: error @ DaError::AccountSequence(_), .. }) => {
                 Err(SubmitFailure::settled(error))
@@ -310,5 +326,22 @@ impl DaLayer for DaNode {
 
     fn network(&self) -> Option<String> {
         self.id.get().map(str::to_owned)
+    }
+}
+
+/// A signing member's consensus node, which the faults of its DA node do not affect.
+#[async_trait(?Send)]
+impl TxTracker for DaNode {
+    fn tx_id(&self, blobs: &[Blob], timeout_height: DaHeight) -> Option<Hash> {
+        Some(Ledger::tx_id(blobs, timeout_height))
+    }
+
+    async fn tx_height(&self, _: &str, id: Hash) -> Option<DaHeight> {
+        self.network.ledger.get()?.tx_height(id)
+    }
+
+    /// The simulation has no balances.
+    async fn take_fees(&self, _: &str) -> u64 {
+        0
     }
 }
