@@ -235,14 +235,17 @@ fn the_inbox_is_behind_until_the_first_da_reply() {
 
 #[test]
 fn pruned_epochs_are_given_up_only_if_they_have_expired_or_the_operator_says_so() {
-    for (head, start, skips) in [(2_000, 0, false), (2_000, 120, true), (600_000, 0, true)] {
+    // The first hour of a whole window also counts as pruned.
+    for (head, start, kept, skips) in
+        [(2_000, 0, 1_560, false), (2_000, 120, 1_560, true), (600_000, 0, 3_710, true)]
+    {
         sim_run(1, move || async move {
             let rig = Rig::start(Layer { start, ..Layer::default() });
             rig.take(ForcedPosition { da_height: DaHeight(51), tx_index: 0 });
-            rig.layer.blobs.borrow_mut().extend([(60, "lost=1"), (1_560, "kept=1")]);
+            rig.layer.blobs.borrow_mut().extend([(60, "lost=1"), (kept, "kept=1")]);
             rig.layer.tail.set(120);
             rig.layer.head.set(head);
-            rig.layer.unreadable.set(1_651);
+            rig.layer.unreadable.set(kept + 91);
             pass(9_000).await;
             let shown = rig.next().await;
             assert_eq!(texts(&shown), Vec::from_iter(skips.then_some("kept=1")), "{head}, {start}");
