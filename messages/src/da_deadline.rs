@@ -97,6 +97,8 @@ pub struct DaTransaction {
     pub from: Height,
     pub to: Height,
     pub id: Hash,
+    /// The hash of the blobs' namespace. After a move, a transaction in the former one does not count.
+    pub namespace: Hash,
 }
 
 impl DaTransaction {
@@ -147,8 +149,18 @@ mod tests {
     #[test]
     fn a_transaction_is_stable_and_belongs_to_one_submission() {
         let DaDeadline { after, since, .. } = RECORD;
-        let record = DaTransaction { after, since, from: Height(5), to: Height(6), id: Hash([0xab; 32]) };
-        assert_eq!(hex::encode(codec::encode(&record)), format!("0104070506{}", "ab".repeat(32)));
+        let record = DaTransaction {
+            after,
+            since,
+            from: Height(5),
+            to: Height(6),
+            id: Hash([0xab; 32]),
+            namespace: Hash([0xcd; 32]),
+        };
+        assert_eq!(
+            hex::encode(codec::encode(&record)),
+            format!("0104070506{}{}", "ab".repeat(32), "cd".repeat(32))
+        );
         assert_eq!(&DaTransaction::key(Lane::Header).0, b"baton: a DA header's transaction");
         assert_eq!(&DaTransaction::key(Lane::Data).0, b"baton: the DA data's transaction");
         let mut keys = KeyTable::default();

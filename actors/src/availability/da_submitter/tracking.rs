@@ -8,7 +8,7 @@ use actix::Recipient;
 use baton_messages::command::{Command, Submitted};
 use baton_messages::da::{GetTxHeight, GetTxId};
 use baton_messages::da_deadline::DaTransaction;
-use baton_messages::types::{DaHeight, Height};
+use baton_messages::types::{DaHeight, Hash, Height};
 use tracing::debug;
 
 use super::posting::{Error, Posting};
@@ -68,7 +68,7 @@ impl Posting {
         let Ok(Some(id)) = reply else { return false };
         let Tracked { since, from, to, .. } = *tracked;
         let after = self.block_before();
-        let transaction = DaTransaction { after, since, from, to, id };
+        let transaction = DaTransaction { after, since, from, to, id, namespace: self.namespace_hash() };
         let keys = self.reader.idempotency_keys();
         if DaTransaction::of(&keys, self.lane, after, since) != Some(transaction)
             && let Err(error) = self.record(transaction.command(&keys, self.lane)).await
@@ -84,11 +84,18 @@ impl Posting {
         let Some(tracking) = &self.tracking else { return Ok(None) };
         let logged =
             DaTransaction::of(&self.reader.idempotency_keys(), self.lane, self.block_before(), since);
-        let Some(DaTransaction { from, to, id, .. }) = logged else { return Ok(None) };
+        let Some(DaTransaction { from, to, id, namespace, .. }) = logged else { return Ok(None) };
+        if namespace != self.namespace_hash() {
+            return Ok(None);
+        }
         let reply = tracking.tx_height.send(GetTxHeight(id)).timeout(self.config.submit_within).await;
         let Ok(Some(da_height)) = reply else { return Ok(None) };
         self.record(Command::Submitted(Submitted { lane: self.lane, from, to, da_height })).await?;
         self.include().await?;
         Ok(Some(to.next().0.saturating_sub(from.0)))
+    }
+
+    fn namespace_hash(&self) -> Hash {
+        Hash::of(&self.namespace().0)
     }
 }
