@@ -133,13 +133,18 @@ impl Driver {
                 self.keep.replace(keep);
                 self.roll(|_, _| {});
             }
-            Step::DaMove => self.roll(|cluster, index| {
-                let store = cluster.machine(index).open();
-                for text in ["before", "after"] {
-                    let names = Namespaces { header: text.to_owned(), data: text.to_owned(), forced: None };
-                    block_on(store.use_namespaces(&names)).expect("the disk works");
-                }
-            }),
+            Step::DaMove => {
+                // A move to the recorded namespaces would post nothing.
+                let after = format!("after {}", self.tip());
+                self.roll(|cluster, index| {
+                    let store = cluster.machine(index).open();
+                    for text in ["before", after.as_str()] {
+                        let names =
+                            Namespaces { header: text.to_owned(), data: text.to_owned(), forced: None };
+                        block_on(store.use_namespaces(&names)).expect("the disk works");
+                    }
+                });
+            }
             Step::EarlierRelease => {
                 for version in [SHARED_VERSION, COMMAND_VERSION] {
                     self.cluster.kill(victim);
