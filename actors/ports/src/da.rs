@@ -1,6 +1,8 @@
 //! The interface of a data availability layer, and the JSON formats and credentials of Celestia's API.
 
 pub mod credentials;
+#[doc(hidden)]
+pub mod funds;
 pub mod json;
 #[doc(hidden)]
 pub mod signer;
@@ -98,6 +100,12 @@ pub trait DaLayer {
     /// mempool while it halts. A development server may make a block only for a submission.
     fn has_mempool(&self) -> bool {
         false
+    }
+
+    /// Returns the funds for submissions, if they are known. A layer that wraps another forwards it.
+    #[doc(hidden)]
+    async fn budget(&self) -> Option<funds::Budget> {
+        None
     }
 
     /// Returns the id of the network that the last head came from, such as Celestia's chain id. A member uses only

@@ -25,6 +25,7 @@ use baton_messages::types::{DaHeight, Grant, Term};
 #[doc(hidden)]
 pub use baton_ports::da::signer::TxTracker;
 pub use baton_ports::da::{DaLayer, Proof, credentials, json};
+use baton_storage::Reader;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -132,6 +133,8 @@ pub struct Da {
     fees: Option<Counter>,
     /// The last trial of posting, and the time of its last change.
     trial: Option<(DaTrial, Instant)>,
+    /// The store whose waiting blocks a trial must leave funds for.
+    backlog: Option<Reader>,
     /// Whether the warning about a wrong configured block time has been logged.
     warned_block_time: bool,
 }
@@ -162,6 +165,7 @@ impl Da {
             read_watch: None,
             fees: None,
             trial: None,
+            backlog: None,
             warned_block_time: false,
         }
     }

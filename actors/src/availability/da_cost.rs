@@ -30,6 +30,9 @@ const MAX_BLOCKS_PER_PASS: u64 = 10_000;
 const MAX_BYTES_PER_PASS: usize = 32 << 20;
 /// Delay of a block beyond which time counts as an outage. Outages would make the running cost look lower.
 const MAX_BLOCK_DELAY: Duration = Duration::from_secs(10);
+/// Limits of one submission: no setting gives it more blobs, and Celestia takes no more bytes.
+const MAX_SUBMISSION_BLOBS: u64 = 4_096;
+const MAX_SUBMISSION_BYTES: usize = 8 << 20;
 /// Size of the two signatures, the signer and the framing in a header's blob.
 const HEADER_OVERHEAD_BYTES: usize = 209;
 /// Size of the signature, the signer, the metadata and the framing in a data blob, without the chain id.
@@ -221,6 +224,34 @@ impl Meter {
     fn totals(&self) -> Totals {
         self.buckets.iter().fold(Totals::default(), Totals::plus)
     }
+}
+
+/// Returns the fee in utia of each lane's next submission, added up. Blocks on disk I/O.
+///
+/// # Errors
+///
+/// Returns an error if the store cannot be read.
+pub(crate) fn fee_of_backlog(reader: &Reader, pricing: Pricing) -> Result<u64, StoreError> {
+    let (progress, tip) = (reader.da_progress(), reader.tip().height.0);
+    let waiting = |posted: Height| {
+        let posted = posted.max(reader.initial_height().previous()).0;
+        posted.saturating_add(1)..=tip.min(posted.saturating_add(MAX_SUBMISSION_BLOBS))
+    };
+    // A header takes one share, as a single byte does.
+    let headers: Vec<usize> = waiting(progress.headers).map(|_| 1).collect();
+    let (mut data, mut bytes) = (vec![], 0);
+    for height in waiting(progress.data).map(Height) {
+        let Some(block) = reader.block(height)? else { continue };
+        data.extend(
+            blob_sizes(&block).into_iter().filter(|(lane, _)| *lane == Lane::Data).map(|(_, size)| size),
+        );
+        bytes += block.tx_bytes();
+        if bytes >= MAX_SUBMISSION_BYTES {
+            break;
+        }
+    }
+    let submissions = [headers, data].into_iter().filter(|sizes| !sizes.is_empty());
+    Ok(submissions.map(|sizes| pricing.fee(sizes)).fold(0, u64::saturating_add))
 }
 
 /// Returns the lane and the size in bytes of each of a block's blobs. An empty block has no data blob.

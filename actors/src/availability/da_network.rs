@@ -364,6 +364,10 @@ impl DaLayer for Gate {
         self.layer.has_mempool()
     }
 
+    async fn budget(&self) -> Option<baton_ports::da::funds::Budget> {
+        self.layer.budget().await
+    }
+
     fn network(&self) -> Option<String> {
         self.layer.network()
     }

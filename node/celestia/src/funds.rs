@@ -2,6 +2,7 @@
 
 use baton_messages::da::DaError;
 use baton_messages::types::DaHeight;
+use baton_ports::da::funds::{Balance, Source};
 use futures::future::join_all;
 use tonic::{Code, Response};
 
@@ -28,6 +29,25 @@ pub struct Funds {
     pub utia: u64,
     /// The end of the fee grant, in seconds since the Unix epoch.
     pub expires: Option<i64>,
+}
+
+/// Everything that limits an account's fees.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Limits {
+    /// The balance of the granter, or else of the account itself.
+    pub payer: Balance,
+    /// The rest of the fee grant, if the account has a granter.
+    pub grant: Option<Balance>,
+    /// The end of the fee grant, in seconds since the Unix epoch.
+    pub expires: Option<i64>,
+}
+
+impl Limits {
+    /// Returns the limit that ends the spending first.
+    #[must_use]
+    pub fn lowest(&self) -> &Balance {
+        self.grant.as_ref().filter(|grant| grant.utia < self.payer.utia).unwrap_or(&self.payer)
+    }
 }
 
 /// Reads an account. `head` is the DA node's height.
@@ -71,26 +91,53 @@ pub async fn read(
     signer: &Address,
     granter: Option<&Address>,
 ) -> Result<Funds, DaError> {
+    let limits = limits(node, network, signer, granter).await?;
+    Ok(Funds { utia: limits.lowest().utia, expires: limits.expires })
+}
+
+/// Reads the payer's balance and, with a granter, the grant.
+///
+/// # Errors
+///
+/// Returns the errors of [`read`].
+pub async fn limits(
+    node: &Endpoint,
+    network: &str,
+    signer: &Address,
+    granter: Option<&Address>,
+) -> Result<Limits, DaError> {
     let payer = granter.unwrap_or(signer);
     let request = BalanceRequest { address: payer.to_string(), denom: DENOM.to_owned() };
     let reply = node.query(network, method::BALANCE, request).await;
     let reply: BalanceResponse = reply.map_err(|status| node.error(&status))?.into_inner();
     let balance = reply.balance.as_ref().and_then(Coin::utia).ok_or_else(|| malformed(node, "balance"))?;
     if payer == signer {
-        return Ok(Funds { utia: balance, expires: None });
+        let payer = Balance { utia: balance, source: Source::Account(signer.to_string()) };
+        return Ok(Limits { payer, grant: None, expires: None });
     }
-    let request = AllowanceRequest { granter: payer.to_string(), grantee: signer.to_string() };
+    let Funds { utia, expires } = read_grant(node, network, signer, payer).await?;
+    let source = Source::Grant { granter: payer.to_string(), grantee: signer.to_string() };
+    Ok(Limits {
+        payer: Balance { utia: balance, source: Source::Granter(payer.to_string()) },
+        grant: Some(Balance { utia, source }),
+        expires,
+    })
+}
+
+async fn read_grant(
+    node: &Endpoint,
+    network: &str,
+    signer: &Address,
+    granter: &Address,
+) -> Result<Funds, DaError> {
+    let request = AllowanceRequest { granter: granter.to_string(), grantee: signer.to_string() };
     let reply: AllowanceResponse = match node.query(network, method::ALLOWANCE, request).await {
         Ok(reply) => reply.into_inner(),
         // The SDK gives this error the code `Internal`.
         Err(status) if status.message().contains("fee-grant not found") => return Ok(Funds::default()),
         Err(status) => return Err(node.error(&status)),
     };
-    let grant = reply
-        .grant
-        .and_then(|grant| granted(grant.allowance?))
-        .ok_or_else(|| malformed(node, "fee grant"))?;
-    Ok(Funds { utia: grant.utia.min(balance), ..grant })
+    reply.grant.and_then(|grant| granted(grant.allowance?)).ok_or_else(|| malformed(node, "fee grant"))
 }
 
 /// Returns the end of a fee grant in seconds since the Unix epoch, if it has one.

@@ -12,6 +12,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaReceipt, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash};
+use baton_ports::da::funds::Balance;
 use baton_ports::da::json::SubmitOptions;
 use baton_ports::da::signer::{TxSigner, TxTracker, Window};
 use futures::future::LocalBoxFuture;
@@ -308,9 +309,18 @@ impl TxSigner for Poster {
     }
 
     async fn balance(&self, network: &str) -> Result<u64, DaError> {
+        self.funds(network).await.map(|funds| funds.utia)
+    }
+
+    async fn gas_price(&self, network: &str) -> Option<f64> {
+        let node = &self.endpoints[self.current.load(Ordering::Relaxed)];
+        gas_price(node, network, &self.config.options).await.ok()
+    }
+
+    async fn funds(&self, network: &str) -> Result<Balance, DaError> {
         let read = |index: usize| {
             let node = &self.endpoints[index % self.endpoints.len()];
-            funds::read(node, network, &self.address, self.config.granter.as_ref())
+            funds::limits(node, network, &self.address, self.config.granter.as_ref())
         };
         let first = self.current.load(Ordering::Relaxed);
         let mut funds = read(first).await;
@@ -319,7 +329,7 @@ impl TxSigner for Poster {
                 funds = read(first + offset).await;
             }
         }
-        funds.map(|funds| funds.utia)
+        funds.map(|limits| limits.lowest().clone())
     }
 
     fn observe_head(&self, head: DaHeight) {
@@ -358,7 +368,7 @@ async fn broadcast(node: &Endpoint, submission: &mut Submission<'_>, tx: Signed)
     let was_open = std::mem::replace(&mut submission.is_open, true);
     let request = BroadcastRequest { tx_bytes: tx.bytes, mode: BROADCAST_MODE_SYNC };
     let verdict = match node.call(&submission.window.network, method::BROADCAST, request).await {
-        Ok(reply) => verdict::of_reply(reply.into_inner()),
+        Ok(reply) => verdict::of_payment(reply.into_inner(), &tx.terms),
         Err(status) => verdict::of_failure(node, &status),
     };
     match verdict {

@@ -7,6 +7,7 @@ use tonic::Status;
 use crate::endpoint::{Endpoint, printable};
 use crate::proto::{BroadcastResponse, code};
 use crate::reply;
+use crate::tx::Terms;
 
 /// celestia-app's codes for blobs or a transaction above a limit. They are unique across its codespaces.
 const TOO_LARGE: [u32; 3] = [11_138, 11_139, 11_142];
@@ -43,6 +44,21 @@ pub(crate) fn of_failure(node: &Endpoint, status: &Status) -> Verdict {
         )))
     } else {
         Verdict::Unknown(node.error(status))
+    }
+}
+
+/// Like [`of_reply`], but names a granter that cannot pay. The SDK's text names no account.
+pub(crate) fn of_payment(reply: BroadcastResponse, terms: &Terms) -> Verdict {
+    match (&reply.tx_response, &terms.granter) {
+        (Some(response), Some(granter))
+            if response.codespace == "sdk" && response.code == code::INSUFFICIENT_FUNDS =>
+        {
+            Verdict::Refused(DaError::Rejected(format!(
+                "insufficient funds: the granter {granter} cannot pay a fee of {} utia",
+                terms.fee_utia
+            )))
+        }
+        _ => of_reply(reply),
     }
 }
 

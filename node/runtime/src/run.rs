@@ -201,7 +201,7 @@ async fn serve(
         actix_rt::spawn(namespaces::signpost::post(config.files.clone(), store.clone(), da.clone()));
     }
     let pricing = da.as_ref().map(|da| da.pricing()).unwrap_or_default();
-    let spending = da.map(|da| spending::start(&mut outside, da, executed.clone()));
+    let (spending, balance) = da.map(|da| spending::start(&mut outside, da, executed.clone())).unzip();
     let admin_metrics = admin::Metrics::default();
     let socket = bind_admin(&config, admin_metrics.clone(), &mut outside.registry)?;
     let (denials, now) = (journal.clone().recipient(), outside.now.clone());
@@ -219,6 +219,7 @@ async fn serve(
         pricing,
         spending: spending.clone(),
         retention: retention.clone(),
+        balance,
         reader: store.reader(),
         world: world.clone(),
     });

@@ -10,6 +10,7 @@ mod clock;
 mod disk;
 mod families;
 mod finding;
+mod funds;
 mod home;
 mod peers;
 mod ports;

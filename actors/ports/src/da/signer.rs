@@ -7,6 +7,8 @@ use baton_messages::da::{Blob, DaError, DaReceipt, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash};
 use futures::future::LocalBoxFuture;
 
+use super::funds::{Balance, Source};
+
 /// The DA blocks that may include a submission.
 #[derive(Clone, Debug)]
 pub struct Window {
@@ -30,6 +32,16 @@ pub trait TxSigner: Send + Sync {
 
     /// Returns the amount that the account can spend on fees in this network, in utia.
     async fn balance(&self, network: &str) -> Result<u64, DaError>;
+
+    /// Like [`TxSigner::balance`], with the account or grant that sets the limit.
+    async fn funds(&self, network: &str) -> Result<Balance, DaError> {
+        Ok(Balance { utia: self.balance(network).await?, source: Source::Unnamed })
+    }
+
+    /// Returns the gas price of the next transaction in utia, if it is known.
+    async fn gas_price(&self, _network: &str) -> Option<f64> {
+        None
+    }
 
     /// Records the DA node's newest block. Replies from a state far below it are stale.
     fn observe_head(&self, _head: DaHeight) {}

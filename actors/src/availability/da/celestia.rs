@@ -468,6 +468,10 @@ impl DaLayer for Celestia {
         Ok(header.head())
     }
 
+    async fn budget(&self) -> Option<baton_ports::da::funds::Budget> {
+        self.read_budget().await
+    }
+
     fn network(&self) -> Option<String> {
         self.network.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -3,13 +3,17 @@
 use std::cell::{Cell, RefCell};
 
 use async_trait::async_trait;
-use baton_messages::da::Namespace;
-use baton_messages::types::{Hash, Timestamp};
+use baton_messages::da::{Namespace, TryPosting};
+use baton_messages::types::{Hash, StateRoot, Timestamp, Tx};
+use baton_ports::da::funds::Budget;
+use baton_ports::da_cost::Pricing;
+use baton_storage::Completion;
 use bytes::Bytes;
 use tokio::sync::Notify;
 use tokio::task::LocalSet;
 
 use super::*;
+use crate::test_chain::TestChain;
 
 /// A DA layer whose submissions block until the test notifies `gate`.
 #[derive(Default)]
@@ -17,6 +21,7 @@ struct Slow {
     gate: Notify,
     submitted: RefCell<Vec<Vec<Blob>>>,
     waiting: Cell<usize>,
+    funds_utia: Option<u64>,
 }
 
 #[async_trait(?Send)]
@@ -50,6 +55,10 @@ impl DaLayer for Slow {
 
     async fn header(&self, height: DaHeight) -> Result<DaHead, DaError> {
         Ok(DaHead { height, time: Timestamp(4) })
+    }
+
+    async fn budget(&self) -> Option<Budget> {
+        self.funds_utia.map(|utia| Budget { utia, pricing: Pricing::default() })
     }
 }
 
@@ -126,4 +135,31 @@ async fn submissions_over_the_limit_are_refused_but_reads_are_not() {
             assert!(second.await.unwrap().unwrap().is_ok());
         })
         .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_trial_needs_the_funds_for_the_waiting_blocks_too() {
+    let chain = TestChain::new(Completion::Inline);
+    chain.commit(&StateRoot::default(), vec![]);
+    chain.commit(&StateRoot::default(), vec![Tx(vec![7; 48_000].into())]);
+    // The trial costs 320 utia, the two headers 339, and the data about 1 960.
+    for (funds_utia, expected) in [
+        (None, DaTrial::Included),
+        (Some(400), DaTrial::Failed),
+        (Some(2_500), DaTrial::Failed),
+        (Some(2_700), DaTrial::Included),
+    ] {
+        let layer = Rc::new(Slow { funds_utia, ..Slow::default() });
+        layer.gate.notify_one();
+        let trial = async {
+            let da = Da::new(layer.clone(), config(), Metrics::default())
+                .with_backlog(chain.store.reader())
+                .start();
+            assert_eq!(da.send(TryPosting).await.unwrap(), DaTrial::Running);
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            da.send(TryPosting).await.unwrap()
+        };
+        assert_eq!(LocalSet::new().run_until(trial).await, expected, "{funds_utia:?}");
+        assert_eq!(layer.submitted.borrow().len(), usize::from(expected == DaTrial::Included));
+    }
 }

@@ -3,13 +3,42 @@
 use std::rc::Rc;
 
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, MessageResult, WrapFuture};
-use baton_messages::da::{Blob, DaTrial, Namespace, TryPosting};
+use baton_messages::da::{Blob, DaError, DaTrial, Namespace, TryPosting};
+use baton_storage::Reader;
 use bytes::Bytes;
 use tokio::time::Instant;
 use tracing::info;
 
-use super::Da;
+use super::{Da, DaLayer};
+use crate::availability::da_cost::fee_of_backlog;
 use crate::availability::da_network::MARKERS;
+use crate::support::blocking::blocking;
+
+impl Da {
+    /// Makes a trial fail unless the funds also pay for the blocks that wait in this store.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_backlog(self, reader: Reader) -> Self {
+        Self { backlog: Some(reader), ..self }
+    }
+}
+
+/// Refuses a trial that this member could not follow up as the leader. It would spend the last funds, which the
+/// members may share, and move the lead in vain. Unknown funds are left to the trial.
+async fn check_funds(layer: &dyn DaLayer, backlog: Option<Reader>) -> Result<(), DaError> {
+    let Some(reader) = backlog else { return Ok(()) };
+    let Some(budget) = layer.budget().await else { return Ok(()) };
+    let fees = blocking(reader.completion(), move || fee_of_backlog(&reader, budget.pricing)).await;
+    let fees = fees.map_err(|error| DaError::NotSent(format!("cannot read the waiting blocks: {error}")))?;
+    let needed = fees.saturating_add(budget.pricing.fee([1]));
+    if budget.utia < needed {
+        return Err(DaError::Rejected(format!(
+            "insufficient funds: a trial and the waiting blocks need {needed} utia, and {} are left",
+            budget.utia
+        )));
+    }
+    Ok(())
+}
 
 impl Handler<TryPosting> for Da {
     type Result = MessageResult<TryPosting>;
@@ -25,7 +54,11 @@ impl Handler<TryPosting> for Da {
         self.trial = Some((DaTrial::Running, Instant::now()));
         let layer = Rc::clone(&self.layer);
         let marker = Blob { namespace: Namespace::of(MARKERS), data: Bytes::from_static(b"trial") };
-        let posted = self.run("submit", &self.submits, async move { layer.submit(&[marker]).await });
+        let backlog = self.backlog.clone();
+        let posted = self.run("submit", &self.submits, async move {
+            check_funds(&*layer, backlog).await?;
+            layer.submit(&[marker]).await
+        });
         ctx.spawn(posted.into_actor(self).map(|posted, this, _| {
             let trial = match posted {
                 Ok(height) => {

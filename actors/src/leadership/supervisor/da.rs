@@ -39,7 +39,7 @@ const DA_HEIGHT_TOLERANCE: u64 = 10;
 /// Number of stall limits after which a refused member gets another turn, because its account may have been funded.
 const REFUSAL_MEMORY_LIMITS: u32 = 30;
 
-const REFUSED: &str = "DA took no blocks from this member: check its account and its token";
+const REFUSED: &str = "DA took no blocks from this member: check `da funds` in its status, and its token";
 
 /// Number of stall limits after an outage in which the submitter may wait for its last submission, which is no refusal.
 const AFTER_OUTAGE: u32 = 5;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use baton_actors::availability::da::celestia::{BalanceError, Celestia};
 use baton_actors::availability::da_cost::{DEFAULT_GAS_PRICE, Meter, UTIA_PER_TIA};
 use baton_messages::types::Height;
+use baton_ports::da::funds::Balance;
 use baton_web::spending::{Metrics, Spending, SpendingFeed};
 use prometheus_client::metrics::gauge::Gauge;
 use serde_json::Number;
@@ -22,8 +23,15 @@ const BALANCE_INTERVAL_DA_BLOCKS: u32 = 10;
 /// Retry interval for a DA node without a balance method, which may log every attempt.
 const UNSUPPORTED_INTERVAL: Duration = Duration::from_secs(3_600);
 
+/// The member's funds with their source, while they are known.
+pub(super) type BalanceFeed = watch::Receiver<Option<Balance>>;
+
 /// Starts the task. `executed` is the engine's height.
-pub(super) fn start(resources: &mut Resources, da: Rc<Celestia>, executed: Gauge) -> SpendingFeed {
+pub(super) fn start(
+    resources: &mut Resources,
+    da: Rc<Celestia>,
+    executed: Gauge,
+) -> (SpendingFeed, BalanceFeed) {
     let Resources { config, store, app, registry, .. } = resources;
     let (node, pricing) = (&config.node, da.pricing());
     let (coin, fees) = app.as_mut().and_then(|app| app.fees.take()).unzip();
@@ -36,17 +44,19 @@ pub(super) fn start(resources: &mut Resources, da: Rc<Celestia>, executed: Gauge
         balance_unknown: Some("the DA node has not replied yet".to_owned()),
         ..Spending::default()
     });
-    let task = Task { figures, metrics: Metrics::default() };
+    let (balance, balance_feed) = watch::channel(None);
+    let task = Task { figures, balance, metrics: Metrics::default() };
     task.metrics.register(registry.registry());
     let interval = config.da.block_time.saturating_mul(BALANCE_INTERVAL_DA_BLOCKS).max(MEASURE_INTERVAL);
     actix_rt::spawn(async move {
         futures::join!(task.measure(meter, executed), task.poll_balance(&da, interval))
     });
-    feed
+    (feed, balance_feed)
 }
 
 struct Task {
     figures: watch::Sender<Spending>,
+    balance: watch::Sender<Option<Balance>>,
     metrics: Metrics,
 }
 
@@ -75,13 +85,14 @@ impl Task {
 
     async fn poll_balance(&self, da: &Celestia, interval: Duration) {
         loop {
-            let balance = da.balance().await;
+            let balance = da.named_balance().await;
+            self.balance.send_replace(balance.clone().ok());
             let pause =
                 if balance == Err(BalanceError::Unsupported) { UNSUPPORTED_INTERVAL } else { interval };
             self.update(|figures| {
                 figures.balance_unknown = balance.as_ref().err().map(ToString::to_string);
                 figures.balance_tia =
-                    balance.ok().and_then(|utia| Number::from_f64(utia as f64 / UTIA_PER_TIA));
+                    balance.ok().and_then(|balance| Number::from_f64(balance.utia as f64 / UTIA_PER_TIA));
             });
             sleep(pause).await;
         }
@@ -91,6 +102,9 @@ impl Task {
         self.figures.send_modify(|figures| {
             change(figures);
             figures.forecast();
+            if let (Some(warning), Some(balance)) = (&mut figures.warning, &*self.balance.borrow()) {
+                *warning = format!("{warning}: {balance}; {}", balance.source.remedy());
+            }
             self.metrics.set(figures);
         });
     }

@@ -3,8 +3,9 @@
 use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::{BalanceError, Celestia};
 use baton_messages::da::DaError;
+use baton_ports::da::funds::Balance;
 use baton_ports::da::json::SubmitOptions;
-use baton_ports::da_cost::{DEFAULT_GAS_PRICE, Pricing, UTIA_PER_TIA};
+use baton_ports::da_cost::{DEFAULT_GAS_PRICE, Pricing};
 
 use super::finding::{Finding, Level};
 use crate::config::text::quoted;
@@ -20,12 +21,12 @@ pub(super) async fn check(
     max_block_bytes: usize,
 ) -> Vec<Finding> {
     // celestia-node checks the permission, and then refuses a submission without blobs.
-    judge(client.submit(&[]).await.err(), client.balance().await, options, max_block_bytes)
+    judge(client.submit(&[]).await.err(), client.named_balance().await, options, max_block_bytes)
 }
 
 fn judge(
     refusal: Option<DaError>,
-    balance: Result<u64, BalanceError>,
+    balance: Result<Balance, BalanceError>,
     options: &SubmitOptions,
     block: usize,
 ) -> Vec<Finding> {
@@ -33,12 +34,8 @@ fn judge(
     // Servers for development accept an empty submission, and have limits of their own.
     let level = if refusal.is_some() { Level::Failure } else { Level::Warning };
     let mut findings = vec![match balance {
-        Ok(utia) if utia < pricing.fee([1]) => Finding::failure(
-            CHECK,
-            format!("the DA account has a balance of {utia} utia"),
-            "fund the account",
-        ),
-        Ok(utia) => Finding::ok(CHECK, format!("the DA account has {:.2} TIA", utia as f64 / UTIA_PER_TIA)),
+        Ok(balance) if balance.utia < pricing.fee([1]) => shortage(&balance, pricing.fee([1])),
+        Ok(balance) => Finding::ok(CHECK, balance),
         Err(error @ (BalanceError::Unsupported | BalanceError::NoAddress)) => Finding::skipped(CHECK, error),
         Err(error) => Finding::failure(
             CHECK,
@@ -55,6 +52,15 @@ fn judge(
     }
     findings.extend(limits(options, block, level));
     findings
+}
+
+/// Returns the failure for an account or a grant that cannot pay the smallest fee.
+pub(super) fn shortage(balance: &Balance, fee_utia: u64) -> Finding {
+    Finding::failure(
+        CHECK,
+        format!("{balance}, but the smallest fee is {fee_utia} utia"),
+        balance.source.remedy(),
+    )
 }
 
 /// Compares the options and the size of a block with Celestia's limits. `level` is the severity of a violation.
@@ -91,11 +97,12 @@ mod tests {
     #[test]
     fn each_obstacle_is_named() {
         let usual = SubmitOptions::default();
-        assert_eq!(judge(None, Ok(1 << 20), &usual, 5 << 20).len(), 1);
+        let balance = |utia| Ok(Balance { utia, source: baton_ports::da::funds::Source::Unnamed });
+        assert_eq!(judge(None, balance(1 << 20), &usual, 5 << 20).len(), 1);
         let refusal = DaError::Rejected("missing permission to invoke 'Submit' (need 'write')".to_owned());
         let options = SubmitOptions { gas: 110_000, gas_price: 0.001, is_gas_price_set: true, ..usual };
-        let found = format!("{:?}", judge(Some(refusal), Ok(0), &options, 8 << 20));
-        for words in ["0 utia", "may not post", "minimum", "has 110000", "8 MiB"] {
+        let found = format!("{:?}", judge(Some(refusal), balance(0), &options, 8 << 20));
+        for words in ["has 0 utia", "may not post", "minimum", "has 110000", "8 MiB"] {
             assert!(found.contains(words), "{words}: {found}");
         }
     }

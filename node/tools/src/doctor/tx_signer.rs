@@ -2,11 +2,10 @@
 
 use baton_celestia::address::Address;
 use baton_celestia::endpoint::Endpoint;
-use baton_celestia::funds::{self, Funds};
+use baton_celestia::funds::{self, Limits};
 use baton_celestia::{fee, poster};
 use baton_messages::da::{Blob, DaError, Namespace};
 use baton_messages::types::DaHeight;
-use baton_ports::da_cost::UTIA_PER_TIA;
 use baton_runtime::config::tx_signer::poster_config;
 use baton_runtime::da_account;
 use futures::future::join_all;
@@ -37,20 +36,8 @@ pub(super) async fn check(config: &Config, network: &str, head: DaHeight) -> Vec
             }
         });
     }
-    if let Some((funds, fee_utia)) = working {
-        let source = signing.granter.as_ref().map(|granter| format!(" from {granter}")).unwrap_or_default();
-        let found = |amount: String| format!("the DA account {address} can spend {amount}{source}");
-        findings.push(if funds.utia < *fee_utia {
-            let remedy =
-                if source.is_empty() { "fund the account" } else { "renew the grant, or fund the granter" };
-            Finding::failure(CHECK, found(format!("{} utia", funds.utia)), remedy)
-        } else {
-            Finding::ok(CHECK, found(format!("{:.2} TIA", funds.utia as f64 / UTIA_PER_TIA)))
-        });
-        if let Some(end) = funds.expires.and_then(|seconds| jiff::Timestamp::from_second(seconds).ok()) {
-            let remedy = "replace it by a grant with a spend limit and no expiration";
-            findings.push(Finding::warning(CHECK, format!("the fee grant expires at {end}"), remedy));
-        }
+    if let Some((limits, fee_utia)) = working {
+        findings.extend(super::funds::judge(&address, limits, *fee_utia));
     }
     let answering: Vec<&Endpoint> =
         nodes.iter().zip(&probes).filter(|(_, probe)| probe.is_ok()).map(|(node, _)| node).collect();
@@ -66,11 +53,11 @@ async fn probe(
     head: DaHeight,
     address: &Address,
     signing: &poster::Config,
-) -> Result<(Funds, u64), DaError> {
+) -> Result<(Limits, u64), DaError> {
     let account = funds::account(node, network, head, address).await?;
     let price = poster::gas_price(node, network, &signing.options).await?;
     let smallest = Blob { namespace: Namespace::of(""), data: vec![0].into() };
     let gas = fee::gas(&signing.options, &[smallest], account.sequence)?;
-    let funds = funds::read(node, network, address, signing.granter.as_ref()).await?;
-    Ok((funds, (gas as f64 * price).ceil() as u64))
+    let limits = funds::limits(node, network, address, signing.granter.as_ref()).await?;
+    Ok((limits, (gas as f64 * price).ceil() as u64))
 }

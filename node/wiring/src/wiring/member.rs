@@ -255,7 +255,8 @@ impl Wiring {
                 let headers = self.settings.da_submitter.header_namespace;
                 let reasons = gate_links.reasons.clone();
                 let layer = Gate::around(layer, builder.store.clone(), headers, Some(gate_links));
-                let da = Da::new(layer, self.settings.da.clone(), self.metrics.da.clone());
+                let da = Da::new(layer, self.settings.da.clone(), self.metrics.da.clone())
+                    .with_backlog(builder.store.reader());
                 DaPorts::of(da_actor.insert(da.with_reasons(reasons).with_fees(da_fees.paid.clone()).start()))
             }
             None => DaPorts::of(&Absent.start()),

@@ -197,6 +197,9 @@ impl Trial {
         self.network.reach(self.network.height().await + EMPTY_BLOCKS).await;
         // Blocks continue without DA.
         self.members.reach(self.members.height().await + 1).await;
+        let remedy = format!("send TIA to {}", self.treasury);
+        let is_named = || async { self.members.command(0, &["cluster", "status"]).await.1.contains(&remedy) };
+        self.members.until(&remedy, is_named).await;
         self.network.fund(&self.treasury, FUNDS_UTIA).await;
         self.settle(&format!("treasury emptied, and funded after {} ms", began.elapsed().as_millis())).await;
     }

@@ -22,8 +22,9 @@ async fn a_leader_without_da_funds_hands_over() {
         network.fund(&network.accounts[first], 150).await;
     }
     let status = async || members.command(members.leader().await, &["cluster", "status"]).await.1;
-    let drained = format!("{} cannot take over: da: this member's account cannot pay", members.name(first));
-    members.until(&drained, || async { status().await.contains(&drained) }).await;
+    let drained = format!("{} cannot take over: da: cannot pay a fee", members.name(first));
+    let is_named = |text: String| text.contains(&drained) && text.contains(&network.accounts[first]);
+    members.until(&drained, || async { is_named(status().await) }).await;
     network.fund(&network.accounts[first], FUNDS_UTIA).await;
     let is_cured =
         |text: String| text.contains("producing") && !text.contains(&drained) && !text.contains("unproven");

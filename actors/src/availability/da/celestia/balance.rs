@@ -1,14 +1,19 @@
-//! Reads the balance of the accounts that pay for submissions. Both methods need only the `read` permission.
+//! Reads the balance of the accounts that pay for submissions. These methods need only the `read` permission.
 
 use std::collections::BTreeSet;
 
 use baton_messages::da::DaError;
+use baton_ports::da::DaLayer;
+use baton_ports::da::funds::{Balance, Budget, Source};
 use serde::Deserialize;
 
 use super::{Celestia, Config, Purpose};
 
 /// The suffix that `rpc::classify` gives to JSON-RPC's error for an unknown method.
 const METHOD_NOT_FOUND: &str = "(code -32601)";
+
+/// Maximum length of an address in Bech32.
+const MAX_ADDRESS_BYTES: usize = 90;
 
 /// The reason why a balance is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -63,7 +68,7 @@ impl Celestia {
     /// Returns an error if the balance of any of them is unknown.
     pub async fn balance(&self) -> Result<u64, BalanceError> {
         if let Some(signer) = &self.signer {
-            return self.balance_of(signer.as_ref()).await.map_err(BalanceError::Failed);
+            return Ok(self.funds_of(signer.as_ref()).await.map_err(BalanceError::Failed)?.utia);
         }
         match &self.funds {
             Funds::DefaultAccount => utia(self.call("state.Balance", &[(); 0], Purpose::Read).await),
@@ -77,6 +82,46 @@ impl Celestia {
             }
             Funds::NamedKey => Err(BalanceError::NoAddress),
         }
+    }
+
+    /// Like [`Celestia::balance`], with the account or grant that sets the limit.
+    ///
+    /// # Errors
+    ///
+    /// Returns the errors of [`Celestia::balance`].
+    #[doc(hidden)]
+    pub async fn named_balance(&self) -> Result<Balance, BalanceError> {
+        if let Some(signer) = &self.signer {
+            return self.funds_of(signer.as_ref()).await.map_err(BalanceError::Failed);
+        }
+        let utia = self.balance().await?;
+        let granter = &self.submit_options.fee_granter_address;
+        let source = match &self.funds {
+            Funds::Addresses(_) if !granter.is_empty() => Source::Granter(granter.clone()),
+            Funds::Addresses(addresses) => {
+                Source::Account(addresses.iter().map(String::as_str).collect::<Vec<_>>().join(", "))
+            }
+            Funds::DefaultAccount | Funds::NamedKey => {
+                self.default_address().await.map_or(Source::Unnamed, Source::Account)
+            }
+        };
+        Ok(Balance { utia, source })
+    }
+
+    async fn default_address(&self) -> Option<String> {
+        let address: String = self.call("state.AccountAddress", &[(); 0], Purpose::Read).await.ok()?;
+        let is_plain = address.bytes().all(|letter| letter.is_ascii_alphanumeric());
+        (is_plain && (1..=MAX_ADDRESS_BYTES).contains(&address.len())).then_some(address)
+    }
+
+    /// Returns the funds and the present price. A DA node that signs does not report its price.
+    pub(super) async fn read_budget(&self) -> Option<Budget> {
+        let utia = self.balance().await.ok()?;
+        let mut pricing = self.pricing();
+        if let Some(signer) = &self.signer {
+            pricing.gas_price = signer.gas_price(&self.network().unwrap_or_default()).await;
+        }
+        Some(Budget { utia, pricing })
     }
 }
 

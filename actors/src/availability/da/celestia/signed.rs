@@ -6,6 +6,7 @@ use baton_messages::da::{Blob, DaError, DaReceipt, SubmitFailure};
 use baton_messages::da_deadline::blocks_in;
 use baton_messages::types::DaHeight;
 use baton_ports::da::DaLayer;
+use baton_ports::da::funds::Balance;
 use baton_ports::da::signer::{TxSigner, Window};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -78,10 +79,10 @@ impl Celestia {
         }
     }
 
-    pub(super) async fn balance_of(&self, signer: &dyn TxSigner) -> Result<u64, DaError> {
+    pub(super) async fn funds_of(&self, signer: &dyn TxSigner) -> Result<Balance, DaError> {
         if self.network().is_none() {
             self.head().await?;
         }
-        signer.balance(&self.network().unwrap_or_default()).await
+        signer.funds(&self.network().unwrap_or_default()).await
     }
 }

@@ -283,13 +283,19 @@ async fn the_grant_and_the_granter_both_limit_the_funds() {
     let network = Network::start().await;
     let granter = Address::of(b"granter");
     let poster = poster(&network.address.to_string(), "token", Some(granter.clone()));
-    for (grant, balance, funds) in [(None, 900, 0), (Some(5), 900, 5), (Some(800), 7, 7)] {
+    let empty = format!("the granter {granter} ");
+    for (grant, balance, funds, blamed) in
+        [(None, 900, 0, "fee grant"), (Some(5), 900, 5, "fee grant"), (Some(800), 7, 7, empty.as_str())]
+    {
         network.call("dev.SetGrant", json!([granter.to_string(), key().address().to_string(), grant])).await;
         network.call("dev.SetBalance", json!([granter.to_string(), balance])).await;
         assert_eq!(poster.balance("private").await, Ok(funds));
         let failure = post(&poster, 1, until(FAR)).await.unwrap_err();
         assert!(!failure.is_open && matches!(failure.error, DaError::Rejected(_)), "{failure:?}");
         assert_eq!(failure.error.reason(), "insufficient_funds");
+        for text in [failure.error.to_string(), poster.funds("private").await.unwrap().to_string()] {
+            assert!(text.contains(blamed), "{text}");
+        }
     }
     network.call("dev.SetBalance", json!([granter.to_string(), 900])).await;
     let fee = network.producing(post(&poster, 1, until(FAR))).await.unwrap().fee.unwrap();

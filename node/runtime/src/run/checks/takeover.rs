@@ -7,7 +7,7 @@ use baton_actors::world::World;
 use baton_messages::cluster::{ClusterView, GetCluster, MemberView};
 use baton_messages::da::GetDaHead;
 use baton_messages::reason::{Kind, Reason, ReasonsFound};
-use baton_ports::da_cost::{Pricing, UTIA_PER_TIA};
+use baton_ports::da_cost::Pricing;
 use baton_ports::health::{MIN_SILENCE, NEEDS_LEADER};
 use baton_storage::Reader;
 use baton_transport::inquiry::InquiryError;
@@ -22,6 +22,7 @@ use crate::cluster::Security;
 use crate::cluster::inquiry::Inquirer;
 use crate::config::cluster::Cluster;
 use crate::config::{BootstrapMode, Config};
+use crate::run::spending::BalanceFeed;
 
 /// Interval between the runs of a check that passes.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -40,6 +41,7 @@ pub(in crate::run) struct Member {
     /// `None` on a witness.
     pub spending: Option<SpendingFeed>,
     pub retention: RetentionFeed,
+    pub balance: Option<BalanceFeed>,
     pub reader: Reader,
     pub world: World,
 }
@@ -107,15 +109,16 @@ impl Member {
 
     /// Reports a problem only once another member has posted meanwhile, since no failover cures a shared outage.
     async fn check_da(&self) {
-        let Some(spending) = &self.spending else { return };
+        let Some(feed) = &self.balance else { return };
         let (mut failures, mut included_before, mut last_balance) = (0, None, None);
         loop {
             sleep(if failures > 0 { 2 * TICK } else { INTERVAL }).await;
             let included = self.reader.da_progress().included;
-            let balance = spending.borrow().balance_tia.as_ref().and_then(|tia| tia.as_f64());
+            let funds = feed.borrow().clone();
+            let balance = funds.as_ref().map(|funds| funds.utia);
             // An account that runs dry keeps less than one fee, not zero.
             let fee = self.pricing.fee([1]);
-            let is_drained = balance.is_some_and(|tia| (tia * UTIA_PER_TIA).round() < fee as f64);
+            let drained = funds.filter(|funds| funds.utia < fee);
             if last_balance.is_some() && balance > last_balance {
                 // New funds make an earlier refusal obsolete.
                 self.report(Kind::Refused, None);
@@ -123,9 +126,7 @@ impl Member {
             }
             last_balance = balance.or(last_balance);
             let problem = match self.da_head.send(GetDaHead).timeout(REPLY_TIMEOUT).await {
-                Ok(Ok(_)) => {
-                    is_drained.then(|| format!("this member's account cannot pay a fee of {fee} utia"))
-                }
+                Ok(Ok(_)) => drained.map(|funds| format!("cannot pay a fee of {fee} utia: {funds}")),
                 Ok(Err(error)) => Some(error.to_string()),
                 Err(_) => Some("this member's DA node does not reply".to_owned()),
             };
