@@ -39,6 +39,12 @@ impl AccountKey {
         Address::of(&self.public())
     }
 
+    /// Returns the SHA-256 of the public key, by which the audit log names every key.
+    #[must_use]
+    pub fn fingerprint(&self) -> Hash {
+        Hash::of(&self.public())
+    }
+
     pub(crate) fn public(&self) -> [u8; 33] {
         PublicKey::from_secret_key_global(&self.0).serialize()
     }

@@ -426,9 +426,27 @@ fn create_node_key(path: &Path) -> Result<FileKey, KeysError> {
 
 #[doc(hidden)]
 pub fn record(home: &Home, event: Event) -> Result<(), KeysError> {
-    let time = u64::try_from(jiff::Timestamp::now().as_nanosecond()).unwrap_or(0);
+    Ok(open_audit(home)?.record(&line(event))?)
+}
+
+/// Records an event of the key of a Celestia account.
+///
+/// # Errors
+///
+/// Returns an error if the audit log cannot be written.
+#[doc(hidden)]
+pub fn record_for_account(home: &Home, event: Event, account: &str) -> Result<(), KeysError> {
+    Ok(open_audit(home)?.record_for_account(&line(event), account)?)
+}
+
+fn open_audit(home: &Home) -> Result<FileAudit, KeysError> {
     files::create_directory(home.root())?;
-    Ok(FileAudit::open(&home.audit())?.record(&Line { time: Timestamp(time), event })?)
+    Ok(FileAudit::open(&home.audit())?)
+}
+
+fn line(event: Event) -> Line {
+    let time = u64::try_from(jiff::Timestamp::now().as_nanosecond()).unwrap_or(0);
+    Line { time: Timestamp(time), event }
 }
 
 #[allow(

@@ -3,9 +3,11 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use baton_actors::signing::signer::audit::Event;
 use baton_actors::signing::signer::files;
 use baton_actors::signing::signer::key_file::Kdf;
 use baton_runtime::da_account::{self, AccountKey};
+use baton_runtime::keys::record_for_account;
 use clap::{ArgMatches, Args, FromArgMatches, Subcommand};
 use zeroize::Zeroizing;
 
@@ -37,7 +39,7 @@ enum AccountCommand {
     },
     /// Print the address to fund. No passphrase is needed.
     Show(NodeArgs),
-    /// Print the private key in hex, for a wallet that withdraws the funds.
+    /// Print the private key in hex, for a wallet that withdraws the funds. Recorded in the audit file.
     Export(NodeArgs),
 }
 
@@ -99,7 +101,9 @@ fn import(key_file: Option<&Path>, new: &NewAccount) -> Result<(), ExitError> {
         return Err(ExitError::usage("stdin cannot supply both the key and the passphrase: add --key-file"));
     }
     let file = da_account::file(files.root(), &settings);
-    da_account::import(&file, &read_key(key_file)?, &read_passphrase(&source)?, new.kdf())?;
+    let key = read_key(key_file)?;
+    let address = da_account::import(&file, &key, &read_passphrase(&source)?, new.kdf())?;
+    record_for_account(&files, Event::KeyImported { address: key.fingerprint() }, &address.to_string())?;
     print_address(&file)
 }
 
@@ -112,6 +116,11 @@ fn export(node: &NodeArgs) -> Result<(), ExitError> {
     owner::switch(node)?;
     let StoppedNode { files, settings } = StoppedNode::of(node)?;
     let key = da_account::open(files.root(), &settings)?;
+    record_for_account(
+        &files,
+        Event::KeyExported { address: key.fingerprint() },
+        &key.address().to_string(),
+    )?;
     let digits = Zeroizing::new(hex::encode(key.reveal().as_slice()));
     print(&digits)?;
     print("\n")

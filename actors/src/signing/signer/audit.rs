@@ -159,6 +159,22 @@ impl FileAudit {
         RecordFile::open(path, rotation).map(Self).map_err(|error| failure(path, &error))
     }
 
+    /// Records an event of the key of a Celestia account. The line also has that account's address.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the line cannot be written.
+    #[doc(hidden)]
+    pub fn record_for_account(&mut self, line: &Line, account: &str) -> Result<(), AuditIo> {
+        #[derive(Serialize)]
+        struct AccountLine<'a> {
+            #[serde(flatten)]
+            line: &'a Line,
+            account: &'a str,
+        }
+        self.append(&AccountLine { line, account })
+    }
+
     fn append(&mut self, line: &impl Serialize) -> Result<(), AuditIo> {
         let Self(file) = self;
         let mut bytes = serde_json::to_vec(line).map_err(|error| failure(file.path(), &error))?;
@@ -247,6 +263,18 @@ mod tests {
                 r#"{{"time":"2025-01-02T03:04:06.12345679Z","event":"signed","height":8,"hash":"{seven}","term":3}}"#
             )
         );
+    }
+
+    #[test]
+    fn the_line_of_an_account_reads_as_that_of_a_key() {
+        let home = tempfile::tempdir().unwrap();
+        let path = home.path().join("audit.jsonl");
+        let line = Line { event: Event::KeyExported { address: Hash([7; 32]) }, ..line(1) };
+        FileAudit::open(&path).unwrap().record_for_account(&line, "celestia1a").unwrap();
+        let end =
+            format!(r#""event":"key_exported","address":"{}","account":"celestia1a"}}"#, "07".repeat(32));
+        assert!(std::fs::read_to_string(&path).unwrap().trim_end().ends_with(&end));
+        assert_eq!(read(&path), Ok((vec![line], 0)));
     }
 
     #[test]

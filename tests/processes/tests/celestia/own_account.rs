@@ -140,6 +140,10 @@ async fn an_imported_key_keeps_its_address_and_is_not_replaced() {
         let printed = String::from_utf8_lossy(if code == 0 { &output.stdout } else { &output.stderr });
         assert!(output.status.code() == Some(code) && printed.contains(text), "{words}: {output:?}");
     }
+    let audit = std::fs::read_to_string(home.path().join("audit.jsonl")).expect("an audit file");
+    let lines = audit.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).expect("JSON"));
+    let events: Vec<_> = lines.map(|line| json!([line["event"], line["account"]])).collect();
+    assert_eq!(events, [json!(["key_imported", ADDRESS]), json!(["key_exported", ADDRESS])]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
