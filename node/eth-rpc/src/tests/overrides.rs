@@ -1,6 +1,6 @@
 //! Tests simulations whose overrides lead to states that no real chain reaches.
 
-use alloy_primitives::{Address, B256};
+use alloy_primitives::{Address, B256, U256};
 use baton_evm_engine::dev::Key;
 use serde_json::{Value, json};
 
@@ -55,25 +55,60 @@ async fn clearing_storage_alone_changes_the_state_root() {
     assert_ne!(roots[0], roots[1]);
 }
 
+/// Returns the lowest and the highest words, and those on either side of the sign bit.
+fn extremes() -> [B256; 6] {
+    let (one, sign) = (B256::with_last_byte(1), B256::right_padding_from(&[0x80]));
+    [B256::ZERO, one, !sign, sign, !one, !B256::ZERO]
+}
+
 #[tokio::test]
 async fn a_call_replaces_an_overridden_slot_with_any_value() {
     let (api, contract) = (Node::at(0).reads(), Address::repeat_byte(0x22));
-    let root = async |mut account: Value, stored: B256| {
-        // The code stores its input in slot 0.
-        account["code"] = json!("0x5f355f55");
-        let calls = json!([{ "to": contract, "input": stored }]);
+    let root = async |mut account: Value, slot: B256, stored: B256| {
+        // The code stores the first word of its input in the slot that the second one names.
+        account["code"] = json!("0x5f3560203555");
+        let calls = json!([{ "to": contract, "input": format!("{stored}{slot:x}") }]);
         let block = json!({ "stateOverrides": { contract.to_string(): account }, "calls": calls });
         let blocks = api.answer("eth_simulateV1", json!([{ "blockStateCalls": [block] }])).await;
         blocks.unwrap()[0]["stateRoot"].clone()
     };
-    let extremes = [B256::ZERO, B256::with_last_byte(1), !B256::with_last_byte(1), !B256::ZERO];
-    for stored in extremes {
-        let expected = root(json!({}), stored).await;
-        for overridden in extremes {
-            for field in ["state", "stateDiff"] {
-                let account = json!({ field: { B256::ZERO.to_string(): overridden } });
-                assert_eq!(root(account, stored).await, expected, "{field} {overridden}, then {stored}");
+    for slot in [B256::ZERO, !B256::ZERO] {
+        let mut roots = vec![];
+        for stored in extremes() {
+            let expected = root(json!({}), slot, stored).await;
+            for overridden in extremes() {
+                for field in ["state", "stateDiff"] {
+                    let account = json!({ field: { slot.to_string(): overridden } });
+                    assert_eq!(
+                        root(account, slot, stored).await,
+                        expected,
+                        "{field} {overridden}, then {stored}"
+                    );
+                }
             }
+            assert!(!roots.contains(&expected), "{stored} in {slot}");
+            roots.push(expected);
         }
+    }
+}
+
+#[tokio::test]
+async fn each_extreme_override_has_its_own_state_root() {
+    let (api, address) = (Node::at(0).reads(), Address::repeat_byte(0x22));
+    let mut accounts = vec![json!({})];
+    for word in extremes().into_iter().skip(1) {
+        accounts.push(json!({ "balance": U256::from_be_bytes(word.0) }));
+        accounts.push(json!({ "stateDiff": { word.to_string(): word } }));
+    }
+    accounts
+        .extend([1, 1 << 63, u64::MAX - 1, u64::MAX].map(|nonce| json!({ "nonce": format!("{nonce:#x}") })));
+    let mut roots = vec![];
+    for mut account in accounts {
+        account["code"] = json!("0x00");
+        let block = json!({ "stateOverrides": { address.to_string(): account } });
+        let blocks = api.answer("eth_simulateV1", json!([{ "blockStateCalls": [block] }])).await;
+        let root = blocks.unwrap()[0]["stateRoot"].clone();
+        assert!(!roots.contains(&root), "{account}");
+        roots.push(root);
     }
 }
