@@ -321,3 +321,31 @@ tests:
             exp_annotations:
               runbook: "docs/operate/failures.md#a-full-node-finalizes-nothing"
               summary: "stuck: this full node has finalized no block for half an hour"
+  - name: stopped finality pages, unless no block waits
+    interval: 1m
+    input_series:
+      - { series: 'evnode_node_tip_height{chain_id="stuck", instance="a"}', values: 9+10x40 }
+      - { series: 'evnode_node_da_included_height{chain_id="stuck", instance="a"}', values: 0+10x5 50x24 300+10x9 }
+      - { series: 'evnode_node_tip_height{chain_id="idle", instance="b"}', values: 7x40 }
+      - { series: 'evnode_node_da_included_height{chain_id="idle", instance="b"}', values: 7x40 }
+      - { series: 'evnode_node_tip_height{chain_id="well", instance="c"}', values: 9+10x40 }
+      - { series: 'evnode_node_da_included_height{chain_id="well", instance="c"}', values: 0+10x40 }
+      - { series: 'evnode_node_da_included_height{chain_id="well", instance="stuck-full-node"}', values: 0x40 }
+    alert_rule_test:
+      - { eval_time: 15m, alertname: BatonNoFinality }
+      - eval_time: 25m
+        alertname: BatonNoFinality
+        exp_alerts:
+          - exp_labels: { chain_id: stuck, severity: page }
+            exp_annotations:
+              runbook: "docs/operate/failures.md#da-fails"
+              summary: "Chain stuck has finalized no block for a quarter of an hour"
+              description: "`baton cluster status` on the leader names the cause, and the account that lacks funds."
+      - { eval_time: 33m, alertname: BatonNoFinality }
+  - name: a stopped full node is a ticket
+    interval: 1m
+    input_series:
+      - { series: 'up{job="baton", instance="f", node_type="full"}', values: 0x9 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 3m, exp_samples: [] }
+      - { expr: *firing, eval_time: 6m, exp_samples: [{ labels: '{alertname="BatonFullNodeDown"}', value: 1 }] }

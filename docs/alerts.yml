@@ -93,12 +93,20 @@ groups:
       - record: baton:learner
         expr: label_replace(max by (member) (evnode_roster_votes and on (instance) evnode_node_leader == 1) == 0, "instance", "$1", "member", "(.*)")
       - alert: BatonMemberDown
-        expr: up{job="baton"} == 0 unless on (instance) baton:learner
+        expr: up{job="baton", node_type!="full"} == 0 unless on (instance) baton:learner
         for: 1m
         labels: { severity: page }
         annotations:
           runbook: "docs/operate/failures.md#a-minority-of-followers-fails"
           summary: "{{ $labels.instance }} does not respond"
+      - alert: BatonFullNodeDown
+        # A plan and the chart give a full node's target this label.
+        expr: up{job="baton", node_type="full"} == 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/failures.md#a-full-node-is-down"
+          summary: "{{ $labels.instance }}, a full node, does not respond"
       - alert: BatonLearnerDown
         expr: up{job="baton"} == 0 and on (instance) baton:learner
         for: 1m
@@ -288,6 +296,17 @@ groups:
         annotations:
           runbook: "docs/operate/failures.md#da-fails"
           summary: "Chain {{ $labels.chain_id }}: more than 500 blocks wait for the DA layer"
+      - record: baton:final_height
+        expr: max by (chain_id) (evnode_node_da_included_height unless on (chain_id, instance) baton:outdated)
+      - alert: BatonNoFinality
+        # Raise the time if da.batch_max_delay is above ten minutes.
+        expr: changes(baton:final_height[5m]) == 0 and baton:final_height < max by (chain_id) (evnode_node_tip_height)
+        for: 10m
+        labels: { severity: page }
+        annotations:
+          runbook: "docs/operate/failures.md#da-fails"
+          summary: "Chain {{ $labels.chain_id }} has finalized no block for a quarter of an hour"
+          description: "`baton cluster status` on the leader names the cause, and the account that lacks funds."
       - alert: BatonFinalityStalls
         # Only full nodes that read DA: they stay ready while peers supply their blocks.
         expr: >-

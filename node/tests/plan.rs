@@ -147,6 +147,11 @@ fn each_role_gets_its_files_and_no_guard_or_store() {
     assert_eq!(site.setting("out/hosts/a/home", "da.batch_max_delay"), "30s");
     assert!(site.setting("out/hosts/a/home", "p2p.peers").contains("/dns/f.example/tcp/7676/p2p/12D3"));
     assert_eq!(site.setting("out/hosts/f/home", "rpc.address"), "[::]:7331");
+    let targets = String::from_utf8_lossy(&files["out/prometheus.yml"]);
+    assert!(
+        targets.contains("\"f\", node_type: full") && targets.matches("node_type").count() == 1,
+        "{targets}"
+    );
 }
 
 #[test]

@@ -20,4 +20,6 @@ spec:
       relabelings:
         # A pod's address changes with every restart.
         - { action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance }
+        # A stopped full node does not page.
+        - { action: replace, sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_component], regex: (full), targetLabel: node_type }
 {{- end }}

@@ -103,7 +103,9 @@ fn prometheus(nodes: &[Node<'_>]) -> String {
         };
         if let Some(target) = node.dial(key) {
             let name = &node.host.name;
-            let _ = writeln!(text, "      - {{ targets: [{target:?}], labels: {{ instance: {name:?} }} }}");
+            let full = if node.host.role == Role::Full { ", node_type: full" } else { "" };
+            let _ =
+                writeln!(text, "      - {{ targets: [{target:?}], labels: {{ instance: {name:?}{full} }} }}");
         }
     }
     text
