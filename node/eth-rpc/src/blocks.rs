@@ -42,7 +42,7 @@ impl Api {
         Ok(match tag {
             BlockNumberOrTag::Latest | BlockNumberOrTag::Safe | BlockNumberOrTag::Pending => self.head(),
             BlockNumberOrTag::Finalized => self.finalized()?,
-            BlockNumberOrTag::Earliest => 0,
+            BlockNumberOrTag::Earliest => self.earliest(self.first_body()?)?,
             BlockNumberOrTag::Number(number) => number,
         })
     }

@@ -45,7 +45,8 @@ impl Api {
             )));
         }
         let last = stored + u64::from(pending.is_some());
-        let count = count.min(MAX_BLOCKS).min(last + 1);
+        let available = if newest.is_earliest() { 1 } else { last + 1 };
+        let count = count.min(MAX_BLOCKS).min(available);
         let mut history = FeeHistory { oldest_block: last + 1 - count, ..FeeHistory::default() };
         if count == 0 {
             return Ok(history);

@@ -191,13 +191,23 @@ impl Api {
         }
     }
 
-    /// Returns whether a snapshot has left out blocks within the retention limit that are still missing.
+    /// Returns whether a snapshot has left out blocks that the backfill still fetches. The backfill ends at the
+    /// retention limit or at the cluster's floor, whichever is higher.
     fn is_fetching_history(&self) -> Result<bool, RpcError> {
-        let wanted = match self.config.history.keep_blocks {
+        let Some(first) = records::first_verified(self.backend.as_ref())? else { return Ok(false) };
+        let retained = match self.config.history.keep_blocks {
             0 => 1,
             keep => self.reader.tip().height.0.saturating_sub(keep) + 1,
         };
-        Ok(records::first_verified(self.backend.as_ref())?.is_some_and(|first| first > wanted))
+        Ok(first > retained.max(self.reader.floor().0))
+    }
+
+    /// Resolves the tag `earliest` for data that this node has from block `first` on.
+    ///
+    /// While the node fetches history, the tag remains block 0. A search from there then fails, instead of
+    /// omitting blocks that the node is expected to have.
+    pub(super) fn earliest(&self, first: u64) -> Result<u64, RpcError> {
+        if first <= 1 || self.is_fetching_history()? { Ok(0) } else { Ok(first.min(self.head())) }
     }
 }
 

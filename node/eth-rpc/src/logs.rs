@@ -36,13 +36,19 @@ impl Api {
         let epoch = self.epoch();
         let step = self.read_logs(query, Cursor::at(from), to, budget, Unit::Block, index.as_mut());
         // Parent hashes do not reveal a rollback or a snapshot across skipped blocks.
+        let mut first = from;
         if index.is_some() {
-            self.expect_kept(from, to)?;
+            // Pruning moves `earliest` during a long search, which must not fail for that reason.
+            if query.bounds().0.is_earliest() {
+                first = self.log_bound(BlockNumberOrTag::Earliest, to)?.clamp(from, to);
+            }
+            self.expect_kept(first, to)?;
             if self.epoch() != epoch {
                 return Err(chain_changed());
             }
         }
-        let Step { items, next, stop } = step?;
+        let Step { mut items, next, stop } = step?;
+        items.retain(|log| log.block_number >= Some(first));
         let searched = next.block - 1;
         let (reason, last) = match stop {
             Stop::End => return Ok(items),
@@ -60,8 +66,12 @@ impl Api {
             let number = self.find_hash(&hash)?.ok_or_else(|| RpcError::server("unknown block"))?;
             return Ok((number, number));
         }
-        let ((from, to), head) = (query.bounds(), self.head());
-        let (from, to) = (self.log_bound(from, head)?, self.log_bound(to, head)?);
+        let ((first, last), head) = (query.bounds(), self.head());
+        let (mut from, to) = (self.log_bound(first, head)?, self.log_bound(last, head)?);
+        if first.is_earliest() {
+            // A range that ends in removed history is valid, and gets the error for that history.
+            from = from.min(to);
+        }
         if from > to {
             return Err(invalid_range());
         }
@@ -76,7 +86,7 @@ impl Api {
         Ok(match tag {
             BlockNumberOrTag::Latest | BlockNumberOrTag::Safe | BlockNumberOrTag::Pending => head,
             BlockNumberOrTag::Finalized => self.position()?.finalized.min(head),
-            BlockNumberOrTag::Earliest => 0,
+            BlockNumberOrTag::Earliest => self.earliest(self.first_block()?)?,
             BlockNumberOrTag::Number(number) => number,
         })
     }

@@ -8,11 +8,16 @@ use alloy_primitives::{Address, B256, U64, U256, keccak256};
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::dev::blocks::CHAIN_ID;
 use baton_evm_engine::state::tables::Key as StoreKey;
+use baton_messages::codec;
+use baton_messages::command::Command;
+use baton_messages::control::KeyEntry;
+use baton_messages::floor::{FLOOR_KEY, Floor};
 use baton_messages::follow::{FollowView, SyncView};
 use baton_messages::status::{GetNodeStatus, NodeStatus};
 use baton_messages::sync::Mutex;
 use baton_messages::types::{Height, Tx};
 use baton_ports::engine::Execution;
+use baton_storage::raft_types::{Entry, Payload, log_id};
 use baton_storage::{Backend, Batch, Direction, Family, StoreError};
 use bytes::Bytes;
 use futures::FutureExt;
@@ -122,7 +127,8 @@ async fn readers_of_pruned_history_get_code_4444() {
         ("eth_getRawTransactionByBlockNumberAndIndex", json!(["0x2", "0x0"])),
         ("eth_getBlockReceipts", json!(["0x2"])),
         ("eth_getLogs", json!([range(3, 4)])),
-        ("eth_getLogs", json!([{ "fromBlock": "earliest" }])),
+        ("eth_getLogs", json!([{ "fromBlock": "0x0" }])),
+        ("eth_getLogs", json!([{ "fromBlock": "earliest", "toBlock": "0x2" }])),
         ("eth_getLogs", json!([{ "blockHash": block }])),
         ("eth_feeHistory", json!(["0x3", "0x5", []])),
         ("eth_getBalance", json!([Address::ZERO, "0x2"])),
@@ -165,6 +171,34 @@ async fn readers_of_pruned_history_get_code_4444() {
 }
 
 #[tokio::test]
+async fn earliest_is_the_first_block_that_a_node_has() {
+    let mut node = Node::at(0);
+    grow_prunable(&mut node);
+    let api = node.reads();
+    let everything = json!([{ "fromBlock": "earliest" }]);
+    for (first, logs) in [("0x0", 4), ("0x4", 1)] {
+        let block = api.answer("eth_getBlockByNumber", json!(["earliest", true])).await.unwrap();
+        let fees = api.answer("eth_feeHistory", json!(["0x5", "earliest", []])).await.unwrap();
+        assert_eq!([&block["number"], &fees["oldestBlock"]], [first; 2]);
+        let found = api.answer("eth_getLogs", everything.clone()).await.unwrap();
+        assert_eq!(found.as_array().unwrap().len(), logs);
+        block_on(node.engine.prune(Height(3))).unwrap();
+    }
+}
+
+#[test]
+fn a_search_from_earliest_outlasts_pruning() {
+    let mut node = Node::at(0);
+    grow_prunable(&mut node);
+    let api = interrupted(&node.reads(), StoreKey::Block(4), move || {
+        block_on(node.engine.prune(Height(3))).unwrap();
+        Ok(())
+    });
+    let logs = api.find_logs(&query(json!({ "fromBlock": "earliest" }))).unwrap();
+    assert_eq!(logs.iter().map(|log| log.block_number).collect::<Vec<_>>(), [Some(4)]);
+}
+
+#[tokio::test]
 async fn a_node_with_all_history_reports_unknown_hashes_as_null() {
     let api = configured(&Node::at(1), |config| config.history.strict_lookups = true);
     for method in ["eth_getTransactionReceipt", "eth_getTransactionByHash", "eth_getHeaderByHash"] {
@@ -202,6 +236,8 @@ async fn blocks_without_bodies_serve_logs_but_no_receipts() {
     assert_eq!(api.find_logs(&query(range(0, 68))).unwrap().len(), 4);
     assert_eq!(code(&api, "eth_getBlockByNumber", json!(["0x2", false])).await, None);
     assert_eq!(code(&api, "eth_gasPrice", json!([])).await, None);
+    let earliest = api.answer("eth_getBlockByNumber", json!(["earliest", true])).await.unwrap();
+    assert_eq!(earliest["number"], "0x4");
     let capabilities = api.answer("eth_capabilities", json!([])).await.unwrap();
     assert_eq!(["logs", "receipts"].map(|kind| &capabilities[kind]["oldestBlock"]), ["0x0", "0x4"]);
 }
@@ -383,12 +419,21 @@ async fn history_that_is_still_fetched_gets_code_4444() {
         ("eth_getTransactionReceipt", json!([hash(&emit(1, 1, 0))])),
         ("eth_getBlockByNumber", json!(["0x2", false])),
         ("eth_getLogs", json!([range(2, 4)])),
+        ("eth_getLogs", json!([{ "fromBlock": "earliest" }])),
     ] {
         assert_eq!(code(&api, method, params).await, Some(4444), "{method}");
     }
     assert_eq!(api.find_logs(&query(range(3, 4))).unwrap().len(), 2);
     let at_its_limit = configured(&node, |config| config.history.keep_blocks = 2);
     assert_eq!(at_its_limit.answer("eth_getTransactionReceipt", json!([B256::ZERO])).await, Ok(Value::Null));
+
+    // The backfill also ends at the cluster's floor, whatever the retention.
+    let floor = Floor { height: Height(3), ..Floor::default() };
+    let command = Command::Key(KeyEntry::Claim(FLOOR_KEY, codec::encode(&floor).into()));
+    let entry = Entry { log_id: log_id(1, 5), payload: Payload::Normal(command) };
+    node.store.writer(Box::new(|_| {})).import(&[entry]).unwrap();
+    assert_eq!(api.answer("eth_getTransactionReceipt", json!([B256::ZERO])).await, Ok(Value::Null));
+    assert_eq!(api.find_logs(&query(json!({ "fromBlock": "earliest" }))).unwrap().len(), 2);
 }
 
 #[tokio::test]

@@ -204,6 +204,8 @@ impl Api {
     fn trace_range(&self, query: &TraceQuery) -> Result<(u64, u64), RpcError> {
         let head = self.head();
         let resolve = |id: BlockId| match id {
+            // A trace needs the block's transactions, which are removed before its logs.
+            BlockId::Number(tag) if tag.is_earliest() => self.number_of(tag),
             BlockId::Number(tag) => self.log_bound(tag, head),
             BlockId::Hash(hash) => {
                 self.find_hash(&hash.block_hash)?.ok_or_else(|| RpcError::server("unknown block"))
