@@ -7,7 +7,7 @@ use baton_evm_engine::pool::PendingTx;
 use baton_evm_engine::workers::{BACKGROUND, INTAKE};
 use baton_ports::files::ClientFiles;
 use tokio::runtime::Handle;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use super::Config;
 use super::backlog::{Backlog, Waiting};
@@ -128,6 +128,7 @@ struct Resources {
     sockets: Arc<Counts>,
     subscriptions: Arc<Counts>,
     stalled: Notify,
+    stopping: watch::Sender<bool>,
     metrics: OnceLock<Metrics>,
 }
 
@@ -162,6 +163,7 @@ impl Capacity {
             sockets: Arc::default(),
             subscriptions: Arc::default(),
             stalled: Notify::new(),
+            stopping: watch::Sender::new(false),
             metrics: OnceLock::new(),
         };
         Self { resources: Arc::new(resources), client: Client::LOCAL }
@@ -328,6 +330,11 @@ impl Capacity {
     /// Returns the signal that repeats while this node does not follow the chain.
     pub(super) fn stalled(&self) -> &Notify {
         &self.resources.stalled
+    }
+
+    /// Returns the flag that is set when the node stops. Each open WebSocket connection holds a receiver.
+    pub(super) fn stopping(&self) -> &watch::Sender<bool> {
+        &self.resources.stopping
     }
 
     /// Returns an empty reservation for a request.

@@ -6,6 +6,7 @@
 use alloy_consensus::{Header, Sealed};
 use alloy_primitives::B256;
 use alloy_rpc_types_eth::Log;
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::blooms::Candidates;
@@ -21,15 +22,15 @@ pub(super) const HEADER_BYTES: usize = 2_000;
 /// The code of the error for a cursor whose chain was replaced after a rollback.
 pub(super) const REPLACED: i64 = -32000;
 
-/// A position in the chain.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+/// A position in the chain. It is valid on every member, and members exchange it as JSON.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Cursor {
     /// The next block to read.
     pub(super) block: u64,
     progress: Progress,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 enum Progress {
     /// Nothing has been read.
     Start,
@@ -199,5 +200,24 @@ impl Api {
             next = Cursor::after(&header);
         }
         Ok(Step { items, next, stop: Stop::End })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_encoding_of_a_cursor_is_stable() {
+        let hash = B256::repeat_byte(1);
+        for (progress, text) in [
+            (Progress::Start, json!("Start")),
+            (Progress::After { parent: hash }, json!({ "After": { "parent": hash } })),
+            (Progress::Within { hash, log: 3 }, json!({ "Within": { "hash": hash, "log": 3 } })),
+        ] {
+            assert_eq!(json!(Cursor { block: 7, progress }), json!({ "block": 7, "progress": text }));
+        }
     }
 }

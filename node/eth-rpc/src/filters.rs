@@ -1,236 +1,187 @@
-//! Filters that clients poll for changes.
+//! The events that a filter reports, and how they are read from either back end.
 //!
-//! A filter stores a position in the chain instead of events. A poll returns as many events as its limits
-//! allow, and advances the position only past those. The remaining events come with later polls.
+//! A filter stores a position in the chain instead of events, so any member can continue it. A read returns as many
+//! events as its limits allow, with the position after them. `front` holds the filters and their positions.
 
-use std::collections::HashMap;
-use std::net::IpAddr;
+mod external;
+
 use std::sync::{Arc, PoisonError};
 
-use alloy_primitives::U256;
-use alloy_rpc_types_eth::Log;
+use baton_evm_engine::pool::Pool;
 use baton_messages::sync::{Mutex, MutexGuard};
-use serde::{Serialize, Serializer};
-use tokio::time::{Duration, Instant};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use tokio::time::Instant;
 
+use super::capacity::{Capacity, Cost};
 use super::cursor::{Budget, Cursor, REPLACED};
 use super::error::RpcError;
-use super::history::PRUNED;
 use super::log_query::LogQuery;
-use super::shapes::FilterChanges;
+use super::table::Answer;
 use super::watch::{LogWatch, PendingWatch, TermBudget};
-use super::{Api, Config};
+use super::{Config, Server};
 
-/// Time after which a filter that is not polled expires. Matches geth.
-pub(super) const FILTER_TIMEOUT: Duration = Duration::from_secs(5 * 60);
-
-/// Maximum number of installed filters.
-const MAX_FILTERS: usize = 10_000;
-
-/// The installed filters.
-#[derive(Debug, Default)]
-pub(super) struct Filters {
-    by_id: Mutex<HashMap<U256, InstalledFilter>>,
-    pub(super) terms: TermBudget,
-}
-
-#[derive(Debug)]
-struct InstalledFilter {
-    /// The client whose limit the filter counts against. Any client that knows the id may poll.
-    client: IpAddr,
-    kind: FilterKind,
-    last_poll: Instant,
-}
-
-#[derive(Clone, Debug)]
-enum FilterKind {
-    /// New logs that match `logs`, or the hashes of new blocks if it is `None`.
-    Chain {
-        logs: Option<Arc<LogWatch>>,
-        next: Cursor,
+/// The events that a filter selects. Members exchange it as JSON.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Criteria {
+    /// The hashes of new blocks.
+    Blocks,
+    Logs(Box<LogQuery>),
+    /// New pending transactions, in full or as hashes.
+    Pending {
+        full: bool,
     },
+}
+
+/// Validated [`Criteria`], with the resources that they hold on this node. Clones share them.
+#[derive(Clone, Debug)]
+pub(crate) enum Source {
+    Blocks,
+    Logs(Arc<LogWatch>),
     Pending(Arc<Mutex<PendingWatch>>),
 }
 
-/// The result of a poll.
-///
-/// The server refuses a response that exceeds its memory budget by failing the serialisation. The poll is then
-/// undone, so that the client does not lose the events.
-#[derive(Debug)]
-pub(super) struct Polled {
-    pub(super) changes: FilterChanges,
-    undo: Undo,
-}
+/// A list of events as JSON, and the position after them.
+pub(crate) type Changes = (Box<RawValue>, Cursor);
 
-#[derive(Debug)]
-enum Undo {
-    Chain { filters: Arc<Filters>, id: U256, from: Cursor, to: Cursor },
-    Pending(Arc<Mutex<PendingWatch>>),
-}
+impl Source {
+    /// Validates `criteria`, and charges them to `terms`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the criteria are invalid or exceed a limit.
+    pub(crate) fn new(criteria: Criteria, terms: &TermBudget, pool: &Pool) -> Result<Self, RpcError> {
+        Ok(match criteria {
+            Criteria::Blocks => Self::Blocks,
+            Criteria::Logs(query) => Self::Logs(LogWatch::new(*query, terms)?),
+            Criteria::Pending { full } => {
+                Self::Pending(Arc::new(Mutex::new(PendingWatch::new(pool.subscribe(), full))))
+            }
+        })
+    }
 
-impl Polled {
-    fn undo(&self) {
-        let count = match &self.changes {
-            FilterChanges::Empty => 0,
-            FilterChanges::Logs(logs) => logs.len(),
-            FilterChanges::Hashes(hashes) => hashes.len(),
-            FilterChanges::Transactions(txs) => txs.len(),
+    pub(crate) fn criteria(&self) -> Criteria {
+        match self {
+            Self::Blocks => Criteria::Blocks,
+            Self::Logs(watch) => Criteria::Logs(Box::new(watch.query.clone())),
+            Self::Pending(watch) => Criteria::Pending { full: lock(watch).is_full() },
+        }
+    }
+
+    /// Returns the number of addresses and topics in the criteria.
+    pub(crate) fn terms(&self) -> usize {
+        match self {
+            Self::Logs(watch) => watch.query.term_counts().sum(),
+            Self::Blocks | Self::Pending(_) => 0,
+        }
+    }
+
+    /// Returns whether a read can be repeated from its position. Pending transactions have no position.
+    pub(crate) const fn is_repeatable(&self) -> bool {
+        !matches!(self, Self::Pending(_))
+    }
+
+    /// Prepares a read from an earlier position. A source that cannot repeat its events reports a gap instead.
+    pub(crate) fn rewind(&self) {
+        if let Self::Pending(watch) = self {
+            lock(watch).skip();
+        }
+    }
+
+    /// Returns the position of a new filter. As in geth, blocks that have already been executed are not reported.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the external client does not report its head.
+    pub(crate) async fn start(&self, server: &Server) -> Result<Cursor, RpcError> {
+        let next = match server {
+            Server::Embedded(api) => api.cursor_after_head(),
+            Server::External(gateway) => Cursor::at(external::head(gateway).await?.saturating_add(1)),
         };
-        match &self.undo {
-            _ if count == 0 => {}
-            Undo::Chain { filters, id, from, to } => {
-                // If another poll has returned later events, only an error can reveal the gap.
-                if !filters.move_cursor(*id, *to, *from) {
-                    filters.lock().remove(id);
-                }
+        Ok(match self {
+            Self::Logs(watch) => watch.start(next),
+            Self::Blocks | Self::Pending(_) => next,
+        })
+    }
+
+    /// Reads the events at a position.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the events cannot be read. See [`ends_filter`].
+    pub(crate) async fn read(&self, server: &Server, from: Cursor) -> Result<Changes, RpcError> {
+        let limit = server.result_bytes();
+        match (self.clone(), server) {
+            (Self::Blocks, Server::External(gateway)) => external::read_hashes(gateway, from.block).await,
+            (Self::Logs(watch), Server::External(gateway)) => {
+                external::read_logs(gateway, &watch.query, from.block).await
             }
-            Undo::Pending(watch) => watch.lock().unwrap_or_else(PoisonError::into_inner).mark_missed(count),
-        }
-    }
-}
-
-impl Serialize for Polled {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.changes.serialize(serializer).inspect_err(|_| self.undo())
-    }
-}
-
-impl Filters {
-    fn lock(&self) -> MutexGuard<'_, HashMap<U256, InstalledFilter>> {
-        self.by_id.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Removes the filters that were not polled in time.
-    pub(super) fn expire(&self) {
-        let now = Instant::now();
-        self.lock().retain(|_, installed| now.duration_since(installed.last_poll) < FILTER_TIMEOUT);
-    }
-
-    /// Returns a copy of a filter, so that a slow search does not hold the lock, and restarts its timeout.
-    fn touch(&self, id: U256) -> Result<FilterKind, RpcError> {
-        let mut filters = self.lock();
-        let installed = filters.get_mut(&id).ok_or_else(not_found)?;
-        installed.last_poll = Instant::now();
-        Ok(installed.kind.clone())
-    }
-
-    /// Moves a filter's position. Returns `false` if a concurrent poll has moved it first.
-    fn move_cursor(&self, id: U256, from: Cursor, to: Cursor) -> bool {
-        match self.lock().get_mut(&id).map(|installed| &mut installed.kind) {
-            Some(FilterKind::Chain { next, .. }) if *next == from => {
-                *next = to;
-                true
+            (Self::Blocks, Server::Embedded(api)) => {
+                api.run(Cost::Scan, move |api| {
+                    let step =
+                        api.read_headers(from, api.head(), budget(&api.config), |header| header.hash())?;
+                    Ok((encode(&api.capacity, &step.items, limit)?, step.next))
+                })
+                .await
             }
-            _ => false,
-        }
-    }
-}
-
-impl Api {
-    fn install_filter(&self, client: IpAddr, kind: FilterKind) -> Result<U256, RpcError> {
-        let mut filters = self.filters.lock();
-        check_count(&self.config, client, filters.values().map(|installed| installed.client))?;
-        let id = loop {
-            // Ids are random, so that clients cannot guess each other's filters.
-            let id = U256::from_be_slice(uuid::Uuid::new_v4().as_bytes());
-            if !filters.contains_key(&id) {
-                break id;
+            (Self::Logs(watch), Server::Embedded(api)) => {
+                api.run(Cost::Scan, move |api| {
+                    let step = api.next_logs(&watch, from, budget(&api.config))?;
+                    Ok((encode(&api.capacity, &step.items, limit)?, step.next))
+                })
+                .await
             }
-        };
-        filters.insert(id, InstalledFilter { client, kind, last_poll: Instant::now() });
-        Ok(id)
-    }
-
-    /// Handles `eth_newFilter`.
-    pub(super) fn new_log_filter(&self, client: IpAddr, query: LogQuery) -> Result<U256, RpcError> {
-        self.filters.expire();
-        let (watch, next) = self.watch_logs(query)?;
-        self.install_filter(client, FilterKind::Chain { logs: Some(watch), next })
-    }
-
-    /// Handles `eth_newBlockFilter`.
-    pub(super) fn new_block_filter(&self, client: IpAddr) -> Result<U256, RpcError> {
-        self.filters.expire();
-        self.install_filter(client, FilterKind::Chain { logs: None, next: self.cursor_after_head() })
-    }
-
-    /// Handles `eth_newPendingTransactionFilter`.
-    pub(super) fn new_pending_filter(&self, client: IpAddr, full: bool) -> Result<U256, RpcError> {
-        self.filters.expire();
-        let watch = PendingWatch::new(self.shared.pool.subscribe(), full);
-        self.install_filter(client, FilterKind::Pending(Arc::new(Mutex::new(watch))))
-    }
-
-    /// Handles `eth_uninstallFilter`.
-    pub(super) fn uninstall_filter(&self, id: U256) -> bool {
-        self.filters.lock().remove(&id).is_some()
-    }
-
-    /// Handles `eth_getFilterChanges`. A filter whose next events are permanently unavailable fails once, and
-    /// is then uninstalled. After any other error, the next poll repeats the read.
-    pub(super) fn filter_changes(&self, id: U256) -> Result<Polled, RpcError> {
-        // Leave room for the other responses of a batch.
-        let bytes = self.config.answer_bytes / 2;
-        let deadline = Instant::now() + self.config.history.search_timeout;
-        let budget = Budget { items: self.config.logs, bytes, deadline };
-        loop {
-            let (logs, from) = match self.filters.touch(id)? {
-                FilterKind::Chain { logs, next } => (logs, next),
-                FilterKind::Pending(watch) => {
-                    let changes = watch.lock().unwrap_or_else(PoisonError::into_inner).take(bytes)?;
-                    return Ok(Polled { changes, undo: Undo::Pending(watch) });
-                }
-            };
-            let read = match logs {
-                Some(watch) => self
-                    .next_logs(&watch, from, budget)
-                    .map(|step| (FilterChanges::Logs(step.items), step.next)),
-                None => self
-                    .read_headers(from, self.head(), budget, |header| header.hash())
-                    .map(|step| (FilterChanges::Hashes(step.items), step.next)),
-            };
-            match read {
-                Ok((changes, to)) if self.filters.move_cursor(id, from, to) => {
-                    let undo = Undo::Chain { filters: Arc::clone(&self.filters), id, from, to };
-                    return Ok(Polled { changes, undo });
-                }
-                // A concurrent poll has returned these events. Continue after them.
-                Ok(_) => {}
-                Err(error) => {
-                    if [PRUNED, REPLACED].contains(&error.code) {
-                        self.uninstall_filter(id);
-                    }
-                    return Err(error);
-                }
+            (Self::Pending(watch), _) => {
+                let events = server.run(Cost::Scan, move |server| {
+                    let convert = lock(&watch).take_lazily(budget(server.config()).bytes)?;
+                    encode(server.capacity(), &convert(), limit).inspect_err(|_| lock(&watch).skip())
+                });
+                Ok((events.await?, from))
             }
         }
     }
 
-    /// Handles `eth_getFilterLogs`, which returns all logs that match an installed log filter.
-    pub(super) fn filter_logs(&self, id: U256) -> Result<Vec<Log>, RpcError> {
-        match self.filters.touch(id)? {
-            FilterKind::Chain { logs: Some(watch), .. } => self.find_logs(&watch.query),
-            FilterKind::Chain { logs: None, .. } | FilterKind::Pending(_) => Err(not_found()),
+    /// Handles `eth_getFilterLogs`, which returns all logs that match a log filter.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if this is another kind of filter, or `eth_getLogs` would.
+    pub(crate) async fn all_logs(&self, server: &Server) -> Answer {
+        let Self::Logs(watch) = self else { return Err(not_found()) };
+        match server {
+            Server::External(gateway) => gateway.call(Cost::Scan, "eth_getLogs", [&watch.query]).await,
+            Server::Embedded(api) => {
+                let (watch, limit) = (Arc::clone(watch), server.result_bytes());
+                api.run(Cost::Scan, move |api| encode(&api.capacity, &api.find_logs(&watch.query)?, limit))
+                    .await
+            }
         }
     }
 }
 
-/// Checks that `client` may install another filter. `installed` yields the client of each existing filter.
-pub(super) fn check_count(
-    config: &Config,
-    client: IpAddr,
-    installed: impl ExactSizeIterator<Item = IpAddr>,
-) -> Result<(), RpcError> {
-    if installed.len() >= MAX_FILTERS {
-        return Err(RpcError::limit("too many filters"));
-    }
-    let limit = config.history.filters_per_client;
-    if limit > 0 && installed.filter(|other| *other == client).count() >= limit {
-        return Err(RpcError::limit(format!("too many filters: at most {limit} per client")));
-    }
-    Ok(())
+fn lock(watch: &Mutex<PendingWatch>) -> MutexGuard<'_, PendingWatch> {
+    watch.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-pub(super) fn not_found() -> RpcError {
+/// Returns the limits of a poll that begins now. They leave room for the other responses of a batch.
+fn budget(config: &Config) -> Budget {
+    let deadline = Instant::now() + config.history.search_timeout;
+    Budget { items: config.logs, bytes: config.answer_bytes / 2, deadline }
+}
+
+/// Serialises a result of at most `limit` bytes, within the client's memory budget.
+fn encode(capacity: &Capacity, value: &impl Serialize, limit: usize) -> Answer {
+    let mut out = capacity.answer_buffer();
+    out.push_json(value, limit)?;
+    serde_json::from_slice(out.as_ref()).map_err(|error| RpcError::internal(&error))
+}
+
+/// Returns whether a read has failed because the next events are permanently unavailable. After any other error, the
+/// next poll repeats the read.
+pub(crate) const fn ends_filter(error: &RpcError) -> bool {
+    matches!(error.code, RpcError::PRUNED | REPLACED)
+}
+
+pub(crate) fn not_found() -> RpcError {
     RpcError::server("filter not found")
 }

@@ -1,13 +1,17 @@
 //! Lets several servers behind a load balancer behave like one.
 //!
-//! A filter stays on the member that created it, its owner. `routing` passes the filter's requests to the
-//! owner's `directory`, and `polls` ensures that a lost response never leaves a silent gap.
+//! Each filter has one owner, at first the member that created it. `routing` passes the filter's requests to the
+//! owner's `directory`, and `polls` ensures that a lost response never leaves a gap. `copies` keeps the filter on a
+//! second member, which continues it if the owner is lost.
 //!
 //! A load balancer that repeats requests marks them with [`REQUEST_HEADER`]. A repeated poll then gets the
 //! same events, and a repeated transaction gets its hash.
 
+mod copies;
 mod directory;
+mod members;
 mod polls;
+mod registry;
 mod routing;
 
 use std::sync::Arc;
@@ -16,14 +20,16 @@ use alloy_primitives::B256;
 use axum::http::{HeaderMap, StatusCode};
 use baton_evm_engine::rules::tx::Duplicate;
 use baton_messages::app_calls::{AppCalls, ServeApp};
+use baton_messages::types::MemberId;
 use serde::{Deserialize, Serialize};
 
 use self::directory::Directory;
-pub(super) use self::routing::FilterMethod;
+use self::members::Members;
 use super::Server;
 use super::error::RpcError;
 use super::freshness::Pass;
 use super::pending::TransactionStatus;
+use super::watch::TermBudget;
 
 /// HTTP header that is equal in all attempts of one request: `MICROSECONDS.SERIAL`, the time of its arrival at
 /// the load balancer and a number that distinguishes simultaneous requests.
@@ -43,31 +49,47 @@ impl Stamp {
     }
 }
 
-/// A server's state for requests that move between members.
+/// A server's filters, and its state for requests that move between members.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Front {
-    /// `None` if clients use the back end's own filter ids.
-    directory: Option<Arc<Directory>>,
+    directory: Arc<Directory>,
     /// Set while the server handles a request that a load balancer may repeat.
     stamp: Option<Stamp>,
 }
 
+impl Front {
+    /// Removes the expired filters, and returns the budget for a new subscription's criteria.
+    pub(crate) fn make_room(&self) -> &TermBudget {
+        self.directory.make_room()
+    }
+}
+
 impl Server {
-    /// Makes the server's filters usable through the other members, and theirs through this server. `members` is
-    /// `None` on a full node.
+    /// Like [`Server::sharing_filters_among`], but a filter has no copy, and ends with its member.
+    #[must_use]
+    pub fn sharing_filters(self, members: Option<AppCalls>) -> Self {
+        self.sharing_filters_among(members, Vec::new)
+    }
+
+    /// Makes the server's filters usable through the other members, and theirs through this server. `calls` is
+    /// `None` on a full node. `list` returns the members that can keep copies, and may include this one.
+    /// [`Server::maintain_filters`] must be running.
     ///
     /// Must be called on the server's runtime, where delegated requests then run.
     #[must_use]
-    pub fn sharing_filters(mut self, members: Option<AppCalls>) -> Self {
-        let directory = Arc::new(Directory::new(members.clone()));
-        self.front_mut().directory = Some(Arc::clone(&directory));
-        if let Some(members) = members {
-            let (server, runtime) = (self.clone(), tokio::runtime::Handle::current());
-            members.serve.do_send(ServeApp(Arc::new(move |request| {
-                let served = runtime.spawn(server.clone().serve_delegated(Arc::clone(&directory), request));
-                Box::pin(async move { served.await.ok().flatten() })
-            })));
-        }
+    pub fn sharing_filters_among(
+        mut self,
+        calls: Option<AppCalls>,
+        list: impl Fn() -> Vec<MemberId> + Send + Sync + 'static,
+    ) -> Self {
+        let Some(calls) = calls else { return self };
+        let members = Members::new(calls.clone(), Box::new(list));
+        self.front_mut().directory = Arc::new(Directory::new(Some(members)));
+        let (server, runtime) = (self.clone(), tokio::runtime::Handle::current());
+        calls.serve.do_send(ServeApp(Arc::new(move |request| {
+            let served = runtime.spawn(server.clone().serve_delegated(request));
+            Box::pin(async move { served.await.ok().flatten() })
+        })));
         self
     }
 

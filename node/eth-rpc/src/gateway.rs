@@ -173,14 +173,7 @@ mod tests {
 
     #[test]
     fn only_read_only_methods_are_proxied_to_the_client() {
-        for open in [
-            "eth_call",
-            "eth_getLogs",
-            "eth_newFilter",
-            "debug_traceBlockByNumber",
-            "txpool_status",
-            "web3_sha3",
-        ] {
+        for open in ["eth_call", "eth_getLogs", "debug_traceBlockByNumber", "txpool_status", "web3_sha3"] {
             assert!(is_read_only(open), "{open}");
         }
         for closed in [

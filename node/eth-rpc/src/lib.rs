@@ -204,7 +204,6 @@ pub struct Api {
     submission: Arc<Submission>,
     next_block: Arc<next_block::Latest>,
     tips: Arc<oracle::Samples>,
-    filters: Arc<filters::Filters>,
     front: front::Front,
     block_cache: Arc<indexed::BlockCache>,
     fee_cache: Arc<fee_summary::FeeCache>,
@@ -237,16 +236,14 @@ impl Api {
     ) -> Self {
         let config = Arc::new(config);
         let capacity = Capacity::new(Arc::clone(&config), Slots::EMBEDDED);
-        let (submission, filters) = (submission.into(), Arc::default());
         Self {
             config,
             shared,
             backend,
             reader,
-            submission,
+            submission: Arc::new(submission),
             next_block: Arc::default(),
             tips: Arc::default(),
-            filters,
             front: front::Front::default(),
             block_cache: Arc::default(),
             fee_cache: Arc::default(),

@@ -4,8 +4,8 @@ use alloy_consensus::{Header, Sealed};
 use alloy_eips::BlockNumberOrTag;
 use alloy_primitives::{Address, B256, Bloom};
 use alloy_rpc_types_eth::Filter;
-use serde::Deserialize;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 /// The criteria of a log query.
 #[derive(Clone, Debug, Default)]
@@ -29,7 +29,34 @@ impl<'de> Deserialize<'de> for LogQuery {
     }
 }
 
+impl Serialize for LogQuery {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let (from, to) = self.bounds();
+        let fields = match self.filter.get_block_hash() {
+            Some(hash) => self.with_terms(json!({ "blockHash": hash })),
+            None => self.to_json_between(from, to),
+        };
+        fields.serialize(serializer)
+    }
+}
+
 impl LogQuery {
+    /// Returns the parameter of `eth_getLogs` for the same addresses and topics in another range.
+    pub(super) fn to_json_between(&self, from: BlockNumberOrTag, to: BlockNumberOrTag) -> Value {
+        self.with_terms(json!({ "fromBlock": from, "toBlock": to }))
+    }
+
+    /// Adds the addresses and topics to an object. `Filter`'s own serialisation drops trailing `null` topics.
+    fn with_terms(&self, mut fields: Value) -> Value {
+        let addresses: Vec<_> = self.filter.address.iter().collect();
+        let positions = self.filter.topics.iter().take(self.topics);
+        let topics: Vec<Option<Vec<_>>> =
+            positions.map(|set| (!set.is_empty()).then(|| set.iter().collect())).collect();
+        fields["address"] = json!(addresses);
+        fields["topics"] = json!(topics);
+        fields
+    }
+
     /// Returns the first and the last block of the query. A missing bound means `latest`.
     pub(super) fn bounds(&self) -> (BlockNumberOrTag, BlockNumberOrTag) {
         let (from, to) = self.filter.block_option.as_range();
@@ -66,8 +93,6 @@ impl LogQuery {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
@@ -77,5 +102,16 @@ mod tests {
         assert_eq!(query(json!({ "topics": [null, null], "limit": 1 })).unwrap(), 2);
         assert!(query(json!({ "topics": "x" })).is_err());
         assert!(query(json!([])).is_err());
+    }
+
+    #[test]
+    fn a_query_survives_its_serialisation() {
+        let (address, topic) = (Address::repeat_byte(1), B256::repeat_byte(2));
+        for criteria in [
+            json!({ "address": [address], "topics": [null, [topic], null], "fromBlock": "0x5", "toBlock": "finalized" }),
+            json!({ "address": [], "topics": [], "blockHash": topic }),
+        ] {
+            assert_eq!(json!(serde_json::from_value::<LogQuery>(criteria.clone()).unwrap()), criteria);
+        }
     }
 }

@@ -25,7 +25,7 @@ use super::address_index::Creation;
 use super::capabilities::Capabilities;
 use super::capacity::Cost;
 use super::error::RpcError;
-use super::filters::Polled;
+use super::filters::Criteria;
 use super::log_query::LogQuery;
 use super::params::{AnyBlock, Number};
 use super::pending::TransactionStatus;
@@ -144,14 +144,17 @@ methods! {
 
     // eth: logs and filters
     Scan eth_getLogs(query: LogQuery) -> Vec<Log> = local(api) { api.find_logs(&query)? }
-    Read eth_newFilter(query: LogQuery) -> U256 = local(api) { api.new_log_filter(api.capacity.client(), query)? }
-    Read eth_newBlockFilter() -> U256 = local(api) { api.new_block_filter(api.capacity.client())? }
-    Read eth_newPendingTransactionFilter(full: Option<bool>) -> U256 = local(api) {
-        api.new_pending_filter(api.capacity.client(), full.unwrap_or(false))?
+    Read eth_newFilter(query: LogQuery) -> U256 = shared(server) {
+        server.install_filter(Criteria::Logs(Box::new(query))).await?
     }
-    Scan eth_getFilterChanges(id: U256) -> Polled = local(api) { api.filter_changes(id)? }
-    Scan eth_getFilterLogs(id: U256) -> Vec<Log> = local(api) { api.filter_logs(id)? }
-    Read eth_uninstallFilter(id: U256) -> bool = local(api) { api.uninstall_filter(id) }
+    Read eth_newBlockFilter() -> U256 = shared(server) { server.install_filter(Criteria::Blocks).await? }
+    Read eth_newPendingTransactionFilter(full: Option<bool>) -> U256 = shared(server) {
+        server.install_filter(Criteria::Pending { full: full.unwrap_or(false) }).await?
+    }
+    // A client's poll takes `respond_to_poll` instead, which keeps the events if the response has no room for them.
+    Scan eth_getFilterChanges(id: U256) -> Box<RawValue> = shared(server) { server.filter_changes(id).await? }
+    Scan eth_getFilterLogs(id: U256) -> Box<RawValue> = shared(server) { server.filter_logs(id).await? }
+    Read eth_uninstallFilter(id: U256) -> Box<RawValue> = shared(server) { server.uninstall_filter(id).await? }
     // A WebSocket connection answers these two itself.
     Read eth_subscribe() -> String = shared(_) { needs_socket()? }
     Memory eth_unsubscribe() -> bool = shared(_) { needs_socket()? }

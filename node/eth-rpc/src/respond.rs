@@ -7,13 +7,13 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 
 use super::capacity::{Capacity, Cost};
 use super::error::RpcError;
 use super::freshness::{Pass, reads_pool, reads_state};
-use super::front::FilterMethod;
 use super::gateway::{self, Gateway};
 use super::memory::Reservation;
 use super::message::{Incoming, Outgoing, Request, failure};
@@ -102,14 +102,14 @@ impl Server {
                 Ok(_) if out.len() > self.config().answer_bytes => Err(RpcError::too_large()),
                 cost => cost,
             };
-            if cost.is_ok() && self.respond_to_filter(&request, left.len(), &mut out).await {
-                tokio::task::consume_budget().await;
-                continue;
-            }
             match (cost, request.method.as_str(), subscriptions.as_deref_mut()) {
                 (Err(error), ..) => out.fail(id, error),
                 (_, "eth_subscribe", Some(subscriptions)) => out.add(id, subscriptions.begin(self, params)),
                 (_, "eth_unsubscribe", Some(subscriptions)) => out.add(id, subscriptions.end(params)),
+                (_, "eth_getFilterChanges", _) => {
+                    // The future is large, and would be part of every other request's.
+                    self.respond_to_poll(&request, left.len(), &mut out).boxed().await;
+                }
                 (_, "eth_sendRawTransaction", _) => self.respond_to_sends(request, &mut left, &mut out).await,
                 (_, method, socket) => match self.route(method, params) {
                     Ok((Cost::Memory, Route::Local(api, handler)))
@@ -281,8 +281,6 @@ impl Api {
                 return;
             }
             let next = left.front().filter(|(_, next)| *next == Ok(cost));
-            // A filter may belong to another member.
-            let next = next.filter(|(request, _)| FilterMethod::named(&request.method).is_none());
             let method = next.and_then(|(request, _)| methods::find(&request.method));
             let Some(Handler::Local(next)) = method.map(|method| method.handler) else { return };
             (request, handler) = (left.pop_front().expect("it was just seen").0, next);

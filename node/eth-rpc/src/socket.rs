@@ -1,10 +1,12 @@
 //! Serves a WebSocket connection: responses to requests, interleaved with subscription notifications.
 //!
 //! A subscription produces its next notifications only after the connection has taken the previous ones. If it
-//! cannot continue, the connection is closed with the reason, so that the client notices the gap.
+//! cannot continue, the connection is closed with the reason, so that the client notices the gap. A node that
+//! stops answers the requests that it has read, and then closes the connection.
 
 use std::collections::{HashMap, VecDeque};
 use std::convert::Infallible;
+use std::pin::pin;
 use std::time::Duration;
 
 use alloy_primitives::{B128, hex};
@@ -14,6 +16,7 @@ use serde_json::value::RawValue;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use super::capacity::Capacity;
 use super::error::RpcError;
@@ -44,8 +47,27 @@ const SUBSCRIPTION_BYTES: usize = 512;
 /// Time between two attempts to reserve memory for notifications.
 const MEMORY_RETRY: Duration = Duration::from_millis(50);
 
+/// Time for which a stopping node waits for the receipts that a connection has requested.
+const STOP_GRACE: Duration = Duration::from_secs(1);
+
+impl Server {
+    /// Closes all WebSocket connections with code 1001, including later ones, and waits until they have ended.
+    pub async fn close_sockets(&self) {
+        self.capacity().stopping().send_replace(true);
+        self.capacity().stopping().closed().await;
+    }
+}
+
+async fn until_stop(server: &Server) {
+    let mut stopping = server.capacity().stopping().subscribe();
+    // The server holds the sender, so the channel stays open.
+    let _ = stopping.wait_for(|is_stopping| *is_stopping).await;
+}
+
 /// Serves one connection until it closes.
 pub(super) async fn serve(server: Server, stream: impl AsyncRead + AsyncWrite + Unpin) {
+    // `close_sockets` waits for this receiver.
+    let _open = server.capacity().stopping().subscribe();
     let mut wire = Wire::new(stream, server.config().request_bytes, server.capacity().socket_memory()).await;
     let Err(Ended) = exchange(&server, &mut wire).await;
     wire.finish().await;
@@ -58,14 +80,25 @@ async fn exchange(
     let mut subscriptions = Subscriptions::default();
     let mut waiting: JoinSet<Option<Bytes>> = JoinSet::new();
     let (mut received, mut pass) = (VecDeque::new(), Pass::default());
-    loop {
+    let mut stop = pin!(until_stop(server));
+    let mut grace = pin!(async {
+        until_stop(server).await;
+        tokio::time::sleep(STOP_GRACE).await;
+    });
+    let mut is_stopping = false;
+    while !is_stopping || !received.is_empty() || !waiting.is_empty() {
         // The branches are polled in random order, so that neither requests nor notifications starve.
         let messages = tokio::select! {
+            () = &mut stop, if !is_stopping => {
+                is_stopping = true;
+                continue;
+            }
+            () = &mut grace, if is_stopping => break,
             notifications = subscriptions.next() => notifications,
             Some(done) = waiting.join_next() => {
                 done.map(Vec::from_iter).map_err(|error| RpcError::internal(&error))
             }
-            message = wire.receive(), if received.is_empty() => {
+            message = wire.receive(), if received.is_empty() && !is_stopping => {
                 match message? {
                     Some(first) => (received, pass) = (read_ahead(server, wire, first).await?, Pass::default()),
                     None => wire.check().await?,
@@ -86,12 +119,11 @@ async fn exchange(
         };
         match messages {
             Ok(messages) => wire.send(messages).await?,
-            Err(error) => {
-                wire.close(&error.message).await;
-                return Err(Ended);
-            }
+            Err(_) if is_stopping => break,
+            Err(error) => return Err(wire.end(CloseCode::Error, &error.message)),
         }
     }
+    Err(wire.end(CloseCode::Away, &RpcError::stopping().message))
 }
 
 /// Parses a message. If it has to wait for the read barrier, also takes the messages that have already arrived.
@@ -210,7 +242,7 @@ impl Subscriptions {
         let sender = self.sender.clone();
         let task = self.tasks.spawn(async move {
             let _held = (reservation, counted);
-let mut stalled = std::pin::pin!(capacity.stalled().notified());
+            let mut stalled = pin!(capacity.stalled().notified());
             loop {
                 tokio::select! {
                     biased;

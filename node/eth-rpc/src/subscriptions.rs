@@ -113,9 +113,9 @@ impl Api {
                 Source::Chain { subject: Subject::Header, next: self.cursor_after_head(), is_idle: false }
             }
             "logs" => {
-                // Expired filters still hold a share of the budget for criteria.
-                self.filters.expire();
-                let (watch, next) = self.watch_logs(params.optional::<LogQuery>()?.unwrap_or_default())?;
+                let query = params.optional::<LogQuery>()?.unwrap_or_default();
+                let watch = LogWatch::new(query, self.front.make_room())?;
+                let next = watch.start(self.cursor_after_head());
                 Source::Chain { subject: Subject::Logs(watch), next, is_idle: false }
             }
             "transactionReceipts" => {

@@ -6,6 +6,7 @@ mod attempts;
 mod blooms;
 mod budgets;
 mod calls;
+mod copies;
 mod events;
 mod extensions;
 mod external;

@@ -49,6 +49,32 @@ pub(super) struct LogWatch {
 }
 
 impl LogWatch {
+    /// Validates the criteria of a filter or subscription, and charges them to `budget`.
+    pub(super) fn new(query: LogQuery, budget: &TermBudget) -> Result<Arc<Self>, RpcError> {
+        if query.term_counts().any(|count| count > MAX_TERMS_PER_POSITION) {
+            return Err(RpcError::server("exceed max addresses or topics per search position"));
+        }
+        if let (BlockNumberOrTag::Number(from), BlockNumberOrTag::Number(to)) = query.bounds()
+            && from > to
+        {
+            return Err(invalid_range());
+        }
+        let terms = query.term_counts().sum::<usize>().saturating_sub(FREE_TERMS);
+        let terms = u32::try_from(terms).expect("each position is bounded");
+        let terms = Arc::clone(&budget.0).try_acquire_many_owned(terms).map_err(|_| {
+            RpcError::limit(format!("too many large filters: use at most {FREE_TERMS} addresses and topics"))
+        })?;
+        Ok(Arc::new(Self { query, _terms: terms }))
+    }
+
+    /// Returns the position of the first log to report, given the position after the head.
+    pub(super) fn start(&self, next: Cursor) -> Cursor {
+        match self.query.bounds().0 {
+            BlockNumberOrTag::Number(from) if from > next.block => Cursor::at(from),
+            _ => next,
+        }
+    }
+
     /// Returns whether the criteria are few enough to be compared with a bloom on an asynchronous thread.
     pub(super) fn is_small(&self) -> bool {
         self.query.term_counts().sum::<usize>() <= FREE_TERMS
@@ -56,28 +82,6 @@ impl LogWatch {
 }
 
 impl Api {
-    /// Validates the criteria of a filter or subscription, and returns them with the position of the first
-    /// log to report. As in geth, blocks that have already been executed are not reported.
-    pub(super) fn watch_logs(&self, query: LogQuery) -> Result<(Arc<LogWatch>, Cursor), RpcError> {
-        if query.term_counts().any(|count| count > MAX_TERMS_PER_POSITION) {
-            return Err(RpcError::server("exceed max addresses or topics per search position"));
-        }
-        let next = self.cursor_after_head();
-        let next = match query.bounds() {
-            (BlockNumberOrTag::Number(from), BlockNumberOrTag::Number(to)) if from > to => {
-                return Err(invalid_range());
-            }
-            (BlockNumberOrTag::Number(from), _) if from > next.block => Cursor::at(from),
-            _ => next,
-        };
-        let terms = query.term_counts().sum::<usize>().saturating_sub(FREE_TERMS);
-        let terms = u32::try_from(terms).expect("each position is bounded");
-        let terms = Arc::clone(&self.filters.terms.0).try_acquire_many_owned(terms).map_err(|_| {
-            RpcError::limit(format!("too many large filters: use at most {FREE_TERMS} addresses and topics"))
-        })?;
-        Ok((Arc::new(LogWatch { query, _terms: terms }), next))
-    }
-
     /// Reads the next logs of a filter or subscription.
     pub(super) fn next_logs(
         &self,
@@ -99,14 +103,16 @@ pub(super) struct PendingWatch {
     full: bool,
     /// The next transaction to report, or the number of transactions that were missed at this point.
     peeked: Option<Result<Arc<Sent>, u64>>,
+    /// Whether a gap of unknown size precedes the next transaction.
+    has_gap: bool,
 }
 
 impl PendingWatch {
     pub(super) const fn new(feed: broadcast::Receiver<Arc<Sent>>, full: bool) -> Self {
-        Self { feed, full, peeked: None }
+        Self { feed, full, peeked: None, has_gap: false }
     }
 
-    /// Waits until `take` has something to report. Cancel safe.
+    /// Waits until `take_lazily` has something to report. Cancel safe.
     pub(super) async fn ready(&mut self) -> Result<(), RpcError> {
         if self.peeked.is_none() {
             self.peeked = Some(match self.feed.recv().await {
@@ -118,27 +124,25 @@ impl PendingWatch {
         Ok(())
     }
 
-    /// Returns the next transactions, up to about `max_bytes` of JSON. Fails once for each gap, and then
-    /// continues after the gap.
-    pub(super) fn take(&mut self, max_bytes: usize) -> Result<FilterChanges, RpcError> {
-        self.take_lazily(max_bytes).map(|convert| convert())
-    }
-
     /// Returns whether full transactions are reported.
     pub(super) const fn is_full(&self) -> bool {
         self.full
     }
 
-    /// Returns whether the last `take` has left nothing to report.
+    /// Returns whether the last `take_lazily` has left nothing to report.
     pub(super) const fn is_drained(&self) -> bool {
         self.peeked.is_none()
     }
 
-    /// Like `take`, but leaves the copying of the transactions to the returned function.
+    /// Takes the next transactions, up to about `max_bytes` of JSON, and leaves their copying to the returned
+    /// function. Fails once for each gap, and then continues after the gap.
     pub(super) fn take_lazily(
         &mut self,
         max_bytes: usize,
     ) -> Result<impl FnOnce() -> FilterChanges + use<>, RpcError> {
+        if std::mem::take(&mut self.has_gap) {
+            return Err(RpcError::limit("missed some pending transactions: the filter continues after them"));
+        }
         let (mut txs, mut bytes) = (Vec::new(), 0);
         while let Some(next) = self.try_next() {
             match next {
@@ -167,10 +171,11 @@ impl PendingWatch {
         })
     }
 
-    /// Records that the last `count` transactions did not reach the client, so that `take` reports the gap.
-    pub(super) fn mark_missed(&mut self, count: usize) {
-        let skipped = self.peeked.take().map_or(0, |peeked| peeked.err().unwrap_or(1));
-        self.peeked = Some(Err(count as u64 + skipped));
+    /// Skips all transactions so far, because it is unknown which of them the client has. The gap is reported.
+    pub(super) fn skip(&mut self) {
+        self.feed = self.feed.resubscribe();
+        self.peeked = None;
+        self.has_gap = true;
     }
 
     fn try_next(&mut self) -> Option<Result<Arc<Sent>, u64>> {
@@ -204,7 +209,8 @@ mod tests {
             }
         };
         let mut take = |max_bytes| {
-            let txs = watch.take(max_bytes).map_err(|error| error.message)?;
+            let convert = watch.take_lazily(max_bytes).map_err(|error| error.message)?;
+            let txs = convert();
             Ok::<Vec<u64>, String>(txs.as_transactions().unwrap().iter().map(Transaction::nonce).collect())
         };
         send(0..2);
@@ -214,7 +220,7 @@ mod tests {
         assert_eq!(take(usize::MAX), Err("missed 3 pending transactions: read them more often".to_owned()));
         assert_eq!(take(usize::MAX), Ok(vec![5, 6, 7, 8]));
         assert_eq!(take(usize::MAX), Ok(vec![]));
-        watch.mark_missed(4);
-        assert!(watch.take(usize::MAX).unwrap_err().message.starts_with("missed 4 "));
+        watch.skip();
+        assert!(watch.take_lazily(usize::MAX).is_err() && watch.take_lazily(usize::MAX).is_ok());
     }
 }

@@ -12,7 +12,7 @@ use futures::{SinkExt, StreamExt};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_tungstenite::WebSocketStream;
-use tokio_tungstenite::tungstenite::error::CapacityError;
+use tokio_tungstenite::tungstenite::error::{CapacityError, ProtocolError};
 use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
@@ -39,7 +39,7 @@ const CONTROL_HEADER_BYTES: usize = 6;
 /// Maximum size of the reason in a close frame (RFC 6455).
 const MAX_REASON_BYTES: usize = 123;
 
-/// Maximum size of the input that is discarded after an oversized message.
+/// Maximum size of the input that is discarded after a close frame.
 const MAX_DISCARDED_BYTES: u64 = 128 << 20;
 
 /// The connection has ended or must be dropped.
@@ -54,8 +54,8 @@ pub(super) struct Wire<S> {
     awaits_pong: bool,
     /// Whether the last check found an unfinished message that is still unfinished.
     has_stale_message: bool,
-    /// The size limit, once a message has exceeded it.
-    exceeded_limit: Option<usize>,
+    /// The frame that `finish` sends.
+    close_frame: Option<CloseFrame>,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
@@ -74,7 +74,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
             check_at: Instant::now() + PING_INTERVAL,
             awaits_pong: false,
             has_stale_message: false,
-            exceeded_limit: None,
+            close_frame: None,
         }
     }
 
@@ -82,7 +82,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
     ///
     /// # Errors
     ///
-    /// Returns an error if the connection has ended, or the message exceeds the size limit or the budget.
+    /// Returns an error if the connection has ended, a frame is invalid, or the message exceeds the size limit or the
+    /// budget.
     pub(super) async fn receive(&mut self) -> Result<Option<Bytes>, Ended> {
         loop {
             let Ok(message) = timeout_at(self.check_at, self.socket.next()).await else { return Ok(None) };
@@ -103,8 +104,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
                     return Err(Ended);
                 }
                 Some(Err(Error::Capacity(CapacityError::MessageTooLong { max_size, .. }))) => {
-                    self.exceeded_limit = Some(max_size);
-                    return Err(Ended);
+                    return Err(self.end(CloseCode::Size, &format!("the message exceeds {max_size} bytes")));
+                }
+                Some(Err(Error::Utf8(_))) => {
+                    return Err(self.end(CloseCode::Invalid, "the text is not UTF-8"));
+                }
+                Some(Err(Error::Protocol(error))) if error != ProtocolError::ResetWithoutClosingHandshake => {
+                    return Err(self.end(CloseCode::Protocol, &error.to_string()));
                 }
                 Some(Ok(Message::Frame(_)) | Err(_)) | None => return Err(Ended),
             }
@@ -147,11 +153,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
         timeout(MESSAGE_TIMEOUT, all).await.unwrap_or(Err(Ended))
     }
 
-    /// Drops the connection after it has ended. If an oversized message was the cause, reports that with code 1009.
+    /// Records the code and the reason with which the server ends the connection.
+    pub(super) fn end(&mut self, code: CloseCode, reason: &str) -> Ended {
+        let reason = &reason[..reason.floor_char_boundary(MAX_REASON_BYTES)];
+        self.close_frame = Some(CloseFrame { code, reason: reason.into() });
+        Ended
+    }
+
+    /// Drops the connection after it has ended. If `end` was called, first sends a close frame.
     pub(super) async fn finish(mut self) {
-        let Some(limit) = self.exceeded_limit else { return };
-        let frame =
-            CloseFrame { code: CloseCode::Size, reason: format!("the message exceeds {limit} bytes").into() };
+        let Some(frame) = self.close_frame.take() else { return };
         let _ = in_time(async {
             self.socket.close(Some(frame)).await.map_err(io::Error::other)?;
             // Unread input would reset the connection before the client has read the frame.
@@ -160,13 +171,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
             tokio::io::copy(&mut stream.take(MAX_DISCARDED_BYTES), &mut tokio::io::sink()).await.map(drop)
         })
         .await;
-    }
-
-    /// Reports an error to the client in a close frame.
-    pub(super) async fn close(&mut self, reason: &str) {
-        let reason = &reason[..reason.floor_char_boundary(MAX_REASON_BYTES)];
-        let frame = CloseFrame { code: CloseCode::Error, reason: reason.into() };
-        let _ = in_time(self.socket.close(Some(frame))).await;
     }
 }
 

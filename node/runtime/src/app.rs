@@ -309,6 +309,18 @@ pub struct Intake {
     pub reader: Reader,
 }
 
+/// Moves the clients' state from a built-in app's server to other members. Raft must still be running.
+pub(crate) async fn hand_over() {
+    #[cfg(feature = "evm")]
+    eth_server::hand_over().await;
+}
+
+/// Closes the web sockets of a built-in app's server. They outlive its listener.
+pub(crate) async fn close_sockets() {
+    #[cfg(feature = "evm")]
+    eth_server::close_sockets().await;
+}
+
 /// The registered apps.
 static APPS: OnceLock<Vec<Box<dyn App>>> = OnceLock::new();
 

@@ -52,7 +52,7 @@ use opening::{Member, OpenHome, Role};
 use ports::Servers;
 use resources::{Resources, Running};
 use settings::settings;
-use shutdown::{Alarm, Signals, close, stop};
+use shutdown::{Alarm, Signals, close, hand_over_and_stop, stop};
 use tokio::sync::Notify;
 use tracing::{error, info};
 
@@ -289,7 +289,11 @@ async fn serve(
     let ended = ended.map_err(|error| newcomer.explain(error, executed.get()));
     reports.stop();
     servers.close();
-    stop(&node.shutdown).await;
+    if ended.is_ok() {
+        hand_over_and_stop(&node.shutdown).await;
+    } else {
+        stop(&node.shutdown).await;
+    }
     close(&store).await;
     servers.end().await;
     info!("stopped");

@@ -143,7 +143,8 @@ async fn haproxy_hides_a_killed_leader_and_a_frozen_member() {
 
     let leader = cluster.leader().await.0;
     let survivor = &direct[(leader + 1) % direct.len()];
-    let doomed = direct[leader].get("eth_newBlockFilter", json!([])).await;
+    let orphan = direct[leader].get("eth_newBlockFilter", json!([])).await;
+    let installed_by = direct[leader].height().await;
     let (filter, mut last) = (survivor.get("eth_newBlockFilter", json!([])).await, None);
     under_load(eth, &keys, &mut nonces, async {
         follow(eth, &filter, &mut last, survivor.height().await + 3).await;
@@ -153,9 +154,11 @@ async fn haproxy_hides_a_killed_leader_and_a_frozen_member() {
     .await;
     // A slow election takes the survivors out of the rotation for web sockets.
     until_up(&cluster, &proxy, &[1, 2].map(|offset| (leader + offset) % direct.len())).await;
+    // The filter of the dead member continues from its copy.
+    let missed = eth.get("eth_getFilterChanges", json!([orphan])).await;
+    let first = eth.get("eth_getBlockByNumber", json!([format!("{:#x}", installed_by + 1), false])).await;
+    assert!(missed.as_array().expect("a list").contains(&first["hash"]), "{missed}");
     for _ in &direct {
-        let refusal = eth.ask("eth_getFilterChanges", json!([doomed])).await.expect_err("its owner is dead");
-        assert_eq!((refusal.code, &*refusal.message), (-32000, "filter not found"));
         heads(eth).await.notification().await.expect("a new block");
     }
     // A repeat of a mined transaction is no error.
@@ -193,7 +196,7 @@ async fn the_devnets_url_survives_the_kill_that_it_suggests() {
         let response = client.get(format!("{url}{path}")).send().await.expect("the devnet answers");
         response.text().await.expect("text")
     };
-    // While both followers lag, the proxy prefers the leader, whose sockets and filters end with it.
+    // While both followers lag, the proxy prefers the leader, whose sockets end with it.
     let reaches_a_follower = async || get("/raft/node").await.contains(r#""role":"follower""#);
     let on_a_follower = async {
         loop {

@@ -1,6 +1,6 @@
 //! The devnet's one URL: a small reverse proxy that passes each request to a running node.
 //!
-//! It prefers followers. Killing the leader then closes no web socket and ends no filter.
+//! It prefers followers. Killing the leader then closes no web socket.
 
 use std::io;
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! Tests log queries, filters and subscriptions on a node that has its whole history.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, B256, TxKind, U64, U256};
+use alloy_rpc_types_eth::Log;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::dev::blocks::CHAIN_ID;
 use baton_messages::types::{Height, Tx};
@@ -13,13 +13,13 @@ use futures::FutureExt;
 use serde_json::{Value, json};
 
 use super::Node;
+use super::limits::as_client;
 use crate::error::RpcError;
+use crate::filters::Criteria;
 use crate::log_query::LogQuery;
 use crate::params::Params;
 use crate::subscriptions::Feed;
-use crate::{Api, Config};
-
-pub(super) const CLIENT: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
+use crate::{Api, Config, Server};
 
 /// Returns a transaction that emits `count` logs, each with `bytes` bytes of data.
 pub(super) fn emit(nonce: u64, count: u16, bytes: u16) -> Tx {
@@ -54,11 +54,22 @@ pub(super) fn subscribe(api: &Api, params: Value) -> Result<Feed, RpcError> {
     api.subscription(Params::new(params).unwrap())
 }
 
+pub(super) async fn install(api: &Api, criteria: Criteria) -> Result<U256, RpcError> {
+    Server::Embedded(api.clone()).install_filter(criteria).await
+}
+
+pub(super) fn logs_of(criteria: Value) -> Criteria {
+    Criteria::Logs(Box::new(query(criteria)))
+}
+
+pub(super) async fn changes(api: &Api, id: U256) -> Result<Value, RpcError> {
+    api.answer("eth_getFilterChanges", json!([id])).await
+}
+
 /// Polls a log filter, and returns the block number and log index of each log.
-pub(super) fn poll(api: &Api, id: U256) -> Result<Vec<(u64, u64)>, RpcError> {
-    let changes = api.filter_changes(id)?.changes;
-    let logs = changes.as_logs().unwrap().iter();
-    Ok(logs.map(|log| (log.block_number.unwrap(), log.log_index.unwrap())).collect())
+pub(super) async fn poll(api: &Api, id: U256) -> Result<Vec<(u64, u64)>, RpcError> {
+    let logs: Vec<Log> = serde_json::from_value(changes(api, id).await?).unwrap();
+    Ok(logs.iter().map(|log| (log.block_number.unwrap(), log.log_index.unwrap())).collect())
 }
 
 /// Returns the given field of each notification in the feed's next chunk.
@@ -102,8 +113,8 @@ async fn a_log_range_beyond_the_head_is_an_error() {
         assert_eq!((error.code, &*error.message), (-32602, "block range extends beyond current head block"));
     }
     assert_eq!(logs(json!({ "fromBlock": "0x3" })).await.unwrap_err().code, -32602);
-    let id = api.new_log_filter(CLIENT, query(range(1, 3))).unwrap();
-    assert_eq!(api.filter_logs(id).unwrap_err().code, -32602);
+    let id = install(&api, logs_of(range(1, 3))).await.unwrap();
+    assert_eq!(api.answer("eth_getFilterLogs", json!([id])).await.unwrap_err().code, -32602);
 }
 
 #[test]
@@ -121,7 +132,7 @@ fn each_log_limit_names_a_range_that_works() {
 async fn a_block_above_all_limits_is_readable_in_every_way() {
     let mut node = Node::at(0);
     let api = configured(&node, |config| (config.logs, config.answer_bytes) = (1_000, 2_000_000));
-    let filter = api.new_log_filter(CLIENT, LogQuery::default()).unwrap();
+    let filter = install(&api, logs_of(json!({}))).await.unwrap();
     let mut feed = subscribe(&api, json!(["logs"])).unwrap();
     node.execute(vec![emit(0, 4_998, 0), emit(1, 2, 60_000)]);
 
@@ -133,10 +144,10 @@ async fn a_block_above_all_limits_is_readable_in_every_way() {
     }
     assert!(notified.into_iter().eq(0..5_000));
     for _ in 0..5 {
-        polled.extend(poll(&api, filter).unwrap());
+        polled.extend(poll(&api, filter).await.unwrap());
     }
     assert!(polled.into_iter().eq((0..5_000).map(|index| (1, index))));
-    assert_eq!(poll(&api, filter), Ok(vec![]));
+    assert_eq!(poll(&api, filter).await, Ok(vec![]));
 
     let logs = api.find_logs(&query(range(0, 1))).unwrap();
     let receipts = api.receipts(&api.stored_block(1).unwrap()).unwrap();
@@ -145,51 +156,42 @@ async fn a_block_above_all_limits_is_readable_in_every_way() {
     assert_eq!(last.inner.logs(), &logs[4_998..]);
 }
 
-#[test]
-fn a_poll_whose_response_is_refused_loses_no_events() {
-    let mut node = Node::at(0);
-    let api = configured(&node, |config| config.logs = 2);
-    let filter = api.new_log_filter(CLIENT, LogQuery::default()).unwrap();
-    node.execute(vec![emit(0, 6, 0)]);
-    let refuse = |polled| assert!(serde_json::to_writer(&mut [0; 100][..], &polled).is_err());
-    refuse(api.filter_changes(filter).unwrap());
-    assert_eq!(poll(&api, filter), Ok(vec![(1, 0), (1, 1)]));
-
-    let overtaken = api.filter_changes(filter).unwrap();
-    assert_eq!(poll(&api, filter), Ok(vec![(1, 4), (1, 5)]));
-    refuse(overtaken);
-    assert_eq!(poll(&api, filter).unwrap_err().message, "filter not found");
-}
-
-#[test]
-fn a_filter_reports_only_new_logs_within_its_bounds() {
+#[tokio::test]
+async fn a_filter_reports_only_new_logs_within_its_bounds() {
     let mut node = chain(&[1], 0);
     let api = node.reads();
-    let install = |criteria| api.new_log_filter(CLIENT, query(criteria));
-    let criteria = [range(0, 1), range(0, 2), range(3, 3), json!({ "fromBlock": "0x0" })];
-    let filters = criteria.map(|criteria| install(criteria).unwrap());
-    let finalized = install(json!({ "toBlock": "finalized" })).unwrap();
-    let elsewhere = install(json!({ "address": Address::ZERO })).unwrap();
+    let mut filters = vec![];
+    for (criteria, expected) in [
+        (range(0, 1), vec![]),
+        (range(0, 2), vec![(2, 0)]),
+        (range(3, 3), vec![(3, 0)]),
+        (json!({ "fromBlock": "0x0" }), vec![(2, 0), (3, 0), (4, 0)]),
+        (json!({ "address": Address::ZERO }), vec![]),
+    ] {
+        filters.push((install(&api, logs_of(criteria)).await.unwrap(), expected));
+    }
+    let finalized = install(&api, logs_of(json!({ "toBlock": "finalized" }))).await.unwrap();
     (1..4).for_each(|nonce| node.execute(vec![emit(nonce, 1, 0)]));
-    let blocks = |id| poll(&api, id).unwrap().into_iter().map(|(block, _)| block).collect::<Vec<_>>();
-    assert_eq!(filters.map(blocks), [vec![], vec![2], vec![3], vec![2, 3, 4]]);
-    assert!(blocks(elsewhere).is_empty() && blocks(finalized).is_empty());
+    for (filter, expected) in filters {
+        assert_eq!(poll(&api, filter).await, Ok(expected));
+    }
+    assert_eq!(poll(&api, finalized).await, Ok(vec![]));
     futures::executor::block_on(node.engine.set_final(Height(3))).unwrap();
-    assert_eq!(blocks(finalized), [2, 3]);
-    assert_eq!(install(range(9, 8)).unwrap_err().code, -32602);
+    assert_eq!(poll(&api, finalized).await, Ok(vec![(2, 0), (3, 0)]));
+    assert_eq!(install(&api, logs_of(range(9, 8))).await.unwrap_err().code, -32602);
 }
 
 #[tokio::test]
 async fn a_backlog_of_blocks_comes_in_bounded_parts() {
     let mut node = Node::at(0);
     let api = configured(&node, |config| config.logs = 25);
-    let filter = api.new_block_filter(CLIENT).unwrap();
+    let filter = install(&api, Criteria::Blocks).await.unwrap();
     let mut feed = subscribe(&api, json!(["newHeads"])).unwrap();
     assert!(feed.next().now_or_never().is_none());
     (0..40).for_each(|_| node.execute(vec![]));
     let hashes: Vec<B256> = (1..=40).map(|number| api.stored_block(number).unwrap().hash).collect();
     for part in hashes.chunks(25) {
-        assert_eq!(api.filter_changes(filter).unwrap().changes.as_hashes(), Some(part));
+        assert_eq!(changes(&api, filter).await, Ok(json!(part)));
     }
     let mut numbers = next_numbers(&mut feed, "number").await;
     assert!(numbers.len() < 40);
@@ -202,34 +204,38 @@ async fn a_backlog_of_blocks_comes_in_bounded_parts() {
 #[tokio::test(start_paused = true)]
 async fn filters_are_limited_per_client_until_they_expire() {
     let api = configured(&Node::at(0), |config| config.history.filters_per_client = 2);
-    let first = api.new_block_filter(CLIENT).unwrap();
-    let polled = api.new_pending_filter(CLIENT, false).unwrap();
-    assert_eq!(api.new_log_filter(CLIENT, LogQuery::default()).unwrap_err().code, -32005);
-    assert!(api.new_block_filter(IpAddr::from([127, 0, 0, 2])).is_ok());
-    assert!(api.uninstall_filter(first));
-    let idle = api.new_block_filter(CLIENT).unwrap();
+    let first = install(&api, Criteria::Blocks).await.unwrap();
+    let polled = install(&api, Criteria::Pending { full: false }).await.unwrap();
+    assert_eq!(install(&api, logs_of(json!({}))).await.unwrap_err().code, -32005);
+    assert!(as_client(&Server::Embedded(api.clone()), 2).install_filter(Criteria::Blocks).await.is_ok());
+    assert_eq!(api.answer("eth_uninstallFilter", json!([first])).await, Ok(json!(true)));
+    let idle = install(&api, Criteria::Blocks).await.unwrap();
     for _ in 0..2 {
         tokio::time::advance(Duration::from_secs(200)).await;
-        assert!(api.filter_changes(polled).is_ok());
+        assert!(changes(&api, polled).await.is_ok());
     }
-    assert!(api.new_block_filter(CLIENT).is_ok() && api.new_block_filter(CLIENT).is_err());
-    assert_eq!(api.filter_changes(idle).unwrap_err().message, "filter not found");
+    assert!(install(&api, Criteria::Blocks).await.is_ok() && install(&api, Criteria::Blocks).await.is_err());
+    assert_eq!(changes(&api, idle).await.unwrap_err().message, "filter not found");
 }
 
-#[test]
-fn criteria_are_limited_per_filter_and_in_total() {
+#[tokio::test]
+async fn criteria_are_limited_per_filter_and_in_total() {
     let api = Node::at(0).reads();
     let words = |count: u64| (0..count).map(|number| B256::from(U256::from(number))).collect::<Vec<_>>();
     let addresses = |count| words(count).into_iter().map(Address::from_word).collect::<Vec<_>>();
     for large in [json!({ "address": addresses(1_001) }), json!({ "topics": [null, words(1_001)] })] {
-        let error = api.new_log_filter(CLIENT, query(large.clone())).unwrap_err();
+        let error = install(&api, logs_of(large.clone())).await.unwrap_err();
         assert_eq!(error.message, "exceed max addresses or topics per search position");
         assert_eq!(subscribe(&api, json!(["logs", large])).unwrap_err(), error);
     }
     let largest = query(json!({ "address": addresses(1_000), "topics": vec![words(1_000); 4] }));
-    let install = || api.new_log_filter(CLIENT, largest.clone()).ok();
-    let installed: Vec<U256> = std::iter::from_fn(install).take(300).collect();
+    let largest = || Criteria::Logs(Box::new(largest.clone()));
+    let mut installed: Vec<U256> = vec![];
+    for _ in 0..300 {
+        installed.extend(install(&api, largest()).await.ok());
+    }
     assert_eq!(installed.len(), 200);
-    assert!(api.new_log_filter(CLIENT, query(json!({ "address": addresses(16) }))).is_ok());
-    assert!(api.uninstall_filter(installed[0]) && install().is_some());
+    assert!(install(&api, logs_of(json!({ "address": addresses(16) }))).await.is_ok());
+    assert_eq!(api.answer("eth_uninstallFilter", json!([installed[0]])).await, Ok(json!(true)));
+    assert!(install(&api, largest()).await.is_ok());
 }

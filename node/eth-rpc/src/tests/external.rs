@@ -42,8 +42,6 @@ fn answer(method: &str, params: &Value) -> Value {
         "eth_getBlockReceipts" => {
             json!([1, 2].map(|byte| json!({ "transactionHash": B256::repeat_byte(byte) })))
         }
-        "eth_newFilter" => json!("0xf1"),
-        "eth_getFilterChanges" => params.clone(),
         "trace_block" => json!("a".repeat(1_000)),
         _ => Value::Null,
     };

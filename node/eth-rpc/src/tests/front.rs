@@ -9,7 +9,6 @@ use alloy_primitives::{Address, U256};
 use axum::http::StatusCode;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::dev::blocks::CHAIN_ID;
-use baton_evm_engine::remote::RemoteHandle;
 use baton_messages::app_calls::{AppCallError, AppCalls, AppHandler, CallApp, ServeApp};
 use baton_messages::sync::Mutex;
 use baton_messages::types::{MemberId, Tx};
@@ -17,15 +16,14 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::Node;
-use super::external::external;
-use super::limits::{exchange, post, request, server};
+use super::limits::{as_client, exchange, post, request, server};
 use crate::front::REQUEST_HEADER;
 use crate::{Config, Server};
 
 /// The connections between the members.
 #[derive(Default)]
-struct Network {
-    handlers: BTreeMap<MemberId, AppHandler>,
+pub(super) struct Network {
+    pub(super) handlers: BTreeMap<MemberId, AppHandler>,
     loses_replies: bool,
 }
 
@@ -58,13 +56,11 @@ impl Handler<CallApp> for Link {
     }
 }
 
-async fn join(server: Server, id: u64, network: &Arc<Mutex<Network>>) -> Server {
+/// Starts a member of a cluster with the ids 1 to 3.
+pub(super) async fn join(server: Server, id: u64, network: &Arc<Mutex<Network>>) -> Server {
     let link = Link(MemberId(id), Arc::clone(network)).start();
-    let server = server.sharing_filters(Some(AppCalls {
-        own: MemberId(id),
-        send: link.clone().recipient(),
-        serve: link.recipient(),
-    }));
+    let calls = AppCalls { own: MemberId(id), send: link.clone().recipient(), serve: link.recipient() };
+    let server = server.sharing_filters_among(Some(calls), || (1..=3).map(MemberId).collect());
     while !network.lock().unwrap().handlers.contains_key(&MemberId(id)) {
         tokio::task::yield_now().await;
     }
@@ -85,7 +81,7 @@ fn outcome(response: &Value) -> Value {
     response.get("result").unwrap_or(&response["error"]["message"]).clone()
 }
 
-async fn ask(server: &Server, method: &str, param: &Value) -> Value {
+pub(super) async fn ask(server: &Server, method: &str, param: &Value) -> Value {
     outcome(&exchange(server, 1, request(method, json!([param]))).await)
 }
 
@@ -100,15 +96,15 @@ async fn stamped(server: &Server, stamp: &str, body: Value) -> (StatusCode, Valu
 }
 
 /// Executes an empty block, and returns what a block filter reports for it.
-fn grow(node: &mut Node) -> Value {
+pub(super) fn grow(node: &mut Node) -> Value {
     node.execute(vec![]);
     json!([node.shared.newest().unwrap().hash_slow()])
 }
 
 #[actix::test]
-async fn every_member_serves_a_filter_until_its_owner_restarts() {
+async fn every_member_serves_a_filter_until_it_is_uninstalled() {
     let mut node = Node::at(1);
-    let (members, network, filter) = pair(&node).await;
+    let (members, _, filter) = pair(&node).await;
     for turn in [1, 0, 1, 1, 0] {
         let block = grow(&mut node);
         assert_eq!(ask(&members[turn], "eth_getFilterChanges", &filter).await, block);
@@ -121,29 +117,49 @@ async fn every_member_serves_a_filter_until_its_owner_restarts() {
 
     let logs = ask(&members[1], "eth_newFilter", &json!({})).await;
     assert_eq!(ask(&members[0], "eth_getFilterLogs", &logs).await, json!([]));
+    assert_eq!(ask(&members[1], "eth_getFilterLogs", &filter).await, "filter not found");
     for uninstalled in [true, false] {
         assert_eq!(ask(&members[0], "eth_uninstallFilter", &logs).await, uninstalled);
     }
-    network.lock().unwrap().handlers.remove(&MemberId(1));
-    assert_eq!(ask(&members[1], "eth_getFilterChanges", &filter).await, "filter not found");
-    join(server(&node, Config::default()), 1, &network).await;
-    for id in [filter, logs, json!("0x1"), json!(U256::MAX)] {
-        assert_eq!(ask(&members[1], "eth_getFilterChanges", &id).await, "filter not found");
+    for id in [logs, json!("0x1"), json!(U256::MAX)] {
+        for member in &members {
+            assert_eq!(ask(member, "eth_getFilterChanges", &id).await, "filter not found");
+        }
     }
 }
 
 #[actix::test]
-async fn a_reply_lost_between_members_ends_the_filter() {
+async fn a_reply_lost_between_members_is_read_again() {
     let mut node = Node::at(1);
-    let ([owner, other], network, filter) = pair(&node).await;
-    grow(&mut node);
+    let ([owner, _standby], network, filter) = pair(&node).await;
+    let other = join(server(&node, Config::default()), 3, &network).await;
+    let block = grow(&mut node);
     network.lock().unwrap().loses_replies = true;
-    assert_eq!(ask(&other, "eth_getFilterChanges", &filter).await, "filter not found");
-    grow(&mut node);
+    assert!(ask(&other, "eth_getFilterChanges", &filter).await.is_string());
     tokio::time::pause();
     tokio::time::advance(Duration::from_secs(5)).await;
     tokio::time::resume();
-    assert_eq!(ask(&owner, "eth_getFilterChanges", &filter).await, "filter not found");
+    for expected in [json!([]), block, json!([])] {
+        assert_eq!(ask(&owner, "eth_getFilterChanges", &filter).await, expected);
+    }
+}
+
+#[actix::test]
+async fn a_poll_whose_response_is_refused_loses_no_events() {
+    let mut node = Node::at(1);
+    let ([_owner, other], _, filter) = pair(&node).await;
+    let blocks: Vec<Value> = (0..10).map(|_| grow(&mut node)[0].clone()).collect();
+    // Leave room for an error, but not for ten hashes.
+    let reserve = |bytes| {
+        let mut reservation = as_client(&other, 1).capacity().answer_memory();
+        reservation.grow_to(bytes).ok().map(|()| reservation)
+    };
+    let mut earlier: Vec<_> = std::iter::from_fn(|| reserve(64 << 10)).collect();
+    earlier.pop();
+    earlier.extend(reserve((64 << 10) - 512));
+    assert!(ask(&other, "eth_getFilterChanges", &filter).await.is_string());
+    drop(earlier);
+    assert_eq!(ask(&other, "eth_getFilterChanges", &filter).await, json!(blocks));
 }
 
 #[actix::test]
@@ -158,21 +174,6 @@ async fn a_repeated_poll_gets_the_same_events() {
     assert_eq!(stamped(&owner, "20.1", json!([poll, poll])).await.1, lost);
     assert_eq!(stamped(&other, "10.0", poll.clone()).await.1["result"], json!([]), "its client has left");
     assert_eq!(stamped(&other, "20.2", poll).await.1["result"], second);
-}
-
-#[actix::test]
-async fn filters_of_an_external_client_are_shared_too() {
-    let network = Arc::default();
-    let (owner, at_owner) = external(Config::default(), RemoteHandle::default()).await;
-    let (other, at_other) = external(Config::default(), RemoteHandle::default()).await;
-    let (owner, other) = (join(owner, 1, &network).await, join(other, 2, &network).await);
-    let filter = ask(&owner, "eth_newFilter", &json!({})).await;
-    for server in [&other, &owner] {
-        let (_, polled) = stamped(server, "1.0", request("eth_getFilterChanges", json!([filter]))).await;
-        assert_eq!(polled["result"], json!(["0xf1"]), "the client gets its own id");
-    }
-    assert_eq!(*at_owner.lock().unwrap(), ["eth_newFilter", "eth_getFilterChanges"]);
-    assert_eq!(*at_other.lock().unwrap(), [""; 0]);
 }
 
 #[actix::test]

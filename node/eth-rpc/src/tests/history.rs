@@ -25,9 +25,11 @@ use futures::executor::block_on;
 use serde_json::{Value, json};
 
 use super::Node;
-use super::events::{CLIENT, configured, emit, next_numbers, poll, query, range, subscribe};
+use super::events::{
+    changes, configured, emit, install, logs_of, next_numbers, poll, query, range, subscribe,
+};
 use crate::Api;
-use crate::log_query::LogQuery;
+use crate::filters::Criteria;
 
 type Action = Box<dyn FnOnce() -> Result<(), StoreError> + Send>;
 
@@ -111,7 +113,7 @@ async fn code(api: &Api, method: &str, params: Value) -> Option<i64> {
 async fn readers_of_pruned_history_get_code_4444() {
     let mut node = Node::at(0);
     let api = node.reads();
-    let filters = [api.new_block_filter(CLIENT), api.new_log_filter(CLIENT, LogQuery::default())];
+    let filters = [install(&api, Criteria::Blocks).await, install(&api, logs_of(json!({}))).await];
     let feeds = ["newHeads", "logs"].map(|kind| subscribe(&api, json!([kind])).unwrap());
     grow_prunable(&mut node);
     let (block, tx) = (api.stored_block(2).unwrap().hash, hash(&emit(1, 1, 0)));
@@ -142,8 +144,8 @@ async fn readers_of_pruned_history_get_code_4444() {
         assert_eq!(code(&api, method, params.clone()).await, Some(4444), "{method} {params}");
     }
     for filter in filters.map(Result::unwrap) {
-        assert_eq!(api.filter_changes(filter).unwrap_err().code, 4444);
-        assert_eq!(api.filter_changes(filter).unwrap_err().message, "filter not found");
+        assert_eq!(changes(&api, filter).await.unwrap_err().code, 4444);
+        assert_eq!(changes(&api, filter).await.unwrap_err().message, "filter not found");
     }
     for mut feed in feeds {
         assert_eq!(feed.next().await.unwrap_err().code, 4444);
@@ -297,20 +299,18 @@ async fn a_rollback_during_a_request_fails_the_request() {
     }
 }
 
-#[test]
-fn failed_and_concurrent_polls_deliver_each_event_once() {
+#[tokio::test]
+async fn failed_and_concurrent_polls_deliver_each_event_once() {
     let mut node = Node::at(0);
     let api = configured(&node, |config| config.logs = 2);
-    let filter = api.new_log_filter(CLIENT, LogQuery::default()).unwrap();
+    let filter = install(&api, logs_of(json!({}))).await.unwrap();
     grow(&mut node, 3);
     let failing = interrupted(&api, StoreKey::Block(2), || Err(StoreError::Io("no disk".to_owned())));
-    assert_eq!(poll(&failing, filter).unwrap_err().code, -32603);
-    let other = api.clone();
-    let overtaken = interrupted(&api, StoreKey::Block(2), move || {
-        assert_eq!(poll(&other, filter), Ok(vec![(1, 0), (2, 0)]));
-        Ok(())
-    });
-    assert_eq!(poll(&overtaken, filter), Ok(vec![(3, 0)]));
+    assert_eq!(poll(&failing, filter).await.unwrap_err().code, -32603);
+    let (first, second) = tokio::join!(poll(&api, filter), poll(&api, filter));
+    let mut logs = [first, second, poll(&api, filter).await].map(Result::unwrap).concat();
+    logs.sort_unstable();
+    assert_eq!(logs, [(1, 0), (2, 0), (3, 0)]);
 }
 
 #[tokio::test]
@@ -318,32 +318,32 @@ async fn events_continue_after_a_rollback_on_the_same_chain() {
     let mut node = Node::at(0);
     let api = node.reads();
     grow(&mut node, 2);
-    let filter = api.new_log_filter(CLIENT, LogQuery::default()).unwrap();
+    let filter = install(&api, logs_of(json!({}))).await.unwrap();
     let mut feed = subscribe(&api, json!(["newHeads"])).unwrap();
     block_on(node.engine.rollback(Height(0))).unwrap();
-    assert_eq!(poll(&api, filter), Ok(vec![]));
+    assert_eq!(poll(&api, filter).await, Ok(vec![]));
     assert!(feed.next().now_or_never().is_none());
     replay(&mut node, 1, 2);
     node.execute(vec![emit(2, 1, 0)]);
-    assert_eq!(poll(&api, filter), Ok(vec![(3, 0)]));
+    assert_eq!(poll(&api, filter).await, Ok(vec![(3, 0)]));
     assert_eq!(next_numbers(&mut feed, "number").await, [3]);
 }
 
-#[test]
-fn a_filter_fails_if_reported_blocks_were_replaced() {
+#[tokio::test]
+async fn a_filter_fails_if_reported_blocks_were_replaced() {
     let (mut node, mut other) = (Node::at(0), Node::at(0));
     let api = node.reads();
-    let filter = api.new_log_filter(CLIENT, LogQuery::default()).unwrap();
+    let filter = install(&api, logs_of(json!({}))).await.unwrap();
     grow(&mut node, 1);
-    assert_eq!(poll(&api, filter), Ok(vec![(1, 0)]));
+    assert_eq!(poll(&api, filter).await, Ok(vec![(1, 0)]));
     (0..2).for_each(|nonce| other.execute(vec![emit(nonce, 2, 0)]));
     block_on(node.engine.rollback(Height(0))).unwrap();
     for height in [1, 2] {
         let block = other.store.reader().block(Height(height)).unwrap().unwrap();
         block_on(node.engine.execute_block(block)).unwrap();
     }
-    assert!(poll(&api, filter).unwrap_err().message.contains("replaced blocks"));
-    assert_eq!(poll(&api, filter).unwrap_err().message, "filter not found");
+    assert!(poll(&api, filter).await.unwrap_err().message.contains("replaced blocks"));
+    assert_eq!(poll(&api, filter).await.unwrap_err().message, "filter not found");
     let logs = api.find_logs(&query(range(1, 1))).unwrap();
     assert_eq!(logs.len(), 2, "the cache does not serve the replaced block");
 }

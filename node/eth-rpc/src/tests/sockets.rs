@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures::{SinkExt, StreamExt};
+use futures::{FutureExt, SinkExt, StreamExt};
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::task::JoinHandle;
@@ -117,4 +117,41 @@ async fn an_oversized_message_is_closed_with_code_1009() {
     socket.send(Message::text(" ".repeat(100_000))).await.unwrap();
     let Message::Close(Some(frame)) = socket.next().await.unwrap().unwrap() else { panic!("no close frame") };
     assert_eq!((u16::from(frame.code), frame.reason.as_str()), (1009, "the message exceeds 10000 bytes"));
+}
+
+async fn close_code(socket: &mut WebSocketStream<DuplexStream>) -> u16 {
+    let Message::Close(Some(frame)) = socket.next().await.unwrap().unwrap() else { panic!("no close frame") };
+    frame.code.into()
+}
+
+#[tokio::test]
+async fn an_invalid_frame_is_closed_with_code_1002_or_1007() {
+    let server = server(&Node::at(0), Config::default());
+    for (case, frame, code) in [
+        ("no mask", vec![0x81, 0x01, b'1'], 1002),
+        ("a reserved bit", vec![0xc1, 0x81, 0, 0, 0, 0, b'1'], 1002),
+        ("an unknown opcode", vec![0x83, 0x80, 0, 0, 0, 0], 1002),
+        ("a continuation of nothing", vec![0x80, 0x80, 0, 0, 0, 0], 1002),
+        ("a fragmented ping", vec![0x09, 0x80, 0, 0, 0, 0], 1002),
+        ("text that is not UTF-8", vec![0x81, 0x81, 0, 0, 0, 0, 0xff], 1007),
+    ] {
+        let (mut socket, _served) = connect(&server).await;
+        socket.get_mut().write_all(&frame).await.unwrap();
+        assert_eq!(close_code(&mut socket).await, code, "{case}");
+    }
+}
+
+#[tokio::test]
+async fn a_stopping_node_closes_its_sockets_with_code_1001() {
+    let server = server(&Node::at(0), Config::default());
+    let (mut socket, _served) = connect(&server).await;
+    send(&mut socket, request("eth_subscribe", json!(["newHeads"]))).await;
+    assert!(receive(&mut socket).await.unwrap()["result"].is_string());
+    let mut closed = Box::pin(server.close_sockets());
+    assert!((&mut closed).now_or_never().is_none(), "the node waits for its sockets");
+    assert_eq!(close_code(&mut socket).await, 1001);
+    drop(socket);
+    closed.await;
+    let (mut late, _served) = connect(&server).await;
+    assert_eq!(close_code(&mut late).await, 1001);
 }

@@ -142,6 +142,10 @@ impl Ports {
             let router = serve(intake);
             let listener = listener.with_fair_shares().with_short_send_queues().with_health_checks();
             servers.add(|closed| listener.serve(router, closed));
+            servers.add(|closed| async move {
+                closed.await;
+                crate::app::close_sockets().await;
+            });
         }
         if let Some((listener, limits)) = self.metrics {
             let server = rpc::Server::for_metrics(listener, scraped, limits);

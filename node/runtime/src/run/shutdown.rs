@@ -17,6 +17,8 @@ use crate::failpoints;
 /// The service manager kills the process after 30 seconds. All timeouts of a stop, including those of the HTTP servers
 /// and of the exit, must add up to less.
 const PARTS_WITHIN: Duration = Duration::from_secs(14);
+/// The part of `PARTS_WITHIN` that the app's server has to hand its clients' state over.
+const APP_WITHIN: Duration = Duration::from_secs(2);
 /// Further time that the actors share, so that each can stop even if earlier ones have used up `PARTS_WITHIN`.
 const PARTS_GRACE: Duration = Duration::from_secs(3);
 /// Timeout for closing the store.
@@ -90,7 +92,19 @@ impl Signals {
 
 /// Stops the given actors in order, producers before Raft. Nothing is written to the store afterwards.
 pub(super) async fn stop(parts: &[Recipient<Shutdown>]) {
+    stop_before(tokio::time::Instant::now() + PARTS_WITHIN, parts).await;
+}
+
+/// Like `stop`, but the app's server first hands its clients' state to the other members.
+pub(super) async fn hand_over_and_stop(parts: &[Recipient<Shutdown>]) {
     let until = tokio::time::Instant::now() + PARTS_WITHIN;
+    if tokio::time::timeout(APP_WITHIN, crate::app::hand_over()).await.is_err() {
+        info!("filters were not handed over in time: they continue from their copies");
+    }
+    stop_before(until, parts).await;
+}
+
+async fn stop_before(until: tokio::time::Instant, parts: &[Recipient<Shutdown>]) {
     let share = PARTS_GRACE / u32::try_from(parts.len().max(1)).unwrap_or(u32::MAX);
     for part in parts {
         let left = until.saturating_duration_since(tokio::time::Instant::now()).max(share);

@@ -1,0 +1,86 @@
+//! Reads a filter's events from an external Ethereum client.
+//!
+//! The client's own filters are not used, because their position can be neither read nor set.
+
+use alloy_eips::BlockNumberOrTag;
+use alloy_primitives::{B256, U64};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use tokio::time::Instant;
+
+use super::{Changes, budget};
+use crate::capacity::Cost;
+use crate::cursor::{Cursor, REPLACED};
+use crate::error::RpcError;
+use crate::gateway::Gateway;
+use crate::log_query::LogQuery;
+use crate::table::to_raw;
+
+/// Maximum number of blocks that one poll reads.
+const MAX_BLOCKS: u64 = 10_000;
+
+#[derive(Deserialize)]
+struct Block {
+    number: U64,
+    hash: B256,
+}
+
+/// Returns the number of the client's latest block. After a restart of the client, it can be below the node's.
+pub(super) async fn head(gateway: &Gateway) -> Result<u64, RpcError> {
+    let head: U64 = gateway.read(Cost::Read, "eth_blockNumber", [(); 0]).await.map_err(as_temporary)?;
+    Ok(head.saturating_to())
+}
+
+async fn block(gateway: &Gateway, tag: BlockNumberOrTag) -> Result<Block, RpcError> {
+    let block: Option<Block> =
+        gateway.read(Cost::Scan, "eth_getBlockByNumber", (tag, false)).await.map_err(as_temporary)?;
+    block.ok_or_else(|| RpcError::unavailable(format!("the engine lacks block {tag}")))
+}
+
+/// Reads the hashes of the blocks from `first` on.
+pub(super) async fn read_hashes(gateway: &Gateway, first: u64) -> Result<Changes, RpcError> {
+    let deadline = budget(&gateway.config).deadline;
+    let last = head(gateway).await?.min(first.saturating_add(MAX_BLOCKS - 1));
+    let (mut hashes, mut next) = (Vec::new(), first);
+    while next <= last && (next == first || Instant::now() < deadline) {
+        hashes.push(block(gateway, BlockNumberOrTag::Number(next)).await?.hash);
+        next += 1;
+    }
+    Ok((to_raw(&hashes)?, Cursor::at(next)))
+}
+
+/// Reads the matching logs from block `first` on. Each client has its own limits and errors for a search, so a range
+/// that fails is halved.
+pub(super) async fn read_logs(gateway: &Gateway, query: &LogQuery, first: u64) -> Result<Changes, RpcError> {
+    let budget = budget(&gateway.config);
+    let bound = match query.bounds().1 {
+        BlockNumberOrTag::Number(number) => number,
+        BlockNumberOrTag::Earliest => 0,
+        BlockNumberOrTag::Finalized => {
+            block(gateway, BlockNumberOrTag::Finalized).await?.number.saturating_to()
+        }
+        BlockNumberOrTag::Latest | BlockNumberOrTag::Safe | BlockNumberOrTag::Pending => u64::MAX,
+    };
+    // Some clients answer a range beyond their head with an empty list.
+    let mut last = head(gateway).await?.min(bound).min(first.saturating_add(MAX_BLOCKS - 1));
+    if last < first {
+        return Ok((to_raw(&[(); 0])?, Cursor::at(first)));
+    }
+    loop {
+        let range = query.to_json_between(BlockNumberOrTag::Number(first), BlockNumberOrTag::Number(last));
+        let logs = gateway.read::<Vec<Box<RawValue>>>(Cost::Scan, "eth_getLogs", [range]).await;
+        let can_shrink = last > first && Instant::now() < budget.deadline;
+        match logs.and_then(|logs| to_raw(&logs)) {
+            Ok(logs) if can_shrink && logs.get().len() > budget.bytes => {}
+            Ok(logs) => return Ok((logs, Cursor::at(last + 1))),
+            Err(error) if can_shrink && ![RpcError::UNAVAILABLE, RpcError::PRUNED].contains(&error.code) => {}
+            Err(error) => return Err(as_temporary(error)),
+        }
+        last = first.midpoint(last);
+    }
+}
+
+/// Changes the code of a client's generic error. That code would end the filter, and make libraries install a new one.
+fn as_temporary(error: RpcError) -> RpcError {
+    if error.code == REPLACED { RpcError { code: RpcError::UNAVAILABLE, ..error } } else { error }
+}
