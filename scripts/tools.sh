@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests Ethereum tools, each against its own devnet of three members that loses its leader.
 #
-#   scripts/tools.sh [foundry] [ignition] [ponder] [alto]    default: all
+#   scripts/tools.sh [foundry] [ignition] [ponder] [alto] [watchers]    default: all
 #
 # The devnets run $BATON_BIN (default: the build of `make test`) on 100 ports from $BASE_PORT (default: 28700).
 # A tool that cannot be installed is skipped by name. The logs of a failed test are kept.
@@ -10,14 +10,14 @@ set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
 from=$root/tests/tools
-all=(foundry ignition ponder alto)
+all=(foundry ignition ponder alto watchers)
 (($# > 0)) || set -- "${all[@]}"
 for tool; do
     [[ $tool =~ ^[a-z]+$ && -d $from/$tool ]] || die "unknown tool \"$tool\": choose from ${all[*]}"
 done
 BATON_BIN=$(realpath -m "${BATON_BIN:-${CARGO_TARGET_DIR:-$root/target}/ci/baton}")
 [ -x "$BATON_BIN" ] || die "$BATON_BIN is missing: run \`make test\`, or set BATON_BIN"
-export BATON_BIN BASE_PORT=${BASE_PORT:-28700}
+export BATON_BIN BATON_DOCS=$root/docs BASE_PORT=${BASE_PORT:-28700}
 
 # shellcheck disable=SC2317  # called by step
 install() { # tool, directory

@@ -27,7 +27,7 @@ export function start(name, program, args, variables = {}) {
     // The user's environment and home could point a tool at a real chain or database.
     const env = { PATH: process.env.PATH, HOME: resolve(".."), NO_COLOR: "1", ...variables };
     const child = spawn(program, args.map(String), { env, stdio: ["ignore", "pipe", "pipe"] });
-    const job = { stdout: "", stderr: "" };
+    const job = { pid: child.pid, stdout: "", stderr: "" };
     for (const stream of ["stdout", "stderr"]) {
         child[stream].setEncoding("utf8").on("data", (text) => {
             job[stream] += text;
@@ -119,6 +119,16 @@ async function startCluster() {
             process.kill(pid, "SIGKILL");
             const { height } = await devnet.until("a failover", () => events("failover")[earlier]);
             console.log(`killed ${name}; its successor produced block ${height}`);
+        },
+        /** Ends a member with a signal once the cluster can spare it, starts it again, and waits until it is ready. */
+        async restart(member, signal) {
+            await output("wait", process.env.BATON_BIN, ["cluster", "wait", "--can-stop", "--home", member.home]);
+            process.kill(member.pid, signal);
+            const event = (kind) => events(kind).find(({ pid }) => pid === member.pid);
+            const { restart } = await devnet.until(`the end of ${member.name}`, () => event("exited"));
+            const job = start(member.name, "sh", ["-c", `exec ${restart}`]);
+            member.pid = job.pid;
+            await job.until(`a ready ${member.name}`, () => event("restarted") && isHealthy(`${member.rpc}/health/ready`));
         },
     };
 }
