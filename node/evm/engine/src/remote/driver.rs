@@ -428,6 +428,9 @@ impl Driver {
 }
 
 /// Adds the attribute that Amsterdam requires. As in ev-node, a block's slot is its number.
+///
+/// geth 1.17.12 also requires `targetGasLimit`, but only in `engine_forkchoiceUpdatedV4`. It builds through
+/// `testing_buildBlockV1`, where that attribute is optional.
 fn with_slot(mut attributes: Value, number: u64) -> Value {
     attributes["slotNumber"] = json!(U64::from(number));
     attributes
