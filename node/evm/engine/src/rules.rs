@@ -3,6 +3,7 @@
 pub mod admission;
 pub mod chain;
 pub mod checks;
+pub(crate) mod deployers;
 pub mod deposit;
 pub mod envelope;
 pub mod ev_tx;

@@ -3,6 +3,7 @@
 //! A block without extensions takes `revm`'s own path. With extensions, `handler.rs` replaces some of its steps.
 
 mod calls;
+pub(crate) mod deployers;
 mod handler;
 pub mod mint;
 mod parameters;
@@ -43,6 +44,7 @@ pub struct Machine<DB: Database, I = NoOpInspector> {
     /// `None` if the block follows Ethereum's rules alone.
     extensions: Option<Arc<Extensions>>,
     has_batches: bool,
+    has_deploy_admin: bool,
     is_inspected: bool,
 }
 
@@ -64,7 +66,8 @@ impl<DB: Database, I: Inspector<EthEvmContext<DB>>> Machine<DB, I> {
         let mut revm: Revm<DB, I> = builder.precompiles(precompiles).build().into_inner();
         revm.instruction.instruction_table_mut()[usize::from(KECCAK256)] =
             Instruction::new(keccak::instruction);
-        Self { revm, extensions, has_batches, is_inspected: true }
+        let has_deploy_admin = chain.deploy_admin_at(number).is_some();
+        Self { revm, extensions, has_batches, has_deploy_admin, is_inspected: true }
     }
 
     /// Returns the configuration, for changes between two transactions.
@@ -103,7 +106,7 @@ impl<DB: Database, I: Inspector<EthEvmContext<DB>>> Evm for Machine<DB, I> {
             return if self.is_inspected { self.revm.inspect_tx(env) } else { self.revm.transact(env) };
         };
         let number = self.revm.ctx.block.number.saturating_to();
-        let mut handler = Extended::new(extensions, number, batch.as_deref());
+        let mut handler = Extended::new(extensions, number, batch.as_deref(), self.has_deploy_admin);
         self.revm.ctx.tx = env;
         let result =
             if self.is_inspected { handler.inspect_run(&mut self.revm) } else { handler.run(&mut self.revm) };

@@ -15,6 +15,7 @@ use tokio::sync::Semaphore;
 
 use super::PendingTx;
 use crate::rules::chain::Chain;
+use crate::rules::deployers::{self, Listed};
 use crate::rules::senders::Senders;
 use crate::rules::tx::Refusal;
 use crate::rules::{admission, checks};
@@ -244,6 +245,18 @@ impl StoreLedger {
         addresses.iter().zip(current).map(read).collect()
     }
 
+    /// Returns whether `tx` creates a contract although the stored deploy permissions forbid it. If they cannot be
+    /// read, the execution decides.
+    fn lacks_deploy_permission(&self, head: &Header, tx: &PendingTx) -> bool {
+        let is_create = tx.decoded.as_deref().is_some_and(|sent| sent.is_create());
+        if !is_create || self.chain.deploy_admin_at(head.number + 1).is_none() {
+            return false;
+        }
+        let Some(extensions) = self.chain.extensions() else { return false };
+        let read = |slot| state::slot(self.backend.as_ref(), deployers::PRECOMPILE, slot);
+        matches!(Listed::of(extensions).may_deploy(tx.sender, read), Ok(false))
+    }
+
     fn describe(&self, account: Option<Account>, block: u64) -> Result<AccountState, StoreError> {
         let backend = self.backend.as_ref();
         let Account { nonce, balance, code_hash, .. } = account.unwrap_or(Account::EMPTY);
@@ -293,6 +306,10 @@ impl Ledger for StoreLedger {
         }
         admission::check_low_s(&tx.raw)?;
         self.check(head, tx)?;
+        // A creation that is already pending stays, because the admin can restore its sender's permission.
+        if self.lacks_deploy_permission(head, tx) {
+            return self.unless_mined(tx, Refusal::Deployer(tx.sender));
+        }
         if tx.max_fee >= self.chain.next_min_base_fee(head).into() {
             return Ok(());
         }

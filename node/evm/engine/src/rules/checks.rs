@@ -70,7 +70,11 @@ fn check_in(
         batch.signed().tx.check_calls()?;
     }
     check_chain_id(chain, tx.inner())?;
-    if tx.is_create() && extensions.is_some_and(|extensions| !extensions.may_deploy(tx.signer(), number)) {
+    // With an admin, the deployers are in the state.
+    if tx.is_create()
+        && chain.deploy_admin_at(number).is_none()
+        && extensions.is_some_and(|extensions| !extensions.may_deploy(tx.signer(), number))
+    {
         return Err(Refusal::Deployer(tx.signer()));
     }
     if tx.is_eip7702() {

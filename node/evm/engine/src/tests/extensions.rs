@@ -1,6 +1,7 @@
 //! Tests the rules under `config.evolve` in blocks. The expected values follow from ev-reth's source.
 
 mod batches;
+mod deployers;
 mod fees;
 mod minting;
 mod proposers;

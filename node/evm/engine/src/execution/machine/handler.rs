@@ -18,6 +18,7 @@ use revm::interpreter::{GasTracker, InitialAndFloorGas};
 
 use super::Revm;
 use crate::rules::chain::extensions::Extensions;
+use crate::rules::deployers::{self, Listed};
 use crate::rules::envelope::Batch;
 use crate::rules::ev_tx::Call;
 use crate::rules::fees::floor;
@@ -34,6 +35,8 @@ pub(super) struct Extended<'a, DB, I> {
     /// The number of the block.
     pub(super) number: u64,
     batch: Option<&'a Batch>,
+    /// Whether the deployers are in the state, instead of the genesis alone.
+    has_deploy_admin: bool,
     evm: PhantomData<(DB, I)>,
 }
 
@@ -50,8 +53,23 @@ fn require_funds(balance: U256, needed: U256) -> Result<(), InvalidTransaction> 
 }
 
 impl<'a, DB, I> Extended<'a, DB, I> {
-    pub(super) const fn new(extensions: &'a Extensions, number: u64, batch: Option<&'a Batch>) -> Self {
-        Self { extensions, number, batch, evm: PhantomData }
+    pub(super) const fn new(
+        extensions: &'a Extensions,
+        number: u64,
+        batch: Option<&'a Batch>,
+        has_deploy_admin: bool,
+    ) -> Self {
+        Self { extensions, number, batch, has_deploy_admin, evm: PhantomData }
+    }
+
+    /// Returns whether `sender` may create a contract. As in ev-reth, the reads bypass the journal and warm nothing.
+    fn may_deploy<D: revm::Database>(&self, database: &mut D, sender: Address) -> Result<bool, D::Error> {
+        if !self.has_deploy_admin {
+            return Ok(self.extensions.may_deploy(sender, self.number));
+        }
+        // A caching database expects an account to be loaded before its slots.
+        database.basic(deployers::PRECOMPILE)?;
+        Listed::of(self.extensions).may_deploy(sender, |slot| database.storage(deployers::PRECOMPILE, slot))
     }
 
     fn sponsor(&self) -> Result<Option<Address>, InvalidTransaction> {
@@ -101,7 +119,9 @@ impl<DB: Database, I> Handler for Extended<'_, DB, I> {
         _: &mut InitialAndFloorGas,
     ) -> Result<(), Error<DB>> {
         let EthEvmContext { block, tx, cfg, journaled_state: journal, .. } = &mut evm.ctx;
-        if tx.kind.is_create() && !self.extensions.may_deploy(tx.caller, self.number) {
+        if tx.kind.is_create()
+            && !self.may_deploy(&mut journal.database, tx.caller).map_err(Error::<DB>::Database)?
+        {
             return Err(invalid(Refusal::Deployer(tx.caller)).into());
         }
         let sponsor = self.sponsor()?;

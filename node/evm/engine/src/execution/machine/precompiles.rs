@@ -6,7 +6,7 @@ use alloy_primitives::Address;
 use revm::precompile::{PrecompileSpecId, Precompiles};
 
 use super::mint::{self, Mint};
-use super::{parameters, proposer};
+use super::{deployers, parameters, proposer};
 use crate::rules::chain::Chain;
 use crate::rules::chain::extensions::active;
 
@@ -16,7 +16,10 @@ pub fn added(chain: &Chain, number: u64) -> Vec<(Address, DynPrecompile)> {
     let Some(extensions) = chain.extensions() else { return Vec::new() };
     let mint = active(&extensions.mint_admin, number)
         .map(|admin| (mint::ADDRESS, Mint { admin: *admin, is_strict: extensions.is_strict(number) }.into()));
-    [mint, proposer::at(chain, number), parameters::at(chain, number)].into_iter().flatten().collect()
+    [mint, proposer::at(chain, number), deployers::at(chain, number), parameters::at(chain, number)]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Returns all precompiles of the block with the environment `env`.

@@ -57,6 +57,11 @@ impl Chain {
         active(&self.switches.pending_rotations, number).is_some()
     }
 
+    /// Returns the admin of the deploy permissions, if block `number` has that precompile.
+    pub(crate) fn deploy_admin_at(&self, number: u64) -> Option<Address> {
+        active(&self.switches.deploy_admin, number).copied()
+    }
+
     /// Returns the rules by which the embedded EVM decodes this chain's transactions.
     #[must_use]
     pub const fn tx_rules(&self) -> Rules {

@@ -64,6 +64,8 @@ pub(super) struct Switches {
     pub(super) proven_rotations: Option<Scheduled<()>>,
     /// A rotation without that signature is pending until a block confirms it.
     pub(super) pending_rotations: Option<Scheduled<()>>,
+    /// The admin of the deploy permissions. It does not begin before `deploy_allowlist`.
+    pub(super) deploy_admin: Option<Scheduled<Address>>,
 }
 
 /// One rule of a schedule, in the form that nodes compare. Stores hold a hash of its text, so the text of an
@@ -128,7 +130,8 @@ impl Extensions {
         rules.into_iter().flatten().collect()
     }
 
-    /// Returns whether a transaction of `sender` may create a contract in block `number`.
+    /// Returns whether a transaction of `sender` may create a contract in block `number`, unless that block has
+    /// `deployAllowlistAdmin`: the state then decides.
     #[must_use]
     pub fn may_deploy(&self, sender: Address, number: u64) -> bool {
         active(&self.deploy_allowlist, number).is_none_or(|list| list.binary_search(&sender).is_ok())

@@ -23,6 +23,9 @@ impl Chain {
             .chain(self.batch_rules())
             .chain(Rule::of("provenRotations", &self.switches.proven_rotations, |()| "on".to_owned()))
             .chain(Rule::of("pendingRotations", &self.switches.pending_rotations, |()| "on".to_owned()))
+            .chain(Rule::of("deployAllowlistAdmin", &self.switches.deploy_admin, |admin| {
+                format!("{admin:#x}")
+            }))
             .collect()
     }
 

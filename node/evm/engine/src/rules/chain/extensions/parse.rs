@@ -8,18 +8,12 @@ use serde_json::Value;
 use super::{Extensions, Scheduled, Switches};
 use crate::rules::chain::GenesisError;
 use crate::rules::chain::json::Field;
+use crate::rules::deployers::MAX_DEPLOYERS;
 use crate::rules::fees::{FeeRules, MAX_GAS_PER_BYTE, MAX_MIN_BASE_FEE, OutOfBounds};
 use crate::rules::proposer::ProposerControl;
 
 /// The path of the extensions in a genesis file.
 const PATH: &str = "config.evolve";
-
-/// Maximum length of `deployAllowlist`, as in ev-reth.
-const MAX_DEPLOYERS: usize = 1024;
-
-/// The keys of ev-reth's precompiles that this engine lacks.
-const UNSUPPORTED: [(&str, &str); 1] =
-    [("deployAllowlistAdmin", "the deploy permissions precompile (0xF102)")];
 
 pub(in crate::rules::chain) type Parsed = (Extensions, Switches);
 
@@ -38,6 +32,12 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Parsed, Genesis
     let params = base_fee_params(&mut keys)?;
     let fees = fee_rules(&mut keys)?;
     let control = proposer_control(&mut keys)?;
+    let listed = keys.value("deployAllowlist", deployers)?.filter(|list| !list.is_empty());
+    let listed_from = keys.height("deployAllowlistActivationHeight", "activationHeight", keys.from)?;
+    let admin = keys.value("deployAllowlistAdmin", address)?.filter(|admin| !admin.is_zero());
+    let admin_from =
+        keys.height("deployAllowlistAdminActivationHeight", "deployAllowlistActivationHeight", listed_from)?;
+    let deploy_admin = admin.map(|value| Scheduled { from: admin_from, value });
     let extensions = Extensions {
         from: keys.from,
         initial_base_fee: keys.value("initialBaseFeePerGas", Field::number)?,
@@ -48,9 +48,7 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Parsed, Genesis
             "contractSizeLimitActivationHeight",
             Field::number,
         )?,
-        deploy_allowlist: keys
-            .scheduled("deployAllowlist", "deployAllowlistActivationHeight", deployers)?
-            .filter(|list| !list.value.is_empty()),
+        deploy_allowlist: listed.map(|value| Scheduled { from: listed_from, value }),
         mint_admin: keys
             .scheduled("mintAdmin", "mintPrecompileActivationHeight", address)?
             .filter(|admin| !admin.value.is_zero()),
@@ -62,7 +60,8 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Parsed, Genesis
     let batches = keys.scheduled("batchTransactions", "batchTransactionsActivationHeight", Field::boolean)?;
     let proven_rotations = keys.switch("provenRotations", "provenRotationsActivationHeight")?;
     let pending_rotations = keys.switch("pendingRotations", "pendingRotationsActivationHeight")?;
-    keys.finish().map(|()| (extensions, Switches { batches, proven_rotations, pending_rotations }))
+    keys.finish()
+        .map(|()| (extensions, Switches { batches, proven_rotations, pending_rotations, deploy_admin }))
 }
 
 fn address(field: &Field<'_>) -> Result<Address, GenesisError> {
@@ -158,14 +157,17 @@ impl<'a> Keys<'a> {
         value: Option<T>,
         height: &'static str,
     ) -> Result<Option<Scheduled<T>>, GenesisError> {
-        let first = self.from;
-        let from = self.value(height, |field| match field.number()? {
-            from if from < first => {
-                Err(field.invalid(format!("it must not be below activationHeight, {first}")))
-            }
+        let from = self.height(height, "activationHeight", self.from)?;
+        Ok(value.map(|value| Scheduled { from, value }))
+    }
+
+    /// Reads a block number. Its default and minimum is `first`, the value of the key `first_name`.
+    fn height(&mut self, name: &'static str, first_name: &str, first: u64) -> Result<u64, GenesisError> {
+        let from = self.value(name, |field| match field.number::<u64>()? {
+            from if from < first => Err(field.invalid(format!("it must not be below {first_name}, {first}"))),
             from => Ok(from),
         })?;
-        Ok(value.map(|value| Scheduled { from: from.unwrap_or(first), value }))
+        Ok(from.unwrap_or(first))
     }
 
     /// Reads a key, and the key of its activation height.
@@ -192,15 +194,10 @@ impl<'a> Keys<'a> {
     /// Refuses the first key that has not been read.
     fn finish(self) -> Result<(), GenesisError> {
         let Some((key, field)) = self.left.first() else { return Ok(()) };
-        let unsupported = UNSUPPORTED.iter().find(|(name, _)| name == key);
         let similar = self.known.iter().find(|name| name.eq_ignore_ascii_case(key));
-        Err(field.invalid(match (unsupported, similar) {
-            (Some((_, feature)), _) => format!(
-                "not supported: the embedded EVM lacks {feature}. Remove the key from a new chain, or run the \
-                 chain with ev-reth as an external client"
-            ),
-            (None, Some(name)) => format!("unknown key: write \"{name}\""),
-            (None, None) => format!("unknown key: this version of baton knows {}", self.known.join(", ")),
+        Err(field.invalid(match similar {
+            Some(name) => format!("unknown key: write \"{name}\""),
+            None => format!("unknown key: this version of baton knows {}", self.known.join(", ")),
         }))
     }
 }

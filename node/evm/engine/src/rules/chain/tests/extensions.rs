@@ -35,9 +35,15 @@ fn the_texts_and_the_hash_of_the_rules_are_pinned() {
 }
 
 #[test]
+fn the_deploy_admin_begins_with_the_list_by_default() {
+    let keys = "'deployAllowlistAdmin': '@', 'deployAllowlistActivationHeight': 7";
+    assert_eq!(rules(keys)[1..], [format!("deployAllowlistAdmin={ACCOUNT} from block 7")]);
+}
+
+#[test]
 fn values_that_switch_a_rule_off_equal_its_absence() {
     let keys = format!(
-        "'mintAdmin': '{0}', 'proposerControlAdmin': '{0}',
+        "'mintAdmin': '{0}', 'proposerControlAdmin': '{0}', 'deployAllowlistAdmin': '{0}',
         'deployAllowlist': [], 'baseFeeSink': null, 'strictPrecompiles': false,
         'baseFeeMaxChangeDenominator': 8, 'contractSizeLimitActivationHeight': 3",
         Address::ZERO
@@ -64,7 +70,12 @@ fn a_wrong_key_is_refused_by_name_on_any_store() {
         ),
         ("'mintadmin': '@'", "mintadmin", "write \"mintAdmin\""),
         ("'initialNextProposer': '@'", "initialNextProposer", "64 hex digits"),
-        ("'deployAllowlistAdmin': '@'", "deployAllowlistAdmin", "0xF102"),
+        ("'deployAllowlistAdmin': '0x12'", "deployAllowlistAdmin", "40 hex digits"),
+        (
+            "'deployAllowlistActivationHeight': 9, 'deployAllowlistAdminActivationHeight': 8",
+            "deployAllowlistAdminActivationHeight",
+            "below deployAllowlistActivationHeight",
+        ),
         ("'baseFeeSink': '0x12'", "baseFeeSink", "40 hex digits"),
         ("'contractSizeLimit': -1", "contractSizeLimit", "a whole number"),
         ("'strictPrecompiles': 1", "strictPrecompiles", "true or false"),
