@@ -100,7 +100,8 @@ fn the_file_of_ev_node_has_every_key_that_is_not_flag_only() {
     let yaml: serde_yaml_ng::Value = serde_yaml_ng::from_str(EVNODE).unwrap();
     let flag_only = ["clear_cache", "da.start_height", "signer.passphrase_file"];
     // The file is that of v1.2.3. `unused_settings.rs` has the later section.
-    let released = KEYS.iter().filter(|key| !key.name.starts_with("da.tx_signer."));
+    let later = ["da.tx_signer.", "p2p.announce_addresses"];
+    let released = KEYS.iter().filter(|key| !later.iter().any(|prefix| key.name.starts_with(*prefix)));
     for key in released.filter(|key| key.is_evnode() && !flag_only.contains(&key.name)) {
         let found = key.name.split('.').try_fold(&yaml, |at, part| at.get(part));
         assert!(found.is_some(), "{}", key.name);

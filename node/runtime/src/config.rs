@@ -420,6 +420,11 @@ impl From<ConfigError> for ExitError {
 }
 
 impl Config {
+    /// Parses `p2p.announce_addresses`. Other programs construct [`P2p`], so it gets no new field.
+    pub(crate) fn announced(&self) -> Result<crate::p2p::Announced, crate::p2p::Error> {
+        crate::p2p::Announced::parse(&self.settings.value(table::P2P_ANNOUNCE_ADDRESSES))
+    }
+
     /// Returns whether `POST /tx` fills the key-value app's own pool. That pool is in one node's memory, so it
     /// cannot acknowledge for a quorum.
     pub(crate) fn posts_to_engine(&self) -> bool {

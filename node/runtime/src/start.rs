@@ -221,6 +221,7 @@ fn check_credentials(config: &Config) -> Result<(), ExitError> {
 /// Validates the settings of peers and archive, and returns the node's DA client. Sends no request.
 pub(crate) fn clients(config: &Config, accounts: accounts::Metrics) -> Result<Option<Celestia>, ExitError> {
     crate::p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
+    config.announced().map_err(ExitError::config)?;
     crate::archive::open(&config.settings)?;
     if config.raft.witness || config.da.address.is_empty() {
         return Ok(None);

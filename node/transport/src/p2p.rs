@@ -7,6 +7,7 @@
 //! All chain logic is in the p2p actor, which uses this adapter through
 //! [`baton_ports::p2p::network::Network`].
 
+mod announced;
 mod behaviour;
 mod codec;
 mod gossip_budget;
@@ -48,6 +49,7 @@ use names::SystemNames;
 
 use crate::inquiry::Responder;
 
+pub use announced::Announced;
 pub use host::Metrics;
 
 /// The `p2p.*` settings, before parsing.
@@ -206,13 +208,31 @@ pub async fn open_with_responder(
     metrics: Metrics,
     responder: Option<Responder>,
 ) -> Result<Parts, Error> {
+    open_announcing(config, key, chain_id, metrics, responder, Announced::default()).await
+}
+
+/// Like [`open_with_responder`], for a node that peers reach at other addresses than it listens on.
+///
+/// # Errors
+///
+/// Returns an error in the same cases as [`open`].
+pub async fn open_announcing(
+    config: &Config,
+    key: &FileKey,
+    chain_id: &str,
+    metrics: Metrics,
+    responder: Option<Responder>,
+    announced: Announced,
+) -> Result<Parts, Error> {
     let services = services(config.headers_only);
-    let mut swarm = swarm(chain_id, &keypair(key), config.discovers, services).map_err(Error::Host)?;
+    let mut swarm =
+        swarm(chain_id, &keypair(key), config.discovers, services, &announced).map_err(Error::Host)?;
     listen(&mut swarm, &config.listen).await?;
     let (command, commands) = mpsc::channel(COMMANDS);
     let (event, events) = mpsc::channel(EVENTS);
     let mut host = Host::new(swarm, chain_id.to_owned(), services, commands, event, metrics);
     host.responder = responder;
+    host.announce(announced);
     #[allow(clippy::disallowed_methods)]
     // Simulations do not run this adapter, so it may use `tokio::spawn`.
     tokio::spawn(host.run());
@@ -267,8 +287,9 @@ fn swarm(
     keypair: &Keypair,
     discovers: bool,
     services: &[Service],
+    announced: &Announced,
 ) -> Result<Swarm<Behaviour>, String> {
-    swarm_with(keypair, Behaviour::new(chain_id, keypair, discovers, services)?)
+    swarm_with(keypair, Behaviour::new(chain_id, keypair, discovers, services, announced)?)
 }
 
 fn swarm_with<B: NetworkBehaviour>(keypair: &Keypair, behaviour: B) -> Result<Swarm<B>, String> {

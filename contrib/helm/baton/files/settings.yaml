@@ -59,6 +59,7 @@ archive.keep_snapshots: number
 archive.keep_blocks: number
 archive.restore_without_peers: bool
 p2p.listen_address: text
+p2p.announce_addresses: text
 p2p.peers: text
 p2p.blocked_peers: text
 p2p.allowed_peers: text

@@ -221,6 +221,7 @@ settings! {
         .doc("File with the account's passphrase, readable by its owner only; `-`: stdin; empty: `signer.passphrase_file`.");
     // p2p
     P2P_LISTEN_ADDRESS = same("p2p.listen_address", Text, "/ip4/0.0.0.0/tcp/7676").rule(Rule::MultiaddrOrOff).doc("Listen address for peers, or several with commas, such as `/ip4/0.0.0.0/tcp/7676,/ip6/::/tcp/7676`; empty: no P2P.");
+    P2P_ANNOUNCE_ADDRESSES = same("p2p.announce_addresses", List, "").doc("Addresses that peers learn instead of `p2p.listen_address`, for a node behind NAT, such as `/ip4/203.0.113.7/tcp/7676`; at most 16.");
     P2P_PEERS = same("p2p.peers", List, "").doc("Peers to keep connected, as multiaddrs that end in `/p2p/<id>`.");
     P2P_BLOCKED_PEERS = same("p2p.blocked_peers", List, "").doc("Peers to refuse, in the format of `p2p.peers`. Applies only if `p2p.disable_connection_gater` is `false`.");
     P2P_ALLOWED_PEERS = same("p2p.allowed_peers", List, "").doc("Exceptions to `p2p.blocked_peers`; other peers stay allowed.");

@@ -282,7 +282,8 @@ async fn open_network(
     };
     let network = p2p::Config { headers_only: config.node.light, ..network };
     let key = keys::node_key(&config.files).map_err(ExitError::config)?;
-    let parts = p2p::open_with_responder(&network, &key, &genesis.chain_id, metrics, Some(responder));
+    let announced = config.announced().map_err(ExitError::config)?;
+    let parts = p2p::open_announcing(&network, &key, &genesis.chain_id, metrics, Some(responder), announced);
     let parts = parts.await.map_err(ExitError::retry_later)?;
     Ok((Some(parts), Some(network.for_actor(&key, signer.clone()))))
 }

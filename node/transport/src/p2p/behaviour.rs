@@ -18,7 +18,7 @@ use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::{StreamProtocol, allow_block_list, connection_limits, identify, kad, ping, request_response};
 
 use super::codec::Codec;
-use super::{inquiry, snapshots};
+use super::{Announced, inquiry, snapshots};
 
 pub(super) const PING_INTERVAL: Duration = Duration::from_secs(5);
 /// Timeout for a ping. On a slow link, it waits behind the blocks in the socket buffer.
@@ -156,6 +156,7 @@ impl Behaviour {
         keypair: &Keypair,
         discovers: bool,
         services: &[Service],
+        announced: &Announced,
     ) -> Result<Self, String> {
         let data =
             services.contains(&Service::Data).then(|| exchange(Service::Data, chain_id)).transpose()?;
@@ -167,6 +168,7 @@ impl Behaviour {
             .with_max_established_outgoing(Some(MAX_OUTGOING))
             .with_max_established_per_peer(Some(4));
         let identify = identify::Config::new("ipfs/0.1.0".to_owned(), keypair.public())
+            .with_hide_listen_addrs(!announced.0.is_empty())
             .with_agent_version(format!("baton/{}", env!("CARGO_PKG_VERSION")));
         Ok(Self {
             limits: connection_limits::Behaviour::new(limits),

@@ -36,7 +36,7 @@ use super::gossip_budget::GossipBudget;
 use super::inquiry;
 use super::reply_budget::ReplyBudget;
 use crate::inquiry::Responder;
-use crate::p2p::peer_of;
+use crate::p2p::{Announced, peer_of};
 
 /// Capacity of the command channel.
 pub(super) const COMMANDS: usize = 1024;
@@ -45,7 +45,7 @@ pub(super) const EVENTS: usize = 1024;
 /// Gossip is dropped when the event channel has fewer free slots than this.
 const RESERVED_EVENT_SLOTS: usize = EVENTS / 2;
 /// Maximum number of addresses accepted from one peer.
-const MAX_ADDRESSES: usize = 16;
+pub(super) const MAX_ADDRESSES: usize = 16;
 /// Maximum length of a peer's agent string, in characters.
 const MAX_AGENT: usize = 64;
 
@@ -108,6 +108,8 @@ pub(super) struct Host {
     pub(super) events: mpsc::Sender<Event>,
     pub(super) metrics: Metrics,
     pub(super) responder: Option<Responder>,
+    /// Whether peers learn the listen addresses, because no others are announced.
+    announces_listeners: bool,
     /// Events that did not fit into the channel and must not be dropped.
     backlog: VecDeque<Event>,
     topics: BTreeMap<TopicHash, Service>,
@@ -141,6 +143,7 @@ impl Host {
             waiting: GossipBudget::with_gauge(metrics.waiting_bytes.clone()),
             metrics,
             responder: None,
+            announces_listeners: true,
             backlog: VecDeque::new(),
             topics,
             tokens: Tokens::default(),
@@ -412,11 +415,15 @@ impl Host {
         match event {
             SwarmEvent::NewListenAddr { address, .. } => {
                 // Register the address as external, so that the DHT advertises it to other peers.
-                self.swarm.add_external_address(address.clone());
+                if self.announces_listeners {
+                    self.swarm.add_external_address(address.clone());
+                }
                 self.emit(Event::Listening(self.with_id(address)));
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
-                self.swarm.remove_external_address(&address);
+                if self.announces_listeners {
+                    self.swarm.remove_external_address(&address);
+                }
                 self.emit(Event::NotListening(self.with_id(address)));
             }
             SwarmEvent::ListenerClosed { reason, .. } => warn!(?reason, "p2p has stopped listening"),
@@ -441,6 +448,16 @@ impl Host {
             }
             SwarmEvent::Behaviour(event) => self.on_behaviour_event(event),
             _ => {}
+        }
+    }
+
+    /// Announces these addresses instead of the listen addresses. The actor learns both kinds, because the members of
+    /// a cluster may reach each other only on their private network.
+    pub(super) fn announce(&mut self, announced: Announced) {
+        self.announces_listeners = announced.0.is_empty();
+        for address in announced.0 {
+            self.swarm.add_external_address(address.clone());
+            self.emit(Event::Listening(self.with_id(address)));
         }
     }
 

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 use super::behaviour::{Behaviour, BehaviourEvent, topic};
 use super::host::Host;
-use super::{Config, Error, Metrics, open, peer_id};
+use super::{Announced, Config, Error, Metrics, open, open_announcing, peer_id};
 
 /// A running swarm, with the test in the role of the actor.
 struct Swarm {
@@ -305,7 +305,7 @@ async fn unprocessed_gossip_is_bounded_in_bytes_and_resumes_once_read() {
 /// Creates a swarm without a background task. The test must poll it.
 fn unspawned_swarm(seed: u8, discovers: bool) -> libp2p::Swarm<Behaviour> {
     let key = super::keypair(&FileKey::from_seed(&[seed; 32]));
-    super::swarm("c", &key, discovers, super::behaviour::services(false)).unwrap()
+    super::swarm("c", &key, discovers, super::behaviour::services(false), &Announced::default()).unwrap()
 }
 
 #[tokio::test]
@@ -472,4 +472,30 @@ async fn nodes_of_a_chain_discover_each_other_through_a_common_peer() {
         _ => None,
     })
     .await;
+}
+
+#[tokio::test]
+async fn peers_learn_only_the_announced_address() {
+    // Nothing dials this address, because discovery is off.
+    let public = "/ip4/127.0.0.2/tcp/7676";
+    let announced = Announced::parse(&[public.to_owned()]).unwrap();
+    let key = FileKey::from_seed(&[1; 32]);
+    let parts = open_announcing(&config(), &key, "c", Metrics::default(), None, announced).await.unwrap();
+    let mut hidden =
+        Swarm { id: peer_id(&key), address: String::new(), network: parts.network, events: parts.events };
+    hidden.address = hidden
+        .until(|event| match event {
+            Event::Listening(address) if !address.starts_with(public) => Some(address),
+            _ => None,
+        })
+        .await;
+    let mut peer = Swarm::on("c", 2).await;
+    peer.dial(&hidden);
+    let learned = peer
+        .until(|event| match event {
+            Event::Identified { addresses, .. } => Some(addresses),
+            _ => None,
+        })
+        .await;
+    assert!(learned.len() == 1 && learned[0].starts_with(public), "{learned:?}");
 }
