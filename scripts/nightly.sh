@@ -58,9 +58,10 @@ define_step production 60 'run processes production:: --ignored'
 define_step lease 90 'stores=${BATON_RECORD_STORES:-$(scripts/record-stores.sh)}
     BATON_RECORD_STORES=$stores BATON_KILLS=${KILLS:-50} run processes two_machines:: --include-ignored --test-threads 1'
 define_step signers 45 'find_signers; run processes signers:: --include-ignored --test-threads 1'
-# These three take their programs from the environment (docs/internals/interop.md), and name each test that they skip.
+# These four take their programs from the environment (docs/internals/interop.md), and name each test that they skip.
 define_step archive 30 'run processes backup::bucket'
 define_step celestia 60 'run processes real_celestia --include-ignored --test-threads 1'
+define_step ev-node 45 'run processes guide::a_chain_moves_from_ev_nodes_cluster --ignored'
 define_seeded ev-reth 30 3 50 'run processes ev_reth:: --test-threads 1'
 define_step upgrade 180 'for commit in ${UPGRADE_FROM:-45e7e7f1 3fd3fb4b fef9ebf8 80f2df9}; do scripts/upgrade.sh "$commit"; done'
 define_step released-guides 90 'BATON_BIN=${BATON_BIN:-$target/ci/baton} scripts/released-guides.sh'

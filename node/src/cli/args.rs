@@ -48,7 +48,7 @@ pub struct Cli {
 pub enum Command {
     /// Create a home: configuration, keys, genesis, guard and store, for a cluster of one.
     Init(Box<InitArgs>),
-    /// Continue the chain of a single ev-node sequencer: create a home from its home, follow the chain, and take over
+    /// Continue the chain of an ev-node sequencer: create a home from its home, follow the chain, and take over
     /// once that sequencer has stopped.
     Import(Box<ImportArgs>),
     /// Recover a cluster that has permanently lost its majority, from the member in this home.

@@ -1,4 +1,4 @@
-//! `baton import`: migrates a chain from a single ev-node sequencer to a Baton cluster, in two steps.
+//! `baton import`: migrates a chain from ev-node to a Baton cluster, in two steps.
 //!
 //! First, `--from` creates a new home with the old sequencer's configuration, genesis and keys. The old home
 //! is not changed. The new node follows the chain while the old sequencer keeps running.
@@ -16,6 +16,7 @@ pub mod facts;
 pub mod finish;
 pub mod judge;
 mod old_keys;
+mod old_members;
 pub mod proposers;
 pub(crate) mod sources;
 
@@ -113,6 +114,11 @@ fn begin(root: &Path, from: &Path, args: &ImportArgs) -> Result<(), ExitError> {
     let (config, warnings) = configure(root, &old, args)?;
     warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
     refuse_complete(&config.files, &from)?;
+    if old.settings.value(table::RAFT_ENABLE) && old_members::listed(&config.settings).is_empty() {
+        note(
+            "warning: raft.peers is empty, so --finish cannot check that the old cluster's other members have stopped",
+        );
+    }
     let config = old_keys::verify(config, &old, args)?;
     let files = &config.files;
     let record = Record {
@@ -197,7 +203,8 @@ fn refuse_raft(settings: &Settings, flags: &Flags) -> Result<(), ExitError> {
     if settings.value(table::RAFT_ENABLE) && !overridden {
         return Err(ExitError::config(
             "raft.enable is true: this home is a member of an ev-node Raft cluster, but an import continues from one \
-             sequencer. Add --raft.enable=false, and stop every machine of the old cluster for good before --finish",
+             sequencer. Add --raft.enable=false, and stop every machine of the old cluster for good before --finish \
+             (docs/operate/from-ev-node.md)",
         ));
     }
     Ok(())

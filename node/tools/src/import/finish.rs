@@ -24,6 +24,7 @@ use baton_storage::{Reader, Store};
 
 use super::facts::{self, Old};
 use super::judge::{Facts, Refusal, Seen, Waived, judge};
+use super::old_members;
 use super::proposers::Proposers;
 use super::record::{Finished, Record, parse_hash_flag};
 use super::sources::highest_headers;
@@ -31,7 +32,7 @@ use crate::config::celestia::celestia_config;
 use crate::config::cluster::is_loopback;
 use crate::config::template::template;
 use crate::config::value::reachable;
-use crate::config::{Config, Env, Flags, Settings, config_file};
+use crate::config::{Config, Env, Flags, Settings, config_file, table};
 use crate::exit::ExitError;
 use crate::genesis;
 use crate::home::Home;
@@ -75,7 +76,7 @@ pub(super) fn run(root: &Path, at: u64, args: &ImportArgs) -> Result<(), ExitErr
     let done = take_over(&config, &genesis, &store, &mut record, Height(at), hash, args);
     store.close();
     let finished = done?;
-    produce_from_now_on(root, files)?;
+    produce_from_now_on(root, files, &record)?;
     print(&format!(
         "took over the chain at height {} with block {}: start the node with `baton start --home {}`. Never start the old \
          sequencer again\n",
@@ -107,10 +108,13 @@ fn take_over(
     }
     let tip = reader.tip();
     let proposers = Proposers::read(config, store, (tip.height, tip.hash))?;
+    let members = if has_old_sequencer(record) { old_members::listed(&config.settings) } else { vec![] };
     let runtime = this_thread()?;
     let facts = runtime.block_on(async {
+        let unknown_members = old_members::require_stopped(&members).await?;
         let on_da = scan_da(config, genesis, &reader, &proposers).await?;
         let mut others: Vec<_> = on_da.into_iter().map(|seen| ("DA", seen)).collect();
+        others.extend(unknown_members);
         // The peers of an imported chain run ev-node, which answers no inquiry.
         if config.node.catch_up.is_some() {
             let elsewhere = highest_headers(config, genesis, &proposers).await;
@@ -161,9 +165,7 @@ fn take_over(
     if let Some(address) = proposers.missing_key() {
         return Err(ExitError::config(Refusal::MissingKey(hex::encode(address))));
     }
-    // The record of a restored sequencer names no old key.
-    let has_old_sequencer = !record.old_key.as_os_str().is_empty();
-    if has_old_sequencer && keys::is_external(&config.settings) && !args.old_key_stays {
+    if has_old_sequencer(record) && keys::is_external(&config.settings) && !args.old_key_stays {
         return Err(ExitError::config(Refusal::SharedKey));
     }
     notes.iter().for_each(|warning| note(&format!("warning: {warning}")));
@@ -180,6 +182,11 @@ fn take_over(
     let notes = runtime.block_on(takeover::take_over(config, store, finished, forced, ExitError::config))?;
     notes.iter().for_each(|text| note(text));
     Ok(finished)
+}
+
+/// Returns `false` for a restored sequencer, whose record names no old key.
+fn has_old_sequencer(record: &Record) -> bool {
+    !record.old_key.as_os_str().is_empty()
 }
 
 async fn scan_da(
@@ -223,15 +230,20 @@ fn verify_earlier_takeover(record: &Record, reader: &Reader, height: Height) -> 
 
 /// Installs the old node's peer-to-peer key and enables production in the configuration. Called after the
 /// store is converted.
-fn produce_from_now_on(root: &Path, files: &Home) -> Result<(), ExitError> {
+fn produce_from_now_on(root: &Path, files: &Home, record: &Record) -> Result<(), ExitError> {
     let old = files.old_node_key();
     if old.exists() {
         let bytes = files::read_private(&old, 64 << 10).map_err(KeysError::from)?;
         files::write_private(&files.node_key(), &bytes, Overwrite::Replace).map_err(KeysError::from)?;
     }
     let path = config_file(root);
-    let flags = Flags([("node.aggregator", "true".to_owned())].into());
-    let settings = Settings::gather(Some(&path), &flags, &Env::default())?;
+    let mut flags = Flags([("node.aggregator", "true".to_owned())].into());
+    let mut settings = Settings::gather(Some(&path), &flags, &Env::default())?;
+    // The old cluster's members must not count as this node's peers once it enables Raft.
+    if has_old_sequencer(record) && !old_members::listed(&settings).is_empty() {
+        flags.0.insert(table::RAFT_PEERS.name, String::new());
+        settings = Settings::gather(Some(&path), &flags, &Env::default())?;
+    }
     files::write_private(&path, template(&settings).as_bytes(), Overwrite::Replace)
         .map_err(KeysError::from)?;
     Ok(())
