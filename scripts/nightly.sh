@@ -65,7 +65,8 @@ define_step ev-node 45 'run processes guide::a_chain_moves_from_ev_nodes_cluster
 define_seeded ev-reth 30 3 50 'run processes ev_reth:: --test-threads 1'
 define_step upgrade 180 'for commit in ${UPGRADE_FROM:-45e7e7f1 3fd3fb4b fef9ebf8 80f2df9}; do scripts/upgrade.sh "$commit"; done'
 define_step released-guides 90 'BATON_BIN=${BATON_BIN:-$target/ci/baton} scripts/released-guides.sh'
-define_step year 180 'scripts/year.sh pairs'
+define_step year 300 'scripts/year.sh features && scripts/year.sh known'
+define_step year-pairs 360 'BATON_RESULTS=$target/year/$(git rev-parse HEAD).txt scripts/year.sh pairs'
 # The four steps after this one test its output.
 define_step packages 240 scripts/packages.sh
 for kind in tarball deb image compose; do define_step "$kind" 30 "tests/packages/$kind.sh"; done

@@ -1,23 +1,66 @@
 #!/usr/bin/env bash
-# Runs seeded years of operation (docs/internals/testing.md). Installs or builds each program whose variable is unset.
+# Runs years of operation (docs/internals/testing.md). Installs or builds each needed program whose variable is unset.
 #
-#     scripts/year.sh          BATON_SEEDS years (30) from BATON_SEED (a random one)
-#     scripts/year.sh pairs    years that together have every pair of feature and step
+#     scripts/year.sh                                    BATON_SEEDS years (30) from BATON_SEED (a random one)
+#     scripts/year.sh features                           years that together have every pair of feature and step
+#     scripts/year.sh pairs [--again|--failed] [STEP…]   the ordered pairs of steps that have no result yet
+#     scripts/year.sh known [STEP…]                      the known faults, which must still occur
+#
+# BATON_BIN names the binary under test, and BATON_OLD that of the last release.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
+
+# The tests run in another directory.
+for variable in BATON_BIN BATON_OLD BATON_RESULTS; do
+    [ -z "${!variable:-}" ] || export "$variable=$(realpath -m "${!variable}")"
+done
 cd "$root"
 
-last_release=e4200db2
-case ${1:-} in
-    '') test=seeded_years_keep_every_promise ;;
-    pairs) test=every_feature_meets_every_step ;;
-    *) die "usage: $0 [pairs]" ;;
+last_release=45e7e7f1
+usage="usage: $0 [features | pairs [--again|--failed] [STEP…] | known [STEP…]]"
+mode=${1:-seeds}
+shift || true
+case $mode in
+    seeds) test=seeded_years_keep_every_promise ;;
+    features) test=every_feature_meets_every_step ;;
+    pairs) test=every_step_works_after_every_other ;;
+    known) test=known_faults_keep_failing ;;
+    *) die "$usage" ;;
 esac
-BATON_OLD=$(realpath "${BATON_OLD:-$(scripts/upgrade.sh "$last_release" --build-only)}")
-BATON_VAULT=${BATON_VAULT:-$(scripts/signers.sh vault)}
-BATON_RECORD_STORES=${BATON_RECORD_STORES:-$(scripts/record-stores.sh)}
-export BATON_OLD BATON_VAULT BATON_RECORD_STORES
+case $mode:${1:-} in
+    pairs:--again) export BATON_REPEAT=all && shift ;;
+    pairs:--failed) export BATON_REPEAT=failed && shift ;;
+    *:-* | seeds:?* | features:?*) die "$usage" ;;
+esac
+export BATON_STEPS="$*" BATON_PATIENCE=${BATON_PATIENCE:-90} BATON_STACKS=${BATON_STACKS:-0}
+
+# Some text that has every word of the scripts to run.
+case $mode in
+    seeds) words=${BATON_YEAR:-upgrade vault record} ;;
+    features) words='upgrade vault record' ;;
+    pairs) words="upgrade ${BATON_DEPLOYMENT:-}" ;;
+    known) words=$(sed 's/[#|].*//' tests/processes/tests/year/known.txt) ;;
+esac
+if [[ $words == *upgrade* ]]; then
+    BATON_OLD=${BATON_OLD:-$(scripts/upgrade.sh "$last_release" --build-only)}
+    export BATON_OLD
+fi
+if [[ $words == *vault* ]]; then
+    BATON_VAULT=${BATON_VAULT:-$(scripts/signers.sh vault)}
+    export BATON_VAULT
+fi
+if [[ $words == *record* ]]; then
+    BATON_RECORD_STORES=${BATON_RECORD_STORES:-$(scripts/record-stores.sh)}
+    export BATON_RECORD_STORES
+fi
+if [ "$mode" = pairs ]; then
+    # Another binary has results of its own.
+    name=pairs${BATON_BIN:+-$(printf '%s' "$BATON_BIN" | cksum | cut -d ' ' -f 1)}.txt
+    BATON_RESULTS=${BATON_RESULTS:-$(realpath -m "${CARGO_TARGET_DIR:-target}/year/$name")}
+    export BATON_RESULTS
+    mkdir -p "$(dirname "$BATON_RESULTS")"
+fi
 find_porcupine
 [ -n "${BATON_BIN:-}" ] || scripts/cargo.sh ci build --bin baton
 scripts/cargo.sh ci test --test year -- --nocapture --include-ignored "$test" porcupine::

@@ -1,83 +1,117 @@
 //! Runs years side by side, reports each as it ends, and counts what the passed ones have reached.
 
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Mutex;
 use std::time::Instant;
-use std::{fs, panic, thread};
+use std::{fs, thread};
 
 use crate::script::{self, FEATURES, SHAPES, SLIPS, Script, name};
-use crate::{number, shell, steps, year};
+use crate::steps::Kind;
+use crate::year::Verdict;
+use crate::{known, number, shell, steps, year};
 
-/// Runs `BATON_JOBS` years at a time. Returns the names that no year has reached.
+/// Number of a failed year's last commands that are printed.
+const SHOWN_COMMANDS: usize = 25;
+
+/// Runs `work` in `BATON_JOBS` threads.
+pub fn side_by_side(work: impl Fn() + Sync) {
+    thread::scope(|scope| {
+        for _ in 0..number("BATON_JOBS").unwrap_or(3) {
+            scope.spawn(&work);
+        }
+    });
+}
+
+/// Calls `work` for each item, side by side. Returns the results in any order.
+pub fn map<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec<R> {
+    let (queue, results) = (Mutex::new(items.iter()), Mutex::new(vec![]));
+    let next = || queue.lock().expect("no job has panicked").next();
+    side_by_side(|| {
+        while let Some(item) = next() {
+            let result = work(item);
+            results.lock().expect("no job has panicked").push(result);
+        }
+    });
+    results.into_inner().expect("no job has panicked")
+}
+
+/// Runs the years. Returns the names that no year has reached.
 ///
 /// # Panics
 ///
-/// Panics after the last year if any has failed.
+/// Panics after the last year if any has a fault that is not known.
 pub fn run(scripts: &[Script]) -> Vec<String> {
-    let next = AtomicUsize::new(0);
-    let work = || {
-        let queue = std::iter::from_fn(|| scripts.get(next.fetch_add(1, Ordering::Relaxed)));
-        queue.map(|script| (script, run_one(script))).collect::<Vec<_>>()
-    };
-    let outcomes: Vec<_> = thread::scope(|scope| {
-        let jobs: Vec<_> = (0..number("BATON_JOBS").unwrap_or(3)).map(|_| scope.spawn(work)).collect();
-        jobs.into_iter().flat_map(|job| job.join().expect("failures are caught")).collect()
+    let outcomes = map(scripts, |script| {
+        let has_failed = Cell::new(false);
+        let note = |verdict: &Verdict| {
+            has_failed.set(has_failed.get() || known::first_new(script, verdict).is_some())
+        };
+        let names = run_one(script, &note);
+        (script.clone(), names, has_failed.get())
     });
     let (mut reached, mut pairs, mut failed) = (vec![], BTreeSet::new(), vec![]);
-    for (script, outcome) in outcomes {
-        match outcome {
-            Some(names) => {
-                reached.extend(names);
-                pairs.extend(script.pairs());
-            }
-            None => failed.push(script.seed),
+    for (script, names, has_failed) in outcomes {
+        if has_failed {
+            failed.push(script.seed);
+        } else if let Some(names) = names {
+            reached.extend(names);
+            pairs.extend(script.pairs());
         }
     }
-    println!("{} of {} years passed", scripts.len() - failed.len(), scripts.len());
+    println!("{} of {} years have no new fault", scripts.len() - failed.len(), scripts.len());
     let missed = print_counts(&reached);
     println!("pairs of feature and step: {} of {}", pairs.len(), script::all_pairs().len());
     assert!(failed.is_empty(), "failed seeds: {failed:?}");
     missed
 }
 
-/// Returns the names that the year has reached, or `None` if it has failed.
-fn run_one(script: &Script) -> Option<Vec<String>> {
+/// Runs a year, and passes each verdict to `judge`. Returns the names that it has reached, unless a fault has ended it.
+///
+/// The directory of a year with a new fault is kept.
+pub fn run_one(script: &Script, judge: &dyn Fn(&Verdict)) -> Option<Vec<String>> {
     let directory = tempfile::Builder::new().prefix("year-").tempdir().expect("a temporary directory");
-    let (seed, began) = (script.seed, Instant::now());
-    let outcome = panic::catch_unwind(|| {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.expect("a runtime").block_on(year::run(script, directory.path()))
-    });
-    let seconds = began.elapsed().as_secs();
-    match outcome {
-        Ok((reached, verdict)) => {
-            println!("seed {seed} passed in {seconds} s ({verdict}): {script}");
-            Some(reached)
+    let (seed, began, faults) = (script.seed, Instant::now(), RefCell::new(vec![]));
+    println!("seed {seed} begins in {}: {script}", directory.path().display());
+    let collect = |verdict: &Verdict| {
+        if known::first_new(script, verdict).is_some() {
+            faults
+                .borrow_mut()
+                .extend(verdict.faults.iter().map(|fault| format!("step {}: {fault}", verdict.step)));
         }
-        Err(panic) => {
-            let kept = directory.keep();
-            let commands = fs::read_to_string(kept.join(shell::COMMANDS)).unwrap_or_default();
-            let cause = panic.downcast_ref::<String>().map(String::as_str);
-            let cause = cause.or(panic.downcast_ref::<&str>().copied()).unwrap_or_default();
-            println!(
-                "{commands}seed {seed} FAILED after {seconds} s: {cause}\nkept {}\n\
-                 repeat it: BATON_SEED={seed} BATON_SEEDS=1 BATON_YEAR='{script}' scripts/year.sh",
-                kept.display()
-            );
-            None
-        }
+        judge(verdict);
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let outcome = runtime.block_on(Box::pin(year::run(script, directory.path(), &collect)));
+    let (seconds, faults) = (began.elapsed().as_secs(), faults.take());
+    if faults.is_empty() {
+        let ending = outcome.as_ref().map_or("at a known fault", |(_, verdict)| verdict.as_str());
+        println!("seed {seed} ended after {seconds} s ({ending})");
+    } else {
+        let kept = directory.keep();
+        let commands = fs::read_to_string(kept.join(shell::COMMANDS)).unwrap_or_default();
+        let lines: Vec<_> = commands.lines().collect();
+        let shown = if outcome.is_some() { 0 } else { SHOWN_COMMANDS.min(lines.len()) };
+        println!(
+            "{}\nseed {seed} FAILED after {seconds} s:\n{}\nkept {}\n\
+             repeat it: BATON_SEED={seed} BATON_SEEDS=1 BATON_YEAR='{script}' scripts/year.sh",
+            lines[lines.len() - shown..].join("\n"),
+            faults.join("\n"),
+            kept.display()
+        );
     }
+    outcome.map(|(reached, _)| reached)
 }
 
 /// Returns the names with a count of zero.
 fn print_counts(reached: &[String]) -> Vec<String> {
-    let steps = |are_mistakes| {
-        steps::ALL.iter().filter(move |step| step.is_mistake == are_mistakes).map(|step| step.name.to_owned())
-    };
-    let groups: [(_, Vec<_>); 3] = [
+    let steps =
+        |kind: Kind| steps::ALL.iter().filter(move |step| step.kind == kind).map(|step| step.name.to_owned());
+    let groups: [(_, Vec<_>); 4] = [
         ("deployments", SHAPES.iter().map(name).chain(FEATURES.iter().map(name)).collect()),
-        ("procedures", steps(false).collect()),
-        ("mistakes", steps(true).chain(SLIPS.iter().map(name)).collect()),
+        ("procedures", steps(Kind::Procedure).collect()),
+        ("outages", steps(Kind::Outage).collect()),
+        ("mistakes", steps(Kind::Mistake).chain(SLIPS.iter().map(name)).collect()),
     ];
     let counted = |name| format!("{name} {}", reached.iter().filter(|one| *one == name).count());
     for (title, names) in &groups {

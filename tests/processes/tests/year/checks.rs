@@ -10,31 +10,61 @@ use tokio::time::{sleep, timeout};
 
 use crate::clients::{self, FORCER, Nonces};
 use crate::hosts::{Host, Port, Role};
-use crate::install::{ELECTION_TIMEOUT, FORCED_NAMESPACE};
 use crate::script::{Feature, Shape};
+use crate::settings::{ELECTION_TIMEOUT, FORCED_NAMESPACE};
 use crate::year::Year;
 
 impl Year {
-    /// Waits until every node is ready, and the cluster has its full redundancy.
-    pub async fn until_healthy(&self) {
-        let spare_voters = match self.script.shape {
+    /// Runs all checks after a step, once its faults have ended.
+    pub async fn check_step(&mut self) {
+        self.sh.note("# checks");
+        self.check_takeover().await;
+        self.until_forced_mined().await;
+        let acknowledged = self.clients.acknowledged();
+        let height = self.check().await;
+        self.check_header_pruning().await;
+        self.check_blocks(height).await;
+        self.check_transactions(acknowledged);
+        self.check_fees().await;
+        if self.is_on_last_release {
+            // That release cannot be corrected. The checks after the upgrade find the damage that remains.
+            self.check_payments().await;
+            return self.forgive();
+        }
+        self.check_archive(height).await;
+        self.check_progress().await;
+        self.check_payments().await;
+    }
+
+    /// Returns the number of voters that a healthy cluster can lose.
+    pub fn spare_voters(&self) -> u64 {
+        match self.script.shape {
             Shape::One => 0,
             Shape::Three | Shape::Witness | Shape::Record => 1,
             Shape::Five => 2,
-        };
-        for host in self.hosts() {
+        }
+    }
+
+    /// Waits until every node is ready, and the cluster has its full redundancy.
+    pub async fn until_healthy(&self) {
+        self.until_ready(&self.hosts()).await;
+    }
+
+    pub async fn until_ready(&self, hosts: &[Host]) {
+        let spare_voters = self.spare_voters();
+        for &host in hosts {
             let is_healthy = async || {
                 let status = self.network.status(host).await;
                 let cluster = &status["cluster"];
                 let is_whole = cluster["spare_voters"] == spare_voters && cluster["reads"] == "consistent";
-                status["ready"] == true && (host == Host::FULL || is_whole)
+                status["ready"] == true && (host.role == Role::Full || is_whole)
             };
             self.until(&format!("{host} to be ready, with {spare_voters} spare voters"), is_healthy).await;
         }
     }
 
     /// Checks that a ready member can take over.
-    pub async fn check_takeover(&mut self) {
+    async fn check_takeover(&mut self) {
         self.compare_headers().await;
         self.until_healthy().await;
         if !self.is_single() {
@@ -44,7 +74,8 @@ impl Year {
     }
 
     /// Checks that all acknowledged transactions and a new one of each account become final, in one chain.
-    pub async fn check(&self) {
+    /// Returns a final height above them.
+    pub async fn check(&self) -> u64 {
         let (acknowledged, leader) = (self.clients.acknowledged(), self.leader().await);
         let are_mined =
             async || self.nonces(leader, "latest").await.iter().zip(acknowledged).all(|(is, was)| *is > was);
@@ -61,6 +92,7 @@ impl Year {
         }
         assert!(hashes.len() == 1, "P5: Ethereum block {height} has the hashes {hashes:?}");
         self.until_final(height).await;
+        height
     }
 
     pub async fn nonces(&self, host: Host, tag: &str) -> Nonces {
@@ -74,6 +106,7 @@ impl Year {
 
     /// Checks that `host` has the transactions that the guide promises after a loss, and starts the clients again.
     pub async fn check_loss(&mut self, host: Host, promised: Nonces) {
+        self.losses += 1;
         self.finalize().await;
         let kept = self.nonces(host, "pending").await;
         let acknowledged = self.clients.acknowledged();
@@ -103,7 +136,7 @@ impl Year {
             running.is_empty()
         };
         self.until(&format!("a refusal with one of {reasons:?}"), has_refused).await;
-        let final_height = self.network.status(Host::FULL).await["da"]["included"].as_u64();
+        let final_height = self.network.status(self.full()).await["da"]["included"].as_u64();
         // A node that only reports a refusal would win an election and produce within this time.
         let window = 2 * ELECTION_TIMEOUT;
         let serves_no_old_state = async |host: Host| {
@@ -124,45 +157,42 @@ impl Year {
         self.compare_headers().await;
     }
 
-    /// Forces a transaction and changes the fees, so that the next step has to preserve both.
-    pub async fn use_features(&self) {
-        if self.script.has(Feature::Forced) {
-            fs::write(self.sh.path("forced.tx"), clients::transfer(FORCER, self.step - 1)).expect("a file");
-            let da = format!("--da.address http://{}", self.network.da().server());
-            let line = format!(
-                "baton force --file forced.tx {da} --da.forced_inclusion_namespace {FORCED_NAMESPACE}"
-            );
-            self.sh.run(&line).await;
-        }
+    /// Changes the fees and forces a transaction, so that the next step has to preserve both.
+    pub async fn use_features(&mut self) {
         if self.script.has(Feature::Fees) {
-            self.check_fees(self.step - 1).await;
-            let (url, gas) = (self.network.address(self.leader().await, Port::Eth), self.step);
+            self.fee_changes += 1;
+            let (url, gas) = (self.network.address(self.leader().await, Port::Eth), self.fee_changes);
             self.insist(&format!(
                 "baton chain set --gas-per-byte {gas} --key-file admin.key --rpc-url http://{url}"
             ))
             .await;
+            self.finalize().await;
         }
-    }
-
-    async fn check_fees(&self, changes: u64) {
-        let parameters = self.network.eth(Host::FULL).get("baton_getChainParameters", json!([])).await;
-        assert_eq!(quantity::<u64>(&parameters["gasPerByte"]), changes);
-    }
-
-    /// Checks at the end of the year that the features have had their effect.
-    pub async fn check_features(&self) {
         if self.script.has(Feature::Forced) {
-            let eth = self.network.eth(Host::FULL);
-            let are_mined = async || clients::nonce(&eth, FORCER, "latest").await == Some(self.step);
-            self.until("all forced transactions", are_mined).await;
+            self.force(self.forced_txs).await;
+            self.forced_txs += 1;
         }
+    }
+
+    /// Posts a transfer to DA, as a user with a DA node of their own.
+    pub async fn force(&self, nonce: u64) {
+        fs::write(self.sh.path("forced.tx"), clients::transfer(FORCER, nonce)).expect("a file");
+        let da = format!("--da.address http://{}", self.da.client.server());
+        let line =
+            format!("baton force --file forced.tx {da} --da.forced_inclusion_namespace {FORCED_NAMESPACE}");
+        self.sh.run(&line).await;
+    }
+
+    async fn until_forced_mined(&self) {
+        let eth = self.network.eth(self.leader().await);
+        let are_mined = async || clients::nonce(&eth, FORCER, "latest").await == Some(self.forced_txs);
+        self.until("all forced transactions to be mined", are_mined).await;
+    }
+
+    async fn check_fees(&self) {
         if self.script.has(Feature::Fees) {
-            self.check_fees(self.step).await;
-        }
-        if self.script.has(Feature::Pruning) {
-            let has_pruned = |host| self.sh.read(&format!("{host}.log")).contains("pruned old blocks");
-            let is_pruned = async || self.members().into_iter().any(has_pruned);
-            self.until("a member to prune", is_pruned).await;
+            let parameters = self.network.eth(self.full()).get("baton_getChainParameters", json!([])).await;
+            assert_eq!(quantity::<u64>(&parameters["gasPerByte"]), self.fee_changes);
         }
     }
 }

@@ -24,6 +24,8 @@ pub const CHAIN_ID: u64 = 726_001;
 pub const ACCOUNTS: usize = 2;
 /// The account that sends only forced transactions.
 pub const FORCER: usize = ACCOUNTS;
+/// Maximum pause before a client's next request.
+const MAX_PAUSE_MS: u64 = 1_200;
 
 /// A number of transactions for each account.
 pub type Nonces = [u64; ACCOUNTS];
@@ -86,6 +88,10 @@ impl Clients {
         self.shared.state().members.insert(host, self.shared.network.eth(host));
     }
 
+    pub fn stop_routing_to(&self, host: Host) {
+        self.shared.state().members.remove(&host);
+    }
+
     pub fn acknowledged(&self) -> Nonces {
         self.shared.state().acknowledged
     }
@@ -145,13 +151,15 @@ impl Shared {
 
     async fn next_member(&self) -> (Host, Eth) {
         loop {
-            let (pause_ms, host, eth) = {
-                let State { rng, members, .. } = &mut *self.state();
-                let (host, eth) = members.iter().choose(rng).expect("a member has started");
-                (rng.random_range(0..600), *host, eth.clone())
-            };
+            let pause_ms = self.state().rng.random_range(0..MAX_PAUSE_MS);
             sleep(Duration::from_millis(pause_ms)).await;
-            if self.network.is(host, "ready").await {
+            let member = {
+                let State { rng, members, .. } = &mut *self.state();
+                members.iter().choose(rng).map(|(host, eth)| (*host, eth.clone()))
+            };
+            if let Some((host, eth)) = member
+                && self.network.is(host, "ready").await
+            {
                 return (host, eth);
             }
         }

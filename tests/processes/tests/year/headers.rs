@@ -1,32 +1,33 @@
-//! Checks that DA, members and the full node have one header per height.
+//! Checks that DA and all nodes have one header per height, and that no blob is paid for twice.
 //!
 //! All headers on DA are read, and only the tips of nodes. A tip's hash covers the chain below it.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use baton_messages::chain::DaHeaderEnvelope;
+use baton_messages::chain::{DaHeaderEnvelope, SignedData};
 use baton_messages::da::Namespace;
 use serde_json::json;
-use sim::process::Eth;
 
+use crate::da::Da;
+use crate::settings::{data_namespace, header_namespace};
 use crate::year::Year;
 
-pub const NAMESPACE: &str = "year-headers";
+/// A blob of the chain: its lane and its block's height.
+type Posted = (&'static str, u64);
 
+#[derive(Default)]
 pub struct Headers {
-    da: Eth,
-    scanned_da_height: Cell<u64>,
     /// The hash of each height, and its first source.
     hashes: RefCell<BTreeMap<u64, (String, String)>>,
+    /// The blobs in the chain's present namespaces on its present network.
+    posted: RefCell<BTreeSet<Posted>>,
+    repeated: RefCell<BTreeSet<Posted>>,
 }
 
 impl Headers {
-    pub fn new(da: Eth) -> Self {
-        Self { da, scanned_da_height: Cell::new(0), hashes: RefCell::default() }
-    }
-
     fn observe(&self, height: u64, hash: &str, source: &str) {
         let mut hashes = self.hashes.borrow_mut();
         let (known, first) = hashes.entry(height).or_insert_with(|| (hash.to_owned(), source.to_owned()));
@@ -36,33 +37,74 @@ impl Headers {
         );
     }
 
-    /// Reads the new DA blocks. Returns the highest height that any source has shown.
+    /// Checks a header blob, and returns its height.
+    fn observe_blob(&self, bytes: &[u8], source: &str) -> u64 {
+        let envelope = DaHeaderEnvelope::decode(bytes).expect("a header");
+        envelope.signed.verify_signer().expect("the signer is the proposer");
+        let header = &envelope.signed.header;
+        self.observe(header.height.0, &hex::encode(header.hash().to_bytes()), source);
+        self.observe(header.height.0 - 1, &hex::encode(&header.last_header_hash), source);
+        header.height.0
+    }
+
+    fn count(&self, blob: Posted) {
+        if !self.posted.borrow_mut().insert(blob) {
+            self.repeated.borrow_mut().insert(blob);
+        }
+    }
+
+    /// Returns whether DA has a block's header, not counting a copy from before an allowed repost.
+    pub fn is_posted(&self, height: u64) -> bool {
+        self.posted.borrow().contains(&("header", height))
+    }
+
+    /// Lets these blocks be posted once more.
+    pub fn allow_repost(&self, heights: RangeInclusive<u64>) {
+        self.posted.borrow_mut().retain(|(_, height)| !heights.contains(height));
+    }
+}
+
+impl Year {
+    /// Reads the new blocks of the present and the former DA network. Returns the highest height that any source has shown.
     pub async fn scan_da(&self) -> u64 {
-        let head = self.da.get("header.LocalHead", json!([])).await;
-        let head = head["height"].as_str().map_or(0, |height| height.parse().expect("a number"));
-        for da_height in self.scanned_da_height.replace(head) + 1..=head {
-            let request = json!([da_height, [Namespace::of(NAMESPACE).to_base64()]]);
-            let blobs = match self.da.ask("blob.GetAll", request).await {
+        for da in self.former_da.iter().chain([&self.da]) {
+            self.scan(da).await;
+        }
+        self.headers.hashes.borrow().last_key_value().map_or(0, |(height, _)| *height)
+    }
+
+    async fn scan(&self, da: &Da) {
+        let encode = |name: String| Namespace::of(&name).to_base64();
+        let headers = encode(header_namespace(self.namespace_moves));
+        let data = encode(data_namespace(self.namespace_moves));
+        let mut namespaces: Vec<_> = (0..=self.namespace_moves).map(header_namespace).map(encode).collect();
+        namespaces.push(data.clone());
+        let head = da.height().await;
+        for da_height in da.scanned_height.replace(head) + 1..=head {
+            let blobs = match da.client.ask("blob.GetAll", json!([da_height, namespaces])).await {
                 Err(error) if error.message.contains("not found") => continue,
                 blobs => blobs.expect("the DA server replies"),
             };
             for blob in blobs.as_array().into_iter().flatten() {
                 let bytes = BASE64_STANDARD.decode(blob["data"].as_str().expect("data")).expect("base64");
-                let envelope = DaHeaderEnvelope::decode(&bytes).expect("a header");
-                envelope.signed.verify_signer().expect("the signer is the proposer");
-                let (header, source) = (&envelope.signed.header, format!("DA at {da_height}"));
-                self.observe(header.height.0, &hex::encode(header.hash().to_bytes()), &source);
-                self.observe(header.height.0 - 1, &hex::encode(&header.last_header_hash), &source);
+                let namespace = blob["namespace"].as_str().expect("a namespace");
+                let posted = if namespace == data {
+                    let signed = SignedData::decode(&bytes).expect("a block's data");
+                    ("data", signed.data.metadata.expect("data has metadata").height.0)
+                } else {
+                    ("header", self.headers.observe_blob(&bytes, &format!("da{} at {da_height}", da.number)))
+                };
+                // Each member copies a header to a former namespace, so those do not count.
+                if da.number == self.da.number && (namespace == headers || namespace == data) {
+                    self.headers.count(posted);
+                }
             }
         }
-        self.hashes.borrow().last_key_value().map_or(0, |(height, _)| *height)
     }
-}
 
-impl Year {
     /// Panics if DA or a running node shows a second header for a height.
     pub async fn compare_headers(&self) {
-        self.headers.scan_da().await;
+        self.scan_da().await;
         for host in self.running() {
             let status = self.network.status(host).await;
             for header in [&status["tip"], &status["signer"]["guarded"]] {
@@ -71,6 +113,18 @@ impl Year {
                 }
             }
             assert!(status["follow"]["fork"].is_null(), "P13: {host} reports a fork: {}", status["follow"]);
+        }
+    }
+
+    /// Reports the blobs that were posted again since the last call, although no repost was due.
+    pub async fn check_payments(&self) {
+        self.scan_da().await;
+        let repeated = self.headers.repeated.take();
+        if let Some((first, last)) = repeated.first().zip(repeated.last()) {
+            self.report(format!(
+                "P7: {} blobs were paid for twice, from {first:?} to {last:?}",
+                repeated.len()
+            ));
         }
     }
 }

@@ -5,13 +5,16 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 use sim::process::{Child, Eth, PATIENCE, free_ports};
 use tokio::time::sleep;
 
+use crate::outage::BLOCKED_AFTER;
+use crate::patience;
+use crate::progress::troubles;
 use crate::year::Year;
 
-pub const POLL_INTERVAL: Duration = Duration::from_millis(200);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
@@ -28,12 +31,19 @@ pub struct Host {
 }
 
 impl Host {
+    /// The first full node. Later ones have higher numbers.
     pub const FULL: Self = Self { number: 200, role: Role::Full };
+    /// The full node that keeps every block of a chain that prunes.
+    pub const KEEPER: Self = Self { number: 199, role: Role::Full };
 }
 
 impl Display for Host {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if *self == Self::FULL { write!(f, "full") } else { write!(f, "node{}", self.number) }
+        match self.role {
+            Role::Full if *self == Self::KEEPER => write!(f, "keeper"),
+            Role::Full => write!(f, "full{}", self.number),
+            Role::Member | Role::Witness => write!(f, "node{}", self.number),
+        }
     }
 }
 
@@ -73,11 +83,6 @@ impl Network {
         Eth::at(self.address(host, Port::Eth))
     }
 
-    /// Returns a JSON-RPC client of the DA server.
-    pub fn da(&self) -> Eth {
-        Eth::at(self.address(Host::FULL, Port::Da))
-    }
-
     async fn get(&self, host: Host, path: &str) -> Option<reqwest::Response> {
         self.http.get(format!("http://{}/{path}", self.address(host, Port::Rpc))).send().await.ok()
     }
@@ -92,6 +97,13 @@ impl Network {
         let Some(reply) = self.get(host, "status").await else { return Value::Null };
         reply.json().await.unwrap_or_default()
     }
+
+    /// Returns the height of the oldest header that a node serves.
+    pub async fn first_header(&self, host: Host) -> Option<u64> {
+        let url = format!("http://{}/evnode.v1.StoreService/GetP2PStoreInfo", self.address(host, Port::Rpc));
+        let info: Value = self.http.post(url).json(&json!({})).send().await.ok()?.json().await.ok()?;
+        info["stores"][0]["tail"]["height"].as_str()?.parse().ok()
+    }
 }
 
 pub struct Process {
@@ -102,15 +114,22 @@ pub struct Process {
 
 impl Year {
     pub fn start(&self, hosts: &[Host]) {
-        hosts.iter().for_each(|&host| self.spawn(host, false));
+        self.start_with(hosts, "");
+    }
+
+    pub fn start_with(&self, hosts: &[Host], flags: &str) {
+        hosts.iter().for_each(|&host| self.spawn(host, flags, false));
     }
 
     pub fn start_by_mistake(&self, hosts: &[Host]) {
-        hosts.iter().for_each(|&host| self.spawn(host, true));
+        hosts.iter().for_each(|&host| self.spawn(host, "", true));
     }
 
-    fn spawn(&self, host: Host, may_exit: bool) {
-        let line = format!("baton start --home {host} {}", self.start_flags(host));
+    fn spawn(&self, host: Host, flags: &str, may_exit: bool) {
+        let mut line = format!("baton start --home {host} {} {flags}", self.start_flags(host));
+        if let Some(bytes) = self.outages.min_free.borrow().get(&host) {
+            line += &format!(" --disk.min_free {bytes}");
+        }
         let process = Process { child: self.sh.spawn(&host.to_string(), &line), may_exit };
         assert!(self.processes.borrow_mut().insert(host, process).is_none(), "{host} runs already");
         if host.role == Role::Member {
@@ -145,6 +164,9 @@ impl Year {
     pub async fn destroy(&self, hosts: &[Host]) {
         self.kill(hosts).await;
         self.sh.run(&format!("rm -rf {}", names(hosts))).await;
+        self.outages.forget(hosts);
+        self.ledger.served.borrow_mut().retain(|host, _| !hosts.contains(host));
+        hosts.iter().for_each(|&host| self.clients.stop_routing_to(host));
     }
 
     /// Returns the running nodes. Panics if one has exited without cause.
@@ -160,22 +182,41 @@ impl Year {
         processes.keys().copied().collect()
     }
 
+    pub fn log(&self, host: Host) -> Vec<u8> {
+        std::fs::read(self.sh.path(&format!("{host}.log"))).expect("the node has started")
+    }
+
     fn log_tail(&self, host: Host) -> String {
-        let log = self.sh.read(&format!("{host}.log"));
+        let bytes = self.log(host);
+        let log = String::from_utf8_lossy(&bytes);
         let lines: Vec<_> = log.lines().collect();
         lines[lines.len().saturating_sub(5)..].join("\n")
     }
 
-    /// Waits for a value. After [`PATIENCE`], panics with the state of all nodes.
-    pub async fn wait_for<T>(&self, what: &str, probe: impl AsyncFn() -> Option<T>) -> T {
-        let deadline = Instant::now() + PATIENCE;
+    /// Waits for a value, for at most `limit`.
+    pub async fn poll<T>(&self, limit: Duration, probe: &impl AsyncFn() -> Option<T>) -> Option<T> {
+        let deadline = Instant::now() + limit;
         loop {
             self.running();
-            if let Some(value) = probe().await {
+            let value = probe().await;
+            if value.is_some() || Instant::now() >= deadline {
                 return value;
             }
-            assert!(Instant::now() < deadline, "waited {PATIENCE:?} for {what}{}", self.describe().await);
             sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits for a value, and repairs a lasting outage that blocks it. Otherwise panics with the state of all nodes.
+    pub async fn wait_for<T>(&self, what: &str, probe: impl AsyncFn() -> Option<T>) -> T {
+        loop {
+            let is_outage = self.outages.lasting.get().is_some();
+            let limit = if is_outage { BLOCKED_AFTER } else { patience() };
+            if let Some(value) = self.poll(limit, &probe).await {
+                return value;
+            }
+            assert!(is_outage, "waited {limit:?} for {what}{}", self.describe().await);
+            self.sh.note(&format!("# blocked: {what}"));
+            self.repair().await;
         }
     }
 
@@ -189,7 +230,7 @@ impl Year {
             let status = self.network.status(host).await;
             self.sh.write(&format!("{host}.status.json"), &status.to_string());
             let (tip, included) = (&status["tip"]["height"], &status["da"]["included"]);
-            text += &format!("\n  {host}: tip {tip}, included {included}, reasons {}", status["reasons"]);
+            text += &format!("\n  {host}: tip {tip}, included {included}, trouble {:?}", troubles(&status));
         }
         text
     }
@@ -197,6 +238,12 @@ impl Year {
     pub async fn height(&self, host: Host) -> u64 {
         let height = async || self.network.status(host).await["tip"]["height"].as_u64();
         self.wait_for(&format!("the height of {host}"), height).await
+    }
+
+    /// Returns a node's final height.
+    pub async fn included(&self, host: Host) -> u64 {
+        let height = async || self.network.status(host).await["da"]["included"].as_u64();
+        self.wait_for(&format!("the final height of {host}"), height).await
     }
 
     pub async fn leader(&self) -> Host {
@@ -226,10 +273,9 @@ impl Year {
     }
 
     pub async fn until_final(&self, height: u64) {
-        let is_final = async || {
-            self.compare_headers().await;
-            self.network.status(Host::FULL).await["da"]["included"].as_u64() >= Some(height)
-        };
-        self.until(&format!("block {height} to become final"), is_final).await;
+        let full = self.full();
+        let is_final = async || self.network.status(full).await["da"]["included"].as_u64() >= Some(height);
+        self.until(&format!("block {height} to become final on {full}"), is_final).await;
+        self.compare_headers().await;
     }
 }

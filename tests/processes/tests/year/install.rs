@@ -1,99 +1,31 @@
 //! Makes and updates homes: from `baton cluster plan`, or for a single node, which no plan allows, by `baton init`.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::fs;
 
 use baton_evm_engine::dev::{FIRST_KEY, Key};
 use serde_json::{Value, json};
 
 use crate::clients::{self, CHAIN_ID, FORCER};
-use crate::headers;
 use crate::hosts::{Host, Port, Role};
+use crate::progress::first_block;
 use crate::script::{Feature, name};
+use crate::settings::{ACCOUNTS_DIRECTORY, ARCHIVE, FIRST_VAULT_KEY, FORCED_EPOCH_DA_BLOCKS, flags, words};
 use crate::year::Year;
 
-pub const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
-pub const FORCED_NAMESPACE: &str = "year-forced";
 /// The operator's copy of the genesis files and keys. A single node's operator keeps it in the plan's layout.
 pub const CHAIN: &str = "cluster/chain/config";
 pub const PASSPHRASE: &str = "--signer.passphrase_file $PWD/cluster/chain/passphrase";
 pub const ETH_GENESIS: &str = "eth-genesis.json";
-const FORCED_EPOCH_DA_BLOCKS: u64 = 40;
-const FIRST_VAULT_KEY: &str = "first";
-
-/// Settings as `key=value`.
-type Settings = Vec<String>;
-
-fn words(text: &str) -> Settings {
-    text.split_whitespace().map(str::to_owned).collect()
-}
-
-pub fn flags(settings: &[String]) -> String {
-    settings.iter().map(|setting| format!("--{setting}")).collect::<Vec<_>>().join(" ")
-}
+pub const PLAN: &str = "baton cluster plan cluster.yaml --insecure-fast-kdf";
+/// The flag with which a new chain reaches its first pruning in seconds.
+const FAST_BLOCKS: &str = "--node.block_time 30ms";
 
 fn yaml(settings: &[String]) -> Value {
     json!(settings.iter().filter_map(|setting| setting.split_once('=')).collect::<BTreeMap<_, _>>())
 }
 
 impl Year {
-    fn shared_settings(&self) -> Settings {
-        let mut settings = words(&format!(
-            "engine.kind=evm node.block_time=500ms da.address=http://{} da.namespace={} da.data_namespace=year-data \
-             da.block_time=500ms da.batching_strategy=immediate da.mempool_ttl=1",
-            self.network.da().server(),
-            headers::NAMESPACE,
-        ));
-        if self.script.has(Feature::Pruning) {
-            settings.extend(words(
-                "node.keep_blocks=20 sequencer.replay_window=10 snapshot.interval=20 snapshot.join_blocks=20",
-            ));
-        }
-        if self.script.has(Feature::Forced) {
-            settings.push(format!("da.forced_inclusion_namespace={FORCED_NAMESPACE}"));
-        }
-        settings
-    }
-
-    fn member_settings(&self) -> Settings {
-        let mut settings = vec![format!("raft.heartbeat_timeout={ELECTION_TIMEOUT:?}")];
-        if self.script.has(Feature::Pruning) {
-            settings.extend(words("raft.snapshot_threshold=50 raft.trailing_logs=20"));
-        }
-        if self.vault.is_some() {
-            settings.push("signer.data_key_from=1".to_owned());
-        }
-        if self.script.has(Feature::Vault) {
-            settings.extend(self.vault_settings(FIRST_VAULT_KEY));
-        }
-        settings
-    }
-
-    pub fn vault_settings(&self, key: &str) -> Settings {
-        let vault = self.vault.as_ref().expect("Vault runs");
-        words(&format!(
-            "signer.signer_type=vault signer.vault.address={} signer.vault.key={key} signer.vault.token_file={}",
-            vault.address(),
-            vault.token_file().display()
-        ))
-    }
-
-    fn addresses(&self, host: Host) -> Settings {
-        let [rpc, p2p, eth] = [Port::Rpc, Port::P2p, Port::Eth].map(|port| self.network.address(host, port));
-        let mut settings = words(&format!(
-            "rpc.address={rpc} p2p.listen_address=/ip4/{}/tcp/{} kv.listen=",
-            p2p.ip(),
-            p2p.port()
-        ));
-        settings.extend((host.role != Role::Witness).then(|| format!("eth.address={eth}")));
-        settings
-    }
-
-    fn control_address(&self, host: Host) -> String {
-        let address = self.script.has(Feature::Control).then(|| self.network.address(host, Port::Control));
-        format!("control.address={}", address.map(|address| address.to_string()).unwrap_or_default())
-    }
-
     /// Returns the `baton init` command for a home without a plan.
     pub fn init(&self, host: Host) -> String {
         let role = match host.role {
@@ -103,44 +35,67 @@ impl Year {
         };
         format!(
             "baton init --home {host} {} {role}",
-            flags(&[self.shared_settings(), self.addresses(host)].concat())
+            flags(&[self.shared_settings(), self.host_settings(host)].concat())
         )
     }
 
-    /// Returns the flags in the host's unit.
+    /// Returns the flags in the host's unit. Without a plan, they have the settings that steps change.
     pub fn start_flags(&self, host: Host) -> String {
-        if self.sh.has(&format!("cluster/hosts/{host}/passphrase")) {
-            return PASSPHRASE.to_owned();
-        }
-        if self.is_single() && self.sh.has(&format!("{host}/config/control-access")) {
-            let tls = "control.tls.ca=config/tls/ca.pem control.tls.cert=config/tls/node.pem control.tls.key=config/tls/node.key";
-            return format!("--{} {}", self.control_address(host), flags(&words(tls)));
-        }
-        String::new()
-    }
-
-    /// Returns the flag that makes a running node a peer.
-    pub async fn peer_flag(&self, host: Host) -> String {
-        let address = async || {
-            let info = self.sh.attempt(&format!("baton net-info --home {host}")).await.stdout;
-            info.lines().find_map(|line| Some(format!("--p2p.peers {}", line.strip_prefix("listens: ")?)))
-        };
-        self.wait_for(&format!("the peer address of {host}"), address).await
-    }
-
-    /// Writes the plan, and runs it.
-    pub async fn plan(&mut self) {
+        let has_account = host.role == Role::Member && self.script.has(Feature::Accounts);
+        let needs_passphrase = has_account || self.sh.has(&format!("cluster/hosts/{host}/passphrase"));
+        let mut settings = vec![];
         if self.is_single() {
+            settings = [self.da_settings(), self.retention_settings(), self.host_settings(host)].concat();
+            if self.sh.has(&format!("{host}/config/control-access")) {
+                let tls = "control.tls.ca=config/tls/ca.pem control.tls.cert=config/tls/node.pem control.tls.key=config/tls/node.key";
+                settings.extend(words(tls));
+                settings.push(self.control_address(host));
+            }
+        }
+        format!("{} {}", if needs_passphrase { PASSPHRASE } else { "" }, flags(&settings))
+    }
+
+    /// Returns the flag that makes these running nodes peers.
+    pub async fn peers_flag(&self, hosts: &[Host]) -> String {
+        let mut peers = vec![];
+        for host in hosts {
+            let address = async || {
+                let info = self.sh.attempt(&format!("baton net-info --home {host}")).await.stdout;
+                info.lines().find_map(|line| Some(line.strip_prefix("listens: ")?.to_owned()))
+            };
+            peers.push(self.wait_for(&format!("the peer address of {host}"), address).await);
+        }
+        format!("--p2p.peers {}", peers.join(","))
+    }
+
+    /// Writes the plan and runs it, and gives new accounts their grants.
+    pub async fn plan(&mut self) {
+        self.outages.has_missed_changes.set(true);
+        if !self.is_single() {
+            self.write_plan();
+            self.change(PLAN).await;
+        }
+        if !self.script.has(Feature::Accounts) || !self.da.is_strict {
             return;
         }
-        let mut plan =
-            yaml(&[self.shared_settings(), self.member_settings(), self.added_settings.clone()].concat());
+        for entry in fs::read_dir(self.sh.path(ACCOUNTS_DIRECTORY)).expect("the members have accounts") {
+            let path = entry.expect("the directory is readable").path();
+            if path.extension().is_some_and(|extension| extension == "json") {
+                let text = fs::read_to_string(path).expect("the account is readable");
+                let address = text.split('"').find(|word| word.starts_with("celestia1"));
+                self.da.grant(address.expect("the file names its address")).await;
+            }
+        }
+    }
+
+    pub fn write_plan(&self) {
+        let mut plan = yaml(&[self.shared_settings(), self.member_settings()].concat());
         for flag in self.etcd.as_ref().map(|etcd| etcd.flags()).unwrap_or_default().chunks(2) {
             plan[flag[0].trim_start_matches('-')] = json!(flag[1]);
         }
         plan["chain"] = json!({ "id": "year", "eth_genesis": ETH_GENESIS, "forced_inclusion_epoch": FORCED_EPOCH_DA_BLOCKS });
-        for host in self.hosts() {
-            let (mut settings, raft) = (self.addresses(host), self.network.address(host, Port::Raft));
+        for host in self.planned_hosts() {
+            let (mut settings, raft) = (self.host_settings(host), self.network.address(host, Port::Raft));
             if host.role != Role::Full {
                 settings.extend([format!("raft.raft_addr={raft}"), self.control_address(host)]);
             }
@@ -153,7 +108,6 @@ impl Year {
             (plan["repair_after"], plan["prefer_after"]) = (json!("5s"), json!("1s"));
         }
         self.sh.write("cluster.yaml", &format!("{plan:#}"));
-        self.change("baton cluster plan cluster.yaml --insecure-fast-kdf").await;
     }
 
     pub fn install_sh(host: Host) -> String {
@@ -166,12 +120,13 @@ impl Year {
             self.change(&Self::install_sh(host)).await;
             return;
         }
-        if host == Host::FULL && !self.sh.has("full") {
-            let peer = self.peer_flag(self.voters[0]).await;
-            self.change_once(&format!("{} {peer}", self.init(host)), &["a store already exists"]).await;
+        if host.role == Role::Full && !self.sh.has(&host.to_string()) {
+            let others: Vec<_> = self.running().into_iter().filter(|other| *other != host).collect();
+            let peers = self.peers_flag(&others).await;
+            self.change_once(&format!("{} {peers}", self.init(host)), &["a store already exists"]).await;
         }
         self.sh.run(&format!("cp {ETH_GENESIS} {host}/config/ && cp {ETH_GENESIS} {CHAIN}/")).await;
-        if host != Host::FULL
+        if host.role != Role::Full
             && self.script.has(Feature::Control)
             && !self.sh.has(&format!("{host}/config/tls"))
         {
@@ -183,8 +138,37 @@ impl Year {
         }
     }
 
-    /// Creates the chain, and starts all nodes.
+    /// Creates the chain, and starts all nodes and the clients. A chain that prunes has then done so.
     pub async fn install_new_chain(&mut self) {
+        self.create_homes().await;
+        let prunes = self.script.has(Feature::Pruning);
+        self.start_with(&self.voters, if prunes { FAST_BLOCKS } else { "" });
+        self.until_ready(&self.voters).await;
+        self.clients.start();
+        if prunes {
+            self.until_first_pruning().await;
+            self.kill(&self.voters).await;
+            self.start(&self.voters);
+        }
+        self.advance().await;
+        for host in self.full_nodes.clone() {
+            self.deploy(host).await;
+            self.start(&[host]);
+        }
+    }
+
+    async fn until_first_pruning(&self) {
+        for host in self.members() {
+            let has_pruned = async || first_block(&self.network.status(host).await) > Some(1);
+            self.until(&format!("{host} to prune"), has_pruned).await;
+            if self.script.has(Feature::Headers) {
+                let has_deleted = async || self.network.first_header(host).await > Some(1);
+                self.until(&format!("{host} to delete headers"), has_deleted).await;
+            }
+        }
+    }
+
+    async fn create_homes(&mut self) {
         let (first, admin) = (self.voters[0], Key::new(FIRST_KEY).expect("a key").address());
         self.sh.write("admin.key", &hex::encode(FIRST_KEY));
         if let Some(vault) = &self.vault {
@@ -203,7 +187,7 @@ impl Year {
                 " --min-base-fee 0.45gwei --gas-per-byte 0 --fee-recipient {admin} --parameter-admin {admin}"
             );
         }
-        self.sh.run("mkdir -p cluster/chain").await;
+        self.sh.run(&format!("mkdir -p cluster/chain {ARCHIVE}")).await;
         self.sh.write("cluster/chain/passphrase", "a passphrase for tests\n");
         self.sh.run(&format!("{init} && cp {first}/config/{ETH_GENESIS} .")).await;
         if self.is_single() {
@@ -212,6 +196,12 @@ impl Year {
                 .await;
             self.sh.run("baton tls ca --out cluster/ca").await;
             self.sh.run("baton tls client admin --ca cluster/ca --out cluster/operators/admin").await;
+            if self.script.has(Feature::Accounts) {
+                self.sh
+                    .run(&format!("baton da account create --home {first} --insecure-fast-kdf {PASSPHRASE}"))
+                    .await;
+            }
+            self.plan().await;
             self.deploy(first).await;
         } else {
             // As in the deployment guide, that home only provides the Ethereum genesis.
@@ -221,9 +211,5 @@ impl Year {
                 self.sh.run(&format!("{} --new-chain", Self::install_sh(host))).await;
             }
         }
-        self.start(&self.voters);
-        self.advance().await;
-        self.deploy(Host::FULL).await;
-        self.start(&[Host::FULL]);
     }
 }

@@ -1,47 +1,68 @@
-//! A year of operation: the guides' procedures and ordinary mistakes, in a seeded order, with the real binary.
+//! A year of operation: the guides' procedures, outages and ordinary mistakes, one after the other, with the real binary.
 //!
 //! ```text
-//! seed -> script (deployment, steps) -> install -> clients start -> step, check, step, check … -> Porcupine
+//! seed or pairs -> script (deployment, steps) -> install -> step, check, step, check … -> ending -> Porcupine
 //! ```
 //!
-//! To add a procedure or a mistake, write a function in `steps/`, and add a row to `steps::ALL`.
+//! To add a procedure, an outage or a mistake, write a function in `steps/`, and add a row to `steps::ALL`.
+#![recursion_limit = "256"]
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
 #![allow(clippy::disallowed_types, reason = "only the locks of the node are checked")]
 
 mod batch;
+mod campaign;
 mod checks;
 mod clients;
+mod commands;
+mod da;
+mod ending;
 mod headers;
 mod hosts;
 mod install;
+mod known;
+mod losses;
 mod operator;
+mod outage;
+mod pairs;
 mod porcupine;
+mod progress;
 mod script;
+mod settings;
 mod shell;
 mod steps;
 mod year;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use script::Script;
+use sim::process::PATIENCE;
+
+fn text(variable: &str) -> Option<String> {
+    std::env::var(variable).ok().filter(|text| !text.is_empty())
+}
 
 fn number(variable: &str) -> Option<u64> {
-    std::env::var(variable).ok().map(|text| text.parse().expect("a number"))
+    text(variable).map(|text| text.parse().expect("a number"))
 }
 
 fn first_seed() -> u64 {
     number("BATON_SEED").unwrap_or_else(|| rand::random::<u32>().into())
 }
 
+/// Returns the time after which a wait fails.
+fn patience() -> Duration {
+    number("BATON_PATIENCE").map_or(PATIENCE, Duration::from_secs)
+}
+
 #[test]
 fn a_short_year_keeps_every_promise() {
-    let script = "three pruning forced fees control: back-up rotate-key+repeat restore+interrupt";
-    batch::run(&[Script::parse(1, script)]);
+    batch::run(&[Script::parse(1, &format!("{}: move-network restore-from-archive", pairs::DEPLOYMENT))]);
 }
 
 #[test]
 fn a_planned_cluster_repairs_itself() {
-    batch::run(&[Script::parse(1, "three control: self-repair")]);
+    batch::run(&[Script::parse(1, "three control: self-repair").without_ending()]);
 }
 
 /// Runs `BATON_SEEDS` years from `BATON_SEED` on. `BATON_YEAR` replaces their scripts.
@@ -49,7 +70,7 @@ fn a_planned_cluster_repairs_itself() {
 #[ignore = "takes minutes per seed"]
 fn seeded_years_keep_every_promise() {
     let (first, count) = (first_seed(), number("BATON_SEEDS").unwrap_or(script::FULL_BATCH));
-    let given = std::env::var("BATON_YEAR").ok();
+    let given = text("BATON_YEAR");
     let script = |seed| given.as_ref().map_or_else(|| Script::of(seed), |text| Script::parse(seed, text));
     let missed = batch::run(&(first..first + count).map(script).collect::<Vec<_>>());
     assert!(given.is_some() || count < script::FULL_BATCH || missed.is_empty(), "not reached: {missed:?}");
@@ -59,6 +80,24 @@ fn seeded_years_keep_every_promise() {
 #[ignore = "takes minutes per seed"]
 fn every_feature_meets_every_step() {
     batch::run(&script::with_all_pairs(first_seed()));
+}
+
+#[test]
+#[ignore = "takes hours"]
+fn every_step_works_after_every_other() {
+    campaign::run(first_seed());
+}
+
+/// Runs the listed years that have one of the steps in `BATON_STEPS`, or all.
+#[test]
+#[ignore = "takes minutes per fault"]
+fn known_faults_keep_failing() {
+    let mut listed = known::all();
+    if let Some(steps) = text("BATON_STEPS") {
+        listed.retain(|known| steps.split_whitespace().any(|step| known.script.has_step(step)));
+    }
+    let outcomes = batch::map(&listed, known::Known::still_fails);
+    assert!(!outcomes.contains(&false), "delete the lines of fixed faults from known.txt");
 }
 
 #[test]
@@ -74,5 +113,11 @@ fn any_full_batch_has_every_step_in_every_shape() {
             assert_eq!(Script::parse(0, &script.to_string()).to_string(), script.to_string());
         }
     }
-    assert!(script::with_all_pairs(0).len() <= 30);
+    assert!(script::with_all_pairs(0).len() <= 50);
+}
+
+#[test]
+fn most_seeds_have_the_features_of_a_production_chain() {
+    let has_all = |script: &Script| script::USUAL_FEATURES.iter().all(|feature| script.has(*feature));
+    assert!((0..1_000).map(Script::of).filter(has_all).count() > 600);
 }

@@ -7,13 +7,13 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 
-use crate::steps::{self, Step};
+use crate::steps::{self, Kind, Step};
 
 /// Number of consecutive seeds that together have every step in every shape.
 pub const FULL_BATCH: u64 = 30;
 const STEPS_PER_YEAR: usize = 10;
 
-/// The voters. Every deployment also has a full node.
+/// The voters. Every deployment also has a full node. One that prunes has a second, which keeps every block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
     One,
@@ -31,12 +31,19 @@ pub enum Feature {
     File,
     Vault,
     Pruning,
+    /// `node.prune_headers`. It needs `Pruning`.
+    Headers,
+    Archive,
+    /// The members sign their DA transactions, and a treasury pays.
+    Accounts,
     Forced,
     Fees,
     Control,
+    /// Outages and old disks also outlast the headers that always stay, and a pause outlasts the confirmed tip.
+    Long,
 }
 
-/// A mistake within a procedure.
+/// A mistake within a procedure, or the neglect of an outage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Slip {
     /// Commands that change something run twice.
@@ -45,12 +52,28 @@ pub enum Slip {
     Interrupt,
     /// An instruction of the guide is left out.
     Skip,
+    /// The outage continues during the next step.
+    Lasting,
 }
 
 pub const SHAPES: &[Shape] = &[Shape::One, Shape::Three, Shape::Five, Shape::Witness, Shape::Record];
-pub const FEATURES: &[Feature] =
-    &[Feature::File, Feature::Vault, Feature::Pruning, Feature::Forced, Feature::Fees, Feature::Control];
-pub const SLIPS: &[Slip] = &[Slip::Repeat, Slip::Interrupt, Slip::Skip];
+pub const FEATURES: &[Feature] = &[
+    Feature::File,
+    Feature::Vault,
+    Feature::Pruning,
+    Feature::Headers,
+    Feature::Archive,
+    Feature::Accounts,
+    Feature::Forced,
+    Feature::Fees,
+    Feature::Control,
+    Feature::Long,
+];
+/// The features that most seeds have together.
+pub const USUAL_FEATURES: &[Feature] =
+    &[Feature::Pruning, Feature::Headers, Feature::Archive, Feature::Accounts];
+pub const SLIPS: &[Slip] = &[Slip::Repeat, Slip::Interrupt, Slip::Skip, Slip::Lasting];
+const PROCEDURE_SLIPS: &[Slip] = &[Slip::Repeat, Slip::Interrupt, Slip::Skip];
 
 /// Returns the word for a shape, feature or slip.
 pub fn name(value: impl Debug) -> String {
@@ -69,6 +92,8 @@ pub struct Script {
     pub shape: Shape,
     features: Vec<Feature>,
     pub steps: Vec<(&'static Step, Option<Slip>)>,
+    /// Whether the year ends with a new member, a new full node and a drill.
+    pub has_ending: bool,
 }
 
 impl Script {
@@ -76,7 +101,13 @@ impl Script {
         let mut rng = StdRng::seed_from_u64(seed);
         let (round, shape) = (seed as usize / SHAPES.len(), SHAPES[seed as usize % SHAPES.len()]);
         let mut features = vec![FEATURES[rng.random_range(0..2)]];
-        features.extend(FEATURES[2..].iter().filter(|_| rng.random_bool(0.5)));
+        let is_usual = rng.random_bool(0.75);
+        for &feature in &FEATURES[2..] {
+            let share = if feature == Feature::Long { 0.2 } else { 0.5 };
+            if rng.random_bool(share) || (is_usual && USUAL_FEATURES.contains(&feature)) {
+                features.push(feature);
+            }
+        }
 
         // A shape's steps take turns in its years, so that no full batch misses one. The rest is random.
         let mut steps: Vec<_> = steps::ALL.iter().filter(|step| step.shapes.contains(&shape)).collect();
@@ -88,8 +119,30 @@ impl Script {
         steps.shuffle(&mut rng);
         // The last release has known faults in other steps.
         steps.sort_by_key(|step| step.name != steps::UPGRADE);
-        let with_slip = |step| (step, SLIPS.choose(&mut rng).copied().filter(|_| rng.random_bool(0.6)));
-        Self { seed, shape, features, steps: steps.into_iter().map(with_slip).collect() }
+        features.extend(steps.iter().flat_map(|step| step.needs));
+        if features.contains(&Feature::Headers) {
+            features.push(Feature::Pruning);
+        }
+        let features = FEATURES.iter().copied().filter(|feature| features.contains(feature)).collect();
+        let steps = steps.into_iter().map(|step| (step, None)).collect();
+        let mut script = Self { seed, shape, features, steps, has_ending: true };
+        for index in 0..script.steps.len() {
+            let slip = PROCEDURE_SLIPS.choose(&mut rng).copied().filter(|_| rng.random_bool(0.6));
+            script.steps[index].1 = if script.can_last(index) { Some(Slip::Lasting) } else { slip };
+        }
+        script
+    }
+
+    /// Returns whether the step at `index` is an outage that can continue during the next step.
+    ///
+    /// Only the paired steps expect one, and only with three members that they can restart.
+    fn can_last(&self, index: usize) -> bool {
+        let step = self.steps[index].0;
+        let follows_lasting = index > 0 && self.steps[index - 1].1 == Some(Slip::Lasting);
+        step.kind == Kind::Outage
+            && matches!(self.shape, Shape::Three | Shape::Five)
+            && !follows_lasting
+            && self.steps.get(index + 1).is_some_and(|(next, _)| next.is_paired && next.name != step.name)
     }
 
     pub fn parse(seed: u64, text: &str) -> Self {
@@ -105,7 +158,18 @@ impl Script {
             )
         };
         let features = words.map(|word| named(FEATURES, word)).collect();
-        Self { seed, shape, features, steps: steps.split_whitespace().map(step).collect() }
+        let steps = steps.split_whitespace().map(step).collect();
+        let script = Self { seed, shape, features, steps, has_ending: true };
+        assert!(script.has(Feature::Pruning) || !script.has(Feature::Headers), "headers needs pruning");
+        for (index, (step, slip)) in script.steps.iter().enumerate() {
+            assert!(step.needs.iter().all(|need| script.has(*need)), "{} needs {:?}", step.name, step.needs);
+            assert!(*slip != Some(Slip::Lasting) || script.can_last(index), "{} cannot last here", step.name);
+        }
+        script
+    }
+
+    pub fn without_ending(self) -> Self {
+        Self { has_ending: false, ..self }
     }
 
     pub fn has(&self, feature: Feature) -> bool {

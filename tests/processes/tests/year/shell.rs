@@ -1,5 +1,6 @@
 //! The operator's shell: runs command lines in the year's directory, and records them.
 
+use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -15,6 +16,9 @@ use tokio::time::timeout;
 pub const COMMANDS: &str = "commands.log";
 /// The file with the commands and their output.
 const TRANSCRIPT: &str = "transcript.log";
+
+/// The contents of files, by path.
+pub type Files = BTreeMap<PathBuf, Vec<u8>>;
 
 pub struct Shell {
     root: PathBuf,
@@ -114,12 +118,42 @@ impl Shell {
         stdout
     }
 
-    /// Runs a command that must be refused.
+    /// Runs a command that must be refused, and must change no settings or keys.
     pub async fn refused(&self, line: &str) {
+        let before = self.settings_and_keys();
         let Output { code, text, .. } = self.attempt(line).await;
         assert!(
             matches!(code, Some(64 | 75 | 78)),
             "`{line}` was not refused, but ended with {code:?}: {text}"
         );
+        self.check_unchanged(line, &before);
+    }
+
+    /// Returns the files of the plan and of each home's `config`, except those that a running node writes.
+    pub fn settings_and_keys(&self) -> Files {
+        let entries = |directory: &Path| -> Vec<PathBuf> {
+            fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+        };
+        let mut paths: Vec<_> = entries(&self.root).iter().map(|home| home.join("config")).collect();
+        paths.push(self.path("cluster"));
+        let mut files = Files::new();
+        while let Some(path) = paths.pop() {
+            paths.extend(entries(&path));
+            let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            if !name.contains("guard")
+                && !name.contains("lives")
+                && let Ok(bytes) = fs::read(&path)
+            {
+                files.insert(path, bytes);
+            }
+        }
+        files
+    }
+
+    /// Panics if a refused command has changed the files from `before`.
+    pub fn check_unchanged(&self, line: &str, before: &Files) {
+        let after = self.settings_and_keys();
+        let changed = before.keys().chain(after.keys()).find(|path| before.get(*path) != after.get(*path));
+        assert!(changed.is_none(), "`{line}` was refused, but has changed {changed:?}");
     }
 }

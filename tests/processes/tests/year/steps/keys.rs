@@ -2,7 +2,9 @@
 
 use super::backup;
 use crate::hosts::Port;
-use crate::install::{CHAIN, PASSPHRASE, flags};
+use crate::install::{CHAIN, PASSPHRASE};
+use crate::script::Feature;
+use crate::settings::{FIRST_VAULT_KEY, flags};
 use crate::year::Year;
 
 #[derive(Clone)]
@@ -13,6 +15,21 @@ pub struct Rotation {
     pub source: String,
     /// A directory with the old key.
     pub offline_copy: String,
+}
+
+/// Returns the flags of `baton keys add` for each retired key that the members can load.
+pub fn retired_sources(year: &Year) -> Vec<String> {
+    let Some(first) = year.rotations.first() else { return vec![] };
+    let mut sources = vec![if year.script.has(Feature::Vault) {
+        flags(&year.vault_settings(FIRST_VAULT_KEY))
+    } else {
+        format!("--signer-from {} {PASSPHRASE}", first.offline_copy)
+    }];
+    sources.extend(year.rotations.iter().map(|rotation| rotation.source.clone()));
+    sources.pop();
+    // Members whose key has moved to Vault have no passphrase for a key file.
+    sources.retain(|source| !year.is_key_in_vault || !source.starts_with("--signer-from"));
+    sources
 }
 
 pub async fn rotate_to_vault(year: &mut Year) {
@@ -42,8 +59,11 @@ pub async fn rotate(year: &mut Year) {
         new = year.change(&format!("baton keys add --home {host} {source}")).await.stdout;
     }
     let url = year.network.address(first, Port::Eth);
-    let rotate =
+    let mut rotate =
         format!("baton keys rotate {new} --key-file admin.key --rpc-url http://{url} {}", year.at(first));
+    if year.outages.lasting.get().is_some() {
+        rotate += " --timeout 15s";
+    }
     if year.skips("the restarts, and then the rotation") {
         year.sh.refused(&rotate).await;
         year.sh.refused(&format!("baton keys retire {old} --home {first}")).await;
@@ -52,9 +72,7 @@ pub async fn rotate(year: &mut Year) {
         year.restart(host).await;
     }
     backup::refresh(year).await;
-    let check = format!("baton keys rotate {new} --check {}", year.at(first));
-    year.until("the members to hold the new key", async || year.sh.attempt(&check).await.code == Some(0))
-        .await;
+    year.until_accepted(&format!("baton keys rotate {new} --check {}", year.at(first))).await;
     year.change(&rotate).await;
 
     for &host in &members {
@@ -68,6 +86,6 @@ pub async fn rotate(year: &mut Year) {
     year.sh.run(&format!("cp -a {CHAIN} {offline_copy}")).await;
     year.change(&format!("baton keys add --home cluster/chain {source}")).await;
     year.change_once(&format!("baton keys retire {old} --home cluster/chain"), &["has no key"]).await;
-    year.plan().await;
     year.rotations.push(Rotation { old, new, source, offline_copy });
+    year.plan().await;
 }

@@ -1,23 +1,52 @@
 //! Starts old or empty disks while DA holds later blocks, which `recovery.md` forbids.
 
-use super::{REJECTED, SIGNED_BEYOND_TIP, machines, restore};
-use crate::hosts::names;
+use super::record::NO_VOTE;
+use super::{REJECTED, SIGNED_BEYOND_TIP, machines, outages, restore};
+use crate::hosts::{Host, names};
 use crate::install::CHAIN;
 use crate::year::Year;
 
-/// One member is restored from a disk snapshot, while the others run.
-pub async fn on_one_member(year: &mut Year) {
-    let host = year.any_member();
+/// A disk snapshot of a member.
+pub struct OldDisk {
+    pub host: Host,
+    height: u64,
+    /// The number of restores and recoveries before the snapshot.
+    losses: usize,
+}
+
+/// Copies the disk that the step with this number starts.
+pub async fn copy_early(year: &mut Year, step: usize) {
+    let host = year.any_unreserved(&year.fit_members());
     year.stop_safely(host).await;
-    year.sh.run(&format!("cp -a {host} snapshot")).await;
+    let height = year.height(year.leader().await).await;
+    year.sh.run(&format!("rm -rf disk-for-{step} && cp -a {host} disk-for-{step}")).await;
     year.start(&[host]);
     year.wait(host, "caught-up").await;
-    year.check().await;
-    year.stop_safely(host).await;
-    year.sh.run(&format!("rm -r {host} && mv snapshot {host}")).await;
+    year.old_disks.insert(step, OldDisk { host, height, losses: year.losses });
+}
+
+/// One member is restored from a disk snapshot whose next blocks are pruned, while the others run.
+pub async fn on_one_member(year: &mut Year) {
+    let step = year.step;
+    if year.old_disks.get(&step).is_none_or(|disk| !year.voters.contains(&disk.host)) {
+        copy_early(year, step).await;
+    }
+    let OldDisk { host, height, losses } = year.old_disks.remove(&step).expect("a disk was copied");
+    outages::outlast_pruning(year, height).await;
+    if !year.outages.is_away(host) {
+        year.stop_safely(host).await;
+    }
+    year.destroy(&[host]).await;
+    year.sh.run(&format!("mv disk-for-{step} {host}")).await;
     year.start_by_mistake(&[host]);
-    year.check_refusal(&[host], &[REJECTED]).await;
-    machines::replace(year, host).await;
+    let mut reasons = vec![REJECTED];
+    if losses < year.losses {
+        // The members of a later cluster do not know this disk, so it has to find out by itself.
+        reasons.push(SIGNED_BEYOND_TIP);
+        reasons.extend(NO_VOTE);
+    }
+    year.check_refusal(&[host], &reasons).await;
+    machines::replace(year, host, None).await;
 }
 
 /// All voters, or the single node, are restored from disk snapshots of one moment.

@@ -37,7 +37,7 @@ pub async fn and_others_return(year: &mut Year) {
 async fn recover(year: &mut Year, survivor: Host) -> bool {
     let promised = year.nonces(survivor, "pending").await;
     restore::kill_all(year).await;
-    let newest = year.height(Host::FULL).await;
+    let newest = year.height(year.full()).await;
     let mut recover = format!("baton recover --home {survivor} --at {newest}");
     // Without the confirmation, the command makes all its checks and changes nothing.
     let report = year.sh.attempt(&recover).await.text;

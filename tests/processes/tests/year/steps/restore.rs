@@ -3,11 +3,13 @@
 use rustix::process::Signal;
 use tokio::time::sleep;
 
-use super::Rotation;
 use super::backup::{self, Backup};
 use super::record::NO_VOTE;
 use crate::hosts::{Host, POLL_INTERVAL};
 use crate::install::{CHAIN, ETH_GENESIS, PASSPHRASE};
+use crate::outage::Outage;
+use crate::script::Feature;
+use crate::settings::{ARCHIVE, flags};
 use crate::year::Year;
 
 pub async fn from_backup(year: &mut Year) {
@@ -16,9 +18,14 @@ pub async fn from_backup(year: &mut Year) {
     rebuild(year).await;
 }
 
-pub async fn from_da(year: &mut Year) {
+pub async fn from_archive(year: &mut Year) {
     kill_all(year).await;
-    rebuild_from_da(year).await;
+    rebuild_from_archive(year).await;
+}
+
+pub async fn from_full_node(year: &mut Year) {
+    kill_all(year).await;
+    rebuild_from_full_node(year).await;
 }
 
 /// One of two machines was only switched off. It returns after the restore, and finds the old vote record.
@@ -44,8 +51,8 @@ pub async fn kill_all(year: &Year) {
     let is_frozen = async || {
         year.signal(&year.voters, Signal::STOP);
         sleep(POLL_INTERVAL).await;
-        let known = year.headers.scan_da().await;
-        let follow = &year.network.status(Host::FULL).await["follow"];
+        let known = year.scan_da().await.max(year.archive_head()["last"].as_u64().unwrap_or(0));
+        let follow = &year.network.status(year.full()).await["follow"];
         let is_whole = follow["pending"] == 0
             && follow["executed"].as_u64() >= follow["highest"].as_u64().max(Some(known));
         if !is_whole {
@@ -55,32 +62,61 @@ pub async fn kill_all(year: &Year) {
     };
     year.until("the full node to have every published block", is_frozen).await;
     year.kill(&year.voters).await;
+    year.outages.forget(&year.voters);
 }
 
-/// Empties all voters, and rebuilds them: from a backup if there is one.
+/// Empties all voters, and rebuilds them: from a backup if there is one, or else from the archive.
 pub async fn rebuild(year: &mut Year) {
-    if year.backups.is_empty() {
-        return rebuild_from_da(year).await;
+    if !year.backups.is_empty() {
+        let host = restore_backups(year).await;
+        take_over(year, host).await;
+        form_cluster(year, host).await;
+    } else if year.script.has(Feature::Archive) {
+        rebuild_from_archive(year).await;
+    } else {
+        rebuild_from_full_node(year).await;
     }
-    let host = restore_backups(year).await;
+}
+
+async fn rebuild_from_archive(year: &mut Year) {
+    year.destroy(&year.voters).await;
+    let host = year.any_member();
+    delete_record(year).await;
+    if year.outages.lasting.get() == Some(Outage::Archive) {
+        year.repair().await;
+    }
+    let mut restore = format!("{} --restore $PWD/{ARCHIVE}", Year::install_sh(host));
+    if year.is_single() {
+        let own = [year.shared_settings(), year.member_settings(), year.host_settings(host)].concat();
+        let peers = year.peers_flag(&year.present_full_nodes()).await;
+        restore = format!(
+            "baton backup restore $PWD/{ARCHIVE} --home {host} --signer-from {CHAIN} {PASSPHRASE} {} {peers}",
+            flags(&own)
+        );
+    }
+    if year.skips("--others-are-gone") {
+        year.sh.refused(&restore).await;
+    }
+    year.change_once(&format!("{restore} --others-are-gone"), &["a store already exists"]).await;
     take_over(year, host).await;
     form_cluster(year, host).await;
 }
 
-async fn rebuild_from_da(year: &mut Year) {
+async fn rebuild_from_full_node(year: &mut Year) {
     year.destroy(&year.voters).await;
     let host = year.any_member();
     delete_record(year).await;
-    let rotated = year.rotations.last().map(|last| format!("--signer.rotated_address {}", last.new));
-    let (init, peer) = (year.init(host), year.peer_flag(Host::FULL).await);
-    let chain =
-        format!("--genesis {CHAIN}/genesis.json --signer-from {CHAIN} {}", rotated.unwrap_or_default());
-    year.change_once(
-        &format!("{init} {chain} --node.catchup_timeout 2m {peer}"),
-        &["a store already exists"],
-    )
-    .await;
-    copy_node_key(year, host).await;
+    let mut own = vec!["node.catchup_timeout=2m".to_owned()];
+    own.extend(year.rotations.last().map(|last| format!("signer.rotated_address={}", last.new)));
+    if year.script.has(Feature::Archive) && !year.is_single() {
+        // The node does without the archive. It keeps every block until the plan gives it the archive again.
+        own.push("archive.url=".to_owned());
+        own.extend(Year::keeper_settings());
+    }
+    let (init, peers) = (year.init(host), year.peers_flag(&year.present_full_nodes()).await);
+    let line = format!("{init} --genesis {CHAIN}/genesis.json --signer-from {CHAIN} {} {peers}", flags(&own));
+    year.change_once(&line, &["a store already exists"]).await;
+    copy_identity(year, host).await;
     take_over(year, host).await;
     form_cluster(year, host).await;
 }
@@ -103,7 +139,9 @@ async fn restore_backup(year: &mut Year, backup: &Backup) {
     let is_by_hand = year.is_single() || needs_offline_copy;
     let mut restore = format!("{} --restore {path}", Year::install_sh(*host));
     if is_by_hand {
-        restore = format!("baton backup restore {path} --home {host} {}", year.peer_flag(Host::FULL).await);
+        let peers = year.peers_flag(&year.present_full_nodes()).await;
+        let da = flags(&[year.da_settings(), year.account_settings()].concat());
+        restore = format!("baton backup restore {path} --home {host} {da} {peers}");
         if *needs_key_file {
             restore += &format!(" {PASSPHRASE}");
         }
@@ -125,15 +163,22 @@ async fn restore_backup(year: &mut Year, backup: &Backup) {
             year.change(&format!("baton keys add --home {host} {}", last.source)).await;
         }
         year.sh.run(&format!("cp {ETH_GENESIS} {host}/config/")).await;
-        copy_node_key(year, *host).await;
+        copy_identity(year, *host).await;
+    }
+    if backup.moves < year.moves() {
+        year.change(&year.move_command(*host)).await;
     }
     year.sh.run(&format!("baton config check --home {host} {}", year.start_flags(*host))).await;
 }
 
-/// Lets `install.sh` recognise a home that was made without it.
-async fn copy_node_key(year: &Year, host: Host) {
+/// Gives a home that was made without `install.sh` the plan's node key and Celestia account.
+async fn copy_identity(year: &Year, host: Host) {
+    let planned = format!("cluster/hosts/{host}/home");
     if !year.is_single() {
-        year.sh.run(&format!("cp -p cluster/hosts/{host}/home/config/node_key.json {host}/config/")).await;
+        year.sh.run(&format!("cp -p {planned}/config/node_key.json {host}/config/")).await;
+    }
+    if year.sh.has(&format!("{planned}/keys")) {
+        year.sh.run(&format!("cp -a {planned}/keys {host}/")).await;
     }
 }
 
@@ -147,7 +192,7 @@ async fn delete_record(year: &Year) {
 /// Starts a restored home, and checks that it continues the chain with everything that the full node has.
 async fn take_over(year: &mut Year, host: Host) {
     year.clients.stop().await;
-    let promised = year.nonces(Host::FULL, "latest").await;
+    let promised = year.nonces(year.full(), "latest").await;
     if year.is_single() {
         year.deploy(host).await;
     }
@@ -156,10 +201,7 @@ async fn take_over(year: &mut Year, host: Host) {
 }
 
 async fn form_cluster(year: &mut Year, host: Host) {
-    let keys = year.sh.run(&format!("baton keys list --home {host}")).await;
-    for Rotation { old, .. } in year.rotations.iter().filter(|rotation| keys.contains(&rotation.old)) {
-        year.insist(&format!("baton keys retire {old} --home {host}")).await;
-    }
+    year.retire_old_keys(host).await;
     if year.is_single() {
         return;
     }

@@ -5,7 +5,7 @@ use crate::year::Year;
 
 /// A member loses its disk, and then its machine. After the preparation, only the unit's commands run.
 pub async fn self_repair(year: &mut Year) {
-    let lost = year.any_member();
+    let lost = year.any_unreserved(&year.members());
     let spare = Host { number: year.voters.last().expect("a voter").number + 1, role: Role::Member };
     year.voters.push(spare);
     year.spares.push(spare);
@@ -32,7 +32,7 @@ pub async fn self_repair(year: &mut Year) {
     year.plan().await;
     year.apply_roster(spare).await;
     year.change(&format!("baton cluster remove {lost} --forward {}", year.at(spare))).await;
-    year.roll(&[year.voters_except(spare), vec![Host::FULL]].concat()).await;
+    year.roll(&[year.voters_except(spare), year.present_full_nodes()].concat()).await;
     year.backups.retain(|backup| backup.host != lost);
 }
 

@@ -9,7 +9,7 @@ use crate::install::ETH_GENESIS;
 use crate::year::Year;
 
 pub async fn schedule(year: &mut Year) {
-    assert!(!has_rule(year, Host::FULL).await, "a year schedules the rule once");
+    assert!(!has_rule(year, year.full()).await, "a year schedules the rule once");
     // A pause replaces the guide's wide margin, which on a busy machine would have to be minutes.
     let first = year.members()[0];
     year.change(&format!("baton pause {}", year.at(first))).await;
@@ -29,7 +29,7 @@ pub async fn schedule(year: &mut Year) {
         year.check_refusal(&[host], &["lacks the cluster's rule"]).await;
         year.roll(&[host]).await;
     }
-    for host in [year.members(), vec![Host::FULL]].concat() {
+    for host in [year.members(), year.present_full_nodes()].concat() {
         year.until(&format!("the rule on {host}"), async || has_rule(year, host).await).await;
     }
     backup::refresh(year).await;

@@ -1,0 +1,57 @@
+//! The checks at the end of a year: the chain can still grow, and can still be restored.
+
+use crate::hosts::{Host, Role};
+use crate::install::PASSPHRASE;
+use crate::script::Feature;
+use crate::settings::{ARCHIVE, KEEP_BLOCKS, flags};
+use crate::steps;
+use crate::year::Year;
+
+/// A full node of another operator, who has only the guide.
+const STRANGER: Host = Host { number: 250, role: Role::Full };
+
+impl Year {
+    pub async fn check_ending(&mut self) {
+        self.sh.note("# ending: a new full node finalizes, a new member leads, and a drill passes");
+        self.start_stranger().await;
+        if !self.is_single() {
+            let old = self.any_member();
+            self.wait(old, "can-stop").await;
+            let new = steps::substitute(self, old, None).await;
+            self.hand_off(new).await;
+        }
+        self.until_new_node_finalizes(STRANGER).await;
+        if self.script.has(Feature::Archive) {
+            self.drill().await;
+        }
+        self.check().await;
+    }
+
+    async fn start_stranger(&self) {
+        let mut settings = [self.host_settings(STRANGER), self.archive_settings()].concat();
+        settings.push(format!("da.address=http://{}", self.da.address));
+        settings.push(format!("snapshot.join_blocks={KEEP_BLOCKS}"));
+        let peers = self.peers_flag(&[self.members(), self.present_full_nodes()].concat()).await;
+        self.insist(&format!(
+            "baton init --home {STRANGER} --node.aggregator=false {} {peers}",
+            flags(&settings)
+        ))
+        .await;
+        self.start(&[STRANGER]);
+    }
+
+    /// Runs the commands to which `drill.sh` comes down on a host.
+    async fn drill(&self) {
+        let host = self.leader().await;
+        let mut drill = format!("baton backup drill scratch --timeout 60s --home {host}");
+        if !self.is_single() {
+            let planned = format!("--planned $PWD/cluster/hosts/{host}/home");
+            let has_passphrase = self.sh.has(&format!("cluster/hosts/{host}/passphrase"));
+            let passphrase = if has_passphrase { PASSPHRASE } else { "" };
+            self.insist(&format!("baton backup drill trial --restore $PWD/{ARCHIVE} {planned} {passphrase}"))
+                .await;
+            drill += &format!(" {planned}");
+        }
+        self.insist(&drill).await;
+    }
+}

@@ -1,0 +1,89 @@
+//! Moves the chain to other namespaces or another DA network, and posts blocks again: `celestia.md`, "Move the chain".
+
+use serde_json::{Value, json};
+
+use super::keys;
+use crate::clients::{self, FORCER};
+use crate::da::Da;
+use crate::install::PLAN;
+use crate::progress::first_block;
+use crate::settings::{data_namespace, header_namespace};
+use crate::year::Year;
+
+/// The plan's record of the values that never change.
+const FIXED: &str = "cluster/chain/fixed.json";
+
+pub async fn to_namespace(year: &mut Year) {
+    year.scan_da().await;
+    year.namespace_moves += 1;
+    if !year.is_single() {
+        year.write_plan();
+        let output = year.sh.attempt(PLAN).await;
+        if output.code == Some(78) {
+            // No guide has this edit. It lets the year continue, so that the steps after a move are tested.
+            year.report(format!("the plan refuses the chain's new namespaces: {}", output.text.trim()));
+            let mut fixed: Value = serde_json::from_str(&year.sh.read(FIXED)).expect("JSON");
+            fixed["da.namespace"] = json!(header_namespace(year.namespace_moves));
+            fixed["da.data_namespace"] = json!(data_namespace(year.namespace_moves));
+            year.sh.write(FIXED, &fixed.to_string());
+        }
+    }
+    move_nodes(year).await;
+}
+
+pub async fn to_network(year: &mut Year) {
+    year.scan_da().await;
+    let next = Da::start(&year.sh, &year.network, year.da.number + 1, !year.da.is_strict).await;
+    year.former_da = Some(std::mem::replace(&mut year.da, next));
+    move_nodes(year).await;
+    // Users must send the forced transactions again that were not in a block at the move.
+    let eth = year.network.eth(year.full());
+    let read = async || clients::nonce(&eth, FORCER, "latest").await;
+    for nonce in year.wait_for("the forced transactions' nonce", read).await..year.forced_txs {
+        year.force(nonce).await;
+    }
+}
+
+async fn move_nodes(year: &mut Year) {
+    year.headers.allow_repost(0..=u64::MAX);
+    year.final_heights.clear();
+    year.unmoved = year.planned_hosts().into_iter().collect();
+    year.plan().await;
+    let members = year.members();
+    if !year.skips("adding the retired keys") {
+        for source in keys::retired_sources(year) {
+            for host in &members {
+                year.change(&format!("baton keys add --home {host} {source}")).await;
+            }
+        }
+    }
+    year.first_moved_block = u64::MAX;
+    for &host in &members {
+        let read = async || first_block(&year.network.status(host).await);
+        let first = year.wait_for(&format!("the first block of {host}"), read).await;
+        year.first_moved_block = year.first_moved_block.min(first);
+    }
+    for host in year.hosts() {
+        year.update(host).await;
+    }
+    year.finalize().await;
+    for host in members {
+        year.retire_old_keys(host).await;
+    }
+}
+
+/// Posts the newest final blocks again, which must then be on DA exactly twice.
+pub async fn repost(year: &mut Year) {
+    let last = year.included(year.full()).await;
+    year.scan_da().await;
+    year.headers.allow_repost(last - 2..=last);
+    let leader = year.leader().await;
+    year.expect(leader, "finalize new blocks", |status| status["da"]["included"].as_u64() >= Some(last))
+        .await;
+    year.insist(&format!("baton da repost {}..{last} --forward {}", last - 2, year.at(leader))).await;
+    let is_posted = async || {
+        year.scan_da().await;
+        (last - 2..=last).all(|height| year.headers.is_posted(height))
+    };
+    year.until("the blocks to be on DA again", is_posted).await;
+}
