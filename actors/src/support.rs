@@ -1,6 +1,7 @@
 //! Code that several groups share. It imports none of them.
 //!
 //! - [`journal`]: the actor that writes audit events to a [`record_file`].
+//! - `planner`: chooses how a node catches up.
 //! - [`rules`]: validation of received headers and blocks.
 //! - [`snapshot_plan`]: handles to the node's state snapshots.
 //! - `history_pieces`: transfers a large record of an old block in pieces.
@@ -13,6 +14,8 @@ pub mod journal;
 pub mod log_throttle;
 #[doc(hidden)]
 pub mod patience;
+#[doc(hidden)]
+pub mod planner;
 #[doc(hidden)]
 pub mod progress;
 pub mod record_file;

@@ -72,14 +72,19 @@ impl Store {
     ///
     /// Returns an error if this member cannot be recovered. See `RecoverError`.
     pub fn rest(&self) -> Result<SurvivorState, RecoverError> {
+        match self.reader().bodies_missing() {
+            missing if missing > 0 && self.cluster().is_some() => Err(RecoverError::Missing(missing)),
+            _ => self.rest_with_gaps(),
+        }
+    }
+
+    /// Like [`Self::rest`], for a caller that checks whether the missing blocks can be fetched.
+    #[doc(hidden)]
+    pub fn rest_with_gaps(&self) -> Result<SurvivorState, RecoverError> {
         if self.cluster().is_none() {
             return Err(RecoverError::NoCluster);
         }
         let (reader, inner) = (self.reader(), &*self.inner);
-        let missing = reader.bodies_missing();
-        if missing > 0 {
-            return Err(RecoverError::Missing(missing));
-        }
         let tip = reader.tip();
         let (mut above, mut membership) = (vec![], reader.membership().membership().clone());
         for entry in self.unapplied()? {
@@ -111,7 +116,14 @@ impl Store {
     ///
     /// Returns an error if this member cannot be recovered. See `RecoverError`.
     pub async fn go_on_alone(&self, cluster: Uuid) -> Result<SurvivorState, RecoverError> {
-        let rest = self.rest()?;
+        self.rest()?;
+        self.go_on_alone_with_gaps(cluster).await
+    }
+
+    /// Like [`Self::go_on_alone`], for a caller that has checked that the missing blocks can be fetched.
+    #[doc(hidden)]
+    pub async fn go_on_alone_with_gaps(&self, cluster: Uuid) -> Result<SurvivorState, RecoverError> {
+        let rest = self.rest_with_gaps()?;
         let inner = &*self.inner;
         let id = MemberId::of(inner.identity.storage);
         let membership = Membership::new(vec![[id].into()], BTreeMap::from([(id, rest.own.clone())]))

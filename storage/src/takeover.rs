@@ -19,7 +19,7 @@ use crate::chain;
 use crate::head::Head;
 use crate::jobs::Kind;
 use crate::raft_types::{Membership, StoredMembership, log_id};
-use crate::records::{LogIdRecord, MembershipRecord, VoteRecord, meta};
+use crate::records::{LogIdRecord, MembershipRecord, VoteRecord, meta, number_key};
 use crate::writer::{Writer, put_command_version, put_pause};
 
 /// An error from a takeover. The store is unchanged.
@@ -71,6 +71,8 @@ pub struct Continuation {
     pub pause: Option<String>,
     /// Whether the queued transactions are removed.
     pub clears_queue: bool,
+    /// The height from which pruned blocks count as missing again, so that the new cluster fetches them.
+    pub refetches_from: Option<Height>,
 }
 
 impl Writer {
@@ -123,7 +125,7 @@ impl Writer {
         member: Member,
         cluster: Uuid,
         guard_term: Term,
-        Continuation { forced, pause, clears_queue }: Continuation,
+        Continuation { forced, pause, clears_queue, refetches_from }: Continuation,
     ) -> Result<Batch, TakeOverError> {
         let inner = &*self.inner;
         let _lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
@@ -153,7 +155,7 @@ impl Writer {
         if let Some((first, _)) = here.missing.first() {
             return Err(TakeOverError::Missing(*first));
         }
-        if inner.backend.get(Family::Signatures, &crate::records::number_key(height.0))?.is_none() {
+        if inner.backend.get(Family::Signatures, &number_key(height.0))?.is_none() {
             return Err(TakeOverError::Unsigned(height));
         }
         // Reject further `Writer::follow` calls now, before the batch is written. Rejecting them only after a
@@ -176,6 +178,8 @@ impl Writer {
         } else {
             here.command_version
         };
+        let gap = refetches_from.map(|from| (from.max(inner.genesis.initial_height), here.pruned));
+        let gap = gap.filter(|(first, last)| first <= last);
         let head = Head {
             genesis_hash: inner.identity.genesis_hash,
             log: applied.log,
@@ -185,7 +189,7 @@ impl Writer {
             window: chain::window(&*inner.backend, tip, None)?,
             da: applied.da,
             forced: applied.forced,
-            replay_horizon: inner.genesis.initial_height,
+            replay_horizon: gap.map_or(inner.genesis.initial_height, |(_, last)| last.next()),
             command_version,
             pause,
             shared_queue: None,
@@ -198,6 +202,13 @@ impl Writer {
         }
         if head.pause.is_some() {
             put_pause(&mut batch, head.pause.as_deref());
+        }
+        if let Some((first, last)) = gap {
+            batch.put(Family::Meta, meta::MISSING, encode(&vec![(first, last)]));
+            batch.put(Family::Meta, meta::PRUNED_BODIES, number_key(first.previous().0));
+            if here.first_header > first {
+                batch.put(Family::Meta, meta::FIRST_HEADER, number_key(first.0));
+            }
         }
         if clears_queue {
             Accepted { txs: vec![], checked: height }.replace_queue(&mut batch);

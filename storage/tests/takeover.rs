@@ -170,3 +170,22 @@ async fn a_takeover_is_refused_unless_the_store_belongs_to_a_full_node() {
     store.writer(no_notify()).commit(&[entry(1, 0, &chain[0])]).unwrap();
     assert_eq!(take_over(&store, &chain[0]).await, Err(TakeOverError::HasLog));
 }
+
+#[tokio::test]
+async fn skipped_blocks_become_a_gap_that_the_backfill_closes() {
+    let (disk, store, chain) = followed(6, true).await;
+    store.filler().prune(Height(4)).await.unwrap();
+    let mut continuation = baton_storage::Continuation::default();
+    continuation.refetches_from = Some(Height(3));
+    let writer = store.writer(no_notify());
+    writer
+        .take_over_with(Height(6), chain[5].hash(), member(), CLUSTER, Term(0), continuation)
+        .await
+        .unwrap();
+    disk.crash(Keep::None);
+    let store = reopen(&disk);
+    assert_eq!((store.reader().pruned(), store.reader().gaps()), (Height(2), vec![(Height(3), Height(4))]));
+    let fetched = [3, 2].map(|index| Backfill { block: chain[index].clone(), signature: None, da: None });
+    store.filler().backfill(&fetched).await.unwrap();
+    assert_eq!(store.reader().first_height_with_body(), Height(3));
+}

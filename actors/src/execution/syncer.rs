@@ -15,7 +15,7 @@
 //! - Import part of a snapshot.
 //!
 //! A member that resumes from a snapshot lacks earlier block bodies. The syncer fetches them from other
-//! members (`backfill`). A witness has no engine, so backfill is its only task.
+//! members or the archive (`backfill`). A witness has no engine, so backfill is its only task.
 //!
 //! On a node outside a cluster, the syncer owns the store's `Writer` and stores the blocks found on DA and
 //! received from peers (`follow`). A light node has no engine and stores only headers. A member runs none of
@@ -41,6 +41,7 @@ use actix::{
     WrapFuture,
 };
 use baton_messages::chain::Block;
+use baton_messages::cluster::FetchBlocks;
 use baton_messages::engine::{
     EngineError, EnginePosition, ExecuteBlock, Executed, GetPosition, InitChain, Rollback, SetFinal,
 };
@@ -63,6 +64,8 @@ use crate::support::progress::Progress;
 pub use crate::support::rules;
 use crate::support::timer::Timer;
 pub use setup::Setup;
+#[doc(hidden)]
+pub use setup::{Reserve, Restore};
 
 // The module paths of releases up to 0.3.
 #[doc(hidden)]
@@ -285,6 +288,11 @@ pub struct Syncer {
     snapshot: snapshots::State,
     /// `None` on a member, and on a node without peers.
     proofs: Option<follow::Proofs>,
+    /// `None` unless this is a member with an archive.
+    archived_blocks: Option<Recipient<FetchBlocks>>,
+    reserve: Option<Reserve>,
+    /// `None` unless this is a restored sequencer, or its drill.
+    restore: Option<Restore>,
     /// Whether a pruning task is running.
     pruning: bool,
     /// The highest block that the archive lets pruning remove.
@@ -319,6 +327,9 @@ impl Syncer {
             prunes_headers,
             follow,
             proofs,
+            archived_blocks,
+            reserve,
+            restore,
             retention,
         } = setup;
         Self {
@@ -343,6 +354,9 @@ impl Syncer {
             signature_repair: signatures::SignatureRepair::default(),
             snapshot: snapshots::State::default(),
             proofs,
+            archived_blocks,
+            reserve,
+            restore,
             pruning: false,
             prune_limit: has_archive.then_some(Height(0)),
             prunes_headers,

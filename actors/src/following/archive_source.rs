@@ -1,4 +1,5 @@
-//! Serves a full node from an [archive](crate::retention::archive), as one more peer.
+//! Serves a full node from an [archive](crate::retention::archive), as one more peer. A member reads the blocks and
+//! snapshots there that no other member has.
 //!
 //! The actor stands between the sync and the peer-to-peer actor, and handles the same messages. It asks one source, and
 //! the other if the first fails or is slow. The syncer verifies the replies of both alike.
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Message, Recipient, ResponseFuture};
 use baton_messages::chain::{P2pData, P2pSignedHeader};
+use baton_messages::cluster::{self, FetchBlocks, FetchedBlock};
 use baton_messages::p2p::{FetchData, FetchError, FetchHead, FetchHeaders, Fetched, ReportPeer};
 use baton_messages::snapshot::{FetchChunk, FindSnapshots, NoChunk, Offer};
 use baton_storage::Reader;
@@ -30,10 +32,10 @@ const REPLY_WITHIN: Duration = Duration::from_secs(60);
 /// The reason why a node reads the archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// A full or light node, which prefers its peers.
+    /// A member, or a full or light node, which prefers its peers.
     Follow,
-    /// A restored sequencer, which prefers the archive. It takes only a snapshot with `keep_blocks` blocks above it.
-    Restore { keep_blocks: u64 },
+    /// A restored sequencer, which prefers the archive. It is offered only the archive's snapshots.
+    Restore,
     /// The last check before a takeover. `FetchHead` fails unless the archive replies, and a peer if `needs_peer`.
     Confirm { needs_peer: bool },
 }
@@ -178,11 +180,11 @@ impl Handler<FindSnapshots> for ArchiveSource {
     type Result = ResponseFuture<Vec<Offer>>;
 
     fn handle(&mut self, request: FindSnapshots, _: &mut Context<Self>) -> Self::Result {
-        let (link, blocks_above) = match self.purpose {
-            Purpose::Restore { keep_blocks } => (None, keep_blocks),
-            _ => (self.peers.clone().and_then(|peers| peers.snapshots).map(|(find, _)| find), 0),
+        let link = match self.purpose {
+            Purpose::Restore => None,
+            _ => self.peers.clone().and_then(|peers| peers.snapshots).map(|(find, _)| find),
         };
-        let archived = timeout(PATIENCE * 2, self.reading.clone().offers(request.from, blocks_above));
+        let archived = timeout(PATIENCE * 2, self.reading.clone().offers(request.from));
         Box::pin(async move {
             let (peers, archived) = futures::join!(ask(link, request, vec![]), archived);
             [peers, archived.unwrap_or_default()].concat()
@@ -198,5 +200,14 @@ impl Handler<FetchChunk> for ArchiveSource {
         let link = self.peers.clone().and_then(|peers| peers.snapshots).map(|(_, fetch)| fetch);
         let archived = self.reading.clone().chunk(request).map(move |chunk| chunk.ok_or(none));
         self.either(ask(link, request, Err(none)), archived, none)
+    }
+}
+
+/// Replies `Missing` if the archive lacks the block, and `Nobody` if it cannot be read.
+impl Handler<FetchBlocks> for ArchiveSource {
+    type Result = ResponseFuture<Result<Vec<FetchedBlock>, cluster::FetchError>>;
+
+    fn handle(&mut self, request: FetchBlocks, _: &mut Context<Self>) -> Self::Result {
+        Box::pin(self.reading.clone().blocks(request))
     }
 }

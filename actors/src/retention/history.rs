@@ -8,6 +8,8 @@
 
 mod large;
 mod plan;
+#[doc(hidden)]
+pub mod replay;
 mod round;
 mod serving;
 
@@ -30,7 +32,8 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
-use self::round::{Cause, Error, Local, Outcome};
+use self::replay::{EndReplay, ReplayHistory};
+use self::round::{Cause, Error, Local, Outcome, Sources};
 use crate::support::blocking::blocking;
 use crate::support::history_pieces::Requested;
 use crate::support::log_throttle::LogThrottle;
@@ -46,6 +49,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// Number of consecutive failures after which the backfill counts as stuck. The first ones may be harmless, such
 /// as a search before any peer has connected.
 const FAILURES_UNTIL_STUCK: u32 = 8;
+/// Number of consecutive failures after which a member turns to its reserves.
+const FAILURES_UNTIL_RESERVES: u32 = 5;
 /// Maximum number of concurrent reads for other nodes.
 const MAX_READS: usize = 2;
 
@@ -77,6 +82,15 @@ pub struct EngineLinks {
     pub store: Recipient<StoreHistory>,
 }
 
+/// A member's sources for the records that no other member has.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct Reserves {
+    pub peers: Option<Recipient<FetchHistory>>,
+    pub replay: Recipient<ReplayHistory>,
+    pub end_replay: Recipient<EndReplay>,
+}
+
 crate::metrics! {
     /// History metrics.
     pub struct Metrics {
@@ -98,6 +112,13 @@ pub struct History {
     filler: Filler,
     /// Fetches headers from peers, for their public keys. `None` on a member.
     headers: Option<Recipient<FetchHeaders>>,
+    reserves: Option<Reserves>,
+    /// Whether the members have failed, so that rounds use the reserves until the history is complete.
+    uses_reserves: bool,
+    /// Whether the last round failed on a peer's false reply, which must not keep the replay from its turn.
+    skips_peers: bool,
+    /// Whether a scratch store may exist. One may be left from before the start.
+    may_have_scratch: bool,
     /// `None` until the engine has replied, and if it keeps no history.
     local: Option<Local>,
     /// Number of failed rounds. It selects the first source to try, so a working source is kept.
@@ -125,6 +146,10 @@ impl History {
             reader: store.reader(),
             filler: store.filler(),
             headers: None,
+            reserves: None,
+            uses_reserves: false,
+            skips_peers: false,
+            may_have_scratch: true,
             local: None,
             attempt: 0,
             failures: 0,
@@ -143,6 +168,30 @@ impl History {
         Self { headers, ..self }
     }
 
+    /// Sets the sources that a member uses once the other members have failed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_reserves(self, reserves: Option<Reserves>) -> Self {
+        Self { reserves, ..self }
+    }
+
+    fn sources(&self) -> Sources {
+        let reserves = self.reserves.as_ref().filter(|_| self.uses_reserves);
+        Sources {
+            nodes: self.links.fetch.clone(),
+            peers: reserves.and_then(|reserves| reserves.peers.clone()).filter(|_| !self.skips_peers),
+            replay: reserves.map(|reserves| reserves.replay.clone()),
+        }
+    }
+
+    fn end_replay(&mut self) {
+        if let Some(reserves) = &self.reserves
+            && std::mem::take(&mut self.may_have_scratch)
+        {
+            reserves.end_replay.do_send(EndReplay);
+        }
+    }
+
     fn open(&mut self, engine: Arc<dyn EngineHistory>, ctx: &mut Context<Self>) {
         let config = self.config.clone();
         let reader = self.reader.clone();
@@ -154,15 +203,17 @@ impl History {
     fn begin_round(&mut self, ctx: &mut Context<Self>) {
         let (Some(local), Some(engine)) = (self.local.clone(), &self.links.engine) else { return };
         if self.disk_error.is_some() {
+            self.end_replay();
             ctx.run_later(IDLE_INTERVAL, Self::begin_round);
             return;
         }
-        let fetch = self.links.fetch.clone();
         let store = engine.store.clone();
+        let sources = self.sources();
+        self.may_have_scratch |= sources.replay.is_some();
         let attempt = self.attempt;
         let headers = self.headers.clone();
         let round = async move {
-            let outcome = round::run(local.clone(), fetch, headers, store, attempt).await;
+            let outcome = round::run(local.clone(), sources, headers, store, attempt).await;
             (outcome, local.view().await)
         };
         ctx.spawn(round.into_actor(self).map(|(outcome, view), this, ctx| {
@@ -177,6 +228,7 @@ impl History {
 
     /// Returns the pause before the next round, or `None` if the node must stop.
     fn end_round(&mut self, outcome: Result<Outcome, Error>) -> Option<Duration> {
+        self.skips_peers = false;
         let pause = match outcome {
             Ok(Outcome::Idle) => IDLE_INTERVAL,
             Ok(Outcome::Stored { blocks, worked }) => {
@@ -195,6 +247,18 @@ impl History {
         self.metrics.failures.get_or_create(&error.cause()).inc();
         self.attempt = self.attempt.wrapping_add(1);
         self.failures = self.failures.saturating_add(1);
+        self.uses_reserves |= self.failures >= FAILURES_UNTIL_RESERVES;
+        match error {
+            Error::Invalid { from, .. } | Error::OtherBlock { from, .. }
+                if *from == round::replay_source() =>
+            {
+                self.end_replay();
+            }
+            Error::Invalid { from, .. } | Error::OtherBlock { from, .. } => {
+                self.skips_peers = matches!(from, HistorySource::Peer(_));
+            }
+            Error::NoSource(_) | Error::Replay(..) | Error::Forged(_) | Error::Local(_) => {}
+        }
         match error {
             Error::Forged(_) => {
                 let reason = format!("{error}: start with an empty store and snapshot.join_blocks 0");
@@ -212,7 +276,7 @@ impl History {
                     report.do_send(ReportPeer { peer, offence: Offence::Lie, reason });
                 }
             }
-            Error::NoSource(_) | Error::OtherBlock { .. } | Error::Local(_) => {
+            Error::NoSource(_) | Error::Replay(..) | Error::OtherBlock { .. } | Error::Local(_) => {
                 debug!(%error, failures = self.failures, "failed to fetch history: retrying");
             }
         }
@@ -230,6 +294,8 @@ impl History {
         self.metrics.first.set(i64::try_from(first).unwrap_or(i64::MAX));
         self.metrics.left.set(i64::try_from(left).unwrap_or(i64::MAX));
         if left == 0 {
+            self.uses_reserves = false;
+            self.end_replay();
             if self.logged_at.take().is_some() {
                 info!(first, "fetched all history: old receipts and logs are available");
             }

@@ -23,6 +23,8 @@ mod ports;
 #[doc(hidden)]
 pub mod rehearsal;
 mod resources;
+#[doc(hidden)]
+pub mod restoring;
 mod roster;
 mod settings;
 mod shutdown;
@@ -190,6 +192,7 @@ async fn serve(
         lookout.metrics.register(outside.registry.registry());
     }
     extras.archiver = archive::writing(&mut outside)?;
+    extras.scratch = archive::scratch(&outside, extras.archiver.as_ref());
     extras.retention = outside.retention.clone();
     extras.retention.has_room = Some(outside.has_room());
     let retention = outside.retention.feed.subscribe();

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use baton_actors::execution::engine::{Execution, Importer};
 use baton_actors::execution::syncer::rules;
+use baton_actors::support::planner::{self, History, Node, Offers, Role, Snapshot, Source};
 use baton_messages::chain::Header;
 use baton_messages::engine::{EnginePosition, InitChain};
 use baton_messages::genesis::Genesis;
@@ -177,18 +178,61 @@ fn restore(from: &Path, args: &NodeArgs) -> Result<(), ExitError> {
     let trusted = place.settings.trusted_proposer()?;
     let store = place.open_store(&genesis)?;
     let restored = expect_trusted(&store.reader(), trusted, &folder.offer().next.header).and_then(|()| {
-        if follows {
+        if follows || is_restoring(&place, &store)? {
             take_with_base(&place, &genesis, &store, &folder)
         } else {
+            expect_way(&store.reader(), folder.offer().manifest.height)?;
             take(&place, &genesis, &store, &folder)
         }
     });
+    let base = store.reader().expected_base();
     store.close();
     let position = restored?;
+    if let Some(base) = base {
+        note(&format!("p2p.peers, archive.url or DA must still have the blocks from {} on", base.height));
+    }
     print(&format!(
         "the engine is at height {} with root {}; the next start continues from there\n",
         position.height, position.root
     ))
+}
+
+/// Returns whether the node is a restored sequencer, which follows the chain until it takes over.
+fn is_restoring(place: &StoppedNode, store: &Store) -> Result<bool, ExitError> {
+    let is_restoring = !place.settings.value(table::NODE_CATCHUP_TIMEOUT).is_zero()
+        && store.cluster().is_none()
+        && store.reader().last_log().is_none();
+    if is_restoring && store.restore_point()?.height > Height(0) {
+        return Err(ExitError::config(
+            "a restored backup checks its queue against every later block: restore into an empty home instead",
+        ));
+    }
+    Ok(is_restoring)
+}
+
+/// Checks that a member has the blocks after the snapshot, or still fetches them.
+fn expect_way(reader: &Reader, height: Height) -> Result<(), ExitError> {
+    let mut offers = Offers::stored_in(reader);
+    for (first, last) in reader.gaps() {
+        offers.add_blocks(Source::Members, first, last);
+    }
+    offers.snapshots.push(Snapshot::at(Source::Local, height));
+    let node = Node {
+        role: Role::Member,
+        executed: height.previous(),
+        goal: reader.tip().height,
+        needs_from: None,
+        min_gain: Some(1),
+        history: History::Free,
+        costs: None,
+    };
+    planner::plan(&node, &offers).map(drop).map_err(|_| {
+        ExitError::config(format!(
+            "nothing was changed: this member has pruned the blocks after the snapshot; it needs one of block {} or later, \
+             from `baton snapshot create` on another node",
+            reader.pruned()
+        ))
+    })
 }
 
 /// Checks that the snapshot's header is in the stored chain or signed with the trusted key. By default, that is the key

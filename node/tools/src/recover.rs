@@ -7,6 +7,7 @@
 
 mod queues;
 mod record;
+mod sources;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -243,7 +244,8 @@ fn recover(
     genesis: &Genesis,
     store: &Store,
 ) -> Result<(SurvivorState, usize), ExitError> {
-    let rest = store.rest().map_err(refused)?;
+    let rest = store.rest_with_gaps().map_err(refused)?;
+    sources::check(config, store)?;
     let names: Vec<&str> = rest.others.iter().map(|member| &*member.name).collect();
     let ((last, hash_of_last), (term, index), names) = (rest.last, rest.log, names.join(", "));
     note(&format!(
@@ -317,7 +319,7 @@ fn recover(
     }
     // Merge first: the command can be repeated only until the membership has changed.
     runtime.block_on(queues.merge(store))?;
-    Ok((runtime.block_on(store.go_on_alone(cluster)).map_err(refused)?, queues.total()))
+    Ok((runtime.block_on(store.go_on_alone_with_gaps(cluster)).map_err(refused)?, queues.total()))
 }
 
 fn refused(error: RecoverError) -> ExitError {

@@ -72,11 +72,22 @@ impl<G: GuardStore> CatchUp<G> {
     }
 
     /// Like [`Self::done`], but also waits while `holds_key` is false for the address of the next proposer.
-    pub async fn done_with_keys(mut self, holds_key: impl Fn(&Bytes) -> bool) -> (Height, Hash) {
+    pub async fn done_with_keys(self, holds_key: impl Fn(&Bytes) -> bool) -> (Height, Hash) {
+        self.done_unless(holds_key, || None).await
+    }
+
+    /// Like [`Self::done_with_keys`], but also waits while `obstacle` returns a reason.
+    #[doc(hidden)]
+    pub async fn done_unless(
+        mut self,
+        holds_key: impl Fn(&Bytes) -> bool,
+        obstacle: impl Fn() -> Option<String>,
+    ) -> (Height, Hash) {
         let began = Instant::now();
         let (mut last_logged, mut late) = (None::<(Instant, Vec<String>)>, false);
         loop {
-            let (seen, proposer) = self.seen().await;
+            let (mut seen, proposer) = self.seen().await;
+            seen.troubles.extend(obstacle());
             let now = began.elapsed();
             let waits = match (self.plan.look(now, &seen), proposer) {
                 (Decision::Ready, None) => vec![Wait::NotExecuted(seen.tip.height).to_string()],

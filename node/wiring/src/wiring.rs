@@ -242,6 +242,9 @@ pub struct Extras {
     pub lookout: Option<tip_verifier::Setup>,
     #[doc(hidden)]
     pub archiver: Option<archiver::Setup>,
+    /// The place in which a member with an archive rebuilds the history that no node has.
+    #[doc(hidden)]
+    pub scratch: Option<Arc<dyn baton_actors::retention::history::replay::Scratch>>,
     /// Forced transactions below this DA height are given up if the DA node has pruned them.
     pub da_start: DaHeight,
     /// Whether the member deletes headers below the floor (`node.prune_headers`).

@@ -371,3 +371,22 @@ fn retention_removes_no_block_for_a_damaged_snapshot() {
         assert!(bucket.lock().objects.contains_key(&format!("snapshots/{oldest}/000000")), "{oldest}");
     });
 }
+
+#[test]
+fn a_new_member_gets_the_blocks_that_only_the_archive_has() {
+    cluster_run(13, |seed| {
+        let plan = ClusterPlan {
+            adjust: Some(Rc::new(|index, wiring| wiring.settings.keep_blocks = (index < 3).then_some(30))),
+            ..plan(Some(30))
+        };
+        let (mut cluster, bucket) = (Cluster::start_with(3, seed, plan), Bucket::default());
+        cluster.machine(0).use_archive(bucket.setup(Retention::default()));
+        archive(&mut cluster, &bucket, 150);
+        cluster.until("pruning", |cluster| {
+            (0..3).all(|index| cluster.reader(index).block(Height(20)) == Ok(None))
+        });
+        let late = cluster.join();
+        cluster.until("the new member to run", |cluster| cluster.heights()[late] > Height(0));
+        cluster.until("every block", |cluster| cluster.reader(late).first_height_with_body() == Height(1));
+    });
+}

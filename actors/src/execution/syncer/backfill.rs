@@ -1,6 +1,6 @@
 //! Backfill of the block bodies that are missing after a snapshot.
 //!
-//! Bodies are fetched from other members, newest first. Each block is verified against the parent hash in the
+//! Bodies are fetched from other members, or else from the archive, newest first. Each block is verified against the parent hash in the
 //! block above it. A block that fails this check is discarded and requested from another member. The gaps are
 //! recorded on disk, so the backfill resumes after a restart.
 
@@ -25,6 +25,7 @@ use super::Syncer;
 use super::signatures;
 use crate::support::blocking::blocking;
 use crate::support::log_throttle::LogThrottle;
+use crate::support::planner;
 
 /// Backfill settings.
 #[derive(Clone, Debug)]
@@ -92,6 +93,8 @@ pub(super) enum Error {
     NoReply(#[from] MailboxError),
     #[error(transparent)]
     Fetch(#[from] FetchError),
+    #[error("no member serves block {0}, and the archive cannot be read")]
+    ArchiveAway(Height),
     #[error("a member sent another block in place of block {0}: discarded it")]
     Other(Height),
     #[error(transparent)]
@@ -103,7 +106,7 @@ pub(super) enum Error {
 impl Error {
     const fn cause(&self) -> &'static str {
         match self {
-            Self::NoReply(_) => "no_reply",
+            Self::NoReply(_) | Self::ArchiveAway(_) => "no_reply",
             Self::Fetch(_) => "nobody_has_it",
             Self::Other(_)
             | Self::Backfill(
@@ -128,6 +131,10 @@ impl Error {
 pub(super) struct State {
     busy: bool,
     failures: u32,
+    /// Whether the archive has sent the last batch.
+    is_from_archive: bool,
+    /// Whether the last attempt got no answer from the archive, which may still have the block.
+    awaits_archive: bool,
     progress: Option<Progress>,
     /// Suppresses repeated log lines for the same error.
     throttle: LogThrottle,
@@ -137,9 +144,14 @@ pub(super) struct State {
 const FAILURES_UNTIL_PRUNED: u32 = 5;
 
 impl State {
-    /// Returns whether the last attempt has failed.
+    /// Returns whether the last attempt has failed, and the archive is not expected to supply the block.
     pub(super) const fn has_failed(&self) -> bool {
-        self.failures > 0
+        self.failures > 0 && !self.awaits_archive
+    }
+
+    /// Returns whether no member has served the last request.
+    pub(super) const fn members_have_failed(&self) -> bool {
+        self.failures > 0 || self.is_from_archive
     }
 
     /// Returns whether the next missing block has repeatedly been unavailable.
@@ -217,14 +229,27 @@ impl Syncer {
         self.backfill.busy = true;
         let reader = self.reader.clone();
         let config = self.config.backfill.clone();
-        let filled = fill(source, reader, config, down_to, self.backfill.failures);
+        let filled =
+            fill(source, self.archive_for_backfill(), reader, config, down_to, self.backfill.failures);
         ctx.spawn(filled.into_actor(self).map(|filled, this, ctx| this.end_backfill(filled, ctx)));
     }
 
-    fn end_backfill(&mut self, filled: Result<usize, Error>, ctx: &mut Context<Self>) {
+    /// Returns the archive, and the lowest block that is worth reading there: the cluster owes it, this member's settings
+    /// keep it, or the engine has yet to execute it.
+    fn archive_for_backfill(&self) -> Option<(Recipient<FetchBlocks>, Height)> {
+        let archive = self.archived_blocks.clone()?;
+        let keep = self.links.pruning.as_ref().map_or(u64::MAX, |links| links.keep);
+        let kept = planner::first_of_last(keep, self.reader.tip().height, self.reader.initial_height());
+        let executed = self.snapshot.importing().or(self.position.as_ref().map(|(height, _)| *height));
+        Some((archive, kept.min(self.reader.floor()).min(executed.unwrap_or_default().next())))
+    }
+
+    fn end_backfill(&mut self, filled: Result<Filled, Error>, ctx: &mut Context<Self>) {
         self.backfill.busy = false;
+        self.backfill.awaits_archive = matches!(filled, Err(Error::ArchiveAway(_)));
         match filled {
-            Ok(count) => {
+            Ok(Filled { count, is_from_archive }) => {
+                self.backfill.is_from_archive = is_from_archive;
                 self.backfill.failures = 0;
                 self.metrics.backfill.blocks.inc_by(count as u64);
                 self.log_backfill_progress();
@@ -286,6 +311,7 @@ impl Syncer {
     }
 
     fn finish_backfill(&mut self) {
+        self.backfill.is_from_archive = false;
         self.backfill.failures = 0;
         self.metrics.backfill.left.set(0);
         if let Some(progress) = self.backfill.progress.take() {
@@ -299,17 +325,37 @@ impl Syncer {
     }
 }
 
-/// Fetches, verifies and stores one batch of blocks. Returns the number of stored blocks.
+/// A stored batch.
+struct Filled {
+    count: usize,
+    is_from_archive: bool,
+}
+
+/// Fetches, verifies and stores one batch of blocks.
 async fn fill(
     source: Source,
+    archive: Option<(Recipient<FetchBlocks>, Height)>,
     reader: Reader,
     config: Config,
     down_to: Height,
     attempt: u32,
-) -> Result<usize, Error> {
-    let Some((from, hash)) = reader.missing()? else { return Ok(0) };
+) -> Result<Filled, Error> {
+    let Some((from, hash)) = reader.missing()? else {
+        return Ok(Filled { count: 0, is_from_archive: false });
+    };
     let request = FetchBlocks { from, hash, max_bytes: config.max_bytes, down_to, attempt };
-    let mut blocks = source.fetch.send(request).timeout(config.reply_within + LONGEST_TRANSFER).await??;
+    let within = config.reply_within + LONGEST_TRANSFER;
+    let (mut blocks, is_from_archive) = match (source.fetch.send(request).timeout(within).await?, archive) {
+        (Ok(blocks), _) => (blocks, false),
+        (Err(error), Some((archive, lowest))) if from >= lowest => {
+            match archive.send(request).timeout(within).await {
+                Ok(Ok(blocks)) => (blocks, true),
+                Ok(Err(FetchError::Missing(_))) => return Err(error.into()),
+                Ok(Err(FetchError::Nobody(_))) | Err(_) => return Err(Error::ArchiveAway(from)),
+            }
+        }
+        (Err(error), _) => return Err(error.into()),
+    };
     let above = reader.block(from.next())?;
     blocks.truncate(linked(&blocks, (from, hash), down_to, above));
     if blocks.is_empty() {
@@ -325,7 +371,7 @@ async fn fill(
     // This member may already lead, and a thousand signatures would delay its next block.
     let blocks: Vec<Backfill> = blocking(completion, move || blocks.into_iter().map(fill).collect()).await;
     filler.backfill(&blocks).await?;
-    Ok(blocks.len())
+    Ok(Filled { count: blocks.len(), is_from_archive })
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@
 //! - `proposer` follows rotations of the proposer's key.
 //! - `forks` handles conflicting headers, and `skipped` those below a snapshot.
 //! - `proofs` fetches the blocks that verify a peer's snapshot.
+//! - `window` fetches a restored sequencer's replay window below its snapshot.
 //! - `progress` reports the sync state, with the estimates of `catch_up`.
 
 pub mod candidates;
@@ -46,6 +47,7 @@ mod skipped;
 mod standby;
 mod storing;
 mod validation;
+mod window;
 
 use std::time::Duration;
 
@@ -188,6 +190,11 @@ pub struct Following {
     gap: Option<gap::Gap>,
     gap_subscriber: Option<Recipient<DaGapChanged>>,
     has_archive: bool,
+    /// Whether the data of a snapshot's block must come from a source, instead of being derived from its header.
+    needs_base_data: bool,
+    is_filling_window: bool,
+    /// The wall time of the start.
+    started_at: Timestamp,
 }
 
 baton_ports::debug_with!(Following { record });
@@ -230,6 +237,7 @@ impl Following {
             skipped: Default::default(),
             rewind: None,
             inclusion: Inclusion::new(config.most_unincluded),
+            started_at: world.wall(),
             config,
             links,
             metrics,
@@ -258,6 +266,8 @@ impl Following {
             gap: None,
             gap_subscriber: None,
             has_archive: false,
+            needs_base_data: false,
+            is_filling_window: false,
         })
     }
 
@@ -288,7 +298,26 @@ impl Following {
     #[doc(hidden)]
     #[must_use]
     pub fn with_archive(self, has_archive: bool) -> Self {
-        Self { has_archive, ..self }
+        Self { has_archive, needs_base_data: self.needs_base_data || has_archive, ..self }
+    }
+
+    /// Sets whether the node is a restored sequencer, which must continue the right hash of the previous data.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_restore(self, is_restore: bool) -> Self {
+        Self { needs_base_data: self.needs_base_data || is_restore, ..self }
+    }
+
+    pub(super) const fn has_archive(&self) -> bool {
+        self.has_archive
+    }
+
+    /// Returns whether DA cannot supply the next block: the node reads none, the block may be pruned there, or the read
+    /// has reached the head.
+    pub(super) fn da_lacks_next_block(&self) -> bool {
+        self.links.hint.is_none()
+            || self.may_be_in_gap(self.next_height())
+            || self.read.is_some_and(|read| read.next > read.head)
     }
 
     /// Returns whether a snapshot may skip blocks that the check of forced inclusion would read: if DA has pruned

@@ -3,28 +3,22 @@
 mod report;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
 use baton_messages::cluster::{ClusterView, GetCluster};
 use baton_messages::command::Lane;
 use baton_messages::floor::GetDurableHeight;
-use baton_messages::holds::{self, Facts, Holder, Holds, Import, Need, RetentionView, Role};
+use baton_messages::holds::{self, Facts, Holds, Import, Need, RetentionView, Role};
 use baton_messages::types::{Height, MemberId};
 use baton_storage::StoreError;
 use futures::future::OptionFuture;
 use tokio::sync::watch;
-use tokio::time::Instant;
-use tracing::warn;
 
 pub use self::report::{HolderLabel, Metrics};
 use super::Syncer;
-use crate::support::log_throttle::LogThrottle;
+use crate::support::planner::History;
 use crate::support::snapshot_plan::SnapshotPlan;
 use crate::world::World;
-
-/// Time without a new block after which a full node that is far behind assumes that no source has the next one.
-const STRANDED_AFTER: Duration = Duration::from_secs(60);
 
 /// The sources of a node's holds beside its store, and the targets of their report.
 #[derive(Clone, Default)]
@@ -57,9 +51,6 @@ pub(super) struct State {
     durable: Option<Height>,
     /// The last result of `executed_after_any_loss`, or zero.
     voter_executed: Height,
-    /// The engine's height when an import was last considered, and the time of the first such attempt there.
-    waiting_at: Option<(Height, Instant)>,
-    throttle: LogThrottle,
     report: report::State,
 }
 
@@ -70,8 +61,6 @@ impl State {
             is_asking: false,
             durable: Some(Height(0)),
             voter_executed: Height(0),
-            waiting_at: None,
-            throttle: LogThrottle::default(),
             report: report::State::default(),
         }
     }
@@ -200,46 +189,38 @@ impl Syncer {
         Ok(Holds::of(&facts))
     }
 
-    /// Returns whether a snapshot may replace the engine's state at `at`, and with it the node's history.
+    /// Returns the hold on the history that an import at `at` would discard, or `None` if no import is possible.
     ///
     /// `highest` is the chain's highest known block. `history` is the stored tip, without the blocks of a new node's
     /// first minute. A node with fewer than `join_blocks` blocks counts as new.
-    pub(super) fn may_import(
-        &mut self,
+    pub(super) fn held_history(
+        &self,
         at: Height,
         highest: Height,
         history: Height,
         join_blocks: u64,
-    ) -> bool {
+    ) -> Option<History> {
         // The store reports its own failures.
-        let Ok(facts) = self.facts() else { return false };
-        let since = match self.retention.waiting_at {
-            Some((height, since)) if height == at => since,
-            _ => Instant::now(),
-        };
-        let (last, is_stranded) = match &self.follow {
-            Some(_) => (history, since.elapsed() >= STRANDED_AFTER),
-            None => (at, self.backfill.lacks_source() || facts.pruned > at),
-        };
+        let facts = self.facts().ok()?;
+        let last = if self.follow.is_some() { history } else { at };
         let is_new = history.0 < join_blocks;
         let import = Import {
             highest,
             has_history: last.0.saturating_sub(facts.pruned.0) >= join_blocks,
             checks_every_block: self.follow.as_ref().is_some_and(|follow| !follow.may_skip_blocks(is_new)),
-            is_stranded,
+            is_stranded: false,
             keeps_most: self.follow.is_none() && self.keeps_most(facts.keep_blocks),
         };
-        let hold = Holds::of(&Facts { import: Some(import), ..facts }).against(Need::History, at);
-        self.retention.waiting_at = Some((at, since));
-        let Some(hold) = hold else { return true };
-        if is_stranded && hold.holder == Holder::Retention && self.retention.throttle.should_log("stranded") {
-            warn!(
-                height = at.next().0,
-                "no source serves the next block, and a snapshot would delete this node's history: add a peer or an \
-                 archive with old blocks, or give the history up with node.keep_blocks"
-            );
+        let is_held = |is_stranded| {
+            let import = Some(Import { is_stranded, ..import });
+            Holds::of(&Facts { import, ..facts }).against(Need::History, at).is_some()
+        };
+        match (is_held(false), is_held(true)) {
+            _ if import.checks_every_block => None,
+            (false, _) => Some(History::Free),
+            (true, false) => Some(History::Kept),
+            (true, true) => Some(History::Required),
         }
-        false
     }
 
     /// Returns whether the floor's record shows a shorter retention for every other member with an engine.

@@ -1,11 +1,35 @@
 //! The syncer's dependencies.
 
+use actix::Recipient;
+use baton_messages::cluster::FetchBlocks;
 use baton_messages::settings::Rules;
+use baton_messages::snapshot::{FetchChunk, FindSnapshots, RequireTrial};
 use baton_storage::Reader;
 
 use super::follow::{Following, Proofs};
 use super::{Config, Links, Metrics, floor, retention};
 use crate::support::patience::Patience;
+
+/// A further source of snapshots: the archive on a member, and the peers of a restore from the archive.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct Reserve {
+    pub find: Recipient<FindSnapshots>,
+    pub fetch: Recipient<FetchChunk>,
+    pub require_trial: Recipient<RequireTrial>,
+}
+
+/// The needs of a restored sequencer.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct Restore {
+    /// The number of recent blocks that it must store before it produces.
+    pub replay_window: u64,
+    /// The number of recent blocks that it should execute, if their history cannot be rebuilt later.
+    pub executed_blocks: Option<u64>,
+    /// Whether peers may supply its snapshot.
+    pub trusts_peers: bool,
+}
 
 /// Everything that a syncer needs.
 #[derive(Debug)]
@@ -29,6 +53,13 @@ pub struct Setup {
     pub follow: Option<Following>,
     /// Lets a full node verify the parts of a peer's snapshot that the state root does not cover.
     pub proofs: Option<Proofs>,
+    /// Supplies the blocks that no member has.
+    #[doc(hidden)]
+    pub archived_blocks: Option<Recipient<FetchBlocks>>,
+    #[doc(hidden)]
+    pub reserve: Option<Reserve>,
+    #[doc(hidden)]
+    pub restore: Option<Restore>,
     /// The sources of the holds on old data, and the targets of their report.
     #[doc(hidden)]
     pub retention: retention::Setup,
@@ -50,6 +81,9 @@ impl Setup {
             prunes_headers: false,
             follow: None,
             proofs: None,
+            archived_blocks: None,
+            reserve: None,
+            restore: None,
             retention: retention::Setup::default(),
         }
     }

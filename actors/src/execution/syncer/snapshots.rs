@@ -14,6 +14,8 @@
 //! An engine's records of blocks are outside the state root. If a peer sends them, the snapshot must also pass a
 //! *trial*: the next block must lead to the chain's root. See `docs/adr/0023-state-snapshots.md`.
 
+mod search;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -24,7 +26,7 @@ use baton_messages::snapshot::{
     FetchChunk, FindSnapshots, ImportError, ImportState, Manifest, NoChunk, Offer, RequireTrial,
     SnapshotRefused,
 };
-use baton_messages::types::{Hash, Height, Timestamp};
+use baton_messages::types::{Hash, Height};
 use baton_ports::transport::progress::LONGEST_TRANSFER;
 use baton_storage::snapshots::SnapshotError;
 use baton_storage::{Base, Completion, Reader, Snapshots, Writer};
@@ -34,11 +36,13 @@ use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
+use self::search::{Found, Meter, Search};
 use super::Syncer;
-use super::follow::{Following, Proofs};
+use super::follow::Following;
 use crate::support::blocking::blocking;
 use crate::support::log_throttle::LogThrottle;
 use crate::support::patience::Patience;
+use crate::support::planner::Missing;
 use crate::support::snapshot_plan::SnapshotPlan;
 
 /// Thresholds and timeouts for snapshot imports.
@@ -155,8 +159,8 @@ pub(super) struct Download {
     offer: Offer,
     trial: Option<RequireTrial>,
     began: Instant,
-    /// The highest known block when the import began.
-    tip: Height,
+    /// Whether the offer is from the syncer's reserve.
+    is_reserve: bool,
     begun: bool,
     next: u32,
     attempts: u32,
@@ -171,6 +175,8 @@ pub(super) enum StepOutcome {
     NoOffer,
     /// The only usable snapshots are signed by keys that this node does not trust. Contains one such address.
     Untrusted(bytes::Bytes),
+    /// No source leads to the tip.
+    Missing(Missing),
     /// The import needs more steps.
     InProgress(Box<Download>),
     /// The header that commits to the snapshot's state is not stored yet.
@@ -191,21 +197,8 @@ pub(super) struct State {
     empty_searches: u32,
     /// IDs of rejected snapshots.
     refused: BTreeSet<Hash>,
-    /// The time at which this process first considered an import, and the tip at that time.
-    began: Option<(Instant, Height)>,
-    round: Round,
-    untrusted_throttle: LogThrottle,
-}
-
-/// The imports since the engine was last near the tip.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Round {
-    #[default]
-    First,
-    /// An import has completed. The search for it began at this tip.
-    Imported(Height),
-    /// The chain grew by this many blocks during the last import.
-    Grew(u64),
+    meter: Meter,
+    throttle: LogThrottle,
 }
 
 impl State {
@@ -214,36 +207,9 @@ impl State {
         self.download.is_some()
     }
 
-    /// Returns the height up to which the stored blocks count as *history*: blocks that are worth keeping. An
-    /// import discards the stored blocks, so a full node with a long history imports no snapshot.
-    ///
-    /// During `NEW_NODE_PERIOD`, only the blocks from before startup count. A new node may read some blocks
-    /// from DA before it finds a peer that offers a snapshot. Those blocks must not prevent the import.
-    fn history(&mut self, tip: Height) -> Height {
-        let now = Instant::now();
-        let (since, began) = *self.began.get_or_insert((now, tip));
-        if now.duration_since(since) < NEW_NODE_PERIOD { began } else { tip }
-    }
-
-    /// Returns whether the process is in its `NEW_NODE_PERIOD`.
-    fn has_just_started(&self) -> bool {
-        self.began.is_none_or(|(since, _)| since.elapsed() < NEW_NODE_PERIOD)
-    }
-
-    /// Returns the number of blocks by which a snapshot must be ahead of the engine, which is at `at`.
-    ///
-    /// The chain grows during an import. After a long one the next snapshot is already `configured` blocks ahead,
-    /// and the node would import snapshots for ever. A further import must therefore gain more than it takes.
-    fn min_gain(&mut self, configured: u64, at: Height, tip: Height) -> u64 {
-        self.round = match self.round {
-            _ if tip.0.saturating_sub(at.0) <= configured => Round::First,
-            Round::Imported(then) => Round::Grew(tip.0.saturating_sub(then.0)),
-            round => round,
-        };
-        match self.round {
-            Round::Grew(blocks) => configured.saturating_add(blocks.saturating_mul(2)),
-            Round::First | Round::Imported(_) => configured,
-        }
+    /// Returns the height of the snapshot that is being imported.
+    pub(super) fn importing(&self) -> Option<Height> {
+        self.download.as_ref().map(|download| download.offer.manifest.height)
     }
 
     /// Delays the next search with exponential backoff. The first delays are short, because other nodes may
@@ -258,10 +224,6 @@ impl State {
 /// Delay before the second search.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// Period after startup during which newly synced blocks do not prevent a snapshot import. See
-/// `State::history`.
-const NEW_NODE_PERIOD: Duration = Duration::from_secs(60);
-
 /// Maximum number of remembered rejected snapshots.
 const MAX_REFUSED: usize = 64;
 
@@ -269,44 +231,34 @@ const MAX_REFUSED: usize = 64;
 pub(super) struct Step {
     source: Source,
     reader: Reader,
-    at: Height,
-    /// The highest known block.
-    tip: Height,
+    /// Set unless a download is in progress.
+    search: Option<Search>,
     download: Option<Box<Download>>,
-    refused: BTreeSet<Hash>,
     /// The store's writer, used to continue the chain from the snapshot's block. Only set on a node outside a
     /// cluster.
     writer: Option<Writer>,
-    /// The clock that an offer's header must not be far ahead of. A full node would refuse the snapshot's block
-    /// until then, and have no blocks at all. A member has committed that block, so any time is valid for it.
-    now: Timestamp,
-    /// The address that must have signed an offer to a full node. A member verifies offers against its log instead.
-    trusted: Option<bytes::Bytes>,
-    proofs: Option<Proofs>,
+    require_trial: Option<Recipient<RequireTrial>>,
     patience: Patience,
 }
 
 impl Step {
     pub(super) async fn run(mut self) -> StepOutcome {
         let Some(mut download) = self.download.take() else {
-            return match self.find().await {
-                Some((offer, _)) if !self.trusts(&offer) => {
-                    StepOutcome::Untrusted(offer.next.header.proposer_address)
-                }
-                Some((offer, trial)) => {
-                    let began = Instant::now();
-                    StepOutcome::InProgress(Box::new(Download {
-                        offer,
-                        trial,
-                        began,
-                        tip: self.tip,
-                        begun: false,
-                        next: 0,
-                        attempts: 0,
-                        expected: false,
-                    }))
-                }
-                None => StepOutcome::NoOffer,
+            let Some(search) = self.search.take() else { return StepOutcome::NoOffer };
+            return match search.run().await {
+                Found::Snapshot { offer, trial, is_reserve } => StepOutcome::InProgress(Box::new(Download {
+                    offer: *offer,
+                    trial,
+                    began: Instant::now(),
+                    is_reserve,
+                    begun: false,
+                    next: 0,
+                    attempts: 0,
+                    expected: false,
+                })),
+                Found::Untrusted(key) => StepOutcome::Untrusted(key),
+                Found::Missing(missing) => StepOutcome::Missing(missing),
+                Found::Nothing => StepOutcome::NoOffer,
             };
         };
         match self.advance(&mut download).await {
@@ -315,78 +267,6 @@ impl Step {
             Ok(None) => StepOutcome::InProgress(download),
             Err(error) => StepOutcome::Failed(download, error),
         }
-    }
-
-    /// Finds the best snapshot that is far enough ahead. Prefers snapshots on this node's disk. The result is
-    /// untrusted only if there is no trusted one.
-    async fn find(&self) -> Option<(Offer, Option<RequireTrial>)> {
-        let from = Height(self.at.0.saturating_add(self.source.config.min_gain));
-        let snapshots = self.source.snapshots.clone();
-        let own = blocking(self.source.completion, move || snapshots.offers(from)).await;
-        let own = own.unwrap_or_else(|error| {
-            warn!(%error, "cannot read the snapshots on this node's disk");
-            vec![]
-        });
-        let snapshots = self.source.snapshots.clone();
-        let begun = blocking(self.source.completion, move || snapshots.begun()).await.unwrap_or_default();
-        let mut others = self.remote_offers(from).await;
-        if let Some(own) = self.best_offer(own, &begun).filter(|own| self.trusts(own)) {
-            return Some((own, None));
-        }
-        loop {
-            let offer = self.best_offer(others.clone(), &begun)?;
-            let trial = match &self.proofs {
-                Some(proofs) if self.trusts(&offer) && proofs.needs_trial().await => {
-                    proofs.trial(&offer.next.header).await
-                }
-                Some(_) | None => return Some((offer, None)),
-            };
-            if trial.is_some() {
-                return Some((offer, trial));
-            }
-            info!(
-                height = offer.manifest.height.0,
-                "passing over a snapshot: no peer serves two later blocks of its key"
-            );
-            others.retain(|other| other.next != offer.next);
-        }
-    }
-
-    fn trusts(&self, offer: &Offer) -> bool {
-        self.writer.is_none() || self.trusted.as_ref() == Some(&offer.next.header.proposer_address)
-    }
-
-    async fn remote_offers(&self, from: Height) -> Vec<Offer> {
-        let request = self.source.find.send(FindSnapshots { from }).timeout(self.source.config.reply_within);
-        request.await.unwrap_or_else(|error| {
-            debug!(%error, "no peer has listed its snapshots");
-            vec![]
-        })
-    }
-
-    /// Selects a usable offer. A partly downloaded snapshot ranks first. Otherwise the newest snapshot wins,
-    /// and a tie goes to the snapshot that the most nodes offer.
-    fn best_offer(&self, offers: Vec<Offer>, begun: &[Height]) -> Option<Offer> {
-        let genesis = self.reader.genesis().hash();
-        let tip = self.reader.tip().height;
-        let fits = |offer: &Offer| {
-            let manifest = &offer.manifest;
-            manifest.genesis == genesis
-                && manifest.height.0 >= self.at.0.saturating_add(self.source.config.min_gain)
-                && (manifest.height < tip || self.writer.is_some())
-                && !self.is_outdated(manifest)
-                && manifest.precedes(&offer.next.header)
-                && super::rules::header_of_any_key(self.reader.genesis(), &offer.next, self.now).is_ok()
-                && !self.refused.contains(&manifest.id())
-        };
-        let offers: Vec<Offer> = offers.into_iter().filter(fits).collect();
-        let rank = |offer: &&Offer| {
-            let manifest = &offer.manifest;
-            let height = offer.manifest.height;
-            let same = offers.iter().filter(|other| other.manifest == *manifest).count();
-            (self.trusts(offer), begun.contains(&height), height, same)
-        };
-        offers.iter().max_by_key(rank).cloned()
     }
 
     /// Returns whether this member will never have the block after a snapshot.
@@ -401,7 +281,7 @@ impl Step {
     /// Returns the header that commits to the snapshot's state.
     ///
     /// If that header is not stored, a node outside a cluster uses the header from the offer. The signature
-    /// of the offered header was already verified in `best_offer`.
+    /// of the offered header was already verified by the search.
     fn next_header(&self, offer: &Offer) -> Result<Option<Header>, baton_storage::StoreError> {
         let own = self.reader.header(offer.manifest.height.next())?;
         Ok(own.or_else(|| self.writer.is_some().then(|| offer.next.header.clone())))
@@ -415,8 +295,8 @@ impl Step {
         }
         if !download.begun {
             self.import(ImportState::Begin(Box::new(manifest.clone()))).await?;
-            if let Some((proofs, trial)) = self.proofs.as_ref().zip(download.trial.clone()) {
-                let required = proofs.require_trial.send(trial).timeout(self.source.config.reply_within);
+            if let Some((link, trial)) = self.require_trial.as_ref().zip(download.trial.clone()) {
+                let required = link.send(trial).timeout(self.source.config.reply_within);
                 required.await?.map_err(ImportError::from)?;
             }
             download.begun = true;
@@ -512,47 +392,25 @@ impl Syncer {
             Some(follow) => (Some(follow.writer()), follow.highest_trusted().max(tip)),
             None => (None, tip),
         };
-        let own_tip = self.reader.tip().height;
-        let pruned = self.reader.pruned();
-        let history = self.snapshot.history(own_tip);
-        let join_blocks = source.config.min_gain;
-        source.config.min_gain = self.snapshot.min_gain(source.config.min_gain, at, tip);
-        let lacks_blocks = pruned > at;
-        if self.backfill.lacks_source() || lacks_blocks {
-            // The blocks that the engine needs next have been pruned and cannot be fetched. Only a snapshot
-            // can help, so accept one even if it is just one block ahead.
-            source.config.min_gain = 1;
-        }
-        let state = &self.snapshot;
-        // A header of any key starts a search on a new node, which can then report an untrusted offer. A search delays
-        // execution, so strangers cannot start one later.
-        let is_new = own_tip == Height(0) || state.has_just_started();
-        let claimed = match &self.follow {
-            Some(follow) if is_new => follow.highest_claimed(),
-            Some(_) | None => tip,
-        };
-        let is_far = tip.max(claimed).0.saturating_sub(at.0) > source.config.min_gain;
-        let may_search = state.next_search.is_none_or(|next_search| next_search <= Instant::now());
-        if state.download.is_none() && !(is_far && may_search) {
-            return None;
-        }
-        // An import discards the engine's receipts, and on a full node all stored blocks.
-        if !self.snapshot.is_importing() && !self.may_import(at, tip, history, join_blocks) {
-            return None;
-        }
         let download = self.snapshot.download.take();
-        let refused = self.snapshot.refused.clone();
+        let search = if download.is_some() { None } else { Some(self.plan_search(&source, at, tip)?) };
+        if let Some(reserve) = &self.reserve
+            && download.as_ref().is_some_and(|download| download.is_reserve)
+        {
+            source.fetch = reserve.fetch.clone();
+        }
         if let Some(follow) = &mut self.follow
             && download.as_ref().is_some_and(|download| download.has_all_chunks())
         {
             follow.hold_cursor();
         }
-        let now = self.follow.as_ref().map_or(Timestamp(u64::MAX), Following::wall);
-        let trusted = self.follow.as_ref().and_then(Following::snapshot_key);
+        let require_trial = match &self.proofs {
+            Some(proofs) => Some(proofs.require_trial.clone()),
+            None => self.reserve.as_ref().map(|reserve| reserve.require_trial.clone()),
+        };
         let reader = self.reader.clone();
-        let proofs = self.proofs.clone();
         let patience = self.patience.clone();
-        Some(Step { source, reader, at, tip, download, refused, writer, now, trusted, proofs, patience })
+        Some(Step { source, reader, search, download, writer, require_trial, patience })
     }
 
     /// Processes the outcome of a step. Returns the engine's new position when the import is complete.
@@ -567,13 +425,19 @@ impl Syncer {
         match outcome {
             StepOutcome::NoOffer => self.snapshot.back_off(config.look_every),
             StepOutcome::Untrusted(key) => {
-                if self.snapshot.untrusted_throttle.should_log("untrusted") {
+                if self.snapshot.throttle.should_log("untrusted") {
                     warn!(
                         key = hex::encode(key),
                         "refusing a snapshot that an untrusted key has signed: executing blocks instead; if the \
                          proposer's key was rotated, get its address from the chain's operator and set \
                          snapshot.trusted_proposer"
                     );
+                }
+                self.snapshot.back_off(config.look_every);
+            }
+            StepOutcome::Missing(missing) => {
+                if self.snapshot.throttle.should_log("missing") {
+                    warn!("cannot catch up: {missing}");
                 }
                 self.snapshot.back_off(config.look_every);
             }
@@ -595,7 +459,8 @@ impl Syncer {
                 let height = position.height.0;
                 let took = now.duration_since(download.began);
                 info!(height, ?took, "imported a snapshot");
-                self.snapshot.round = Round::Imported(download.tip);
+                self.snapshot.meter.imported(took);
+                self.snapshot.empty_searches = 0;
                 if let Some(follow) = &mut self.follow {
                     follow.release_cursor(false);
                 }
@@ -656,38 +521,5 @@ impl Syncer {
             }
         };
         ctx.wait(removed.into_actor(self));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn blocks_synced_in_the_first_minute_do_not_count_as_history() {
-        let mut state = State::default();
-        assert_eq!(state.history(Height(0)), Height(0));
-        tokio::time::advance(NEW_NODE_PERIOD / 2).await;
-        assert_eq!(state.history(Height(5_000)), Height(0));
-        tokio::time::advance(NEW_NODE_PERIOD / 2).await;
-        assert_eq!(state.history(Height(5_000)), Height(5_000));
-    }
-
-    #[test]
-    fn a_long_import_is_not_followed_by_the_next_snapshot() {
-        let mut state = State::default();
-        assert_eq!(state.min_gain(2_000, Height(0), Height(100_000)), 2_000);
-        // The chain grows by 30 000 blocks during the import.
-        state.round = Round::Imported(Height(100_000));
-        assert_eq!(state.min_gain(2_000, Height(100_000), Height(130_000)), 62_000);
-        assert_eq!(state.min_gain(2_000, Height(120_000), Height(135_000)), 62_000);
-        // Once the node has caught up, a later outage begins anew.
-        assert_eq!(state.min_gain(2_000, Height(139_000), Height(140_000)), 2_000);
-        assert_eq!(state.min_gain(2_000, Height(140_000), Height(150_000)), 2_000);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn blocks_stored_before_startup_count_as_history_immediately() {
-        assert_eq!(State::default().history(Height(5_000)), Height(5_000));
     }
 }

@@ -6,7 +6,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_messages::chain::P2pSignedHeader;
+use baton_messages::chain::{Block, P2pSignedHeader};
+use baton_messages::cluster::{self, FetchBlocks, FetchedBlock};
 use baton_messages::p2p::{FetchError, Fetched, FromPeer};
 use baton_messages::snapshot::{FetchChunk, Offer};
 use baton_messages::types::Height;
@@ -56,7 +57,7 @@ impl Reading {
 
     fn failed(&self, error: &Error) -> FetchError {
         if self.throttle.borrow_mut().should_log(if error.is_loss() { "lost" } else { "unusable" }) {
-            warn!(%error, "cannot read the archive: continuing with peers and DA");
+            warn!(%error, "cannot read the archive: continuing with the other sources");
         }
         FetchError::Failed(error.to_string())
     }
@@ -172,10 +173,43 @@ impl Reading {
         Ok(())
     }
 
-    /// Returns the snapshots from height `from` that have `blocks_above` later blocks.
-    pub(super) async fn offers(self: Rc<Self>, from: Height, blocks_above: u64) -> Vec<Offer> {
+    /// Returns the blocks from `from` downwards, to the start of their run.
+    pub(super) async fn blocks(
+        self: Rc<Self>,
+        FetchBlocks { from, down_to, .. }: FetchBlocks,
+    ) -> Result<Vec<FetchedBlock>, cluster::FetchError> {
+        match self.read_down(from, down_to).await {
+            Ok(blocks) => Ok(blocks),
+            Err(Error::Missing(_)) => Err(cluster::FetchError::Missing(from)),
+            Err(error) => {
+                self.failed(&error);
+                let is_away = matches!(error, Error::Unavailable { .. });
+                Err(if is_away {
+                    cluster::FetchError::Nobody(from)
+                } else {
+                    cluster::FetchError::Missing(from)
+                })
+            }
+        }
+    }
+
+    async fn read_down(&self, from: Height, down_to: Height) -> Result<Vec<FetchedBlock>, Error> {
+        let head = self.head().await?;
+        // The cache is bypassed, because the requester reports no false block, and reads each run once.
+        let run = self.archive.run_with(from, &head).await?;
+        let fetched = |height| -> Result<FetchedBlock, Error> {
+            let (signed, data) = run.signed_block(Height(height))?;
+            // The member may lack a retired proposer's public key, so it could not check the signature itself.
+            let signature = signed.verify_signer().is_ok().then(|| signed.signature.clone());
+            Ok(FetchedBlock { block: Block::shared(signed.header, data), signature, da: None })
+        };
+        (run.first().max(down_to).0..=from.0).rev().map(fetched).collect()
+    }
+
+    /// Returns the snapshots from height `from`.
+    pub(super) async fn offers(self: Rc<Self>, from: Height) -> Vec<Offer> {
         let Ok(head) = self.head().await.map_err(|error| self.failed(&error)) else { return vec![] };
-        let heights = head.snapshots_below(blocks_above).map(|listed| listed.height);
+        let heights = head.snapshots_below(0).map(|listed| listed.height);
         let is_wanted = |height: &Height| *height >= from && !self.broken.borrow().contains(height);
         let read = heights.filter(is_wanted).take(MAX_OFFERS).map(|height| self.archive.offer(height));
         let offers = futures::future::join_all(read).await.into_iter();

@@ -74,6 +74,13 @@ impl Run {
         (item.data.metadata.as_ref()?.height == height).then_some(item)
     }
 
+    /// Decodes a block, without verifying it.
+    pub(crate) fn signed_block(&self, height: Height) -> Result<(SignedHeader, Data), super::Error> {
+        let decoded = self.header(height).zip(self.data(height));
+        let damaged = || super::Error::damaged(&format!("block {height}"), "it is malformed");
+        decoded.map(|(header, data)| (header.signed, data.data)).ok_or_else(damaged)
+    }
+
     /// Returns a block's header if its signature and data are valid, and it follows `parent`.
     #[must_use]
     pub fn verified(&self, height: Height, parent: Option<&Header>) -> Option<Header> {

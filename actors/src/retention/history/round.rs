@@ -21,6 +21,7 @@ use tracing::warn;
 
 use super::Config;
 use super::plan::{self, MAX_BYTES, MAX_TXS, Watermarks};
+use super::replay::{self, ReplayHistory};
 use crate::support::blocking::blocking;
 use crate::support::history_pieces;
 
@@ -44,6 +45,8 @@ pub(super) enum Outcome {
 pub(super) enum Error {
     #[error("no reachable node serves the history of block {0}")]
     NoSource(Height),
+    #[error("no reachable node serves the history of block {0}, and the archive cannot be replayed: {1}")]
+    Replay(Height, replay::Error),
     #[error("{from} has another history at block {height}")]
     OtherBlock { from: HistorySource, height: Height },
     #[error("{from} sent invalid history: {reason}")]
@@ -83,7 +86,7 @@ pub struct Cause {
 impl Error {
     pub(super) const fn cause(&self) -> Cause {
         let cause = match self {
-            Self::NoSource(_) => "no_source",
+            Self::NoSource(_) | Self::Replay(..) => "no_source",
             Self::OtherBlock { .. } => "other_block",
             Self::Invalid { .. } => "invalid",
             Self::Forged(_) => "forged_snapshot",
@@ -110,10 +113,41 @@ enum Batch {
     Missing(ReadHistory, Vec<Arc<Block>>),
 }
 
+/// The sources of a round, in the order in which they are asked.
+pub(super) struct Sources {
+    /// The members, or a full node's peers.
+    pub(super) nodes: Option<Recipient<FetchHistory>>,
+    /// A member's peers.
+    pub(super) peers: Option<Recipient<FetchHistory>>,
+    pub(super) replay: Option<Recipient<ReplayHistory>>,
+}
+
+/// Returns the name under which the replay's records are verified.
+pub(super) fn replay_source() -> HistorySource {
+    HistorySource::Member("the replay of the archive".to_owned())
+}
+
+/// Requests a batch from other nodes.
+async fn fetch_from(
+    link: Option<&Recipient<FetchHistory>>,
+    local: &Local,
+    wanted: ReadHistory,
+    attempt: u32,
+) -> Result<Option<FetchedHistory>, MailboxError> {
+    let Some(link) = link else { return Ok(None) };
+    let fetched = link.send(FetchHistory { wanted, attempt }).timeout(REPLY_TIMEOUT).await?;
+    if fetched.is_some() {
+        return Ok(fetched);
+    }
+    // The first item may be too large for one reply.
+    let (wanted, within) = history_pieces::up_to(wanted, local.engine.max_record_bytes(wanted.from));
+    link.send(FetchHistory { wanted, attempt }).timeout(REPLY_TIMEOUT + within).await
+}
+
 /// Runs one round.
 pub(super) async fn run(
     local: Local,
-    fetch: Option<Recipient<FetchHistory>>,
+    sources: Sources,
     headers: Option<Recipient<FetchHeaders>>,
     store: Recipient<StoreHistory>,
     attempt: u32,
@@ -125,14 +159,19 @@ pub(super) async fn run(
         None => return Ok(Outcome::Idle),
         Some(Batch::Verified(verified)) => verified,
         Some(Batch::Missing(wanted, blocks)) => {
-            let fetch = fetch.ok_or(Error::NoSource(wanted.from))?;
-            let mut fetched = fetch.send(FetchHistory { wanted, attempt }).timeout(REPLY_TIMEOUT).await?;
-            if fetched.is_none() {
-                // The first item may be too large for one reply.
-                let (wanted, within) =
-                    history_pieces::up_to(wanted, local.engine.max_record_bytes(wanted.from));
-                fetched =
-                    fetch.send(FetchHistory { wanted, attempt }).timeout(REPLY_TIMEOUT + within).await?;
+            let mut fetched = fetch_from(sources.nodes.as_ref(), &local, wanted, attempt).await?;
+            // The reserves supply only records, which the stored blocks prove.
+            let has_blocks = wanted.parts == Parts::Records;
+            if has_blocks && fetched.is_none() {
+                fetched = fetch_from(sources.peers.as_ref(), &local, wanted, attempt).await?;
+            }
+            if let Some(replay) = sources.replay.as_ref().filter(|_| has_blocks && fetched.is_none()) {
+                began = Instant::now();
+                let items = replay.send(ReplayHistory(wanted)).timeout(REPLY_TIMEOUT).await?;
+                let Some(items) = items.map_err(|error| Error::Replay(wanted.from, error))? else {
+                    return Ok(Outcome::Stored { blocks: 0, worked: began.elapsed() });
+                };
+                fetched = Some(FetchedHistory { source: replay_source(), items });
             }
             let fetched = fetched.ok_or(Error::NoSource(wanted.from))?;
             let top = fetched.items.first().and_then(|item| item.block.as_ref());

@@ -75,7 +75,11 @@ impl Needs {
     pub fn of(config: &Config) -> Self {
         let has_snapshots = crate::app::keeps_state_in_store(&config.settings.value(table::ENGINE_KIND));
         match Role::of(config) {
-            Role::Member if config.node.catch_up.is_none() && config.snapshot.join_blocks == 0 => {
+            Role::Member
+                if config.node.catch_up.is_none()
+                    && config.snapshot.join_blocks == 0
+                    && config.settings.archive_url().is_none() =>
+            {
                 Self::Recent(config.node.keep_blocks)
             }
             Role::Full if config.da.address.is_empty() => {

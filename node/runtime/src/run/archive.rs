@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use baton_actors::following::archive_source::Purpose;
 use baton_actors::retention::archiver::{Metrics, Retention, Setup};
+use baton_actors::retention::history::replay::Scratch;
 use baton_storage::Store;
 use tokio::time::timeout;
 
 use super::resources::Resources;
+use super::restoring::{ScratchStore, can_rebuild_history};
 use crate::archive;
 use crate::config::{Config, table};
 use crate::exit::ExitError;
@@ -44,10 +46,9 @@ pub(super) fn writing(resources: &mut Resources) -> Result<Option<Setup>, ExitEr
     }))
 }
 
-/// Returns the archive of a node that follows the chain. Lowers `snapshot.join_blocks` if its next block is gone there.
-/// A new node also learns whether the chain has changed its DA network.
+/// Returns the archive of a node that follows the chain. A new node also learns whether the chain has changed its DA network.
 pub(super) async fn reading(
-    config: &mut Config,
+    config: &Config,
     store: &Store,
     mode: &Mode,
 ) -> Result<Option<ReadArchive>, ExitError> {
@@ -57,20 +58,23 @@ pub(super) async fn reading(
         && let Ok(Ok(head)) = timeout(START_WITHIN, archive.head()).await
     {
         let head = head.of(reader.genesis()).map_err(archive::failed)?;
-        if head.first > reader.next_height() {
-            config.snapshot.join_blocks =
-                config.snapshot.join_blocks.min(head.first.0 - reader.next_height().0);
-        }
-        store.note_last_moved(head.last_moved).await?;
         if head.has_former_network {
             store.note_former_da_network().await?;
         }
     }
-    let purpose = if config.node.aggregator || config.files.root().join(crate::backup::DRILL_MARK).exists() {
-        Purpose::Restore { keep_blocks: config.node.keep_blocks.unwrap_or(u64::MAX) }
-    } else {
-        Purpose::Follow
-    };
+    let purpose = if is_restore(config) { Purpose::Restore } else { Purpose::Follow };
     let needs_peer = !config.settings.value(table::ARCHIVE_RESTORE_WITHOUT_PEERS);
     Ok(Some(ReadArchive { archive, purpose, needs_peer }))
+}
+
+/// Returns whether a node that follows the chain is a restored sequencer, or the drill of one.
+pub(super) fn is_restore(config: &Config) -> bool {
+    config.node.aggregator || config.files.root().join(crate::backup::DRILL_MARK).exists()
+}
+
+/// Returns the place in which a member with an archive rebuilds history, if its engine allows that.
+pub(super) fn scratch(resources: &Resources, archiver: Option<&Setup>) -> Option<Arc<dyn Scratch>> {
+    let archiver = archiver.filter(|_| can_rebuild_history(&resources.config.settings))?;
+    let (config, genesis) = (resources.config.clone(), resources.genesis.clone());
+    Some(Arc::new(ScratchStore { config, genesis, has_room: archiver.has_room.clone() }))
 }

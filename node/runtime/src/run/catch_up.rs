@@ -94,7 +94,10 @@ pub(super) fn begin(
     let (filter, waits, store) = (node.engine.filter.clone(), node.waits.clone(), store.clone());
     let config = config.clone();
     Ok(Some(async move {
-        let (height, hash) = catch_up.done_with_keys(move |address| held.contains(address)).await;
+        let obstacle = || {
+            super::restoring::skipped_window(&config, &store).unwrap_or_else(|error| Some(error.to_string()))
+        };
+        let (height, hash) = catch_up.done_unless(move |address| held.contains(address), obstacle).await;
         let reason = "looking for the forced transactions that the chain has included";
         waits.do_send(ProductionWaits {
             reasons: config.da.forced_namespace.iter().map(|_| reason.to_owned()).collect(),

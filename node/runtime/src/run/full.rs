@@ -44,7 +44,9 @@ pub(super) async fn serve(
     mut signals: Signals,
 ) -> Result<bool, ExitError> {
     let Follower { da, archive } = follower;
-    let (config, genesis) = (home.config.clone(), home.genesis.clone());
+    let (mut config, genesis) = (home.config.clone(), home.genesis.clone());
+    let is_restore = super::archive::is_restore(&config);
+    let restore = is_restore.then(|| super::restoring::needs(&mut config, &genesis)).transpose()?;
     let (store, world) = (home.store.clone(), home.world.clone());
     let (mode, catches_up) = (Follower::mode(&config), config.node.aggregator);
     let da: Option<Rc<dyn DaLayer>> = match (da, config.settings.trusted_block()?) {
@@ -92,7 +94,7 @@ pub(super) async fn serve(
     let mut retention = outside.retention.clone();
     retention.is_restoring = catches_up;
     let node = following
-        .start_retaining(on_omission, archive, prunes_headers, retention)
+        .start_retaining(on_omission, archive, prunes_headers, retention, restore)
         .await
         .map_err(cannot_follow)?;
 

@@ -104,7 +104,7 @@ impl Gate {
         let gate = Arc::clone(self);
         let task = self.runtime.spawn(async move {
             match gate.comparison.with(&address).await {
-                Verdict::Fits { .. } => gate.end(State::Open),
+                Verdict::Fits => gate.end(State::Open),
                 Verdict::Refused(error) => gate.end(State::Refused(late(error))),
                 Verdict::Later => drop(gate.running().remove(&address)),
                 Verdict::Never => {}

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use baton_actors::signing::signer::files::read_public;
 use baton_messages::genesis::Genesis;
-use baton_messages::types::Height;
 use baton_storage::{Reader, Store};
 use baton_transport::inquiry::InquiryError;
 use futures::StreamExt;
@@ -28,10 +27,8 @@ const COMPARE_INTERVAL: Duration = Duration::from_secs(2);
 /// The result of a comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// The node fits the chain. `snapshot` is set if it must begin with that snapshot.
-    Fits {
-        snapshot: Option<Height>,
-    },
+    /// The node fits the chain.
+    Fits,
     Refused(ExitError),
     /// The source is unreachable or new itself, and may be able to judge later.
     Later,
@@ -90,20 +87,20 @@ impl Newcomer {
         }
     }
 
-    /// Compares the node with all its sources. Returns the snapshot with which a full node must begin, if any.
+    /// Compares the node with all its sources.
     ///
     /// # Errors
     ///
     /// Returns an error if a source refuses the node and no other source accepts it.
-    pub(super) async fn compare(&mut self) -> Result<Option<Height>, ExitError> {
-        let Some(comparison) = self.pending() else { return Ok(None) };
+    pub(super) async fn compare(&mut self) -> Result<(), ExitError> {
+        let Some(comparison) = self.pending() else { return Ok(()) };
         match comparison.with_all().await {
-            Verdict::Fits { snapshot } => {
+            Verdict::Fits => {
                 *self = Self::Settled;
-                Ok(snapshot)
+                Ok(())
             }
             Verdict::Refused(error) => Err(error),
-            Verdict::Later | Verdict::Never => Ok(None),
+            Verdict::Later | Verdict::Never => Ok(()),
         }
     }
 
@@ -119,7 +116,7 @@ impl Newcomer {
                 match comparison.with_all().await {
                     Verdict::Refused(error) => return late(error),
                     Verdict::Later => {}
-                    Verdict::Fits { .. } | Verdict::Never => break,
+                    Verdict::Fits | Verdict::Never => break,
                 }
             }
             std::future::pending().await
@@ -162,7 +159,7 @@ impl Comparison {
         let mut result = Verdict::Never;
         while let Some(verdict) = verdicts.next().await {
             match (&verdict, &result) {
-                (Verdict::Fits { .. }, _) => return verdict,
+                (Verdict::Fits, _) => return verdict,
                 (Verdict::Never, _) | (_, Verdict::Refused(_)) => {}
                 (Verdict::Refused(_) | Verdict::Later, _) => result = verdict,
             }
@@ -218,8 +215,7 @@ impl Comparison {
             );
         }
         info!(address, profile = %fetched.hash, "this new node fits the chain");
-        let snapshot = fetched.history.snapshot.filter(|_| is_pruned && *needs == Needs::Snapshot);
-        Ok(Verdict::Fits { snapshot: snapshot.map(|height| Height(height.max(1))) })
+        Ok(Verdict::Fits)
     }
 
     /// Describes a relevant difference between the two engines' files. Equal files are not downloaded.

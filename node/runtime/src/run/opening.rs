@@ -115,12 +115,9 @@ pub(super) async fn open(start: Start, mode: &Mode) -> Result<(OpenHome, Newcome
             failpoints::pass("node.store_opened");
             takeover::network::check(&config, &genesis, store.reader().da_network()?).await?;
             newcomer = Newcomer::follower(&config, &genesis, &store)?;
-            if let Some(snapshot) = newcomer.compare().await? {
-                // The blocks below this snapshot are gone, so it is worth a download however low it is.
-                config.snapshot.join_blocks = config.snapshot.join_blocks.min(snapshot.0);
-            }
+            newcomer.compare().await?;
         }
-        let archive = archive::reading(&mut config, &store, mode).await?;
+        let archive = archive::reading(&config, &store, mode).await?;
         if mode.is_real() {
             super::last_moved::ask_peers(&config, &genesis, &store).await?;
         }
@@ -176,10 +173,10 @@ fn opens_engine(config: &Config, mode: &Mode) -> bool {
 }
 
 fn has_snapshots(config: &Config, store: &Store, role: &Role) -> Result<bool, ExitError> {
-    // Only an archive has what a takeover needs beside a snapshot. A backup's queue is checked against every later block.
-    if let Role::Follower(follower) = role
+    // A backup's queue is checked against every later block.
+    if matches!(role, Role::Follower(_))
         && config.node.aggregator
-        && (follower.archive.is_none() || store.restore_point()?.height > Height(0))
+        && store.restore_point()?.height > Height(0)
     {
         return Ok(false);
     }

@@ -35,6 +35,9 @@ pub async fn take_over(
     forced: Option<ForcedPosition>,
     refused: fn(TakeOverError) -> ExitError,
 ) -> Result<Vec<String>, ExitError> {
+    if let Some(reason) = super::restoring::skipped_window(config, store)? {
+        return Err(ExitError::config(reason));
+    }
     network::check(config, store.reader().genesis(), store.reader().da_network()?).await?;
     let (reader, point) = (store.reader(), archived::restore_point(config, store).await?);
     archived::adopt_inclusion(config, store).await?;
@@ -42,6 +45,7 @@ pub async fn take_over(
     let term = import::guard(&config.files, reader.genesis(), &reader, last)?;
     let (mut continuation, queue) = (Continuation::default(), export_queue(config, store)?);
     continuation.forced = forced;
+    continuation.refetches_from = archived::history_start(config, store).await?;
     continuation.pause = point.pause_at(last.height);
     continuation.clears_queue = queue.is_some();
     let pause = continuation

@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use baton_actors::retention::archive::{self, Archive, HEAD, HEAD_COPY, Head, Listed, PROFILE};
 use baton_actors::signing::signer::files;
+use baton_actors::support::planner::{self, History, Missing, Node, Offers, Role, Snapshot, Way};
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
 use baton_runtime::archive::{failed, open};
 use baton_runtime::backup::SNAPSHOT_PIN;
+use baton_runtime::run::restoring::can_rebuild_history;
 
 use super::RestoreArgs;
 use super::settings::CATCHUP_TIMEOUT;
@@ -31,6 +33,8 @@ use crate::{genesis, init, keys, this_thread};
 const GENESIS: &str = "genesis.json";
 /// Number of blocks between two lines of progress.
 const PROGRESS_BLOCKS: u64 = 100_000;
+/// Number of blocks above a snapshot that its trial reads.
+const TRIAL_BLOCKS: u64 = 2;
 /// Number of faults after which a verification ends.
 const MAX_FAULTS: usize = 20;
 /// Number of heads that a verification tries while retention removes their objects.
@@ -316,31 +320,47 @@ fn choose_snapshot<'a>(
         let shared = profile.settings.get(key.name).filter(|_| !given.setting(key).is_set());
         shared.and_then(|value| value.parse().ok()).unwrap_or(given.value(key))
     });
-    let has_all_blocks = head.first <= profile.genesis.initial_height;
+    let initial = profile.genesis.initial_height;
+    let kept = planner::first_of_last(if keep == 0 { u64::MAX } else { keep }, head.last, initial);
     let min_gain = given.value(table::SNAPSHOT_JOIN_BLOCKS);
-    let snapshot = match head.snapshots_below(keep).next().filter(|_| keep > 0) {
-        // The node would not download this snapshot.
-        Some(snapshot) if has_all_blocks && (min_gain == 0 || snapshot.height.0 < min_gain) => {
-            return Ok(None);
-        }
-        Some(snapshot) => snapshot,
-        None if has_all_blocks => return Ok(None),
-        None => {
-            let needed = window.saturating_mul(2).max(1);
-            let oldest = head.snapshots_below(needed).last().ok_or_else(|| {
-                ExitError::config(format!(
-                    "the archive begins at block {}, and has no snapshot with {needed} later blocks (twice \
-                     sequencer.replay_window) and a trusted key: use a backup, or lower that setting",
-                    head.first
-                ))
-            })?;
-            let keep = head.last.0 - oldest.height.0;
-            note(&format!(
-                "the archive begins at block {}, so a restored node has node.keep_blocks {keep}",
-                head.first
-            ));
-            flags.0.insert(table::NODE_KEEP_BLOCKS.name, keep.to_string());
-            oldest
+    // The engine is the archive's, unless the settings name one.
+    let mut engine = given.clone();
+    let kind = given.setting(table::ENGINE_KIND);
+    if let Some(name) = profile.settings.get(kind.key.name).filter(|_| !kind.is_set()) {
+        engine.set(kind.key, name, kind.source.clone())?;
+    }
+    let has_snapshots = crate::app::keeps_state_in_store(&engine.value(table::ENGINE_KIND));
+    let node = Node {
+        role: Role::Restore { executes_from: (!can_rebuild_history(&engine)).then_some(kept) },
+        executed: initial.previous(),
+        goal: head.last,
+        needs_from: Some(planner::first_of_last(window, head.last, initial).max(kept)),
+        min_gain: (min_gain > 0 && has_snapshots).then_some(min_gain),
+        history: History::Free,
+        costs: None,
+    };
+    let listed: Vec<&Listed> = head.snapshots_below(TRIAL_BLOCKS).collect();
+    let mut offers = Offers::default();
+    offers.add_blocks(planner::Source::Archive, head.first, head.last);
+    offers
+        .snapshots
+        .extend(listed.iter().map(|listed| Snapshot::at(planner::Source::Archive, listed.height)));
+    let snapshot = match planner::plan(&node, &offers) {
+        Ok(Way::Execute) => return Ok(None),
+        Ok(Way::Import(index)) => listed[index],
+        Err(missing) => {
+            let reason = match missing {
+                Missing::Block(_) => {
+                    "and lacks a part of the replay window: use a backup, or lower sequencer.replay_window"
+                }
+                Missing::TakesNoSnapshot(_) => {
+                    "and this node takes no snapshot: use a backup, or an embedded engine with snapshot.join_blocks above 0"
+                }
+                Missing::Snapshot(_) | Missing::Untrusted(_) | Missing::WouldDiscard(_) => {
+                    "and has no snapshot with two later blocks and a trusted key: use a backup"
+                }
+            };
+            return Err(ExitError::config(format!("the archive begins at block {}, {reason}", head.first)));
         }
     };
     if given.non_empty(table::SNAPSHOT_TRUSTED_PROPOSER).is_none() {

@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use baton_actors::signing::signer::guard::Guard;
+use baton_actors::support::planner::{self, History, Node, Offers, Role};
 use baton_messages::engine::EngineError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
@@ -193,6 +194,7 @@ impl Contents {
             Err(error @ EngineError::Corrupt(_)) => return Err(error.into()),
             // An engine that has not run yet has no position. It starts from the genesis.
             Err(_) => {
+                self.check_blocks_after(Height(0))?;
                 note("warning: the engine has no state, so a restored node executes every block");
                 return Ok(());
             }
@@ -204,8 +206,32 @@ impl Contents {
         if height >= reader.initial_height() && (is_other_block || is_other_root) {
             Err(ExitError::integrity(format!("the engine's state after block {height} is not the chain's")))
         } else {
-            Ok(())
+            self.check_blocks_after(height)
         }
+    }
+
+    /// Checks that a restored sequencer can take its engine to the tip. It imports no snapshot, unlike a full node.
+    fn check_blocks_after(&self, executed: Height) -> Result<(), ExitError> {
+        let reader = self.store.reader();
+        let node = Node {
+            role: Role::Restore { executes_from: None },
+            executed: executed.max(reader.initial_height().previous()),
+            goal: reader.tip().height,
+            needs_from: None,
+            min_gain: None,
+            history: History::Free,
+            costs: None,
+        };
+        if !self.settings.value(table::NODE_AGGREGATOR)
+            || planner::plan(&node, &Offers::stored_in(&reader)).is_ok()
+        {
+            return Ok(());
+        }
+        Err(ExitError::config(format!(
+            "the engine is at block {executed}, and the blocks up to {} are pruned: wait until the node has imported a \
+             snapshot, or back up another member",
+            reader.pruned()
+        )))
     }
 
     fn has_engine_state(&self) -> bool {

@@ -3,9 +3,11 @@
 //! A setting comes from the first of these that has it: the host, the plan's top level, the hosts' addresses and
 //! roles, the recommendations.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+
+use baton_messages::types::Hash;
 
 use super::certificates::TLS_DIRECTORY;
 use super::file::{Host, Plan, Role};
@@ -14,6 +16,8 @@ use crate::config::cluster::{is_dialled, is_loopback};
 use crate::config::key::TypedKey;
 use crate::config::{Config, ConfigError, Settings, Source, Warning, recommended, rules, table};
 use crate::exit::ExitError;
+use crate::home::Home;
+use crate::keys::{layout, parse_address};
 
 const RAFT_PORT: u16 = 5001;
 const RPC_PORT: u16 = 7331;
@@ -64,6 +68,7 @@ pub(super) fn configure<'a>(
         plan.hosts.iter().map(|host| Draft::of(plan, host, &advice)).collect::<Result<Vec<_>, _>>()?;
     limit_history(&mut all, &super::chain::root(out))?;
     select_branch(&mut all, &super::chain::root(out))?;
+    trust_proposer(&mut all, &super::chain::root(out))?;
     check_addresses(&all)?;
     let configure = |own: &Draft<'a>| {
         let mut draft = Draft { host: own.host, settings: own.settings.clone() };
@@ -103,6 +108,30 @@ fn select_branch(all: &mut [Draft<'_>], chain: &Path) -> Result<(), ExitError> {
         }
     }
     Ok(())
+}
+
+/// Makes the full nodes trust the snapshots of the plan's key, once a rotation has retired that of the genesis.
+fn trust_proposer(all: &mut [Draft<'_>], chain: &Path) -> Result<(), ExitError> {
+    let home = Home::new(chain);
+    // A new plan has no chain yet, and a damaged one is reported when its files are read.
+    let Ok(genesis) = crate::genesis::load(&home.genesis()) else { return Ok(()) };
+    let mut held: BTreeSet<Hash> = layout::added(&home)?.into_iter().collect();
+    let members = all.iter().filter(|draft| draft.host.role == Role::Member);
+    held.extend(
+        members.filter_map(|draft| parse_address(&draft.settings.value(table::SIGNER_ROTATED_ADDRESS)).ok()),
+    );
+    held.extend(<[u8; 32]>::try_from(&genesis.proposer_address[..]).ok().map(Hash));
+    held.retain(|key| layout::holds(&home, *key));
+    let Some(key) = rotated_key(&held, &genesis.proposer_address) else { return Ok(()) };
+    for draft in all.iter_mut().filter(|draft| draft.host.role == Role::Full) {
+        draft.or_set(table::SNAPSHOT_TRUSTED_PROPOSER, &key.to_string())?;
+    }
+    Ok(())
+}
+
+/// Returns the plan's only key, unless that is the `first` one. With two keys, either may be the proposer.
+fn rotated_key(held: &BTreeSet<Hash>, first: &[u8]) -> Option<Hash> {
+    held.first().copied().filter(|key| held.len() == 1 && key.0[..] != *first)
 }
 
 /// Returns whether a node keeps more than `blocks` blocks. Zero means all.
@@ -314,5 +343,18 @@ impl<'a> Draft<'a> {
         let given = self.settings.value(key);
         let more: Vec<_> = more.filter(|entry| !given.contains(entry)).collect();
         self.set(key.name, &[given, more].concat().join(","))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn full_nodes_trust_the_key_that_a_rotation_leaves() {
+        for (held, expected) in [(&[1_u8][..], None), (&[1, 2], None), (&[2], Some(2)), (&[2, 3], None)] {
+            let held = held.iter().map(|byte| Hash([*byte; 32])).collect();
+            assert_eq!(rotated_key(&held, &[1; 32]), expected.map(|byte| Hash([byte; 32])), "{held:?}");
+        }
     }
 }

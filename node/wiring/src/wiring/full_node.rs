@@ -80,10 +80,10 @@ impl Following {
         archive: Option<ReadArchive>,
         prunes_headers: bool,
     ) -> Result<FullNode, FollowError> {
-        self.start_retaining(on_omission, archive, prunes_headers, retention::Setup::default()).await
+        self.start_retaining(on_omission, archive, prunes_headers, retention::Setup::default(), None).await
     }
 
-    /// Like [`Self::start_pruning`], and reports the holds on old data.
+    /// Like [`Self::start_pruning`], and reports the holds on old data. `restore` is set on a restored sequencer.
     #[doc(hidden)]
     pub async fn start_retaining(
         mut self,
@@ -91,6 +91,7 @@ impl Following {
         archive: Option<ReadArchive>,
         prunes_headers: bool,
         retention: retention::Setup,
+        restore: Option<syncer::Restore>,
     ) -> Result<FullNode, FollowError> {
         let history_ctx = context::<History>();
         let builder = Builder {
@@ -146,7 +147,10 @@ impl Following {
 
         observer_ctx.run(self.observer(left_out));
         let mut syncer = self.syncer_setup(&builder, &actors, &engine);
-        syncer.follow = Some(following);
+        syncer.follow = Some(following.with_restore(restore.is_some()));
+        if let Some(restore) = restore {
+            connect_restore(&mut syncer, restore, &actors, &engine);
+        }
         syncer.prunes_headers = prunes_headers;
         syncer.retention = builder.retention(retention);
         if builder.snapshots.is_none() {
@@ -320,6 +324,28 @@ impl Following {
         };
         let (config, metrics) = (self.settings.gatherer.clone(), self.metrics.gatherer.clone());
         PeerSync::new(config, links, metrics, self.parts.store.reader())
+    }
+}
+
+/// Gives a restored sequencer its peers' snapshots, if it trusts them: as the only source, or behind the archive.
+fn connect_restore(
+    setup: &mut syncer::Setup,
+    restore: syncer::Restore,
+    actors: &Actors,
+    engine: &StartedEngine,
+) {
+    setup.restore = Some(restore);
+    match (&actors.archive, restore.trusts_peers) {
+        (None, false) => setup.links.snapshots = None,
+        (Some(_), true) => {
+            let both = actors.p2p.as_ref().zip(engine.actor.as_ref());
+            setup.reserve = both.map(|(p2p, engine)| syncer::Reserve {
+                find: port(p2p),
+                fetch: port(p2p),
+                require_trial: port(engine),
+            });
+        }
+        (None, true) | (Some(_), false) => {}
     }
 }
 

@@ -12,6 +12,7 @@ use baton_actors::consensus::raft;
 use baton_actors::execution::barrier::{Barrier, Reads};
 use baton_actors::execution::engine;
 use baton_actors::execution::syncer::{self, backfill, floor};
+use baton_actors::following::archive_source::{ArchiveSource, Purpose};
 use baton_actors::following::p2p::{self, P2p};
 use baton_actors::leadership::supervisor;
 use baton_actors::leadership::timekeeper::{self, Timekeeper};
@@ -23,6 +24,7 @@ use baton_actors::production::relay::{self, Relay};
 use baton_actors::production::sequencer::{self, Sequencer};
 use baton_actors::retention::archive::Archive;
 use baton_actors::retention::archiver::{self, Archiver};
+use baton_actors::retention::history::replay::{Replay, Scratch};
 use baton_actors::retention::history::{self, History};
 use baton_actors::signing::key_tracker::{self, KeyTracker};
 use baton_actors::signing::signature_tracker::{self, SignatureTracker};
@@ -101,6 +103,7 @@ impl Wiring {
         let Extras {
             lookout: verifier,
             archiver,
+            scratch,
             da_start,
             da_fees,
             detects_silence,
@@ -159,7 +162,7 @@ impl Wiring {
                 &supervisor,
                 &sequencer_ctx.address(),
                 reads_da,
-                objects.zip(archive.clone()),
+                objects.clone().zip(archive.clone()),
             ));
         }
         self.start_signature_tracker(&actors);
@@ -186,9 +189,14 @@ impl Wiring {
             syncer.prunes_headers = prunes_headers;
             syncer.retention = builder.retention(retention);
             syncer.retention.cluster = Some(port(&actors.raft));
+            if let Some(objects) = objects.clone() {
+                self.connect_archive(&mut syncer, objects, &actors);
+            }
             syncer_ctx.run(syncer);
         }
-        let history = history_ctx.run(self.history(&actors));
+        let reserves =
+            objects.zip(scratch).map(|(objects, scratch)| self.start_replay(objects, scratch, &actors));
+        let history = history_ctx.run(self.history(&actors).with_reserves(reserves));
         let node = self.node(&actors, &producers, &history);
         let prove_key = actors.prove_key.clone();
         let mut raft = self.into_raft_setup(actors, reads_da);
@@ -664,6 +672,35 @@ impl Wiring {
         };
         let store = &self.parts.store;
         floor::Links { review: port(&actors.raft), filler: store.filler(), queue: store.queue(), external }
+    }
+
+    /// Lets the syncer read the blocks and snapshots that only the archive has.
+    fn connect_archive(&self, syncer: &mut syncer::Setup, archive: Archive, actors: &Actors) {
+        let reader = self.parts.store.reader();
+        let source = start_blocking(self.parts.threads, move || {
+            ArchiveSource::new(archive, Purpose::Follow, None, reader)
+        });
+        syncer.archived_blocks = Some(port(&source));
+        syncer.reserve = actors.engine.actor.as_ref().map(|engine| syncer::Reserve {
+            find: port(&source),
+            fetch: port(&source),
+            require_trial: port(engine),
+        });
+    }
+
+    fn start_replay(
+        &self,
+        archive: Archive,
+        scratch: Arc<dyn Scratch>,
+        actors: &Actors,
+    ) -> history::Reserves {
+        let reader = self.parts.store.reader();
+        let replay = start_blocking(self.parts.threads, move || Replay::new(archive, scratch, reader));
+        history::Reserves {
+            peers: actors.p2p.as_ref().map(port),
+            replay: port(&replay),
+            end_replay: port(&replay),
+        }
     }
 
     fn history(&self, actors: &Actors) -> History {

@@ -168,6 +168,9 @@ async fn the_key_and_the_archive_bring_a_pruned_chain_back() {
     restored
         .until("the signpost", |_| restored.log().contains("posted a header to the chain's former"))
         .await;
+    // The node has produced from a snapshot. Older blocks come from the archive, and their receipts from a replay.
+    restored.until("all history", |status| status["history"]["first"] == 1).await;
+    mined(members, &eth, &transfer(1, 0)).await;
     drill(&restored, archive.path()).await;
 
     // This node executes every block from the genesis, and checks forced inclusion as far as DA reaches.

@@ -3,7 +3,7 @@
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, MessageResult, WrapFuture};
 use baton_messages::follow::{DaRead, GetSyncView, SyncView};
 use baton_messages::raft::Applied;
-use baton_messages::types::{Height, Tip};
+use baton_messages::types::{Height, Timestamp, Tip};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
@@ -14,6 +14,17 @@ use super::catch_up::{Change, Trigger};
 /// Number of blocks per notification during a catch-up. Notifications are batched because each one wakes
 /// another thread.
 const NOTIFY_BATCH: u64 = 32;
+
+/// Returns the height at which a catch-up ends.
+///
+/// Before a rotation, only headers of another key show the chain's end. Anyone can sign those, so they count only until
+/// the node has a block that was made after its start.
+fn goal(tip: Tip, trusted: Height, claimed: Option<Height>, started_at: Timestamp) -> Height {
+    match claimed {
+        Some(claimed) if tip.time < started_at => trusted.max(claimed),
+        Some(_) | None => trusted,
+    }
+}
 
 impl Following {
     /// Returns whether subscribers are notified of this height. During a catch-up, they are notified only
@@ -75,7 +86,9 @@ impl Following {
         let now = Instant::now();
         let tip = self.tip().height;
         let since = now.duration_since(self.began);
-        match self.catch_up.look(trigger, since, (tip, self.highest), self.read) {
+        let claimed = self.catch_up.is_on().then(|| self.highest_claimed());
+        let goal = goal(self.tip(), self.highest_trusted(), claimed, self.started_at);
+        match self.catch_up.look(trigger, since, (tip, goal), self.read) {
             Change::None => {}
             Change::Began => {
                 self.logged = now;
@@ -140,6 +153,7 @@ impl Syncer {
             }));
         }
         self.begin_tracing_skipped(ctx);
+        self.begin_filling_window(ctx);
         self.write_progress(ctx);
         self.resume(ctx);
     }
@@ -161,5 +175,26 @@ impl Handler<GetSyncView> for Syncer {
             catch_up: follow.catch_up.view(),
             evidence: self.reader.evidence().len(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_catch_up_does_not_end_at_a_rotation() {
+        for (case, time, claimed, expected) in [
+            ("the new key has later headers", 99, Some(700), 700),
+            ("a stranger cannot hold a node on the live chain", 100, Some(700), 253),
+            ("or begin a catch-up", 99, None, 253),
+        ] {
+            let tip = Tip { height: Height(253), time: Timestamp(time), ..Tip::default() };
+            assert_eq!(
+                goal(tip, Height(253), claimed.map(Height), Timestamp(100)),
+                Height(expected),
+                "{case}"
+            );
+        }
     }
 }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler, Recipient};
-use baton_messages::chain::{Block, Data, Header};
+use baton_messages::chain::{Block, Data, Header, SignedHeader};
 use baton_messages::history::GetEngineHistory;
-use baton_messages::p2p::{FetchData, FetchHeaders, FromPeer, Offence, PeerId, ReportPeer};
+use baton_messages::p2p::{FetchData, FetchError, FetchHeaders, FromPeer, Offence, PeerId, ReportPeer};
 use baton_messages::snapshot::RequireTrial;
 use baton_messages::types::{Height, StateRoot};
 
@@ -54,6 +54,42 @@ impl Proofs {
     pub(in crate::execution::syncer) async fn trial(&self, header: &Header) -> Option<RequireTrial> {
         let root = self.root_after(header).await?;
         Some(RequireTrial::new(Block::shared(header.clone(), self.data_of(header).await?), root))
+    }
+
+    /// Returns whether the sources reply that they lack a block's data. A failed request is no such reply.
+    pub(in crate::execution::syncer) async fn denies(&self, height: Height) -> bool {
+        match self.data.send(FetchData { from: height, count: 1 }).timeout(REPLY_TIMEOUT).await {
+            Ok(Ok(items)) => items.is_empty(),
+            Ok(Err(FetchError::NotFound { .. } | FetchError::NoPeers)) => true,
+            Ok(Err(_)) | Err(_) => false,
+        }
+    }
+
+    /// Fetches the blocks from `from` to `to`, in ascending order. Checks only that each one's data fits its header.
+    pub(super) async fn signed_blocks(&self, from: Height, to: Height) -> Option<Vec<(SignedHeader, Data)>> {
+        let mut blocks = vec![];
+        let mut next = from;
+        while next <= to {
+            let count = to.0 - next.0 + 1;
+            let (headers, data) = futures::join!(
+                self.headers.send(FetchHeaders { from: next, count }).timeout(REPLY_TIMEOUT),
+                self.data.send(FetchData { from: next, count }).timeout(REPLY_TIMEOUT),
+            );
+            let first = next;
+            for (header, data) in headers.ok()?.ok()?.into_iter().zip(data.ok()?.ok()?) {
+                let signed = &header.item.signed;
+                if signed.header.height != next || signed.header.validate_data(&data.item.data).is_err() {
+                    self.demote_peer(data.peer);
+                    return None;
+                }
+                blocks.push((signed.clone(), data.item.data.clone()));
+                next = next.next();
+            }
+            if next == first {
+                return None;
+            }
+        }
+        Some(blocks)
     }
 
     async fn root_after(&self, header: &Header) -> Option<StateRoot> {

@@ -113,8 +113,8 @@ impl Following {
         if !is_base {
             return Ok(ready.or(unlinked));
         }
-        // An archive has that hash, and a sequencer that is restored from it must continue the right one.
-        if self.has_archive {
+        // An archive has that hash, and a restored sequencer must continue the right one.
+        if self.needs_base_data {
             return Ok(unlinked);
         }
         Ok(unlinked.or(ready))

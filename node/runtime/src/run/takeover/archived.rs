@@ -4,6 +4,7 @@ use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network;
 use baton_actors::retention::archive::{Error, Head};
+use baton_actors::support::planner;
 use baton_messages::command::{Command, Lane, Submitted};
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::roster::Roster;
@@ -30,6 +31,20 @@ async fn head(config: &Config, store: &Store) -> Result<Head, ExitError> {
 pub(super) async fn restore_point(config: &Config, store: &Store) -> Result<RestorePoint, ExitError> {
     let (own, head) = (store.restore_point()?, head(config, store).await?);
     Ok(newer(own, head.point_at(store.reader().tip().height)))
+}
+
+/// Returns the first block that the node's settings keep, and whose history the archive can bring back.
+pub(super) async fn history_start(config: &Config, store: &Store) -> Result<Option<Height>, ExitError> {
+    let (head, reader) = (head(config, store).await?, store.reader());
+    let initial = reader.initial_height();
+    // Without an archive, the head ends at zero.
+    if head.last < reader.pruned() || !crate::run::restoring::can_rebuild_history(&config.settings) {
+        return Ok(None);
+    }
+    let kept =
+        planner::first_of_last(config.node.keep_blocks.unwrap_or(u64::MAX), reader.tip().height, initial);
+    let snapshots = head.snapshots.iter().map(|listed| listed.height);
+    Ok(planner::rebuildable_from(initial, head.first, snapshots).map(|first| first.max(kept)))
 }
 
 /// A pause makes no block, so either of two points of one height may be newer. The paused one cannot cause a fork.

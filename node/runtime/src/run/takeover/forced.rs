@@ -59,14 +59,15 @@ pub async fn forced_position(
     let from = epochs.position(network.read(point.forced).unwrap_or(arrival));
     let headers = DaReader::direct(da, &[Namespace::of(&config.da.namespace)], within);
     let from = first_readable(config, &headers, &reader, epochs, from, head).await?;
-    let mut stream = Stream::new(epochs, from, largest_forced(max_bytes, reader.chain_id()));
-    let mut chain = Cursor {
-        height: point.height.next().max(reader.initial_height()),
-        index: 0,
-        reader,
-        headers,
-        checked: None,
+    let (from, height) = match first_epoch_above_snapshot(&reader, epochs, point.height)? {
+        Some(da_height) if da_height > from.da_height => {
+            (ForcedPosition { da_height, tx_index: 0 }, reader.first_height_with_body())
+        }
+        Some(_) => (from, reader.first_height_with_body()),
+        None => (from, point.height.next().max(reader.initial_height())),
     };
+    let mut stream = Stream::new(epochs, from, largest_forced(max_bytes, reader.chain_id()));
+    let mut chain = Cursor { height, index: 0, reader, headers, checked: None };
     let forced = DaReader::direct(da, &[namespace], within);
     let open_epoch = epochs.at(DaHeight(head.0.saturating_add(1))).start;
     let mut heights = forced.blocks(stream.next().0..open_epoch.0, IN_FLIGHT);
@@ -101,6 +102,28 @@ pub async fn forced_position(
         }
     }
     Ok(Some(network.stamp(gap.unwrap_or(stream.show(head, 0).end))))
+}
+
+/// Returns the start of the first epoch that no block below a snapshot can have included, if the search would begin
+/// among those blocks. Returns `None` too if an earlier epoch may still be owed.
+fn first_epoch_above_snapshot(
+    reader: &Reader,
+    epochs: Epochs,
+    point: Height,
+) -> Result<Option<DaHeight>, ExitError> {
+    if point >= reader.pruned() {
+        return Ok(None);
+    }
+    for height in (reader.first_height_with_body().0..=reader.da_progress().included.0).map(Height) {
+        // The skipped blocks were made before this one was posted.
+        let Some(posted) = reader.present_header_place(height)?.filter(|posted| posted.0 > 0) else {
+            continue;
+        };
+        let start = DaHeight(epochs.at(posted).end.0.saturating_add(1));
+        // The grace of every skipped epoch ended while the chain was posting.
+        return Ok((reader.last_da_height()?.0 >= start.0.saturating_add(epochs.size())).then_some(start));
+    }
+    Ok(None)
 }
 
 /// Returns `from` or, if DA has pruned it and nothing there can still be owed, the first epoch that DA has whole.

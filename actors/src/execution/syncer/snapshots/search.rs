@@ -1,0 +1,388 @@
+//! Decides when to look for a snapshot, and asks the [planner](crate::support::planner) about the offers.
+//!
+//! Measure the catch-up -> describe the node -> collect offers -> plan -> fetch the trial of the chosen snapshot.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use actix::Recipient;
+use baton_messages::snapshot::{FindSnapshots, Offer, RequireTrial};
+use baton_messages::types::{Hash, Height, StateRoot, Timestamp};
+use baton_storage::Reader;
+use bytes::Bytes;
+use tokio::time::Instant;
+use tracing::{debug, info, warn};
+
+use super::super::follow::{Following, Proofs};
+use super::super::{Syncer, rules};
+use crate::support::blocking::blocking;
+use crate::support::planner::{self, Costs, History, Missing, Node, Offers, Role, Snapshot, Source, Way};
+
+/// Period after startup in which newly synced blocks do not count as history. A new node may read some blocks from DA
+/// before it finds a peer that offers a snapshot.
+const NEW_NODE_PERIOD: Duration = Duration::from_secs(60);
+/// Time over which the rate of execution is measured.
+const RATE_WINDOW: Duration = Duration::from_secs(10);
+/// Time without a new block after which a full node that is behind checks whether any source has the next one.
+const STALL_TIME: Duration = Duration::from_secs(2);
+
+/// The measurements of a catch-up.
+#[derive(Debug, Default)]
+pub(super) struct Meter {
+    /// The time of the first measurement, and the tip at that time.
+    began: Option<(Instant, Height)>,
+    /// Whether the engine has had a state to lose: at the start, near the tip, or after an import.
+    has_state: bool,
+    /// The start of the current `RATE_WINDOW`.
+    window: Option<(Instant, Height)>,
+    /// The engine's height, and the time since which it has waited there.
+    waiting: Option<(Instant, Height)>,
+    costs: Costs,
+}
+
+impl Meter {
+    /// Returns the height up to which the stored blocks count as history.
+    fn history(&mut self, tip: Height) -> Height {
+        let (_, began) = *self.began.get_or_insert((Instant::now(), tip));
+        if self.has_just_started() { began } else { tip }
+    }
+
+    fn has_just_started(&self) -> bool {
+        self.began.is_none_or(|(since, _)| since.elapsed() < NEW_NODE_PERIOD)
+    }
+
+    /// Measures the time per block while the engine `is_catching_up`.
+    fn measure_rate(&mut self, at: Height, is_catching_up: bool) {
+        if !is_catching_up {
+            self.window = None;
+            return;
+        }
+        let (since, from) = *self.window.get_or_insert((Instant::now(), at));
+        if since.elapsed() >= RATE_WINDOW {
+            let blocks = u32::try_from(at.0.saturating_sub(from.0)).unwrap_or(u32::MAX);
+            // A wait without any block shows nothing about the work of one.
+            self.costs.block = since.elapsed().checked_div(blocks).unwrap_or(self.costs.block);
+            self.window = Some((Instant::now(), at));
+        }
+    }
+
+    /// Returns whether the engine has been behind at this height for `STALL_TIME`.
+    fn is_stalled(&mut self, at: Height, is_behind: bool) -> bool {
+        self.waiting.take_if(|(_, height)| !is_behind || *height != at);
+        is_behind && self.waiting.get_or_insert((Instant::now(), at)).0.elapsed() >= STALL_TIME
+    }
+
+    /// Records a complete import.
+    pub(super) fn imported(&mut self, took: Duration) {
+        self.has_state = true;
+        self.window = None;
+        self.costs.last_import = took;
+    }
+}
+
+/// The result of a search.
+pub(super) enum Found {
+    Nothing,
+    /// The only offers are signed by keys that this node does not trust. Contains one such address.
+    Untrusted(Bytes),
+    Missing(Missing),
+    Snapshot {
+        offer: Box<Offer>,
+        trial: Option<RequireTrial>,
+        is_reserve: bool,
+    },
+}
+
+/// A search for a snapshot. Owns copies of its inputs so that the future does not borrow the actor.
+pub(super) struct Search {
+    node: Node,
+    source: super::Source,
+    /// The origin of the offers of `source`.
+    origin: Source,
+    /// A further source, for when the others leave no way.
+    reserve: Option<(Source, Recipient<FindSnapshots>)>,
+    /// Whether the members have failed to serve the missing blocks. Always false outside a cluster.
+    members_lack_blocks: bool,
+    /// Whether the blocks in the store's gaps can be fetched.
+    can_fill_gaps: bool,
+    /// Whether a full node has stalled, and DA cannot supply its next block.
+    depends_on_peers: bool,
+    reader: Reader,
+    refused: BTreeSet<Hash>,
+    /// The clock that an offer's header must not be far ahead of. A full node would refuse the snapshot's block
+    /// until then, and have no blocks at all. A member has committed that block, so any time is valid for it.
+    now: Timestamp,
+    /// The address that must have signed an offer to a full node. A member verifies offers against its log instead.
+    trusted: Option<Bytes>,
+    proofs: Option<Proofs>,
+}
+
+impl Syncer {
+    /// Returns a search if one is due. `at` is the engine's height, and `tip` the highest trusted one.
+    pub(super) fn plan_search(&mut self, source: &super::Source, at: Height, tip: Height) -> Option<Search> {
+        let own_tip = self.reader.tip().height;
+        let before_first = self.reader.initial_height().previous();
+        let at = at.max(before_first);
+        let min_gain = source.config.min_gain;
+        let meter = &mut self.snapshot.meter;
+        meter.has_state |= meter.began.is_none() && at > before_first;
+        let history = meter.history(own_tip);
+        // A header of any key starts a search on a new node, which can then report an untrusted offer. A search delays
+        // execution, so strangers cannot start one later.
+        let goal = match &self.follow {
+            Some(follow) if own_tip == Height(0) || meter.has_just_started() => {
+                tip.max(follow.highest_claimed())
+            }
+            Some(_) | None => tip,
+        };
+        let behind = goal.0.saturating_sub(at.0);
+        meter.has_state |= behind == 0 && at > before_first && !meter.has_just_started();
+        meter.measure_rate(at, behind > min_gain && self.reader.complete_from() <= at.next());
+        let is_stalled = meter.is_stalled(at, behind > 1);
+        let costs = meter.has_state.then_some(meter.costs);
+
+        let depends_on_peers = is_stalled && self.follow.as_ref().is_some_and(Following::da_lacks_next_block);
+        let is_stuck = depends_on_peers || self.backfill.lacks_source() || self.reader.pruned() > at;
+        let is_due = (is_stuck && behind > 1) || behind > min_gain;
+        if !is_due || self.snapshot.next_search.is_some_and(|next| next > Instant::now()) {
+            return None;
+        }
+
+        let history = self.held_history(at, tip, history, min_gain)?;
+        if history != History::Free && !is_stuck {
+            return None;
+        }
+        let role = self.planned_role(goal);
+        let refetched = at.0.saturating_sub(self.kept_from(goal).previous().0);
+        let costs = costs.map(|costs| Costs { refetched, ..costs });
+        let (origin, reserve) = match (&self.follow, role) {
+            (None, _) => (Source::Members, Source::Archive),
+            (Some(follow), Role::Restore { .. }) if follow.has_archive() => (Source::Archive, Source::Peers),
+            (Some(_), _) => (Source::Peers, Source::Peers),
+        };
+        Some(Search {
+            node: Node {
+                role,
+                executed: at,
+                goal,
+                needs_from: None,
+                min_gain: Some(min_gain),
+                history,
+                costs,
+            },
+            source: source.clone(),
+            origin,
+            reserve: self.reserve.as_ref().map(|links| (reserve, links.find.clone())),
+            members_lack_blocks: self.backfill.members_have_failed(),
+            can_fill_gaps: !self.backfill.lacks_source(),
+            depends_on_peers,
+            reader: self.reader.clone(),
+            refused: self.snapshot.refused.clone(),
+            now: self.follow.as_ref().map_or(Timestamp(u64::MAX), Following::wall),
+            trusted: self.follow.as_ref().and_then(Following::snapshot_key),
+            proofs: self.proofs.clone(),
+        })
+    }
+
+    /// Returns the lowest stored block that the node's settings keep once the chain has reached `goal`.
+    fn kept_from(&self, goal: Height) -> Height {
+        let keep = self.links.pruning.as_ref().map_or(u64::MAX, |links| links.keep);
+        planner::first_of_last(keep, goal, self.reader.initial_height()).max(self.reader.pruned().next())
+    }
+
+    fn planned_role(&self, goal: Height) -> Role {
+        if self.follow.is_none() {
+            return Role::Member;
+        }
+        if let Some(restore) = &self.restore {
+            let from = |keep| planner::first_of_last(keep, goal, self.reader.initial_height());
+            return Role::Restore { executes_from: restore.executed_blocks.map(from) };
+        }
+        Role::FullNode
+    }
+}
+
+impl Search {
+    pub(super) async fn run(self) -> Found {
+        let from = self.node.executed.next();
+        let (snapshots, completion) = (self.source.snapshots.clone(), self.source.completion);
+        let (own, begun) = blocking(completion, move || (snapshots.offers(from), snapshots.begun())).await;
+        let own = own.unwrap_or_else(|error| {
+            warn!(%error, "cannot read the snapshots on this node's disk");
+            vec![]
+        });
+        let begun = begun.unwrap_or_default();
+        let mut offers = self.fitting(Source::Local, own);
+        offers.extend(self.remote_offers(self.origin, &self.source.find).await);
+        let mut reserve = self.reserve.as_ref();
+        let blocks = self.blocks().await;
+        loop {
+            let snapshots = offers.iter().map(|(source, offer)| self.describe(*source, offer, &begun));
+            let described = Offers { snapshots: snapshots.collect(), ..blocks.clone() };
+            let way = planner::plan(&self.node, &described);
+            let Ok(Way::Import(index)) = way else {
+                if (way.is_err() || self.members_lack_blocks)
+                    && let Some((source, find)) = reserve.take()
+                {
+                    offers.extend(self.remote_offers(*source, find).await);
+                    continue;
+                }
+                return self.explain(way.err(), &offers);
+            };
+            let (source, offer) = offers[index].clone();
+            let is_reserve = source != Source::Local && source != self.origin;
+            if let Some(trial) = self.trial(source, &offer).await {
+                return Found::Snapshot { offer: Box::new(offer), trial, is_reserve };
+            }
+            offers.retain(|(_, other)| other.next != offer.next);
+        }
+    }
+
+    const fn is_member(&self) -> bool {
+        matches!(self.node.role, Role::Member)
+    }
+
+    /// Returns the stored blocks, and those that the sources have not denied.
+    async fn blocks(&self) -> Offers {
+        let mut offers = Offers::stored_in(&self.reader);
+        if self.is_member() {
+            for (first, last) in self.reader.gaps().into_iter().filter(|_| self.can_fill_gaps) {
+                offers.add_blocks(Source::Members, first, last);
+            }
+            return offers;
+        }
+        let is_denied = match &self.proofs {
+            Some(proofs) if self.depends_on_peers => proofs.denies(self.reader.next_height()).await,
+            Some(_) | None => false,
+        };
+        let next = self.reader.tip().height.max(self.node.executed).next();
+        offers.add_blocks(self.origin, if is_denied { next.next() } else { next }, self.node.goal);
+        offers
+    }
+
+    async fn remote_offers(&self, source: Source, find: &Recipient<FindSnapshots>) -> Vec<(Source, Offer)> {
+        let request = FindSnapshots { from: self.node.executed.next() };
+        let offers = find.send(request).timeout(self.source.config.reply_within).await;
+        let offers = offers.unwrap_or_else(|error| {
+            debug!(%error, "no peer has listed its snapshots");
+            vec![]
+        });
+        self.fitting(source, offers)
+    }
+
+    /// Returns the valid offers of this chain. Those that the most nodes make come last.
+    fn fitting(&self, source: Source, mut offers: Vec<Offer>) -> Vec<(Source, Offer)> {
+        let genesis = self.reader.genesis();
+        offers.retain(|Offer { manifest, next }| {
+            manifest.genesis == genesis.hash()
+                && (manifest.height < self.node.goal || !self.is_member())
+                && manifest.precedes(&next.header)
+                && rules::header_of_any_key(genesis, next, self.now).is_ok()
+                && !self.refused.contains(&manifest.id())
+        });
+        let ids: Vec<Hash> = offers.iter().map(|offer| offer.manifest.id()).collect();
+        offers.sort_by_cached_key(|offer| {
+            let id = offer.manifest.id();
+            ids.iter().filter(|other| **other == id).count()
+        });
+        offers.into_iter().map(|offer| (source, offer)).collect()
+    }
+
+    fn trusts(&self, offer: &Offer) -> bool {
+        self.is_member() || self.trusted.as_ref() == Some(&offer.next.header.proposer_address)
+    }
+
+    fn describe(&self, source: Source, offer: &Offer, begun: &[Height]) -> Snapshot {
+        let manifest = &offer.manifest;
+        Snapshot {
+            source,
+            height: manifest.height,
+            records: manifest.records,
+            bytes: manifest.bytes,
+            is_trusted: self.trusts(offer),
+            is_begun: begun.contains(&manifest.height),
+        }
+    }
+
+    /// Returns the outcome of a plan without an import.
+    fn explain(&self, missing: Option<Missing>, offers: &[(Source, Offer)]) -> Found {
+        let is_useful = |offer: &Offer| {
+            missing.is_some()
+                || offer.manifest.height.0.saturating_sub(self.node.executed.0) >= self.source.config.min_gain
+        };
+        let (trusted, untrusted): (Vec<&Offer>, Vec<&Offer>) = offers
+            .iter()
+            .map(|(_, offer)| offer)
+            .filter(|offer| is_useful(offer))
+            .partition(|offer| self.trusts(offer));
+        match untrusted.last() {
+            Some(offer) if trusted.is_empty() => Found::Untrusted(offer.next.header.proposer_address.clone()),
+            Some(_) | None => missing.map_or(Found::Nothing, Found::Missing),
+        }
+    }
+
+    /// Returns the trial that the snapshot needs, if any. The outer `None` means that its blocks are unavailable.
+    async fn trial(&self, source: Source, offer: &Offer) -> Option<Option<RequireTrial>> {
+        let header = &offer.next.header;
+        let trial = match (source, &self.proofs) {
+            (Source::Local | Source::Members, _) => return Some(None),
+            (_, Some(proofs)) if proofs.needs_trial().await => proofs.trial(header).await,
+            (_, None) if self.is_member() => self.stored_trial(header.height),
+            _ => return Some(None),
+        };
+        if trial.is_none() {
+            info!(
+                height = offer.manifest.height.0,
+                "passing over a snapshot: no peer serves two later blocks of its key"
+            );
+        }
+        trial.map(Some)
+    }
+
+    /// Builds the trial of the archive's snapshot from this member's committed blocks.
+    fn stored_trial(&self, height: Height) -> Option<RequireTrial> {
+        // The store reports its own failures.
+        let block = self.reader.block(height).ok()??;
+        let child = self.reader.header(height.next()).ok()??;
+        Some(RequireTrial::new(block, StateRoot(child.app_hash)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn blocks_synced_in_the_first_minute_do_not_count_as_history() {
+        assert_eq!(Meter::default().history(Height(5_000)), Height(5_000), "those from before do");
+        let mut meter = Meter::default();
+        assert_eq!(meter.history(Height(0)), Height(0));
+        advance(NEW_NODE_PERIOD / 2).await;
+        assert_eq!(meter.history(Height(5_000)), Height(0));
+        advance(NEW_NODE_PERIOD / 2).await;
+        assert_eq!(meter.history(Height(5_000)), Height(5_000));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_rate_counts_only_windows_with_blocks() {
+        let mut meter = Meter::default();
+        for (at, milliseconds) in [(0, 0), (0, 0), (100, 100), (100, 100), (1_100, 10)] {
+            meter.measure_rate(Height(at), true);
+            assert_eq!(meter.costs.block, Duration::from_millis(milliseconds), "{at}");
+            advance(RATE_WINDOW).await;
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_stalls_only_while_it_is_behind_at_one_height() {
+        let mut meter = Meter::default();
+        for (at, is_behind, expected) in
+            [(5, false, false), (5, true, false), (5, true, true), (6, true, false)]
+        {
+            assert_eq!(meter.is_stalled(Height(at), is_behind), expected, "{at}, {is_behind}");
+            advance(STALL_TIME).await;
+        }
+    }
+}
