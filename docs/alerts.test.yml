@@ -163,14 +163,14 @@ tests:
         exp_alerts:
           - exp_labels: { job: baton, instance: b, severity: ticket }
             exp_annotations:
-              runbook: "docs/operate/roster.md#self-repair"
+              runbook: "docs/operate/failures.md#a-spare-is-down"
               summary: "b, a spare or a replaced voter, does not respond"
       - eval_time: 8m
         alertname: BatonSparesUsedUp
         exp_alerts:
           - exp_labels: { chain_id: c, severity: ticket }
             exp_annotations:
-              runbook: "docs/operate/roster.md#self-repair"
+              runbook: "docs/operate/failures.md#a-spare-is-down"
               summary: "Chain c has no spare left to replace a voter"
   - name: a source alerts if it stays unreadable
     interval: 1m
@@ -183,7 +183,7 @@ tests:
         exp_alerts:
           - exp_labels: { instance: a, severity: ticket }
             exp_annotations:
-              runbook: "docs/operate/monitor.md#deadlines"
+              runbook: "docs/operate/monitor.md#a-deadline-is-unknown"
               summary: "a cannot read a certificate, token or quota; `baton doctor` names it"
   - name: a lasting DA limit raises one alert per chain
     interval: 1m

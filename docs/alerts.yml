@@ -46,7 +46,7 @@ groups:
         for: 10m
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/failures.md#the-chain-makes-no-blocks"
+          runbook: "docs/operate/failures.md#the-chain-is-paused"
           summary: "An operator has paused chain {{ $labels.chain_id }}"
           description: "No member produces blocks until `baton resume` runs on any of them. `baton cluster status` shows the reason."
       - alert: BatonInMaintenance
@@ -54,7 +54,7 @@ groups:
         for: 4h
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/roster.md#self-repair"
+          runbook: "docs/operate/failures.md#maintenance-is-still-on"
           summary: "Chain {{ $labels.chain_id }} replaces no lost voter until `baton cluster roster maintenance off`"
       - alert: BatonTwoHeaders
         expr: increase(evnode_p2p_forks_total[1h]) > 0 or evnode_sync_forks > 0 or evnode_failover_forked == 1
@@ -68,7 +68,7 @@ groups:
         for: 1m
         labels: { severity: page }
         annotations:
-          runbook: "docs/operate/failures.md#the-leader-fails"
+          runbook: "docs/operate/failures.md#proposed-blocks-are-refused"
           summary: "{{ $labels.instance }}: apply refused a proposed block"
           description: "A failover explains one refusal, but there were more. Check the log."
       - alert: BatonNothingIsSigned
@@ -112,28 +112,28 @@ groups:
         for: 1m
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/roster.md#self-repair"
+          runbook: "docs/operate/failures.md#a-spare-is-down"
           summary: "{{ $labels.instance }}, a spare or a replaced voter, does not respond"
       - alert: BatonSparesUsedUp
         expr: max by (chain_id) (evnode_roster_lacks_spare and on (instance) evnode_node_leader == 1) == 1
         for: 5m
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/roster.md#self-repair"
+          runbook: "docs/operate/failures.md#a-spare-is-down"
           summary: "Chain {{ $labels.chain_id }} has no spare left to replace a voter"
       - alert: BatonMemberRemoved
         expr: evnode_failover_ineligible{part="vote"} == 1
         for: 1m
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/membership.md#take-a-live-member-out"
+          runbook: "docs/operate/failures.md#a-removed-member-still-runs"
           summary: "{{ $labels.instance }} still runs, but was removed or has an old disk; its status says which"
       - alert: BatonNotReady
         expr: evnode_node_ready == 0 unless on (chain_id, instance) evnode_failover_ineligible{part="vote"} == 1
         for: 1m
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/failures.md#failures"
+          runbook: "docs/operate/failures.md#a-node-is-not-ready"
           summary: "{{ $labels.instance }} is not ready"
           description: "evnode_node_unready has the reasons."
       - alert: BatonMemberSick
@@ -142,7 +142,7 @@ groups:
         for: 2m
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/failures.md#a-minority-of-followers-fails"
+          runbook: "docs/operate/failures.md#a-member-is-sick"
           summary: "{{ $labels.instance }} should not lead ({{ $labels.part }}); `baton cluster status` shows the cause"
       - alert: BatonSettingsDiffer
         expr: evnode_failover_ineligible{part="settings"} == 1
@@ -189,14 +189,14 @@ groups:
         for: 1m
         labels: { severity: page }
         annotations:
-          runbook: "docs/operate/failures.md#a-minority-of-followers-fails"
+          runbook: "docs/operate/failures.md#no-member-could-take-over"
           summary: "Chain {{ $labels.chain_id }} has no second member that could produce"
       - alert: BatonMemberBehind
         expr: max by (chain_id) (evnode_node_tip_height) - on (chain_id) group_right () evnode_node_tip_height > 100 unless on (chain_id, instance) evnode_failover_ineligible{part="vote"} == 1
         for: 2m
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/failures.md#a-minority-of-followers-fails"
+          runbook: "docs/operate/failures.md#a-member-is-behind"
           summary: "{{ $labels.instance }} is more than 100 blocks behind"
       - alert: BatonTwoVoters
         # From the leader: a removed member knows only the old membership.
@@ -204,7 +204,7 @@ groups:
         for: 10m
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/membership.md#grow"
+          runbook: "docs/operate/failures.md#only-two-voters-are-left"
           summary: "Chain {{ $labels.chain_id }} has two voters: the loss of either stops it"
       - alert: BatonCommitsOnOneDisk
         expr: max by (chain_id) (evnode_raft_record_asked) == 1
@@ -239,13 +239,13 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/monitor.md#deadlines"
+          runbook: "docs/operate/monitor.md#a-deadline-is-unknown"
           summary: "{{ $labels.instance }} cannot read a certificate, token or quota; `baton doctor` names it"
       - alert: BatonEventsNotRecorded
         expr: increase(evnode_journal_failed_total[10m]) > 0
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/failures.md#a-disk-fills-up"
+          runbook: "docs/operate/failures.md#audit-events-are-not-recorded"
           summary: "{{ $labels.instance }}: events are not recorded"
   - name: baton-machine
     rules:
@@ -338,41 +338,41 @@ groups:
         for: 1m
         labels: { severity: page }
         annotations:
-          runbook: "docs/operate/failures.md#da-fails"
+          runbook: "docs/operate/failures.md#forced-transactions-are-at-risk"
           summary: "{{ $labels.instance }}: forced transactions may be due and cannot be read; production pauses"
       - alert: BatonForcedInclusionLate
         expr: max by (chain_id) (evnode_forced_inclusion_grace_used_percent unless on (chain_id, instance) baton:outdated) >= 50
         labels: { severity: page }
         annotations:
-          runbook: "docs/operate/failures.md#da-fails"
+          runbook: "docs/operate/failures.md#forced-transactions-are-at-risk"
           summary: "Chain {{ $labels.chain_id }}: a forced transaction has used half of its grace; full nodes object when it ends"
       - alert: BatonArchiveFallsBehind
         expr: evnode_archive_lag_seconds > 120 and on (instance) evnode_node_leader == 1
         for: 3m
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/archive.md#if-the-archive-fails"
+          runbook: "docs/operate/failures.md#the-archive-fails"
           summary: "{{ $labels.instance }}: the archive is more than two minutes behind"
       - alert: BatonArchiveFails
         expr: evnode_archive_failing == 1
         for: 10m
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/archive.md#if-the-archive-fails"
+          runbook: "docs/operate/failures.md#the-archive-fails"
           summary: "{{ $labels.instance }} cannot use the archive"
       - alert: BatonArchiveLostBlocks
         expr: evnode_archive_lost_blocks > 0 and on (instance) evnode_node_leader == 1
         for: 10m
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/archive.md#if-the-archive-fails"
+          runbook: "docs/operate/archive.md#the-archive-has-lost-blocks"
           summary: "{{ $labels.instance }}: the archive has lost blocks that the members have pruned"
       - alert: BatonArchiveUnchecked
         expr: evnode_archive_check_age_seconds > 14 * 86400 and on (instance) evnode_node_leader == 1
         for: 10m
         labels: { severity: ticket }
         annotations:
-          runbook: "docs/operate/archive.md#if-the-archive-fails"
+          runbook: "docs/operate/archive.md#checks"
           summary: "{{ $labels.instance }}: the last complete check of the archive began more than two weeks ago"
       - alert: BatonPruningStalls
         expr: evnode_retention_pruning_stalled_seconds > 1800
@@ -392,7 +392,7 @@ groups:
           or (evnode_sequencer_forced_inclusion_txs_malicious_total > 0 unless last_over_time(evnode_node_forced_left_out[10m]))
         labels: { severity: page }
         annotations:
-          runbook: "docs/concepts/forced-inclusion.md#what-full-nodes-do"
+          runbook: "docs/operate/failures.md#a-full-node-reports-censorship"
           summary: "{{ $labels.instance }}: the sequencer left out forced transactions; finality has stopped on this node"
       - alert: BatonQueueFillsUp
         expr: evnode_queue_txs > 0.8 * evnode_node_queue_max_txs

@@ -2,7 +2,8 @@
 # Checks the links of the manual, without following those to other sites:
 # - the file and the anchor of each Markdown link exist;
 # - so do those of each path below docs/ that the program, the chart, an alert or a script names;
-# - each page is in the index of its directory, and each alert has a runbook.
+# - each page is in the index of its directory;
+# - each alert has a runbook, and that section names the alert.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"

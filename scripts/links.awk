@@ -29,7 +29,8 @@ function add_anchor(file, heading,    anchor, earlier) {
     gsub(/ /, "-", heading)
     anchor = file "#" tolower(heading)
     earlier = headings[anchor]++
-    exists[earlier ? anchor "-" earlier : anchor] = 1
+    section = earlier ? anchor "-" earlier : anchor
+    exists[section] = 1
 }
 
 function add_link(place, target) {
@@ -37,8 +38,17 @@ function add_link(place, target) {
     targets[links] = target
 }
 
+# Records the alerts that the current section names. A section ends at the next heading of any level.
+function scan_alert_names(text) {
+    while (match(text, /`Baton[A-Z][A-Za-z]*`/)) {
+        names_alert[section, substr(text, RSTART + 1, RLENGTH - 2)] = 1
+        text = substr(text, RSTART + RLENGTH)
+    }
+}
+
 function scan_markdown(file, place, text,    is_row, target) {
     if (text ~ /^#+ /) add_anchor(file, text)
+    scan_alert_names(text)
     is_row = text ~ /^\| \[/
     gsub(/`[^`]*`/, "", text)
     while (match(text, /\]\([^) ]+/)) {
@@ -60,7 +70,8 @@ function scan_paths(place, text) {
     }
 }
 
-function scan(file,    text, number, in_code, alert) {
+function scan(file,    text, number, in_code, alert, fields) {
+    section = ""
     while ((getline text <file) > 0) {
         number++
         if (index(text, "docs/")) scan_paths(file ":" number, text)
@@ -68,8 +79,12 @@ function scan(file,    text, number, in_code, alert) {
             if (text ~ /^ *```/) in_code = !in_code
             else if (!in_code) scan_markdown(file, file ":" number, text)
         } else if (file == "docs/alerts.yml") {
-            if (text ~ /^ *- alert:/) without_runbook[alert = file ":" number] = 1
-            if (text ~ /^ *runbook: "docs\/.*\.md#/) delete without_runbook[alert]
+            if (text ~ /^ *- alert:/) {
+                alert = text
+                sub(/^ *- alert: */, "", alert)
+                alerts[alert] = file ":" number
+            }
+            if (text ~ /^ *runbook: "docs\/.*\.md#/ && split(text, fields, "\"")) runbooks[alert] = fields[2]
         }
     }
     close(file)
@@ -85,7 +100,10 @@ function scan(file,    text, number, in_code, alert) {
 END {
     for (link = 1; link <= links; link++) if (!(targets[link] in exists)) fail(places[link], targets[link] " does not exist")
     for (entry in indexes) if (!((indexes[entry], entry) in listed)) fail(entry, "add a row for this page to " indexes[entry])
-    for (entry in without_runbook) fail(entry, "this alert needs a runbook that names a section of the manual")
+    for (entry in alerts) {
+        if (!(entry in runbooks)) fail(alerts[entry], entry " needs a runbook that names a section of the manual")
+        else if (!((runbooks[entry], entry) in names_alert)) fail(alerts[entry], runbooks[entry] " must name `" entry "` and its remedy")
+    }
     if (!failed) print "check-links: all " links " links are valid"
     exit failed
 }
