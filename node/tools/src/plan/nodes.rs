@@ -352,7 +352,9 @@ mod tests {
 
     #[test]
     fn full_nodes_trust_the_key_that_a_rotation_leaves() {
-        for (held, expected) in [(&[1_u8][..], None), (&[1, 2], None), (&[2], Some(2)), (&[2, 3], None)] {
+        for (held, expected) in
+            [(vec![1_u8], None), (vec![1, 2], None), (vec![2], Some(2)), (vec![2, 3], None)]
+        {
             let held = held.iter().map(|byte| Hash([*byte; 32])).collect();
             assert_eq!(rotated_key(&held, &[1; 32]), expected.map(|byte| Hash([byte; 32])), "{held:?}");
         }
