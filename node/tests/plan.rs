@@ -6,6 +6,8 @@ mod accounts;
 mod families;
 mod files;
 mod findings;
+#[cfg(feature = "evm")]
+mod public_url;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -35,8 +35,8 @@ load() { # rate, time
 # The guide's plan also gets the payer, a second operator, and the times of the development DA server.
 baton() {
     if [ "$*" = 'cluster plan cluster.yaml' ] && [ ! -e cluster ]; then
-        sed -i "s/fund: \[/&$payer=1000000, /; s/^  alice: admin/&\n  bob: admin/" cluster.yaml
-        printf '%s\n' 'da.block_time: 1s' 'da.batching_strategy: immediate' 'da.mempool_ttl: 1' >>cluster.yaml
+        sed -i "s/fund: \[/&$payer=1000000, /; s/^  alice: admin/&\n  bob: admin/; s/^da.block_time: .*/da.block_time: 1s/" cluster.yaml
+        printf '%s\n' 'da.batching_strategy: immediate' 'da.mempool_ttl: 1' >>cluster.yaml
         set -- "$@" --insecure-fast-kdf
     fi
     command baton "$@"

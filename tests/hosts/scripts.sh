@@ -65,6 +65,15 @@ upgrades() {
     refuses 'FAIL +da' script upgrade
     [ "$(installed)" = "$before" ]
 
+    # A new full node restarts no member.
+    make_host full1
+    sed -i 's/:1"/:26658"/; s/^  node3: .*/&\n  full1: { address: 10.0.0.9, role: full }/' cluster.yaml
+    before=$(cat "$STAGE"/node{1..3}/run/units/baton/pid)
+    script replace --program next
+    [ "$(cat "$STAGE"/node{1..3}/run/units/baton/pid)" = "$before" ]
+    grep -F /ip4/10.0.0.9/ "$STAGE/node1/var/lib/baton/config/evnode.yaml"
+    until_true full_node_has 1
+
     touch "$STAGE/node3/down"
     refuses 'Connection reset by peer.*--skip node3' script upgrade
 }

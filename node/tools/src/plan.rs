@@ -114,6 +114,7 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
     nodes.iter().try_for_each(hosts::check_role)?;
     warnings.extend(hosts::check_batching(&nodes)?);
     warnings.extend(accounts::provider_warning(&nodes));
+    warnings.extend(services::balancer_warnings(&plan, &nodes));
     let prices: BTreeSet<_> = nodes.iter().filter_map(|node| price_warning(&node.config.settings)).collect();
     warnings.extend(prices);
     certificates::check(&out, &nodes, &plan.operators)?;

@@ -71,11 +71,11 @@ pub(super) struct Plan {
     pub(super) settings: Settings,
 }
 
-/// The load balancer in front of the members.
+/// The load balancer that provides the public URL.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "keys and values, such as `addresses: [10.0.0.10]`")]
 pub(super) struct Balancer {
-    /// The addresses from which HAProxy connects to the members.
+    /// The addresses from which HAProxy connects to the nodes.
     #[serde(default)]
     pub(super) addresses: Vec<IpAddr>,
     /// The names under which `ssh` reaches the HAProxy machines.
@@ -83,6 +83,9 @@ pub(super) struct Balancer {
     pub(super) hosts: Vec<SshName>,
     /// The `host:port` that HAProxy binds.
     pub(super) listen: Option<String>,
+    /// The role of the hosts behind the URL: members or full nodes.
+    #[serde(default)]
+    pub(super) role: Role,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -231,6 +234,7 @@ impl Plan {
         };
         plan.check_chain(file)?;
         plan.check_hosts(file)?;
+        plan.check_balancer(file)?;
         Ok(plan)
     }
 
@@ -243,6 +247,11 @@ impl Plan {
                     .push(format!("{name} was stolen, and is ignored: give its successor a new name"));
             }
             self.stolen.insert(name);
+        }
+        // A refusal would delay the rotation.
+        if self.balancer.role == Role::Full && self.hosts.iter().all(|host| host.role != Role::Full) {
+            self.balancer.role = Role::Member;
+            self.warnings.push("every full node was stolen, so haproxy.cfg lists the members".to_owned());
         }
         if self.hosts.iter().any(|host| host.role == Role::Member) {
             Ok(())
@@ -284,6 +293,24 @@ impl Plan {
     /// Returns whether the nodes serve Ethereum's JSON-RPC.
     pub(super) fn is_ethereum(&self) -> bool {
         matches!(self.settings.value(table::ENGINE_KIND).as_str(), "evm" | "engine-api")
+    }
+
+    /// Returns whether a host is a full node behind the public URL.
+    pub(super) fn is_public_full_node(&self, host: &Host) -> bool {
+        self.balancer.role == Role::Full && host.role == Role::Full
+    }
+
+    fn check_balancer(&self, file: File<'_>) -> Result<(), ExitError> {
+        let rule = match self.balancer.role {
+            Role::Member => return Ok(()),
+            Role::Witness => "must be member or full, because a witness serves no client",
+            Role::Full if !self.is_ethereum() => {
+                "is full, but only the full nodes of an Ethereum chain forward transactions"
+            }
+            Role::Full if self.hosts.iter().any(|host| host.role == Role::Full) => return Ok(()),
+            Role::Full => "is full, but no host has that role",
+        };
+        Err(refused(&file.source("balancer.role"), "balancer.role", rule))
     }
 
     fn check_chain(&self, file: File<'_>) -> Result<(), ExitError> {

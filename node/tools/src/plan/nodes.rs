@@ -28,6 +28,11 @@ pub(super) const ETH_PORT: u16 = 8545;
 /// The Ethereum port beside an external client, which uses [`ETH_PORT`] itself.
 const ETH_PORT_BESIDE_CLIENT: u16 = 8547;
 
+/// The settings by which a node loses or skips old blocks. At a plan's top level, they do not reach the full nodes
+/// behind the public URL.
+const HISTORY_LIMITS: [&str; 3] =
+    [table::NODE_KEEP_BLOCKS.name, table::NODE_PRUNE_HEADERS.name, table::SNAPSHOT_JOIN_BLOCKS.name];
+
 /// The peer-to-peer identities, by host name.
 pub(super) type PeerIds<'a> = BTreeMap<&'a str, String>;
 
@@ -180,11 +185,12 @@ impl<'a> Draft<'a> {
     /// Merges the settings of the plan and the host, and adds those that follow from the host alone.
     fn of(plan: &Plan, host: &'a Host, advice: &[&str]) -> Result<Self, ConfigError> {
         let mut draft = Self { host, settings: Settings::defaults() };
+        let is_public = plan.is_public_full_node(host);
         let applies = |name: &str| match name.split('.').next() {
             Some("raft" | "control") => draft.is_voter(),
             Some("signer") => host.role == Role::Member,
             Some("da") if name.starts_with("da.tx_signer.") => host.role == Role::Member,
-            _ => true,
+            _ => !(is_public && HISTORY_LIMITS.contains(&name)),
         };
         let shared: Vec<_> = plan.settings.iter().filter(|setting| applies(setting.key.name)).collect();
         for setting in shared.into_iter().chain(host.settings.iter()).filter(|setting| setting.is_set()) {
@@ -206,6 +212,10 @@ impl<'a> Draft<'a> {
         draft.or_set(table::ETH_ADDRESS, &eth)?;
         if advice.contains(&table::RAFT_ROSTER.name) {
             draft.or_set(table::NODE_STRICT_ENV, "true")?;
+        }
+        // A node that starts from a snapshot lacks the blocks before it.
+        if is_public && draft.settings.value(table::NODE_KEEP_BLOCKS) == 0 {
+            draft.or_set(table::SNAPSHOT_JOIN_BLOCKS, "0")?;
         }
         // Only the operator knows whether an external engine keeps its state.
         if advice.contains(&table::NODE_PRUNE_HEADERS.name)
@@ -275,13 +285,16 @@ impl<'a> Draft<'a> {
         if !plan.is_ethereum() {
             return Ok(());
         }
+        // Members trust the balancer in any case, so that the URL can move between the roles at any time.
+        if own.role == Role::Member || plan.is_public_full_node(own) {
+            self.extend(table::ETH_PROXIES, plan.balancer.addresses.iter().map(IpAddr::to_string))?;
+        }
         if own.role == Role::Full {
             let members = with_role(Role::Member).filter_map(|member| member.dial(table::ETH_ADDRESS));
             return self.extend(table::ETH_FORWARD, members.map(|address| format!("http://{address}")));
         }
         let full_nodes = with_role(Role::Full).filter_map(|full| full.host.ip());
-        self.extend(table::ETH_EXEMPT_CLIENTS, full_nodes.map(|ip| ip.to_string()))?;
-        self.extend(table::ETH_PROXIES, plan.balancer.addresses.iter().map(IpAddr::to_string))
+        self.extend(table::ETH_EXEMPT_CLIENTS, full_nodes.map(|ip| ip.to_string()))
     }
 
     fn finish(mut self, all: &[Self], out: &Path) -> Result<Node<'a>, ConfigError> {

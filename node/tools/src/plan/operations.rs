@@ -25,6 +25,7 @@ use baton_runtime::backup::failed;
 
 pub use self::args::Operation;
 use self::journal::Journal;
+use self::preview::Comparison;
 use self::scratch::Scratch;
 use super::file::{Plan, Role};
 use super::nodes::{self, Node, PeerIds};
@@ -187,8 +188,10 @@ impl Run<'_> {
             }
         }
         let is_dry = self.operation.common().dry_run;
+        let mut comparison = Comparison::default();
         if self.operation.changes_running_cluster() && is_dry {
-            self.uncompared = self.preview()?;
+            comparison = self.preview()?;
+            self.uncompared.clone_from(&comparison.uncompared);
         }
         let mut hosts: Vec<_> = self.nodes.iter().map(|node| node.host).collect();
         let mut can_restart = false;
@@ -196,19 +199,25 @@ impl Run<'_> {
             let status = self.patiently(|| self.status())?;
             self.check_members(&status)?;
             if !is_dry {
-                self.preview()?;
+                comparison = self.preview()?;
             }
             can_restart = seats::can_restart(&status.members, &self.plan.stolen);
             let line = |name: &str| status.members.iter().find(|line| line.name == name);
             let new = hosts.iter().filter(|host| host.role != Role::Full && line(&host.name).is_none());
             self.journal.joining.extend(new.map(|host| host.name.clone()));
+            if let Operation::Replace { old, .. } = self.operation {
+                let keeps_members = old.is_empty() && self.journal.joining.is_empty();
+                self.journal
+                    .choose_undisturbed(comparison.current, keeps_members && comparison.has_new_full_node);
+            }
             hosts.sort_by_key(|host| steps::restart_rank(line(&host.name)));
         }
         if matches!(self.operation, Operation::Rotate(_)) && self.journal.earlier_keys.is_empty() {
             self.journal.earlier_keys =
                 self.ring()?.entries().iter().map(|it| it.address().to_string()).collect();
         }
-        Ok(steps::list(self.operation, &hosts, &first, &self.journal.joining, can_restart))
+        let Journal { joining, undisturbed, .. } = &self.journal;
+        Ok(steps::list(self.operation, &hosts, &first, joining, undisturbed, can_restart))
     }
 
     /// Refuses to continue a launch on a voter that has lost its store, because it would found the chain again.

@@ -14,6 +14,10 @@ const HAPROXY: &str = include_str!("../../../../contrib/haproxy.cfg");
 const RENEW: &str = include_str!("../../../../contrib/renew.sh");
 const ALERTS: &str = include_str!("../../../../docs/alerts.yml");
 
+/// Keeps a client on one full node, because full nodes differ in height and share no filters. HAProxy's second pass
+/// has the client's address only in this header.
+const BALANCE_BY_CLIENT: &str = "    balance hdr(X-Forwarded-For)\n    hash-type consistent\n";
+
 /// The name of a user or a machine, which `ssh` cannot take for an option.
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "String")]
@@ -56,20 +60,44 @@ fn logins(plan: &Plan) -> String {
 /// Returns `contrib/haproxy.cfg` with the plan's addresses in place of its variables.
 fn haproxy(plan: &Plan, nodes: &[Node<'_>], advice: &[&str]) -> String {
     let listen = plan.balancer.listen.clone().unwrap_or_else(|| default_listen(plan, advice));
-    let members = nodes.iter().filter(|node| node.host.role == Role::Member);
+    let public = nodes.iter().filter(|node| node.host.role == plan.balancer.role);
     // HAProxy's resolver needs `/etc/resolv.conf`, which a network without names may lack.
-    let has_names = members.clone().any(|member| member.host.ip().is_none());
+    let has_names = public.clone().any(|node| node.host.ip().is_none());
     let is_needed = |line: &&str| has_names || !(line.contains("resolv") || line.contains(" hold "));
-    let servers: String = members.filter_map(|member| server(plan, member)).collect();
+    let servers: String = public.filter_map(|node| server(plan, node)).collect();
     let mut text = GENERATED.to_owned();
     for line in HAPROXY.lines().filter(|line| !line.trim_start().starts_with('#')).filter(is_needed) {
         if line.trim_start().starts_with("server member1 ") {
             text.push_str(&servers);
+        } else if line.trim() == "balance roundrobin" && plan.balancer.role == Role::Full {
+            text.push_str(BALANCE_BY_CLIENT);
         } else if !line.contains("presetenv") && !line.contains("BATON_MEMBER") && line != ".endif" {
             let _ = writeln!(text, "{}", line.replace("$BATON_LISTEN", &listen));
         }
     }
     text
+}
+
+/// Returns the ways in which users would notice that full nodes serve the public URL.
+pub(super) fn balancer_warnings(plan: &Plan, nodes: &[Node<'_>]) -> Vec<String> {
+    let public: Vec<_> = nodes.iter().filter(|node| plan.is_public_full_node(node.host)).collect();
+    let prunes = |node: &Node<'_>| node.config.settings.value(table::NODE_KEEP_BLOCKS) > 0;
+    let members_prune = nodes.iter().any(|node| node.host.role == Role::Member && prunes(node));
+    let mut warnings = vec![];
+    if let [only] = public[..] {
+        let name = &only.host.name;
+        warnings.push(format!("the public URL is down whenever {name} is: add a second full node"));
+    }
+    for node in public {
+        let name = &node.host.name;
+        if prunes(node) {
+            warnings
+                .push(format!("{name} serves the public URL, but its node.keep_blocks removes old blocks"));
+        } else if members_prune && node.config.settings.archive_url().is_none() {
+            warnings.push(format!("{name} cannot get pruned blocks from the members: set archive.url"));
+        }
+    }
+    warnings
 }
 
 /// Returns HAProxy's address. It would not start with `[::]` on a kernel without IPv6, so the plan must show IPv6.
@@ -80,13 +108,13 @@ fn default_listen(plan: &Plan, advice: &[&str]) -> String {
     format!("{host}:{ETH_PORT}")
 }
 
-/// Returns a member's line in a backend, unless clients cannot reach it.
-fn server(plan: &Plan, member: &Node<'_>) -> Option<String> {
+/// Returns a node's line in a backend, unless clients cannot reach it.
+fn server(plan: &Plan, node: &Node<'_>) -> Option<String> {
     let key = if plan.is_ethereum() { table::ETH_ADDRESS } else { table::KV_LISTEN };
-    let mut line = format!("    server {} {}", member.host.name, member.dial(key)?);
+    let mut line = format!("    server {} {}", node.host.name, node.dial(key)?);
     if !plan.is_ethereum() {
         // An app's port has no health check.
-        let _ = write!(line, " port {}", member.dial(table::RPC_ADDRESS)?.rsplit(':').next()?);
+        let _ = write!(line, " port {}", node.dial(table::RPC_ADDRESS)?.rsplit(':').next()?);
     }
     Some(line + "\n")
 }

@@ -27,6 +27,10 @@ pub(super) struct Journal {
     inputs: String,
     /// The hosts that were not in the cluster when a run began.
     pub(super) joining: BTreeSet<String>,
+    /// The hosts that get their files without a restart. Once a host has them, only this list shows that they did not
+    /// need one.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) undisturbed: BTreeSet<String>,
     /// The addresses of the plan's keys before a rotation.
     pub(super) earlier_keys: Vec<String>,
     /// The member on which a restore begins.
@@ -63,6 +67,17 @@ impl Journal {
     pub(super) fn compare(&mut self, inputs: String) {
         if self.inputs != inputs {
             self.done.retain(|step| !step.depends_on_files());
+        }
+    }
+
+    /// Chooses the hosts that keep running, among those whose files differ by full nodes at most.
+    ///
+    /// A continued run adds none, because a host may have its new files, and still run with the former ones.
+    pub(super) fn choose_undisturbed(&mut self, candidates: BTreeSet<String>, adds_only_full_nodes: bool) {
+        if self.is_resumed {
+            self.undisturbed.retain(|host| candidates.contains(host));
+        } else if adds_only_full_nodes {
+            self.undisturbed = candidates;
         }
     }
 
@@ -117,5 +132,29 @@ mod tests {
         assert_eq!(serde_json::to_string(&journal).unwrap(), text);
         journal.compare("b".to_owned());
         assert_eq!(journal.done, [Step::NewKey]);
+    }
+
+    #[test]
+    fn a_continued_run_omits_no_restart_that_was_due() {
+        let hosts = |names: &str| names.chars().map(String::from).collect::<BTreeSet<_>>();
+        for (is_resumed, earlier, candidates, adds_only_full_nodes, expected) in [
+            (false, "", "ab", true, "ab"),
+            (false, "", "ab", false, ""),
+            (true, "ab", "abf", false, "ab"),
+            (true, "ab", "b", true, "b"),
+            (true, "", "ab", true, ""),
+        ] {
+            let mut journal = Journal { is_resumed, undisturbed: hosts(earlier), ..Journal::default() };
+            journal.choose_undisturbed(hosts(candidates), adds_only_full_nodes);
+            assert_eq!(journal.undisturbed, hosts(expected), "{earlier} and {candidates}");
+        }
+    }
+
+    #[test]
+    fn the_undisturbed_hosts_outlast_an_interruption() {
+        let text = r#"{"goal":"","began":"b","inputs":"a","joining":[],"undisturbed":["n"],"earlier_keys":[],"first":"","started":[],"done":[{"update":"n"}]}"#;
+        let journal: Journal = serde_json::from_str(text).unwrap();
+        assert!(journal.undisturbed.contains("n") && journal.is_done(&Step::Update("n".to_owned())));
+        assert_eq!(serde_json::to_string(&journal).unwrap(), text);
     }
 }

@@ -35,6 +35,7 @@ impl Run<'_> {
                 self.start_safely(host)?;
                 self.await_node(host, "--caught-up")
             }
+            (Step::Update(host), _) => self.update(host),
             (Step::Roster, _) => self.patiently(|| self.apply_roster()),
             (Step::Seats, _) => self.patiently(|| self.assign_seats()),
             (Step::NewAuthority, _) => self.replace_authority(),
@@ -136,6 +137,16 @@ impl Run<'_> {
         }
         note(&format!("  `baton doctor` fails on {} too: comparing the failures", status.node));
         self.install(host, &["install", "--like", &String::from_utf8_lossy(&doctor.stdout)])
+    }
+
+    /// Installs a host's files for its next start. A node that has stopped starts now.
+    fn update(&self, host: &str) -> Result<(), ExitError> {
+        self.install(host, &["install"])?;
+        if self.on(host, &["state"])?.trim() == "running" {
+            return Ok(());
+        }
+        self.start(host)?;
+        self.await_node(host, "--caught-up")
     }
 
     fn start(&self, host: &str) -> Result<(), ExitError> {

@@ -21,6 +21,7 @@ pub(super) enum Step {
     Await(String),
     Join(String),
     Restart(String),
+    Update(String),
     Roster,
     Seats,
     NewPassphrase,
@@ -60,7 +61,7 @@ impl Step {
 
     /// Returns whether the step must be repeated after a change of the plan or the program.
     pub(super) const fn depends_on_files(&self) -> bool {
-        use Step::{Await, InstallFounder, Join, Open, Restart, Roster, Seats, Start, Withdraw};
+        use Step::{Await, InstallFounder, Join, Open, Restart, Roster, Seats, Start, Update, Withdraw};
         matches!(
             self,
             InstallFounder(_)
@@ -68,6 +69,7 @@ impl Step {
                 | Await(_)
                 | Join(_)
                 | Restart(_)
+                | Update(_)
                 | Roster
                 | Seats
                 | Withdraw(_)
@@ -87,6 +89,7 @@ impl fmt::Display for Step {
             Self::Await(host) => write!(f, "wait until {host} has caught up"),
             Self::Join(host) => write!(f, "install and start {host}"),
             Self::Restart(host) => write!(f, "update and restart {host}"),
+            Self::Update(host) => write!(f, "update {host} without a restart"),
             Self::Roster => write!(f, "put the plan's roster and revocations into force"),
             Self::Seats => write!(f, "give the votes to the plan's hosts"),
             Self::NewPassphrase => write!(f, "store stolen names and a new passphrase in the plan"),
@@ -114,12 +117,14 @@ pub(super) fn restart_rank(line: Option<&Line>) -> impl Ord + use<> {
 }
 
 /// Lists an operation's steps. A restore begins on `first`, and `joining` has the hosts that the cluster lacked.
-/// With `can_restart`, the cluster can spare a voter before those hosts have joined.
+/// With `can_restart`, the cluster can spare a voter before those hosts have joined. A replacement does not restart
+/// the `undisturbed` hosts.
 pub(super) fn list(
     operation: &Operation,
     hosts: &[&Host],
     first: &str,
     joining: &BTreeSet<String>,
+    undisturbed: &BTreeSet<String>,
     can_restart: bool,
 ) -> Vec<Step> {
     let each = |step: fn(String) -> Step, is_meant: &dyn Fn(&Host) -> bool| -> Vec<Step> {
@@ -137,7 +142,9 @@ pub(super) fn list(
             .concat(),
         Operation::Upgrade { .. } => [restarts, vec![Step::Block]].concat(),
         Operation::Replace { .. } => {
-            [vec![Step::CheckKey], grow(&is_new), restarts, vec![Step::Block]].concat()
+            let updates = each(Step::Update, &|host| !is_new(host) && undisturbed.contains(&host.name));
+            let restarts = each(Step::Restart, &|host| !is_new(host) && !undisturbed.contains(&host.name));
+            [vec![Step::CheckKey], grow(&is_new), updates, restarts, vec![Step::Block]].concat()
         }
         Operation::Rotate(args) => {
             let mut steps = vec![Step::CheckKey];

@@ -1,0 +1,107 @@
+//! The nodes behind the public URL: their methods and their history, in the guide's plan and in others.
+
+use std::fs;
+
+use super::{HEAD, HOSTS, Site};
+
+const GUIDE: &str = include_str!("../../../docs/operate/deploy.md");
+const OWNER: &str = "0x1111111111111111111111111111111111111111";
+const FULL_NODES: &str = "  f: { address: 10.0.0.8, role: full }\n  g: { address: 10.0.0.9, role: full }\n";
+
+/// Returns the plan that the guide's commands write.
+fn guide_plan(site: &Site) -> String {
+    let (_, rest) = GUIDE.split_once("cat > cluster.yaml <<END\n").unwrap();
+    let (text, _) = rest.split_once("\nEND\n").unwrap();
+    let script = format!("OWNER={OWNER} DA=http://DA_NODE ARCHIVE=/mnt/archive\ncat <<END\n{text}\nEND\n");
+    site.run("sh", &["-ec", &script]).unwrap()
+}
+
+fn ethereum_plan(more: &str) -> String {
+    let head = HEAD.replace("one", &format!("one\n  eth_chain_id: 726001\n  fund: ['{OWNER}=1']"));
+    format!("{head}engine: evm\n{HOSTS}{more}")
+}
+
+fn settings<const N: usize>(site: &Site, host: &str, keys: [&str; N]) -> [String; N] {
+    keys.map(|key| site.setting(&format!("out/hosts/{host}/home"), key))
+}
+
+/// Returns the lines of `haproxy.cfg` that choose a server, for HTTP and then for web sockets.
+fn backends(site: &Site) -> Vec<String> {
+    let text = fs::read_to_string(site.path("out/haproxy.cfg")).unwrap();
+    let lines = text.lines().map(str::trim).skip_while(|line| *line != "backend members");
+    let is_choice =
+        |line: &&str| ["server ", "balance ", "hash-type "].iter().any(|word| line.starts_with(word));
+    lines.filter(is_choice).map(str::to_owned).collect()
+}
+
+fn warnings(site: &Site, plan: &str) -> String {
+    site.write(plan);
+    site.run("sh", &["-c", "baton cluster plan out.yaml --insecure-fast-kdf 2>&1"]).unwrap()
+}
+
+#[test]
+fn the_guide_keeps_all_blocks_and_traces_only_without_the_key() {
+    let site = Site::new();
+    let plan = guide_plan(&site);
+    site.plan(&plan).unwrap();
+    let keys = ["eth.namespaces", "node.keep_blocks", "node.prune_headers", "da.block_time"];
+    for member in ["node1", "node6"] {
+        assert_eq!(settings(&site, member, keys), ["eth,net,web3,baton,evolve", "0", "false", "2s600ms"]);
+    }
+    assert_eq!(settings(&site, "full1", keys), ["*", "0", "false", "2s600ms"]);
+    assert_eq!(settings(&site, "node1", ["da.batching_strategy"]), ["adaptive"]);
+}
+
+#[test]
+fn a_plan_without_the_keys_has_all_methods_and_its_members_behind_the_url() {
+    let more = format!("{FULL_NODES}balancer: {{ addresses: [10.0.0.10] }}\nnode.keep_blocks: 5000\n");
+    let site = Site::planned(&ethereum_plan(&more));
+    let keys = ["eth.namespaces", "eth.proxies", "node.keep_blocks", "snapshot.join_blocks"];
+    assert_eq!(settings(&site, "a", keys), ["*", "10.0.0.10", "5000", "2000"]);
+    assert_eq!(settings(&site, "f", keys), ["*", "", "5000", "2000"]);
+    let backend = ["balance roundrobin", "server a 10.0.0.1:8545", "server b 10.0.0.2:8545"];
+    assert_eq!(backends(&site), backend.repeat(2));
+}
+
+#[test]
+fn full_nodes_behind_the_url_keep_what_the_members_prune() {
+    let more = "balancer: { addresses: [10.0.0.10], role: full }\nnode.keep_blocks: 5000\nsnapshot.join_blocks: 100\n";
+    let plan = ethereum_plan(&format!("{FULL_NODES}{more}"));
+    let site = Site::new();
+    assert!(warnings(&site, &plan).contains("f cannot get pruned blocks from the members"));
+    let plan = format!("{plan}archive.url: /mnt/archive\n");
+    let shown = warnings(&site, &plan);
+    assert!(!shown.contains("public URL") && !shown.contains("pruned blocks"), "{shown}");
+
+    let keys = ["eth.proxies", "node.keep_blocks", "node.prune_headers", "snapshot.join_blocks"];
+    assert_eq!(settings(&site, "a", keys), ["10.0.0.10", "5000", "true", "100"]);
+    assert_eq!(settings(&site, "g", keys), ["10.0.0.10", "0", "false", "0"]);
+    assert_eq!(settings(&site, "g", ["eth.forward"]), ["http://10.0.0.1:8545,http://10.0.0.2:8545"]);
+    let backend = [
+        "balance hdr(X-Forwarded-For)",
+        "hash-type consistent",
+        "server f 10.0.0.8:8545",
+        "server g 10.0.0.9:8545",
+    ];
+    assert_eq!(backends(&site), backend.repeat(2));
+
+    let own = plan.replace("10.0.0.9,", "10.0.0.9, settings: { node.keep_blocks: 9000 },");
+    assert!(warnings(&site, &own).contains("g serves the public URL, but its node.keep_blocks"));
+    fs::write(site.path("out/chain/stolen"), "f\n").unwrap();
+    assert!(warnings(&site, &plan).contains("the public URL is down whenever g is"));
+    fs::write(site.path("out/chain/stolen"), "f\ng\n").unwrap();
+    assert!(warnings(&site, &plan).contains("haproxy.cfg lists the members"));
+    assert!(backends(&site).contains(&"server a 10.0.0.1:8545".to_owned()));
+}
+
+#[test]
+fn a_url_that_no_host_can_serve_is_refused() {
+    let site = Site::new();
+    for (plan, words) in [
+        (ethereum_plan("balancer: { role: full }\n"), "no host has that role"),
+        (ethereum_plan("balancer: { role: witness }\n"), "must be member or full"),
+        (format!("{HEAD}{HOSTS}{FULL_NODES}balancer: {{ role: full }}\n"), "Ethereum chain"),
+    ] {
+        site.refuses(&plan, &["balancer.role", words]);
+    }
+}
