@@ -30,7 +30,8 @@ services:
     command: [da, --listen, "[::]:26658", --home, /var/lib/baton]
     volumes: ["da:/var/lib/baton"]
     healthcheck:
-      test: [CMD, sh, -c, "nc 127.0.0.1 26658 </dev/null"]
+      # Podman 4.3 splits the arguments of CMD at spaces.
+      test: [CMD-SHELL, "nc 127.0.0.1 26658 </dev/null"]
       interval: 2s
 
   setup:

@@ -37,7 +37,11 @@ clean_up() {
         collect_logs || true
         tail -n 10 "$work"/*.log >&2 || true
     fi
-    # A container's control groups would outlive the namespaces.
+    remove_containers || true
+}
+
+# A container's control groups would outlive the namespaces.
+remove_containers() {
     local container
     for container in "$work"/runc/*; do
         [ ! -e "$container" ] || runc delete --force "${container##*/}" 2>/dev/null || true
