@@ -73,7 +73,7 @@ pub use da_nodes::{DaCall, DaCluster, DaState, Hardship, Mishap};
 pub use full::Sources;
 pub(crate) use full::{AdjustFull, FULL, FULL_NAME, Full};
 pub(crate) use host::Host;
-pub(crate) use observe::forge_body;
+pub(crate) use observe::{Executions, forge_body};
 pub use readers::{Readers, Reading};
 pub(crate) use shared_runtime::ENDED_AT;
 use shared_runtime::SharedRuntime;
@@ -236,6 +236,8 @@ pub struct Cluster {
     guests: BTreeMap<usize, Rc<Host>>,
     /// The full node, if any.
     full: Option<Rc<Full>>,
+    /// Further full nodes, by node index, while they run.
+    followers: BTreeMap<usize, Rc<Full>>,
     /// Former members, which the final checks skip.
     left_out: BTreeSet<usize>,
     checks: Checks,
@@ -301,6 +303,7 @@ impl Cluster {
             hosts: vec![],
             guests: BTreeMap::new(),
             full: None,
+            followers: BTreeMap::new(),
             left_out: BTreeSet::new(),
             checks: Checks::default(),
             seed,
@@ -424,6 +427,7 @@ impl Cluster {
                     }
                     self.checks.step(now, &self.hosts);
                     self.checks.full(self.full.as_deref(), &self.hosts);
+                    self.checks.followers(&self.followers, &self.hosts);
                 }
             }
             HostRuntime::Turmoil(sim) => {

@@ -69,6 +69,8 @@ struct Inner {
     tail: DaHead,
     /// The heights that are wrongly reported as empty.
     hidden: BTreeSet<DaHeight>,
+    /// The ledger that also checks and records the blobs of this one.
+    reports_to: Option<Ledger>,
 }
 
 impl Inner {
@@ -95,6 +97,9 @@ impl Inner {
     fn include(&mut self, number: u64, poster: Uuid, blobs: Vec<Blob>) {
         for blob in &blobs {
             self.check_blob(poster, blob);
+            if let Some(first) = &self.reports_to {
+                first.lock().check_blob(poster, blob);
+            }
         }
         self.blocks.push(blobs);
         self.included.insert(number, DaHeight(self.blocks.len() as u64));
@@ -145,6 +150,12 @@ impl Ledger {
     /// Requires that submitted blobs are signed with the due keys.
     pub(crate) fn expect_signers(&self, keys: Arc<Keys>) {
         self.lock().keys = Some(keys);
+    }
+
+    /// Makes this a second network of the chain on `first`. The checks then find its blobs in `first`, but nodes do
+    /// not.
+    pub(crate) fn report_to(&self, first: Self) {
+        self.lock().reports_to = Some(first);
     }
 
     /// Appends an empty DA block.

@@ -45,6 +45,7 @@ mod alone;
 mod app;
 mod bucket;
 pub mod campaign;
+mod claims;
 mod client;
 mod cluster;
 mod da;

@@ -38,7 +38,9 @@ use baton_wiring::wiring::{self, Parts, Threads, Wiring};
 use bytes::Bytes;
 
 use crate::app::ChainApp;
+use crate::claims::Claims;
 use crate::client::{Ack, Oracle};
+use crate::cluster::Executions;
 use crate::da::{FakeDa, Ledger};
 use crate::key::{KeyPlan, KeyService, Keys, SimKey, rotating};
 use crate::net::SeenLives;
@@ -83,6 +85,9 @@ pub struct Machine {
     detects_silence: Arc<Mutex<bool>>,
     archiver: Arc<Mutex<Option<archiver::Setup>>>,
     prunes_headers: Arc<Mutex<bool>>,
+    claims: Claims,
+    /// The progress of the engine, during one boot in a cluster.
+    pub(crate) executions: Option<Executions>,
 }
 
 impl Machine {
@@ -118,6 +123,8 @@ impl Machine {
             detects_silence: Arc::default(),
             archiver: Arc::default(),
             prunes_headers: Arc::default(),
+            claims: Claims::default(),
+            executions: None,
         }
     }
 
@@ -482,6 +489,10 @@ impl Node {
         extras.lookout = machine.lookout.lock().unwrap_or_else(PoisonError::into_inner).clone();
         extras.detects_silence = *machine.detects_silence.lock().unwrap_or_else(PoisonError::into_inner);
         extras.archiver = machine.archiver().filter(|_| wiring.parts.execution.is_some());
+        if let Some(setup) = &mut extras.archiver {
+            setup.archive =
+                machine.claims.watch(setup.archive.clone(), clock.clone(), machine.executions.clone());
+        }
         let (wired, _) = wiring.start_with_extras(extras);
         Self { wired, machine, power: plan.power.clone(), alarms, announced, clock, store }
     }

@@ -54,7 +54,8 @@ pub enum Theme {
     /// Thin links, half-broken DA nodes and changes of settings accumulate.
     #[cfg(feature = "evm")]
     Lasting,
-    /// A pruning cluster replaces members, changes its retention, moves on DA, upgrades, and is restored.
+    /// A pruning cluster with a witness, an archive or full nodes replaces members, changes its retention, moves on
+    /// DA, upgrades, and is restored.
     Floor,
     /// Submissions to DA are lost, evicted, refused or slow, while the lead changes.
     Posting,

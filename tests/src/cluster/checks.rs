@@ -27,7 +27,7 @@ use baton_messages::chain::P2pSignedHeader;
 use baton_messages::command::Lane;
 use baton_messages::p2p::PeerId;
 use baton_messages::signer::STALE_GRANT;
-use baton_messages::types::{Hash, Height, MemberId, Term};
+use baton_messages::types::{Hash, Height, MemberId, Place, Term};
 use baton_messages::wire::p2p::Service;
 use baton_storage::Reader;
 use baton_storage::raft_types::Vote;
@@ -79,6 +79,10 @@ pub(super) struct Checks {
     unknown: Vec<(Height, u64)>,
     /// The checks of the full node.
     followed: FullNodeChecks,
+    /// The checks of the further full nodes, by node index.
+    followers: BTreeMap<usize, FullNodeChecks>,
+    /// The places of each committed transaction, if they are recorded.
+    pub(super) places: Option<BTreeMap<Hash, Vec<Place>>>,
     /// After a majority has returned to old disks: the members that have agreed on one log since.
     pub(super) agreeing: Option<BTreeSet<usize>>,
     /// Whether the ledger is the nodes' only DA layer.
@@ -138,12 +142,22 @@ const ROLLBACK_CHECK_INTERVAL_MS: u64 = 250;
 impl Checks {
     /// Keeps the observations of the chain, and forgets those of the members and their log.
     pub(super) fn after_restore(self) -> Self {
-        let Self { committed, signed, txs, posted, checked_replies, gossiped, verifies_inclusions, .. } =
-            self;
+        let Self {
+            committed,
+            signed,
+            txs,
+            places,
+            posted,
+            checked_replies,
+            gossiped,
+            verifies_inclusions,
+            ..
+        } = self;
         Self {
             committed,
             signed,
             txs,
+            places,
             posted,
             checked_replies,
             gossiped,
@@ -248,6 +262,19 @@ impl Checks {
         let Some(full) = full.filter(|full| full.is_up()) else { return };
         let chain = Chain { committed: &self.committed, hosts };
         self.followed.step(full, &chain, &mut self.notes);
+    }
+
+    /// Checks the further full nodes.
+    pub(super) fn followers(&mut self, followers: &BTreeMap<usize, Rc<Full>>, hosts: &[Rc<Host>]) {
+        let chain = Chain { committed: &self.committed, hosts };
+        for (index, follower) in followers {
+            self.followers.entry(*index).or_default().step(follower, &chain, &mut self.notes);
+        }
+    }
+
+    /// Forgets a further full node that has stopped.
+    pub(super) fn forget_follower(&mut self, index: usize) {
+        self.followers.remove(&index);
     }
 
     /// Checks the disk of the stopped full node.
@@ -452,6 +479,9 @@ impl Checks {
                     assert_eq!(header.last_header_hash, below.to_bytes(), "I6: the parent is linked");
                 }
                 if before.is_none() {
+                    if let Some(places) = &mut self.places {
+                        record_places(places, node.reader(), height);
+                    }
                     let term = node.tip().term.0;
                     self.notes.note(Some(host.index()), || {
                         let block = node.reader().block(height).ok().flatten();
@@ -745,6 +775,15 @@ impl Checks {
             tracked.trouble = trouble.is_some();
             self.notes.note(Some(index), || EventKind::Trouble { text: trouble });
         }
+    }
+}
+
+/// Adds the transactions of a newly committed block to `places`.
+fn record_places(places: &mut BTreeMap<Hash, Vec<Place>>, reader: &Reader, height: Height) {
+    let block =
+        reader.block(height).ok().flatten().expect("the first member that applies a block has its body");
+    for (index, tx) in (0..).zip(block.txs()) {
+        places.entry(tx.hash()).or_default().push(Place { height, index, header_hash: block.hash() });
     }
 }
 

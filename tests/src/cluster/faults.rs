@@ -1,6 +1,6 @@
 //! Injects faults into individual machines, their disks, engines and clocks, and inspects their state.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use actix::MailboxError;
@@ -126,6 +126,17 @@ impl Cluster {
         self.checks.verifies_inclusions = true;
     }
 
+    /// Records the place of each transaction at its commit, for a chain whose nodes prune. Call it before any block.
+    pub(crate) fn record_places(&mut self) {
+        self.checks.places = Some(BTreeMap::new());
+    }
+
+    /// Checks that each acknowledged transaction is in the chain once (P3). The queues must be empty.
+    pub(crate) fn check_places(&self) {
+        let places = self.checks.places.as_ref().expect("the places are recorded");
+        self.hosts[0].with_machine(|machine| machine.oracle.check(places));
+    }
+
     /// Returns whether the checks have resumed after [`Self::restore_image`].
     pub(crate) fn has_resumed_checks(&self) -> bool {
         self.checks.agreeing.as_ref().is_some_and(|members| !members.is_empty())
@@ -174,6 +185,7 @@ impl Cluster {
                 if !reached {
                     self.checks.step(now, &self.hosts);
                     self.checks.full(self.full.as_deref(), &self.hosts);
+                    self.checks.followers(&self.followers, &self.hosts);
                     self.checks.guests(&self.guests);
                     if let Some(net) = &self.plan.p2p {
                         self.checks.gossip(&net.published(), &self.hosts);

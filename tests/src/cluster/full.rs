@@ -43,6 +43,8 @@ type Job = Box<dyn FnOnce(Rc<FollowingNode>) -> LocalBoxFuture<'static, ()>>;
 
 /// The full node's host, which persists across restarts.
 pub(crate) struct Full {
+    /// The peer name.
+    name: String,
     machine: Machine,
     sources: Sources,
     net: Option<P2pNet>,
@@ -142,7 +144,7 @@ impl Full {
     fn plan(&self) -> FollowPlan {
         let elapsed = i64::try_from(self.started.elapsed().as_nanos()).unwrap_or(i64::MAX);
         let peering =
-            self.net.clone().map(|net| Peering { net, id: FULL_NAME.to_owned(), dials: self.dials.clone() });
+            self.net.clone().map(|net| Peering { net, id: self.name.clone(), dials: self.dials.clone() });
         FollowPlan {
             reads_da: self.sources.da,
             da_cut: self.da_cut.clone(),
@@ -204,9 +206,22 @@ impl Cluster {
 
     /// Like [`Self::add_full`], with a function that changes the node's wiring before each start.
     pub(crate) fn add_adjusted_full(&mut self, sources: Sources, light: bool, adjust: Option<AdjustFull>) {
+        let machine = self.hosts[0].machine().another(FULL);
+        self.full = Some(Rc::new(self.make_full(FULL_NAME.to_owned(), machine, sources, light, adjust)));
+    }
+
+    fn make_full(
+        &self,
+        peer_name: String,
+        machine: Machine,
+        sources: Sources,
+        light: bool,
+        adjust: Option<AdjustFull>,
+    ) -> Full {
         let HostRuntime::Shared(shared) = &self.runtime else { panic!("full nodes run on the common clock") };
-        let full = Full {
-            machine: self.hosts[0].machine().another(FULL),
+        Full {
+            name: peer_name,
+            machine,
             sources,
             net: self.plan.p2p.clone().filter(|_| sources.peers),
             forced: sources.da && !light && self.plan.forced_epoch.is_some(),
@@ -223,8 +238,28 @@ impl Cluster {
             da_cut: Arc::default(),
             last: Cell::default(),
             adjust,
-        };
-        self.full = Some(Rc::new(full));
+        }
+    }
+
+    /// Starts a further full node with all sources. `index` must be above [`FULL`]. The caller keeps the machine, so
+    /// that it can outlast the cluster.
+    pub(crate) fn start_follower(&mut self, index: usize, machine: Machine, adjust: AdjustFull) {
+        let sources = Sources { peers: true, da: true };
+        let follower = Rc::new(self.make_full(name(index), machine, sources, false, Some(adjust)));
+        self.followers.insert(index, follower.clone());
+        self.boot_full(index, follower);
+    }
+
+    /// Returns a further full node if it is running.
+    pub(crate) fn follower(&self, index: usize) -> Option<Rc<FollowingNode>> {
+        self.followers.get(&index)?.node()
+    }
+
+    /// Like [`Self::crash_full`], for a further full node.
+    pub(crate) fn crash_follower(&mut self, index: usize, keep: Keep) {
+        let Some(follower) = self.followers.remove(&index) else { return };
+        self.checks.forget_follower(index);
+        self.end_full(index, &follower, keep);
     }
 
     /// Returns the full node's host, if any.
@@ -241,22 +276,30 @@ impl Cluster {
     /// Starts the full node, if it exists and is down.
     pub fn start_full(&mut self) {
         let Some(full) = self.full().filter(|full| !full.is_up()) else { return };
+        self.boot_full(FULL, full);
+    }
+
+    fn boot_full(&mut self, index: usize, full: Rc<Full>) {
         *full.power.borrow_mut() = Power::default().watched(&full.touched);
         full.up.set(true);
         if let HostRuntime::Shared(shared) = &mut self.runtime {
-            shared.start(FULL, run_node(full));
+            shared.start(index, run_node(full));
         }
     }
 
     /// Crashes the full node like a power loss. `keep` selects the unsynced writes that survive.
     pub fn crash_full(&mut self, keep: Keep) {
         let Some(full) = self.full().filter(|full| full.is_up()) else { return };
+        self.end_full(FULL, &full, keep);
+    }
+
+    fn end_full(&mut self, index: usize, full: &Full, keep: Keep) {
         full.ended();
         if let HostRuntime::Shared(shared) = &mut self.runtime {
-            shared.end(FULL);
+            shared.end(index);
         }
         if let Some(net) = &full.net {
-            net.leave(FULL_NAME);
+            net.leave(&full.name);
         }
         full.machine.lose_power(keep);
     }

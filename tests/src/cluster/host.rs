@@ -534,6 +534,7 @@ pub(super) async fn run_node(host: Rc<Host>) {
     let (jobs, mut waiting) = mpsc::unbounded_channel::<Job>();
     *host.jobs.borrow_mut() = Some(jobs);
     let mut machine = host.machine();
+    machine.executions = Some(host.executions.clone());
     host.starts.set(host.starts.get() + 1);
     host.audited_before.set(machine.audit.lines().len());
     host.damage_before.set(machine.disk.damage_seen());

@@ -1,11 +1,16 @@
 //! Histories of a pruning cluster whose key rotates: outages, new members, other retentions, moves on DA, an earlier
-//! release, and a restore.
+//! release, and a restore. Most seeds add some `roles`: a witness, an archive, full nodes and a second DA network.
 //!
 //! - **Always.** The floor passes only final blocks. Headers go only below it, and only with `node.prune_headers`.
-//! - **After each step (L1).** Every member can lead, and waits for no block.
+//! - **After each step (L1).** Every member can lead, and waits for no block. With roles, nothing is lost (`losses`).
 //! - **In the end.** Every member prunes again, and has the last header of each retired key (P13).
 
+mod losses;
+mod networks;
+mod roles;
+
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -14,13 +19,17 @@ use baton_messages::command::{COMMAND_VERSION, Command, SHARED_VERSION};
 use baton_messages::types::{Height, Term};
 use baton_storage::memory::Keep;
 use baton_storage::{Namespaces, Reader};
+use baton_wiring::wiring::Wiring;
 use futures::executor::block_on;
 use uuid::Uuid;
 
+use self::losses::Baseline;
+use self::networks::Networks;
+use self::roles::{PRUNER, Roles};
 use crate::cluster::{member, name};
 use crate::history::SeededRng;
 use crate::history::faults::{Faults, variant_name};
-use crate::{Cluster, ClusterPlan, KeyPlan, Rotation};
+use crate::{Bucket, Cluster, ClusterPlan, KeyPlan, Machine, P2pNet, Rotation};
 
 const WITHIN: Duration = Duration::from_secs(90);
 /// The retentions that members get. The last two exceed every history.
@@ -41,12 +50,25 @@ enum Step {
     EarlierRelease,
     /// All machines are lost. A backup continues the chain, and two new members join.
     Restore,
+    /// A rolling restart moves the chain to the second DA network.
+    NetworkMove,
+    /// DA is away for longer than the nodes keep blocks.
+    DaOutage,
+    /// The archive is away for that long.
+    ArchiveOutage,
+    /// The full nodes lose power for that long.
+    FullNodeOutage,
 }
 
 pub(super) fn play(seed: u64, faults: &mut Faults) {
-    let mut history = Driver::start(seed);
+    let mut roles_rng = SeededRng::new(seed ^ 0x0072_6f6c_6573);
+    let roles = Roles::draw(&mut roles_rng);
+    let mut history = Driver::start(seed, roles);
     history.require_pruning();
-    for _ in 0..history.rng.between(3, 5) {
+    history.require_no_loss();
+    // Roles and their checks take about the CPU time of one step.
+    let count = history.rng.between(3, 5) - u64::from(!roles.is_basic());
+    for _ in 0..count {
         let retention = Step::Retention(history.rng.pick(&RETENTIONS));
         let steps = [
             Step::PowerLoss,
@@ -60,13 +82,19 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
             Step::Restore,
         ];
         let step = history.rng.pick(&steps);
-        let victim = history.rng.pick(&history.members());
-        if faults.inject(history.cluster.elapsed(), &variant_name(&step), format!("{step:?}, n{victim}")) {
+        let step = history.vary(step, &mut roles_rng);
+        let must_lead = matches!(step, Step::Replace | Step::EarlierRelease);
+        let victims = if must_lead { history.engines() } else { history.members() };
+        let victim = history.rng.pick(&victims);
+        let detail = format!("{step:?}, n{victim}, {roles:?}");
+        if faults.inject(history.cluster.elapsed(), &variant_name(&step), detail) {
             history = history.take(step, victim);
             history.require_eligibility();
+            history.require_no_loss();
         }
     }
     history.finish();
+    history.require_no_loss();
 }
 
 struct Driver {
@@ -77,23 +105,40 @@ struct Driver {
     keep: Rc<RefCell<Option<u64>>>,
     /// The highest floor that any member has applied.
     floor: Height,
+    roles: Roles,
+    networks: Networks,
+    bucket: Option<Bucket>,
+    /// The machines of the full nodes, by node index.
+    full_nodes: BTreeMap<usize, Machine>,
+    baseline: Baseline,
 }
 
 impl Driver {
-    fn start(seed: u64) -> Self {
+    fn start(seed: u64, roles: Roles) -> Self {
         let mut rng = SeededRng::new(seed ^ 0x0066_6c6f_6f72);
         let keep = Rc::new(RefCell::new(rng.pick(&RETENTIONS[..2])));
         let kept = keep.clone();
         let first = rng.between(5, 40);
         let rotations =
             vec![Rotation { from: first, key: 1 }, Rotation { from: first + rng.between(1, 80), key: 2 }];
+        let networks = Networks::new();
+        let selected = roles.has_second_network.then(|| networks.clone());
+        let adjust = move |_: usize, wiring: &mut Wiring| {
+            wiring.settings.keep_blocks = *kept.borrow();
+            if let Some(networks) = &selected {
+                let storage = wiring.parts.store.identity().storage;
+                wiring.parts.da = wiring.parts.da.take().map(|first| networks.connect(first, storage));
+            }
+        };
         let plan = ClusterPlan {
+            witness: roles.has_witness.then_some(2),
+            p2p: roles.has_full_nodes.then(|| P2pNet::new(seed)),
             snapshots_every: Some(20),
             replay_window: 10,
             snapshot_after: 20,
             keep_entries: 10,
             keys: KeyPlan { rotations, ..KeyPlan::default() },
-            adjust: Some(Rc::new(move |_, wiring| wiring.settings.keep_blocks = *kept.borrow())),
+            adjust: Some(Rc::new(adjust)),
             readers: None,
             ..ClusterPlan::recommended()
         };
@@ -101,11 +146,31 @@ impl Driver {
         if rng.percent(75) {
             cluster.machine(0).prune_headers();
         }
-        Self { rng, plan, cluster, keep, floor: Height(1) }
+        let mut driver = Self {
+            rng,
+            plan,
+            cluster,
+            keep,
+            floor: Height(1),
+            roles,
+            networks,
+            bucket: None,
+            full_nodes: BTreeMap::new(),
+            baseline: Baseline::default(),
+        };
+        if !roles.is_basic() {
+            driver.add_roles();
+        }
+        driver
     }
 
     fn members(&self) -> Vec<usize> {
         self.cluster.up().collect()
+    }
+
+    /// Returns the running members except the witness.
+    fn engines(&self) -> Vec<usize> {
+        self.cluster.up().filter(|index| !is_witness(&self.cluster, *index)).collect()
     }
 
     fn tip(&self) -> Height {
@@ -133,18 +198,7 @@ impl Driver {
                 self.keep.replace(keep);
                 self.roll(|_, _| {});
             }
-            Step::DaMove => {
-                // A move to the recorded namespaces would post nothing.
-                let after = format!("after {}", self.tip());
-                self.roll(|cluster, index| {
-                    let store = cluster.machine(index).open();
-                    for text in ["before", after.as_str()] {
-                        let names =
-                            Namespaces { header: text.to_owned(), data: text.to_owned(), forced: None };
-                        block_on(store.use_namespaces(&names)).expect("the disk works");
-                    }
-                });
-            }
+            Step::DaMove => self.with_repost(Self::move_namespaces),
             Step::EarlierRelease => {
                 for version in [SHARED_VERSION, COMMAND_VERSION] {
                     self.cluster.kill(victim);
@@ -155,8 +209,24 @@ impl Driver {
                 }
             }
             Step::Restore => return self.restore(),
+            Step::NetworkMove => self.with_repost(Self::move_network),
+            Step::DaOutage => self.interrupt_da(),
+            Step::ArchiveOutage => self.interrupt_archive(),
+            Step::FullNodeOutage => self.interrupt_full_nodes(),
         }
         self
+    }
+
+    fn move_namespaces(&mut self) {
+        // A move to the recorded namespaces would post nothing.
+        let after = format!("after {}", self.tip());
+        self.roll(|cluster, index| {
+            let store = cluster.machine(index).open();
+            for text in ["before", after.as_str()] {
+                let names = Namespaces { header: text.to_owned(), data: text.to_owned(), forced: None };
+                block_on(store.use_namespaces(&names)).expect("the disk works");
+            }
+        });
     }
 
     /// Adds a learner with the cluster's namespaces, and waits until it has executed new blocks.
@@ -169,9 +239,13 @@ impl Driver {
             block_on(self.cluster.machine(new).open().use_namespaces(&names)).expect("the disk works");
             self.cluster.restart(new);
         }
-        let goal = self.tip().0.cast_signed();
+        let goal = self.tip();
         self.until("a new member does not catch up", |cluster, index| {
-            cluster.metrics(index).syncer.height.get() > goal
+            if is_witness(cluster, index) {
+                cluster.heights()[index] > goal
+            } else {
+                cluster.metrics(index).syncer.height.get() > goal.0.cast_signed()
+            }
         });
         new
     }
@@ -195,6 +269,8 @@ impl Driver {
         for index in self.members() {
             self.cluster.kill(index);
         }
+        self.crash_full_nodes(Keep::All);
+        self.baseline.forget_members();
         let old = self.cluster.machine(leader);
         let mut machine = old.another(0);
         machine.disk = old.disk.copy();
@@ -212,16 +288,18 @@ impl Driver {
         self.require_eligibility();
         let learners = vec![name(self.join()), name(self.join())];
         self.cluster.change_at_leader(&MemberChange::Promote(learners));
+        self.start_full_nodes();
         self
     }
 
     /// Passes time under load, and checks what the members have deleted.
     fn pass(&mut self, seconds: u64) {
         for _ in 0..seconds * 2 {
-            if let Some(leader) = self.cluster.leader() {
+            if let Some(leader) = self.cluster.leader().filter(|leader| !is_witness(&self.cluster, *leader)) {
                 self.cluster.submit(leader, &format!("key={:?}", self.cluster.elapsed()));
             }
             self.cluster.advance(Duration::from_millis(500));
+            self.check_keeper();
             let prunes_headers = self.cluster.machine(0).prunes_headers();
             for index in self.members() {
                 let reader = self.cluster.reader(index);
@@ -262,7 +340,7 @@ impl Driver {
         let goal = self.tip();
         self.until("a member is stranded", |cluster, index| {
             let reader = cluster.reader(index);
-            cluster.is_eligible_or_slow_leader(index)
+            (is_witness(cluster, index) || cluster.is_eligible_or_slow_leader(index))
                 && reader.gaps().is_empty()
                 && reader.da_progress().included > goal
         });
@@ -270,10 +348,17 @@ impl Driver {
 
     fn require_pruning(&mut self) {
         let goal = self.tip().next();
+        let prunes_headers = self.cluster.machine(0).prunes_headers();
         self.until("pruning has ended", |cluster, index| {
             let reader = cluster.reader(index);
-            reader.pruned() > goal && reader.floor() > goal
+            let keeps_blocks = is_witness(cluster, index) && !prunes_headers;
+            (keeps_blocks || reader.pruned() > goal) && reader.floor() > goal
         });
+        if self.roles.has_full_nodes {
+            self.until("pruning has ended on the full node", |cluster, _| {
+                cluster.follower(PRUNER).is_some_and(|node| node.reader().pruned() > goal)
+            });
+        }
     }
 
     fn finish(&mut self) {
@@ -290,13 +375,18 @@ impl Driver {
             let reader = cluster.reader(index);
             let kept = reader.rotations().expect("the disk works");
             last.iter().all(|height| {
-                reader.first_header() > *height
-                    && kept
-                        .iter()
-                        .any(|signed| signed.header.height == *height && signed.verify_signer().is_ok())
+                let is_kept = kept
+                    .iter()
+                    .any(|signed| signed.header.height == *height && signed.verify_signer().is_ok());
+                // A witness has no key, and serves no peer.
+                reader.first_header() > *height && (is_kept || is_witness(cluster, index))
             })
         });
     }
+}
+
+fn is_witness(cluster: &Cluster, index: usize) -> bool {
+    cluster.host(index).is_witness()
 }
 
 fn describe(reader: &Reader) -> String {
