@@ -3,6 +3,7 @@
 //! Commands write data to stdout and all other output to stderr.
 
 pub mod args;
+mod bundle;
 pub mod cluster;
 pub mod da;
 mod da_account;
@@ -55,6 +56,7 @@ pub fn main() -> ExitCode {
         Some(args) => Ok(run_client(roster::run(args))),
         None => operations::run(&matches)
             .or_else(|| da_account::run(&matches).map(Ok))
+            .or_else(|| bundle::run(&matches).map(Ok))
             .or_else(|| prove::run(&matches).map(Ok))
             .unwrap_or_else(|| Ok(run(Cli::from_arg_matches(&matches)?, &matches))),
     });

@@ -2,6 +2,7 @@
 //!
 //! They share one test binary, so that the whole node is linked only once.
 
+mod bundle;
 mod cli;
 mod config;
 mod da;

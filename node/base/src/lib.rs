@@ -11,3 +11,5 @@ pub mod genesis;
 pub mod home;
 pub mod logging;
 pub mod memory;
+#[doc(hidden)]
+pub mod secrets;

@@ -6,6 +6,8 @@
 
 mod p2p;
 mod priority;
+#[doc(hidden)]
+pub mod recent;
 mod targets;
 
 use std::io::{self, Write};
@@ -153,7 +155,7 @@ pub fn start_with(log: &Log, layer: Option<SpanLayer>) -> Result<(), ExitError> 
         let handle = subscriber.reload_handle();
         (Box::new(subscriber.finish()), Box::new(move |filter| handle.reload(filter)))
     };
-    let logger: Logger = Box::new(logger.with(p2p::Throttle::default()));
+    let logger: Logger = Box::new(logger.with(p2p::Throttle::default()).with(recent::Recorder));
     // Setting a second global subscriber fails, and the first one stays active.
     let started = match layer {
         Some(layer) => tracing::subscriber::set_global_default(logger.with(layer)),

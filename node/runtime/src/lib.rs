@@ -13,6 +13,8 @@ pub mod da_account;
 #[doc(hidden)]
 pub mod deadlines;
 #[doc(hidden)]
+pub mod diagnostics;
+#[doc(hidden)]
 pub mod engines;
 mod expiry;
 #[doc(hidden)]

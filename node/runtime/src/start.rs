@@ -100,6 +100,7 @@ pub fn prepare_build(args: &NodeArgs, version: &str) -> Result<Start, ExitError>
     let (config, warnings) = Config::load(&root, &args.flags, &Env::of_process())?;
     let enable_spans = crate::traces::start(&config)?;
     info!(version, "starting baton");
+    crate::diagnostics::offer(config.settings.clone(), &root, version);
     for warning in warnings {
         warn!("{warning}");
     }

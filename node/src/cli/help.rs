@@ -12,7 +12,7 @@ const TASKS: [(&str, &[&str]); 6] = [
     ("Setup", &["init", "import", "config", "doctor", "tls", "profile"]),
     ("Operation", &["start", "stop", "cluster", "handoff", "pause", "resume", "log-level", "net-info"]),
     ("Chain", &["chain", "keys", "signer", "queue", "force", "da"]),
-    ("Recovery", &["backup", "snapshot", "recover", "rollback", "store", "unsafe-clean"]),
+    ("Recovery", &["bundle", "backup", "snapshot", "recover", "rollback", "store", "unsafe-clean"]),
     ("Development", &["devnet", "load"]),
     ("Other", &["version", "completions"]),
 ];
@@ -23,7 +23,7 @@ const EXAMPLES: &str = include_str!("examples.txt");
 const SETTINGS: &str = "\n\nEvery setting is also a flag of this command: see `baton start --help`.";
 
 pub(super) fn command() -> Command {
-    let command = super::da_account::add_to(Cli::command());
+    let command = super::bundle::add_to(super::da_account::add_to(Cli::command()));
     let command = super::operations::add_to(super::prove::add_to(super::roster::add_to(command)));
     let mut template = "{about}\n\nUsage: {usage}\n".to_owned();
     for (task, names) in TASKS {

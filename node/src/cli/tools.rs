@@ -1,6 +1,5 @@
 //! Offline commands for a node's configuration, keys, engine and store.
 
-use std::fmt::Write;
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -36,7 +35,7 @@ pub fn config(command: ConfigCommand) -> Result<(), ExitError> {
             let settings =
                 Settings::gather(Some(&file), &args.flags, &Env::of_process())?.with_inferred_engine(&root);
             settings.warnings().iter().for_each(|warning| note(&format!("warning: {warning}")));
-            print(&shown(&settings))
+            print(&baton_runtime::diagnostics::listing(&settings))
         }
         ConfigCommand::Check(args) => {
             let root = home(args.home.as_deref())?;
@@ -52,16 +51,6 @@ pub fn config(command: ConfigCommand) -> Result<(), ExitError> {
             print(&format!("{} is valid for chain {}\n", root.display(), genesis.chain_id))
         }
     }
-}
-
-/// Formats one line per setting, with the value's source as a comment.
-fn shown(settings: &Settings) -> String {
-    let mut text = String::new();
-    for setting in settings.iter() {
-        let (name, value, source) = (setting.key.name, setting.shown(), &setting.source);
-        let _ = writeln!(text, "{name}: {value:?} # {source}");
-    }
-    text
 }
 
 /// Runs `baton keys`.

@@ -12,6 +12,8 @@ pub mod call;
 pub mod checkpoint;
 pub mod client;
 mod commands;
+#[doc(hidden)]
+pub mod diagnostics;
 mod fenced;
 pub mod history;
 mod idempotency;

@@ -5,6 +5,7 @@
 //! The role is looked up for every request, so a withdrawal also ends the access of open connections.
 
 pub mod access_file;
+mod diagnostics;
 mod dispatch;
 #[doc(hidden)]
 pub mod download;
@@ -174,6 +175,7 @@ pub fn router_with_backups(
     home.map_or_else(Router::new, |home| {
         Router::new().route(download::PATH, download::route(api.clone(), home))
     })
+    .route(crate::admin::diagnostics::PATH, diagnostics::route())
     .route(crate::admin::key_proof::PATH, key_proof::route(api.clone()))
     .route(crate::admin::retention::PATH, retention::route(api.clone()))
     .route(crate::admin::roster::PATH, roster::route(api.clone()))

@@ -21,6 +21,7 @@ use tracing::{debug, warn};
 
 use crate::admin::answer::AdminService;
 use crate::admin::call::Call;
+use crate::admin::diagnostics;
 use crate::admin::protocol::{Answer, Kind, MAX_LINE_BYTES, Refusal, Request, Response, VERSION};
 use crate::admin::queue::MAX_TXS_LINE_BYTES;
 use crate::admin::restoring;
@@ -204,6 +205,11 @@ async fn handle_connection(
             (serde_json::from_slice(&line), service)
         {
             write_line(&mut writing, serde_json::to_vec(&desk.retention())?, config.line_within).await?;
+            continue;
+        }
+        if let Ok(diagnostics::Request::Diagnostics(())) = serde_json::from_slice(&line) {
+            let reply = diagnostics::report().await;
+            write_line(&mut writing, serde_json::to_vec(&reply)?, config.line_within).await?;
             continue;
         }
         let request = read(&line);

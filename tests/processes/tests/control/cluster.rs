@@ -92,6 +92,13 @@ async fn with_all_members(site: &mut Site) {
     }
     expect(all(&["cluster", "wait", "--caught-up"]).await, 0, "the 3 listed members have caught up");
     expect(all(&["cluster", "wait", "--can-stop"]).await, 64, &format!("`--remote {}`", site.url(1)));
+    let (code, bundle) = all(&["bundle", "--output", "-"]).await;
+    assert_eq!(code, Some(0), "{bundle}");
+    for file in ["status.json", "metrics.txt", "settings.txt", "warnings.log"] {
+        assert_eq!(bundle.matches(&format!("/{file}\0")).count(), 3, "{file}: {bundle}");
+    }
+    expect(site.remote("viewer", &[2], &["bundle", "--output", "-"]).await, 0, "require the role operator");
+    expect(site.members.command(1, &["bundle", "--output", "-"]).await, 0, "1-n1/warnings.log");
     let (code, peers) = all(&["net-info"]).await;
     assert_eq!((code, peers.matches("node id: ").count()), (Some(0), 3), "{peers}");
     let (code, levels) = all(&["log-level", "info,unused=debug", "--idempotency-key", "level"]).await;

@@ -1,0 +1,101 @@
+//! The collected data. Every text enters through a method that removes secrets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+
+use baton_base::secrets::{MARK, Secrets, is_secret_name};
+use baton_messages::cluster::MemberSettings;
+use serde_json::Value;
+
+use crate::admin::status::Status;
+
+/// The result of a collection.
+#[derive(Debug, Default)]
+pub(super) struct Collection {
+    pub(super) nodes: Vec<Node>,
+    /// The members and URLs that gave nothing, each with the reason.
+    pub(super) missed: Vec<String>,
+    pub(super) logs: Vec<Log>,
+}
+
+/// The end of a log that the operator has added.
+#[derive(Debug)]
+pub(super) struct Log {
+    pub(super) name: String,
+    pub(super) text: String,
+}
+
+/// The data of one node.
+#[derive(Debug, Default)]
+pub(super) struct Node {
+    pub(super) name: String,
+    /// The URL or home from which it was collected.
+    pub(super) source: String,
+    pub(super) version: Option<String>,
+    /// The reply of `/status`, or `Null`. It stays untyped, because its fields differ between releases.
+    pub(super) status: Value,
+    /// The node's view of the cluster.
+    pub(super) view: Option<Status>,
+    /// The settings that the members compare.
+    pub(super) shared_settings: BTreeMap<String, MemberSettings>,
+    pub(super) events: Vec<Value>,
+    /// Log lines, the oldest first.
+    pub(super) warnings: Vec<String>,
+    /// Problems that the collection itself has found.
+    pub(super) findings: Vec<String>,
+    /// The parts that are missing, each with the reason.
+    pub(super) gaps: Vec<String>,
+    pub(super) files: BTreeMap<&'static str, String>,
+}
+
+impl Node {
+    pub(super) fn is_running(&self) -> bool {
+        self.view.is_some() || !self.status.is_null() || self.files.contains_key("warnings.log")
+    }
+
+    pub(super) fn add_text(&mut self, file: &'static str, text: &str, secrets: &Secrets) {
+        self.files.insert(file, secrets.remove_from(text));
+    }
+
+    /// Adds a file, and returns its content without secrets.
+    pub(super) fn add_json(&mut self, file: &'static str, mut value: Value, secrets: &Secrets) -> Value {
+        remove_secrets(&mut value, secrets);
+        self.files.insert(file, format!("{value:#}\n"));
+        value
+    }
+
+    pub(super) fn add_gap(&mut self, part: &str, reason: impl Display, secrets: &Secrets) {
+        self.gaps.push(secrets.remove_from(&format!("{part}: {reason}")));
+    }
+
+    /// Returns the members that this node knows. Without a view, they are those of its last recorded membership.
+    pub(super) fn members(&self) -> BTreeSet<String> {
+        if let Some(view) = &self.view {
+            let nodes = view.members.iter().filter(|line| line.role != "record");
+            return nodes.map(|line| line.name.clone()).collect();
+        }
+        let Some(event) = self.events.iter().rfind(|event| event["event"] == "members") else {
+            return BTreeSet::new();
+        };
+        let names = ["voters", "learners"].into_iter().filter_map(|field| event[field].as_array()).flatten();
+        names.filter_map(Value::as_str).map(str::to_owned).collect()
+    }
+}
+
+/// Removes secrets from each text, so that the document stays valid JSON.
+pub(super) fn remove_secrets(value: &mut Value, secrets: &Secrets) {
+    match value {
+        Value::String(text) => *text = secrets.remove_from(text),
+        Value::Array(items) => items.iter_mut().for_each(|item| remove_secrets(item, secrets)),
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                if field.is_string() && is_secret_name(name) {
+                    *field = MARK.into();
+                } else {
+                    remove_secrets(field, secrets);
+                }
+            }
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
