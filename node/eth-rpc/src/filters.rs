@@ -18,7 +18,7 @@ use super::cursor::{Budget, Cursor, REPLACED};
 use super::error::RpcError;
 use super::log_query::LogQuery;
 use super::table::Answer;
-use super::watch::{LogWatch, PendingWatch, TermBudget};
+use super::watch::{LogWatch, PendingWatch, TermBudget, check_criteria};
 use super::{Config, Server};
 
 /// The events that a filter selects. Members exchange it as JSON.
@@ -33,7 +33,22 @@ pub(crate) enum Criteria {
     },
 }
 
-/// Validated [`Criteria`], with the resources that they hold on this node. Clones share them.
+impl Criteria {
+    /// Checks the criteria of a new filter. An external client may have laxer rules, so it has the last word.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the back end refuses the criteria.
+    pub(crate) async fn check(&self, server: &Server) -> Result<(), RpcError> {
+        let Self::Logs(query) = self else { return Ok(()) };
+        match (check_criteria(query), server) {
+            (Err(_), Server::External(gateway)) => external::check_criteria(gateway, query).await,
+            (checked, _) => checked,
+        }
+    }
+}
+
+/// [`Criteria`] with the resources that they hold on this node. Clones share them.
 #[derive(Clone, Debug)]
 pub(crate) enum Source {
     Blocks,
@@ -45,11 +60,11 @@ pub(crate) enum Source {
 pub(crate) type Changes = (Box<RawValue>, Cursor);
 
 impl Source {
-    /// Validates `criteria`, and charges them to `terms`.
+    /// Charges `criteria` to `terms`.
     ///
     /// # Errors
     ///
-    /// Returns an error if the criteria are invalid or exceed a limit.
+    /// Returns an error if the budget has no room for them.
     pub(crate) fn new(criteria: Criteria, terms: &TermBudget, pool: &Pool) -> Result<Self, RpcError> {
         Ok(match criteria {
             Criteria::Blocks => Self::Blocks,
@@ -114,7 +129,7 @@ impl Source {
         match (self.clone(), server) {
             (Self::Blocks, Server::External(gateway)) => external::read_hashes(gateway, from.block).await,
             (Self::Logs(watch), Server::External(gateway)) => {
-                external::read_logs(gateway, &watch.query, from.block).await
+                external::read_logs(gateway, &watch, from.block).await
             }
             (Self::Blocks, Server::Embedded(api)) => {
                 api.run(Cost::Scan, move |api| {
@@ -149,7 +164,7 @@ impl Source {
     pub(crate) async fn all_logs(&self, server: &Server) -> Answer {
         let Self::Logs(watch) = self else { return Err(not_found()) };
         match server {
-            Server::External(gateway) => gateway.call(Cost::Scan, "eth_getLogs", [&watch.query]).await,
+            Server::External(gateway) => external::all_logs(gateway, watch).await,
             Server::Embedded(api) => {
                 let (watch, limit) = (Arc::clone(watch), server.result_bytes());
                 api.run(Cost::Scan, move |api| encode(&api.capacity, &api.find_logs(&watch.query)?, limit))

@@ -50,7 +50,7 @@ impl Stamp {
 }
 
 /// A server's filters, and its state for requests that move between members.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct Front {
     directory: Arc<Directory>,
     /// Set while the server handles a request that a load balancer may repeat.
@@ -58,6 +58,11 @@ pub(crate) struct Front {
 }
 
 impl Front {
+    /// Creates the state of a server whose filters may have `max_terms` addresses and topics in all.
+    pub(crate) fn new(max_terms: usize) -> Self {
+        Self { directory: Arc::new(Directory::new(None, max_terms)), stamp: None }
+    }
+
     /// Removes the expired filters, and returns the budget for a new subscription's criteria.
     pub(crate) fn make_room(&self) -> &TermBudget {
         self.directory.make_room()
@@ -84,7 +89,8 @@ impl Server {
     ) -> Self {
         let Some(calls) = calls else { return self };
         let members = Members::new(calls.clone(), Box::new(list));
-        self.front_mut().directory = Arc::new(Directory::new(Some(members)));
+        let directory = Directory::new(Some(members), self.front().directory.max_terms);
+        self.front_mut().directory = Arc::new(directory);
         let (server, runtime) = (self.clone(), tokio::runtime::Handle::current());
         calls.serve.do_send(ServeApp(Arc::new(move |request| {
             let served = runtime.spawn(server.clone().serve_delegated(request));

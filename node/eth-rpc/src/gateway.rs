@@ -20,6 +20,7 @@ use super::capacity::{Capacity, Cost, Slots};
 use super::error::RpcError;
 use super::front::Front;
 use super::table::Answer;
+use super::watch::MAX_EXTERNAL_TERMS;
 
 /// The server's back end for an external Ethereum client. Clones share their state.
 #[derive(Clone)]
@@ -86,7 +87,7 @@ impl Gateway {
     pub fn new(config: Config, eth: Client, shared: RemoteHandle) -> Self {
         let config = Arc::new(config);
         let capacity = Capacity::new(Arc::clone(&config), Slots::EXTERNAL);
-        Self { config, capacity, front: Front::default(), eth, shared }
+        Self { config, capacity, front: Front::new(MAX_EXTERNAL_TERMS), eth, shared }
     }
 
     /// Sends a request to the Ethereum client in a slot of its cost class, and returns the result as text.

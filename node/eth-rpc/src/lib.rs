@@ -244,7 +244,7 @@ impl Api {
             submission: Arc::new(submission),
             next_block: Arc::default(),
             tips: Arc::default(),
-            front: front::Front::default(),
+            front: front::Front::new(watch::MAX_TERMS),
             block_cache: Arc::default(),
             fee_cache: Arc::default(),
             chunk_cache: Arc::default(),

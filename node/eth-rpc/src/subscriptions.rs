@@ -27,7 +27,7 @@ use super::lanes::Slot;
 use super::log_query::LogQuery;
 use super::params::Params;
 use super::receipt_query::ReceiptQuery;
-use super::watch::{LogWatch, PendingWatch};
+use super::watch::{LogWatch, PendingWatch, check_criteria};
 
 /// Size limit of a chunk, in bytes. A larger notification is a chunk of its own.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -114,6 +114,7 @@ impl Api {
             }
             "logs" => {
                 let query = params.optional::<LogQuery>()?.unwrap_or_default();
+                check_criteria(&query)?;
                 let watch = LogWatch::new(query, self.front.make_room())?;
                 let next = watch.start(self.cursor_after_head());
                 Source::Chain { subject: Subject::Logs(watch), next, is_idle: false }

@@ -21,7 +21,10 @@ const MAX_TERMS_PER_POSITION: usize = 1_000;
 
 /// Maximum number of addresses and topics in all filters and subscriptions together. Each takes less than
 /// 100 bytes.
-const MAX_TERMS: usize = 1_000_000;
+pub(super) const MAX_TERMS: usize = 1_000_000;
+
+/// Replaces `MAX_TERMS` with an external client, whose users may fill every filter up to geth's limit.
+pub(super) const MAX_EXTERNAL_TERMS: usize = 10_000_000;
 
 /// Number of terms per filter that do not count towards `MAX_TERMS`, so that large filters cannot lock out
 /// ordinary ones.
@@ -35,9 +38,24 @@ const TX_BYTES: usize = 1_000;
 #[derive(Debug)]
 pub(super) struct TermBudget(Arc<Semaphore>);
 
-impl Default for TermBudget {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(MAX_TERMS)))
+impl TermBudget {
+    pub(super) fn new(max_terms: usize) -> Self {
+        Self(Arc::new(Semaphore::new(max_terms)))
+    }
+}
+
+/// Checks the criteria of a filter or subscription by geth's rules.
+///
+/// # Errors
+///
+/// Returns an error if a position has too many terms, or the range is reversed.
+pub(super) fn check_criteria(query: &LogQuery) -> Result<(), RpcError> {
+    if query.term_counts().any(|count| count > MAX_TERMS_PER_POSITION) {
+        return Err(RpcError::server("exceed max addresses or topics per search position"));
+    }
+    match query.bounds() {
+        (BlockNumberOrTag::Number(from), BlockNumberOrTag::Number(to)) if from > to => Err(invalid_range()),
+        _ => Ok(()),
     }
 }
 
@@ -49,18 +67,14 @@ pub(super) struct LogWatch {
 }
 
 impl LogWatch {
-    /// Validates the criteria of a filter or subscription, and charges them to `budget`.
+    /// Charges the criteria of a filter or subscription to `budget`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the budget has no room for them.
     pub(super) fn new(query: LogQuery, budget: &TermBudget) -> Result<Arc<Self>, RpcError> {
-        if query.term_counts().any(|count| count > MAX_TERMS_PER_POSITION) {
-            return Err(RpcError::server("exceed max addresses or topics per search position"));
-        }
-        if let (BlockNumberOrTag::Number(from), BlockNumberOrTag::Number(to)) = query.bounds()
-            && from > to
-        {
-            return Err(invalid_range());
-        }
         let terms = query.term_counts().sum::<usize>().saturating_sub(FREE_TERMS);
-        let terms = u32::try_from(terms).expect("each position is bounded");
+        let terms = u32::try_from(terms).unwrap_or(u32::MAX);
         let terms = Arc::clone(&budget.0).try_acquire_many_owned(terms).map_err(|_| {
             RpcError::limit(format!("too many large filters: use at most {FREE_TERMS} addresses and topics"))
         })?;

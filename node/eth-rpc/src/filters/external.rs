@@ -1,6 +1,8 @@
 //! Reads a filter's events from an external Ethereum client.
 //!
-//! The client's own filters are not used, because their position can be neither read nor set.
+//! The client's own filters are not polled, because their position can be neither read nor set.
+
+use std::sync::Arc;
 
 use alloy_eips::BlockNumberOrTag;
 use alloy_primitives::{B256, U64};
@@ -14,15 +16,46 @@ use crate::cursor::{Cursor, REPLACED};
 use crate::error::RpcError;
 use crate::gateway::Gateway;
 use crate::log_query::LogQuery;
-use crate::table::to_raw;
+use crate::table::{Answer, to_raw};
+use crate::watch::LogWatch;
 
 /// Maximum number of blocks that one poll reads.
 const MAX_BLOCKS: u64 = 10_000;
+
+/// Upper bound for the size of an address or topic as JSON.
+const TERM_BYTES: usize = 69;
 
 #[derive(Deserialize)]
 struct Block {
     number: U64,
     hash: B256,
+}
+
+/// Returns the cost of serialising a query, which can be as large as a request.
+fn encoding_cost(query: &LogQuery) -> Cost {
+    Cost::of_parsing(query.term_counts().sum::<usize>() * TERM_BYTES)
+}
+
+/// Installs a filter in the client, and removes it again.
+///
+/// # Errors
+///
+/// Returns the client's refusal.
+pub(super) async fn check_criteria(gateway: &Gateway, query: &LogQuery) -> Result<(), RpcError> {
+    let (cost, query) = (encoding_cost(query), query.clone());
+    let params = gateway.capacity.run(cost, move || to_raw(&[query])).await?;
+    let id = gateway.call(Cost::Read, "eth_newFilter", params).await?;
+    if let Err(error) = gateway.call(Cost::Read, "eth_uninstallFilter", [id]).await {
+        tracing::debug!(%error, "cannot uninstall a filter: it expires in the engine");
+    }
+    Ok(())
+}
+
+/// Returns all logs that match a filter.
+pub(super) async fn all_logs(gateway: &Gateway, watch: &Arc<LogWatch>) -> Answer {
+    let (cost, watch) = (encoding_cost(&watch.query), Arc::clone(watch));
+    let params = gateway.capacity.run(cost, move || to_raw(&[&watch.query])).await?;
+    gateway.call(Cost::Scan, "eth_getLogs", params).await
 }
 
 /// Returns the number of the client's latest block. After a restart of the client, it can be below the node's.
@@ -51,9 +84,13 @@ pub(super) async fn read_hashes(gateway: &Gateway, first: u64) -> Result<Changes
 
 /// Reads the matching logs from block `first` on. Each client has its own limits and errors for a search, so a range
 /// that fails is halved.
-pub(super) async fn read_logs(gateway: &Gateway, query: &LogQuery, first: u64) -> Result<Changes, RpcError> {
+pub(super) async fn read_logs(
+    gateway: &Gateway,
+    watch: &Arc<LogWatch>,
+    first: u64,
+) -> Result<Changes, RpcError> {
     let budget = budget(&gateway.config);
-    let bound = match query.bounds().1 {
+    let bound = match watch.query.bounds().1 {
         BlockNumberOrTag::Number(number) => number,
         BlockNumberOrTag::Earliest => 0,
         BlockNumberOrTag::Finalized => {
@@ -67,8 +104,11 @@ pub(super) async fn read_logs(gateway: &Gateway, query: &LogQuery, first: u64) -
         return Ok((to_raw(&[(); 0])?, Cursor::at(first)));
     }
     loop {
-        let range = query.to_json_between(BlockNumberOrTag::Number(first), BlockNumberOrTag::Number(last));
-        let logs = gateway.read::<Vec<Box<RawValue>>>(Cost::Scan, "eth_getLogs", [range]).await;
+        let (cost, watch) = (encoding_cost(&watch.query), Arc::clone(watch));
+        let (from, to) = (BlockNumberOrTag::Number(first), BlockNumberOrTag::Number(last));
+        let params =
+            gateway.capacity.run(cost, move || to_raw(&[watch.query.to_json_between(from, to)])).await?;
+        let logs = gateway.read::<Vec<Box<RawValue>>>(Cost::Scan, "eth_getLogs", params).await;
         let can_shrink = last > first && Instant::now() < budget.deadline;
         match logs.and_then(|logs| to_raw(&logs)) {
             Ok(logs) if can_shrink && logs.get().len() > budget.bytes => {}

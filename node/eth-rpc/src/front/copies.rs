@@ -27,8 +27,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time without a renewal after which a standby looks for the owner.
 const LEASE: Duration = Duration::from_secs(5);
 
-/// Maximum number of filters, addresses and topics in one request, unless it has only one filter. Such a request is
-/// parsed on an asynchronous thread.
+/// Maximum number of filters, addresses and topics in one request, unless it has only one filter.
 const MAX_BATCH: usize = 500;
 
 /// Owned filters with their keys.

@@ -88,6 +88,8 @@ pub(super) struct Directory {
     /// `None` on a full node.
     pub(super) members: Option<Members>,
     registry: Mutex<Registry>,
+    /// The size of each of the two budgets.
+    pub(super) max_terms: usize,
     /// The budget for the criteria of this node's clients.
     terms: TermBudget,
     /// The budget for the criteria that other members send.
@@ -95,19 +97,14 @@ pub(super) struct Directory {
     stored_bytes: Arc<Semaphore>,
 }
 
-impl Default for Directory {
-    fn default() -> Self {
-        Self::new(None)
-    }
-}
-
 impl Directory {
-    pub(super) fn new(members: Option<Members>) -> Self {
+    pub(super) fn new(members: Option<Members>, max_terms: usize) -> Self {
         Self {
             members,
             registry: Mutex::default(),
-            terms: TermBudget::default(),
-            copied_terms: TermBudget::default(),
+            max_terms,
+            terms: TermBudget::new(max_terms),
+            copied_terms: TermBudget::new(max_terms),
             stored_bytes: Arc::new(Semaphore::new(MAX_TOTAL_STORED_BYTES)),
         }
     }
@@ -137,6 +134,7 @@ impl Directory {
     ///
     /// Returns an error if the criteria are invalid, a limit is exceeded, or the external client does not reply.
     pub(super) async fn install(&self, server: &Server, criteria: Criteria) -> Result<U256, RpcError> {
+        criteria.check(server).await?;
         let source = Source::new(criteria, self.make_room(), server.pool())?;
         let delivered = source.start(server).await?;
         let (client, epoch) = (server.capacity().client(), Epoch { number: 0, owner: self.own() });

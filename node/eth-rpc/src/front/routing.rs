@@ -195,7 +195,11 @@ impl Server {
 
     /// Serves another member's request. Returns `None` if the request is invalid.
     pub(super) async fn serve_delegated(self, request: Bytes) -> Option<Bytes> {
-        let Delegated { key, client, call, adopt, copies } = serde_json::from_slice(&request).ok()?;
+        let parsing = Cost::of_parsing(request.len());
+        let parse =
+            move || serde_json::from_slice::<Delegated>(&request).map_err(|error| RpcError::internal(&error));
+        let Delegated { key, client, call, adopt, copies } =
+            self.capacity().run(parsing, parse).await.ok()?;
         let directory = Arc::clone(&self.front().directory);
         if let Some(request) = copies {
             return directory.serve_copies(request, self.pool()).ok().map(Bytes::from);

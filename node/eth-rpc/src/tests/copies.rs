@@ -1,10 +1,14 @@
 //! Tests that filters outlive their members.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use alloy_primitives::{Address, U64};
+use alloy_primitives::{Address, U64, U160};
+use axum::body::Body;
+use axum::extract::ConnectInfo;
+use axum::http::Request;
+use axum::{Json, Router};
 use baton_evm_engine::remote::RemoteHandle;
 use baton_evm_engine::remote::client::Client;
 use baton_messages::app_calls::AppHandler;
@@ -14,6 +18,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tower::ServiceExt;
 
 use super::Node;
 use super::events::emit;
@@ -37,9 +42,21 @@ impl Cluster {
     }
 
     /// Starts members whose external client is an embedded EVM that refuses searches with more than two logs.
-    async fn with_external_client() -> Self {
+    /// A lenient client installs any filter, as reth does.
+    async fn with_external_client(is_lenient: bool) -> Self {
         let node = Node::at(0);
-        let router = server(&node, Config { logs: 2, ..Config::default() }).router();
+        let client = server(&node, Config { logs: 2, ..Config::default() });
+        let handler = move |Json(mut request): Json<Value>| {
+            if is_lenient && request["method"] == "eth_newFilter" {
+                request["params"] = json!([{}]);
+            }
+            let post = Request::post("/").header("content-type", "application/json");
+            let post = post.extension(ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 1))));
+            let response =
+                client.clone().router().oneshot(post.body(Body::from(request.to_string())).unwrap());
+            response.map(Result::unwrap)
+        };
+        let router = Router::new().route("/", axum::routing::post(handler));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         tokio::spawn(async move { axum::serve(listener, router).await });
@@ -244,7 +261,7 @@ async fn a_pending_filter_reports_its_gap_once_after_a_move() {
 
 #[actix::test]
 async fn filters_of_an_external_client_survive_too() {
-    let mut cluster = Cluster::with_external_client().await;
+    let mut cluster = Cluster::with_external_client(false).await;
     let logs = ask(&cluster.members[0], "eth_newFilter", &json!({})).await;
     (0..4).for_each(|_| cluster.emit());
     let blocks = ask(&cluster.members[0], "eth_newBlockFilter", &Value::Null).await;
@@ -258,4 +275,21 @@ async fn filters_of_an_external_client_survive_too() {
     for filter in [logs, blocks] {
         assert_eq!(cluster.poll(1, &filter).await, json!([]));
     }
+}
+
+#[actix::test]
+async fn an_external_client_decides_how_large_a_filter_may_be() {
+    let mut strict = Cluster::with_external_client(false).await;
+    strict.emit();
+    let logs = ask(&strict.members[0], "eth_getLogs", &json!({})).await;
+    let others = (1..=1_000_u64).map(|number| json!(Address::from(U160::from(number) << 128)));
+    let criteria = json!({ "address": others.chain([logs[0]["address"].clone()]).collect::<Vec<_>>() });
+    let refusal = ask(&strict.members[0], "eth_newFilter", &criteria).await;
+    assert_eq!(refusal, "exceed max addresses or topics per search position");
+
+    let mut lenient = Cluster::with_external_client(true).await;
+    let filter = ask(&lenient.members[0], "eth_newFilter", &criteria).await;
+    lenient.disconnect(0);
+    lenient.emit();
+    assert_eq!(lenient.blocks(2, &filter).await, [1]);
 }
