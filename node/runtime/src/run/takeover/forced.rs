@@ -54,9 +54,14 @@ pub async fn forced_position(
     let epochs = network.epochs;
     let max_bytes = config.da.max_blob_bytes;
     // The backup may be from before a change of the DA network.
-    let arrival =
-        ForcedPosition { da_height: epochs.at(reader.da_arrival()?.unwrap_or(head)).start, tx_index: 0 };
-    let from = epochs.position(network.read(point.forced).unwrap_or(arrival));
+    let from = match network.read(point.forced) {
+        Some(position) => position,
+        None => {
+            let arrival = first_post(&reader, point.height).await?.unwrap_or(head);
+            ForcedPosition { da_height: epochs.at(arrival).start, tx_index: 0 }
+        }
+    };
+    let from = epochs.position(from);
     let headers = DaReader::direct(da, &[Namespace::of(&config.da.namespace)], within);
     let from = first_readable(config, &headers, &reader, epochs, from, head).await?;
     let (from, height) = match first_epoch_above_snapshot(&reader, epochs, point.height)? {
@@ -124,6 +129,18 @@ fn first_epoch_above_snapshot(
         return Ok((reader.last_da_height()?.0 >= start.0.saturating_add(epochs.size())).then_some(start));
     }
     Ok(None)
+}
+
+/// Returns the lowest known DA height of a header on the chain's new network. New blocks were posted there before
+/// those that follow the backup's block `after`.
+async fn first_post(reader: &Reader, after: Height) -> Result<Option<DaHeight>, ExitError> {
+    let Some(mut lowest) = reader.da_arrival()? else { return Ok(None) };
+    for height in (after.next().0..=reader.da_progress().headers.0).map(Height) {
+        lowest = reader.present_header_place(height)?.map_or(lowest, |place| place.min(lowest));
+        // The node's actors share this thread.
+        tokio::task::yield_now().await;
+    }
+    Ok(Some(lowest))
 }
 
 /// Returns `from` or, if DA has pruned it and nothing there can still be owed, the first epoch that DA has whole.
