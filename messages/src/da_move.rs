@@ -209,10 +209,10 @@ impl DaMove {
         Command::Key(entry(DA_MOVE_KEY, codec::encode(self).into()))
     }
 
-    /// Returns the blocks that are posted again only after the recent ones.
+    /// Returns the first of the blocks that are posted again before the older ones.
     #[must_use]
-    pub const fn old_blocks(&self) -> BlockRange {
-        (Height(0), Height(self.last_moved.0.saturating_sub(RECENT_BLOCKS)))
+    pub const fn first_recent(&self) -> Height {
+        Height(self.last_moved.0.saturating_sub(RECENT_BLOCKS) + 1)
     }
 }
 

@@ -88,12 +88,30 @@ impl Reader {
         if lost.is_empty() {
             return Ok(None);
         }
-        let recent = self.da_move().map(|record| without(&lost, &[record.old_blocks()]));
-        let next = match self.first_stored_of(lane, recent.unwrap_or_default())? {
-            Some(range) => Some(range),
-            None => self.first_stored_of(lane, lost)?,
-        };
-        let Some((from, to)) = next else { return Ok(None) };
+        if let Some(record) = self.da_move() {
+            // A repost from the middle of a recorded range would erase the DA height of the blocks below it.
+            let first = record.first_recent();
+            let first = self.range_begins(lane, first)?.unwrap_or(first);
+            let recent = self.first_repost_of(lane, without(&lost, &[(Height(0), first.previous())]))?;
+            if recent.is_some() {
+                return Ok(recent);
+            }
+        }
+        self.first_repost_of(lane, lost)
+    }
+
+    /// Returns the lowest of these blocks that this store can post again. All of them have the same proposer.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails or the data is corrupt.
+    #[doc(hidden)]
+    pub fn first_repost_of(
+        &self,
+        lane: Lane,
+        ranges: Vec<BlockRange>,
+    ) -> Result<Option<BlockRange>, StoreError> {
+        let Some((from, to)) = self.first_stored_of(lane, ranges)? else { return Ok(None) };
         Ok(Some((from, self.last_of_proposer(from, to)?)))
     }
 

@@ -134,7 +134,7 @@ async fn a_snapshot_carries_the_move_and_recent_blocks_go_first() {
     let record = DaMove {
         namespace_moves: 1,
         network_arrival: Some(DaHeight(7)),
-        last_moved: Height(1_100),
+        last_moved: Height(1_095),
         pending: PerLane::from_fn(|_| vec![(Height(1), Height(1_100))]),
         unsigned: PerLane::from_fn(|_| vec![(Height(1), Height(40))]),
         ..DaMove::default()
@@ -142,9 +142,10 @@ async fn a_snapshot_carries_the_move_and_recent_blocks_go_first() {
     let reader = store.reader();
     let writer = store.writer(no_notify());
     writer.commit(&[normal(1, 9_000, record.command(&reader.idempotency_keys()))]).unwrap();
-    let recent = (Height(101), Height(1_100));
+    // The last 1 000 blocks begin in the recorded range from block 91.
+    let recent = (Height(91), Height(1_100));
     assert_eq!(reader.next_repost(Lane::Data, &[]), Ok(Some(recent)));
-    assert_eq!(reader.next_repost(Lane::Data, &[recent]), Ok(Some((Height(1), Height(100)))));
+    assert_eq!(reader.next_repost(Lane::Data, &[recent]), Ok(Some((Height(1), Height(90)))));
 
     let newcomer = create(&Disk::new());
     newcomer.writer(no_notify()).install_head(writer.build_head().unwrap()).await.unwrap();

@@ -72,7 +72,7 @@ use outage::Outage;
 use posting::{Error, Failed, Posted, Posting, Sent, Target, posted_height};
 use sending::Terms;
 pub use setup::Setup;
-use timeouts::Timeouts;
+use timeouts::{Series, Timeouts};
 #[doc(hidden)]
 pub use tracking::Tracking;
 use unconfirmed::Unconfirmed;
@@ -384,14 +384,18 @@ impl DaSubmitter {
                 Err(error) => return self.end_in_failure(lane, target, &error.into(), ctx),
             }
         }
-        let LaneState { max_blobs, max_bytes, searched_to, failures, last_fee, .. } = *self.lane(lane);
+        let max_blobs = *self.lane(lane).max_blobs(target);
+        let LaneState { max_bytes, searched_to, failures, last_fee, .. } = *self.lane(lane);
         let max_bytes = match self.limit {
             Some(limit) if lane == Lane::Data && step == Step::Post => max_bytes.min(limit.submission_bytes),
             Some(_) | None => max_bytes,
         };
         // A search must cover all blobs of its submission.
-        let max_bytes =
-            if step == Step::Post { max_bytes.min(self.timeouts.max_bytes(lane)) } else { max_bytes };
+        let max_bytes = if step == Step::Post {
+            max_bytes.min(self.timeouts.max_bytes(Series::of(lane, target)))
+        } else {
+            max_bytes
+        };
         self.lane(lane).busy = true;
         if step == Step::Post {
             self.drain.post_began(lane);
@@ -555,13 +559,17 @@ impl DaSubmitter {
                 let max_blobs = self.config.max_blobs;
                 let state = self.lane(lane);
                 state.busy = false;
-                state.failures = 0;
+                // A repost does not show that DA takes the new blocks that wait.
+                if target == Target::Next || !state.batch_due {
+                    state.failures = 0;
+                }
                 state.unknown_outcomes = 0;
                 if target == Target::Next {
                     state.batch_due = full;
                     state.last_posted_at = Some(Instant::now());
                 }
-                state.max_blobs = (state.max_blobs * 2).min(max_blobs);
+                let blob_limit = state.max_blobs(target);
+                *blob_limit = (*blob_limit * 2).min(max_blobs);
                 if target == Target::Next
                     && let Some(previous_da_height) = went_back
                     && state.loss_monitor.on_rollback(range.from.previous(), previous_da_height)
@@ -636,7 +644,7 @@ impl DaSubmitter {
                 open_until.map(|until| Unconfirmed::new(target, sent.since, pool_blocks).with_deadline(until))
             }
             (Error::Da(error @ DaError::TooBig(_)), Some(sent)) if sent.blobs > 1 => {
-                state.max_blobs = (sent.blobs / 2).max(1);
+                *state.max_blobs(target) = (sent.blobs / 2).max(1);
                 if let Some(limit) = error.limit().filter(|limit| *limit < sent.bytes) {
                     state.max_bytes = limit - limit / 16;
                 }
@@ -677,7 +685,7 @@ impl DaSubmitter {
     /// Learns from the lane's last submission, which DA has included at or below `height`.
     fn count_inclusion(&mut self, lane: Lane, height: DaHeight) {
         if let Some(attempt) = self.lane(lane).terms.attempt.take() {
-            self.timeouts.included(lane, attempt, height);
+            self.timeouts.included(attempt, height);
         }
     }
 
@@ -685,7 +693,7 @@ impl DaSubmitter {
     fn count_expiry(&mut self, lane: Lane) {
         if let Some(attempt) = self.lane(lane).terms.attempt.take() {
             debug!(%lane, ?attempt, "a submission has expired");
-            self.timeouts.expired(lane, attempt);
+            self.timeouts.expired(attempt);
         }
     }
 

@@ -3,9 +3,11 @@
 use actix::{Addr, Handler, ResponseFuture};
 use baton_actors::availability::da_submitter::batching::{Batching, Strategy};
 use baton_actors::availability::da_submitter::{self, DaSubmitter};
+use baton_messages::command::{DaNote, SHARED_VERSION};
 use baton_messages::da::{
     Blob, DaError, DaHead, DaStateChanged, GetBlobs, GetDaHead, Namespace, SubmitBlobs,
 };
+use baton_messages::da_deadline::DaDeadline;
 use baton_messages::raft::Applied;
 use baton_messages::signer::{SignData, SignEnvelope, SignError};
 
@@ -790,10 +792,40 @@ fn the_block_limit_ends_when_da_accepts_the_refused_block() {
 }
 
 #[test]
+fn a_successor_finds_a_repost_that_it_would_not_choose() {
+    sim_run(1, || async {
+        let rig = Rig::new(10, 10, 10);
+        rig.stage.apply(Command::Activate(SHARED_VERSION));
+        let submitter = rig.start();
+        pass(5_000).await;
+        submitter.stop().await;
+        // The last leader lacked the first five blocks, and DA has included its repost of the others.
+        let since = DaHeight(rig.on_da.borrow().len() as u64);
+        for (from, note) in [(1, DaNote::Lost), (6, DaNote::SubmittingAgain(since))] {
+            rig.stage.apply(Command::Submitted(Submitted::noting(
+                Lane::Header,
+                (Height(from), Height(10)),
+                note,
+            )));
+        }
+        let deadline = DaDeadline { after: Height(5), since, until: DaHeight(since.0 + 10), last_fee: None };
+        rig.stage.apply(deadline.command(&rig.stage.reader().idempotency_keys(), Lane::Header));
+        let mut blobs = rig.on_da.borrow().concat();
+        blobs.retain(|blob| blob.namespace == headers());
+        rig.on_da.borrow_mut().iter_mut().for_each(Vec::clear);
+        rig.on_da.borrow_mut().push(blobs.split_off(5));
+
+        let _submitter = rig.start();
+        pass(5_000).await;
+        assert_eq!((rig.header_blobs(), header_notes(&rig).lost), (10, vec![]));
+    });
+}
+
+#[test]
 fn blocks_of_a_retired_key_hold_no_pruning() {
     sim_run(1, || async {
         let mut rig = Rig::new(5, 5, 5);
-        rig.stage.apply(Command::Activate(baton_messages::command::SHARED_VERSION));
+        rig.stage.apply(Command::Activate(SHARED_VERSION));
         let submitter = rig.start();
         pass(5_000).await;
         submitter.stop().await;

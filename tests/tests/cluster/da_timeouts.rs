@@ -4,10 +4,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use baton_actors::availability::da_cost::{Meter, Pricing};
-use baton_messages::command::{Command, Lane};
+use baton_messages::command::{Command, DaNote, Lane, Submitted};
 use baton_messages::control::KeyEntry;
 use baton_messages::da_deadline::{DaDeadline, TIMEOUT_BLOCKS};
-use baton_messages::types::DaHeight;
+use baton_messages::types::{DaHeight, Height};
 use baton_storage::Submitting;
 use baton_wiring::wiring::Wiring;
 use sim::{ClusterPlan, DaCluster, DaState, Hardship, Mishap, cluster_run};
@@ -88,6 +88,29 @@ fn a_backlog_becomes_final_under_each_hardship() {
             sim.pile_up(12);
             assert!(sim.is_included_within(blocks), "{hardship:?}: {}", sim.cluster.describe());
             assert_eq!(paid_twice(&sim), 0, "{hardship:?}");
+        });
+    }
+}
+
+#[test]
+fn a_repost_between_new_blocks_ends_under_each_hardship() {
+    for hardship in [Hardship::Uplink(16_000), Hardship::SizeLimit(24_000)] {
+        cluster_run(11, move |seed| {
+            let mut sim = DaCluster::start_for_hardships(&[true], seed);
+            sim.pile_up(12);
+            sim.finalize();
+            sim.impose(hardship);
+            let reader = sim.cluster.reader(0);
+            let posted = reader.da_progress().data;
+            let lost = Submitted::noting(Lane::Data, (Height(1), posted), DaNote::Lost);
+            sim.cluster.record(0, Command::Submitted(lost)).expect("it leads");
+            let has_ended = (0..200).any(|number| {
+                sim.cluster.submit(0, &format!("new{number}=1"));
+                sim.pass(1);
+                reader.lost_ranges().is_empty()
+            });
+            assert!(has_ended, "{hardship:?}: {:?}", reader.lost_ranges());
+            assert!(reader.da_progress().included > posted, "{hardship:?}: finality has waited");
         });
     }
 }

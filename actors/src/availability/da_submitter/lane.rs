@@ -5,6 +5,7 @@
 
 use baton_messages::command::Lane;
 use baton_messages::da_deadline::{DaDeadline, Fee};
+use baton_messages::da_move::{BlockRange, without};
 use baton_messages::types::{DaHeight, Height};
 use baton_storage::{Reader, Submitting};
 use tokio::time::Instant;
@@ -14,7 +15,7 @@ use super::loss_monitor::{LossCheck, LossMonitor};
 use super::moving::Reposts;
 use super::posting::{Target, posted_height};
 use super::sending::Terms;
-use super::timeouts::Attempt;
+use super::timeouts::{Attempt, Series};
 use super::unconfirmed::{Resubmissions, Unconfirmed};
 use crate::availability::da_backlog::PendingSizes;
 
@@ -34,9 +35,10 @@ pub(super) struct LaneState {
     pub(super) batch_due: bool,
     /// Time of the lane's last successful post under this grant.
     pub(super) last_posted_at: Option<Instant>,
-    /// Current limit on blobs per submission. Halved when DA refuses a submission as too large, and doubled
-    /// after a success.
-    pub(super) max_blobs: usize,
+    /// Current limits on the blobs of new and of old blocks in one submission. Each is halved when DA refuses such a
+    /// submission as too large, and doubled after a success.
+    max_new_blobs: usize,
+    max_old_blobs: usize,
     /// Current limit on bytes per submission. Lowered when DA reports its own limit.
     pub(super) max_bytes: usize,
 
@@ -85,8 +87,12 @@ impl LaneState {
         let inclusion_unrecorded = progress.headers.min(progress.data) > progress.included;
         let logged = DaDeadline::newest(&reader.idempotency_keys(), lane);
         // If the last leader's submission expires, the next one gets a longer timeout.
-        let attempt =
-            logged.map(|record| Attempt { since: record.since, blocks: record.blocks(), bytes: None });
+        let attempt = logged.zip(unconfirmed.as_ref()).map(|(record, unconfirmed)| Attempt {
+            series: Series::of(lane, unconfirmed.target),
+            since: record.since,
+            blocks: record.blocks(),
+            bytes: None,
+        });
         Self {
             busy: false,
             step_started_at: Instant::now(),
@@ -94,7 +100,8 @@ impl LaneState {
             pending_sizes: PendingSizes::default(),
             batch_due: lane == Lane::Header && inclusion_unrecorded,
             last_posted_at: None,
-            max_blobs: config.max_blobs,
+            max_new_blobs: config.max_blobs,
+            max_old_blobs: config.max_blobs,
             max_bytes: config.max_bytes,
             terms: Terms { attempt, ..Terms::default() },
             last_fee: logged.and_then(|record| record.last_fee),
@@ -106,6 +113,14 @@ impl LaneState {
             loss_monitor: LossMonitor::restore(reader, lane),
             repost_suspended: false,
             reposts: Reposts::default(),
+        }
+    }
+
+    /// Returns the limit on blobs in a submission of this target.
+    pub(super) const fn max_blobs(&mut self, target: Target) -> &mut usize {
+        match target {
+            Target::Next => &mut self.max_new_blobs,
+            Target::Lost(..) => &mut self.max_old_blobs,
         }
     }
 
@@ -143,27 +158,43 @@ fn restore_unconfirmed(reader: &Reader, lane: Lane, pool_blocks: u64) -> Option<
     if reader.tip().height < reader.initial_height() {
         return None;
     }
-    let (target, began) = match notes.submitting {
+    let keys = reader.idempotency_keys();
+    let logged = DaDeadline::newest(&keys, lane);
+    let (target, began, after) = match notes.submitting {
         Submitting::No => return None,
         Submitting::Unknown => {
             // Without its note, a deadline may be of another submission or network. It can only lengthen the wait.
-            let logged_blocks = match DaDeadline::newest(&reader.idempotency_keys(), lane) {
+            let logged_blocks = match logged {
                 Some(record) if record.after >= posted_height(reader, lane) => record.blocks(),
                 Some(_) | None => 0,
             };
             return Some(Unconfirmed::new(Target::Next, None, pool_blocks.max(logged_blocks)));
         }
-        Submitting::Since(began) => (Target::Next, began),
+        Submitting::Since(began) => (Target::Next, began, posted_height(reader, lane)),
         Submitting::AgainSince(began) => {
-            // Pruned blocks stay lost, so the submission began above them.
-            let (from, to) = reader.next_repost(lane, &[]).ok().flatten().or(notes.lost.first().copied())?;
-            (Target::Lost(from, to), began)
+            let logged =
+                logged.filter(|record| record.since == began && reader.is_lost(lane, record.after.next()));
+            let after = logged.map(|record| record.after);
+            let (from, to) = open_repost(reader, lane, after).or(notes.lost.first().copied())?;
+            (Target::Lost(from, to), began, after.unwrap_or(from.previous()))
         }
     };
     let unconfirmed = Unconfirmed::new(target, Some(began), pool_blocks);
-    let after = target.block_before(posted_height(reader, lane));
-    Some(match DaDeadline::of(&reader.idempotency_keys(), lane, after, began) {
+    Some(match DaDeadline::of(&keys, lane, after, began) {
         Some(until) => unconfirmed.with_deadline(until),
         None => unconfirmed,
     })
+}
+
+/// Returns the stored blocks of an earlier submitter's repost, which began above `after` if that is known.
+///
+/// That leader may have had other blocks or keys, so this member's own choice is only a guess.
+fn open_repost(reader: &Reader, lane: Lane, after: Option<Height>) -> Option<BlockRange> {
+    let blocks = match after {
+        Some(after) => {
+            reader.first_repost_of(lane, without(&reader.da_notes(lane).lost, &[(Height(0), after)]))
+        }
+        None => reader.next_repost(lane, reader.da_move().unwrap_or_default().unsigned.get(lane)),
+    };
+    blocks.ok().flatten()
 }

@@ -17,7 +17,7 @@ use tracing::debug;
 
 use super::fees;
 use super::posting::{Error, Failed, Posting, Sent, Target};
-use super::timeouts::Attempt;
+use super::timeouts::{Attempt, Series};
 use super::tracking::Tracked;
 
 /// The facts about a submission. Except for `attempt`, only a layer with timeout heights provides them.
@@ -61,7 +61,8 @@ impl Posting {
             self.announce(since, timeout_height).await?;
         }
         terms.open_until = timeout_height.map(|height| DaHeight(height.0.saturating_add(unlogged_blocks)));
-        terms.attempt = sent.since.map(|since| Attempt { since, blocks, bytes: Some(sent.bytes) });
+        terms.attempt =
+            sent.since.map(|since| Attempt { series: self.series(), since, blocks, bytes: Some(sent.bytes) });
         let gas = fees::gas(&blobs);
         let tracked = match (sent.since, timeout_height) {
             (Some(since), Some(height)) if self.tracking.is_some() && self.logs_deadlines() => {
@@ -107,9 +108,9 @@ impl Posting {
         if self.submit_until.is_none() {
             blocks_in(self.config.submit_within, self.config.da_block_time)
         } else if self.logs_deadlines() && self.can_be_noted() {
-            self.timeouts.blocks(self.lane, bytes)
+            self.timeouts.blocks(self.series(), bytes)
         } else {
-            self.timeouts.unlogged_blocks(self.lane, bytes, self.config.pool_blocks)
+            self.timeouts.unlogged_blocks(self.series(), bytes, self.config.pool_blocks)
         }
     }
 
@@ -143,6 +144,10 @@ impl Posting {
     /// lane's first submission has none. A new leader then assumes that one is in flight.
     fn can_be_noted(&self) -> bool {
         self.target != Target::Next || self.posted_height() >= self.reader.initial_height()
+    }
+
+    const fn series(&self) -> Series {
+        Series::of(self.lane, self.target)
     }
 
     fn logs_deadlines(&self) -> bool {

@@ -1,13 +1,15 @@
 //! Derives the timeout and the size of a submission from the outcomes of earlier ones (ADR 91).
 //!
-//! `timeout = max(minimum, 2 x observed inclusion) + 2 x upload`, in DA blocks. After an expiry, the lane's next
-//! submission gets twice the blocks for half the bytes.
+//! `timeout = max(minimum, 2 x observed inclusion) + 2 x upload`, in DA blocks. After an expiry, the next
+//! submission of the same [`Series`] gets twice the blocks for half the bytes.
 
 use std::time::Duration;
 
 use baton_messages::command::Lane;
 use baton_messages::da_deadline::{TIMEOUT_BLOCKS, blocks_in};
 use baton_messages::types::DaHeight;
+
+use super::posting::Target;
 
 /// Number of minimum timeouts in one request timeout, after which a leader that cannot post may hand over.
 const TIMEOUTS_PER_REQUEST: u32 = 3;
@@ -17,12 +19,34 @@ const MAX_MULTIPLE: u64 = 16;
 const ASSUMED_BYTES_PER_SECOND: f64 = 262_144.0;
 /// Size up to which a submission measures only the delay of inclusion.
 const SMALL_BYTES: usize = 16 << 10;
-/// Lower bound of a lane's size limit. Smaller submissions are no faster.
+/// Lower bound of a size limit. Smaller submissions are no faster.
 const MIN_LIMIT_BYTES: usize = 32 << 10;
+
+/// The submissions that share limits. A lane's reposts alternate with its new blocks, and the success of a small new
+/// block must not undo the backoff of a large repost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Series {
+    NewHeaders,
+    NewData,
+    OldHeaders,
+    OldData,
+}
+
+impl Series {
+    pub(super) const fn of(lane: Lane, target: Target) -> Self {
+        match (target, lane) {
+            (Target::Next, Lane::Header) => Self::NewHeaders,
+            (Target::Next, Lane::Data) => Self::NewData,
+            (Target::Lost(..), Lane::Header) => Self::OldHeaders,
+            (Target::Lost(..), Lane::Data) => Self::OldData,
+        }
+    }
+}
 
 /// The terms on which a submission was sent.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Attempt {
+    pub(super) series: Series,
     /// The DA height at its start.
     pub(super) since: DaHeight,
     /// Number of DA blocks that it was given.
@@ -32,7 +56,7 @@ pub(super) struct Attempt {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct LaneLimits {
+struct Limits {
     /// The estimated uplink. Never zero.
     bytes_per_block: u64,
     max_bytes: usize,
@@ -46,26 +70,26 @@ pub(super) struct Timeouts {
     min_blocks: u64,
     /// The recent delay of inclusion. It counts from the DA node's head, so it includes that node's lag.
     inclusion_blocks: u64,
-    header: LaneLimits,
-    data: LaneLimits,
+    /// Indexed by [`Series`].
+    limits: [Limits; 4],
 }
 
 impl Timeouts {
     pub(super) fn new(block_time: Duration, request_timeout: Duration) -> Self {
         let bytes_per_block = ((ASSUMED_BYTES_PER_SECOND * block_time.as_secs_f64()) as u64).max(1);
-        let limits = LaneLimits { bytes_per_block, max_bytes: usize::MAX, expired_blocks: 0 };
+        let limits = Limits { bytes_per_block, max_bytes: usize::MAX, expired_blocks: 0 };
         let min_blocks = blocks_in(request_timeout / TIMEOUTS_PER_REQUEST, block_time).max(TIMEOUT_BLOCKS);
-        Self { min_blocks, inclusion_blocks: 0, header: limits, data: limits }
+        Self { min_blocks, inclusion_blocks: 0, limits: [limits; 4] }
     }
 
-    /// Returns the size limit of a lane's next submission. A single blob may exceed it.
-    pub(super) const fn max_bytes(&self, lane: Lane) -> usize {
-        self.limits(lane).max_bytes
+    /// Returns the size limit of the next submission. A single blob may exceed it.
+    pub(super) const fn max_bytes(&self, series: Series) -> usize {
+        self.limits(series).max_bytes
     }
 
     /// Returns the timeout of a submission, in DA blocks.
-    pub(super) fn blocks(&self, lane: Lane, bytes: usize) -> u64 {
-        let limits = self.limits(lane);
+    pub(super) fn blocks(&self, series: Series, bytes: usize) -> u64 {
+        let limits = self.limits(series);
         let upload = bytes as u64 / limits.bytes_per_block;
         let usual = self.min_blocks.max(self.inclusion_blocks.saturating_mul(2)).saturating_add(2 * upload);
         usual.max(limits.expired_blocks.saturating_mul(2)).min(self.min_blocks.saturating_mul(MAX_MULTIPLE))
@@ -73,15 +97,15 @@ impl Timeouts {
 
     /// Like [`Self::blocks`], for a submission whose deadline a successor may not find in the log. That leader waits
     /// only for `pool_blocks`. The risk of a second fee is accepted once so long a timeout has expired.
-    pub(super) fn unlogged_blocks(&self, lane: Lane, bytes: usize, pool_blocks: u64) -> u64 {
+    pub(super) fn unlogged_blocks(&self, series: Series, bytes: usize, pool_blocks: u64) -> u64 {
         let safe_blocks = pool_blocks.max(TIMEOUT_BLOCKS);
-        let blocks = self.blocks(lane, bytes);
-        if self.limits(lane).expired_blocks >= safe_blocks { blocks } else { blocks.min(safe_blocks) }
+        let blocks = self.blocks(series, bytes);
+        if self.limits(series).expired_blocks >= safe_blocks { blocks } else { blocks.min(safe_blocks) }
     }
 
     /// Records that the DA block at `height`, or an earlier one, has included a submission.
-    pub(super) fn included(&mut self, lane: Lane, attempt: Attempt, height: DaHeight) {
-        self.limits_mut(lane).expired_blocks = 0;
+    pub(super) fn included(&mut self, attempt: Attempt, height: DaHeight) {
+        self.limits_mut(attempt.series).expired_blocks = 0;
         let Some(bytes) = attempt.bytes else { return };
         let took = height.0.saturating_sub(attempt.since.0).min(attempt.blocks).max(1);
         let is_large = bytes > SMALL_BYTES;
@@ -90,7 +114,7 @@ impl Timeouts {
         let delay = if is_large { took.min(self.inclusion_blocks) } else { took };
         self.inclusion_blocks = delay.max(self.inclusion_blocks.saturating_mul(3) / 4);
 
-        let limits = self.limits_mut(lane);
+        let limits = self.limits_mut(attempt.series);
         let rate = (bytes as u64 / took).max(1);
         limits.bytes_per_block = if measures_uplink { rate } else { rate.max(limits.bytes_per_block) };
         let had_room = took <= attempt.blocks / 4;
@@ -99,8 +123,8 @@ impl Timeouts {
     }
 
     /// Records that a submission can no longer be included.
-    pub(super) fn expired(&mut self, lane: Lane, attempt: Attempt) {
-        let limits = self.limits_mut(lane);
+    pub(super) fn expired(&mut self, attempt: Attempt) {
+        let limits = self.limits_mut(attempt.series);
         limits.expired_blocks = attempt.blocks;
         if let Some(bytes) = attempt.bytes
             && bytes > MIN_LIMIT_BYTES
@@ -109,18 +133,12 @@ impl Timeouts {
         }
     }
 
-    const fn limits(&self, lane: Lane) -> &LaneLimits {
-        match lane {
-            Lane::Header => &self.header,
-            Lane::Data => &self.data,
-        }
+    const fn limits(&self, series: Series) -> &Limits {
+        &self.limits[series as usize]
     }
 
-    const fn limits_mut(&mut self, lane: Lane) -> &mut LaneLimits {
-        match lane {
-            Lane::Header => &mut self.header,
-            Lane::Data => &mut self.data,
-        }
+    const fn limits_mut(&mut self, series: Series) -> &mut Limits {
+        &mut self.limits[series as usize]
     }
 }
 
@@ -129,14 +147,19 @@ mod tests {
     use super::*;
 
     const MIB: usize = 1 << 20;
-    const LANE: Lane = Lane::Data;
+    const SERIES: Series = Series::NewData;
 
     fn with_blocks_of(milliseconds: u64) -> Timeouts {
         Timeouts::new(Duration::from_millis(milliseconds), Duration::from_secs(62))
     }
 
     fn attempt(timeouts: &Timeouts, bytes: usize) -> Attempt {
-        Attempt { since: DaHeight(0), blocks: timeouts.blocks(LANE, bytes), bytes: Some(bytes) }
+        Attempt {
+            series: SERIES,
+            since: DaHeight(0),
+            blocks: timeouts.blocks(SERIES, bytes),
+            bytes: Some(bytes),
+        }
     }
 
     #[test]
@@ -144,7 +167,7 @@ mod tests {
         for (block_time, small, large) in [(800, 26, 76), (2_600, 10, 24), (6_000, 10, 16)] {
             let timeouts = with_blocks_of(block_time);
             assert_eq!(
-                [500, 5 * MIB].map(|bytes| timeouts.blocks(LANE, bytes)),
+                [500, 5 * MIB].map(|bytes| timeouts.blocks(SERIES, bytes)),
                 [small, large],
                 "{block_time}"
             );
@@ -159,20 +182,34 @@ mod tests {
         for _ in 0..9 {
             let attempt = attempt(&timeouts, bytes);
             attempts.push((bytes >> 10, attempt.blocks));
-            timeouts.expired(LANE, attempt);
-            bytes = timeouts.max_bytes(LANE);
+            timeouts.expired(attempt);
+            bytes = timeouts.max_bytes(SERIES);
         }
         assert_eq!(attempts[..5], [(4_096, 22), (2_048, 44), (1_024, 88), (512, 160), (256, 160)]);
         assert_eq!(attempts[8], (32, 160));
-        assert_eq!((timeouts.blocks(Lane::Header, 500), timeouts.max_bytes(Lane::Header)), (10, usize::MAX));
+        assert_eq!(
+            (timeouts.blocks(Series::NewHeaders, 500), timeouts.max_bytes(Series::NewHeaders)),
+            (10, usize::MAX)
+        );
+    }
+
+    #[test]
+    fn new_blocks_leave_the_backoff_of_a_repost() {
+        let mut timeouts = with_blocks_of(2_600);
+        timeouts.expired(Attempt { series: Series::OldData, ..attempt(&timeouts, 4 * MIB) });
+        timeouts.included(attempt(&timeouts, 500), DaHeight(1));
+        assert_eq!(
+            (timeouts.blocks(Series::OldData, 500), timeouts.max_bytes(Series::OldData)),
+            (44, 2 * MIB)
+        );
     }
 
     #[test]
     fn slow_inclusion_lengthens_both_lanes_until_it_ends() {
         let mut timeouts = with_blocks_of(2_600);
         let blocks = [9, 1, 1].map(|took| {
-            timeouts.included(LANE, attempt(&timeouts, 500), DaHeight(took));
-            timeouts.blocks(Lane::Header, 500)
+            timeouts.included(attempt(&timeouts, 500), DaHeight(took));
+            timeouts.blocks(Series::NewHeaders, 500)
         });
         assert_eq!(blocks, [18, 12, 10]);
     }
@@ -180,17 +217,17 @@ mod tests {
     #[test]
     fn a_successor_continues_the_backoff() {
         let mut timeouts = with_blocks_of(2_600);
-        timeouts.expired(LANE, Attempt { since: DaHeight(0), blocks: 40, bytes: None });
-        assert_eq!((timeouts.blocks(LANE, 500), timeouts.max_bytes(LANE)), (80, usize::MAX));
+        timeouts.expired(Attempt { series: SERIES, since: DaHeight(0), blocks: 40, bytes: None });
+        assert_eq!((timeouts.blocks(SERIES, 500), timeouts.max_bytes(SERIES)), (80, usize::MAX));
     }
 
     #[test]
     fn an_unlogged_timeout_first_stays_within_the_mempool_period() {
         let mut timeouts = with_blocks_of(800);
-        let blocks = timeouts.unlogged_blocks(LANE, 5 * MIB, 39);
+        let blocks = timeouts.unlogged_blocks(SERIES, 5 * MIB, 39);
         assert_eq!(blocks, 39);
-        timeouts.expired(LANE, Attempt { since: DaHeight(0), blocks, bytes: Some(5 * MIB) });
-        assert_eq!(timeouts.unlogged_blocks(LANE, 5 * MIB, 39), 78);
+        timeouts.expired(Attempt { series: SERIES, since: DaHeight(0), blocks, bytes: Some(5 * MIB) });
+        assert_eq!(timeouts.unlogged_blocks(SERIES, 5 * MIB, 39), 78);
     }
 
     /// A full block cannot be split, so only a longer timeout helps it.
@@ -205,14 +242,14 @@ mod tests {
                     let mut backlog = 40 * MIB;
                     let mut expiries = 0;
                     while backlog > 0 {
-                        let bytes = timeouts.max_bytes(LANE).clamp(block_bytes, 5 * MIB).min(backlog);
+                        let bytes = timeouts.max_bytes(SERIES).clamp(block_bytes, 5 * MIB).min(backlog);
                         let attempt = attempt(&timeouts, bytes);
                         let took = delay_blocks + bytes as u64 * 8 / (kbit_per_second * block_time);
                         if took <= attempt.blocks {
-                            timeouts.included(LANE, attempt, DaHeight(took));
+                            timeouts.included(attempt, DaHeight(took));
                             backlog -= bytes;
                         } else {
-                            timeouts.expired(LANE, attempt);
+                            timeouts.expired(attempt);
                             expiries += 1;
                         }
                         assert!(expiries <= 8, "{block_time} {kbit_per_second} {delay_blocks} {block_bytes}");
