@@ -118,7 +118,14 @@ fn an_outage_delays_no_block_and_holds_pruning_while_the_disk_has_room() {
         assert!(bucket.head().first == Height(1) && cluster.reader(0).pruned() > Height(200));
         bucket.lock().disks_are_full = true;
         assert_eq!(outage(&mut cluster), [true; 3]);
+        let before_the_loss = bucket.lock().objects[HEAD].clone();
         archive(&mut cluster, &bucket, 0);
+        // The same state follows a round that fails between the newest blocks and the head.
+        let written = bucket.head();
+        cluster.until("a round", |_| bucket.head() != written);
+        bucket.lock().objects.insert(HEAD.to_owned(), before_the_loss);
+        archive(&mut cluster, &bucket, 0);
+        assert!(bucket.head().lost().is_some(), "{:?}", bucket.head());
         archive(&mut cluster, &bucket, 60);
         (cluster.machine(0), bucket)
     });

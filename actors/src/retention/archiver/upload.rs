@@ -141,9 +141,16 @@ impl Task {
             return Err(Error::Fork(last.height));
         }
         let (mut head, open) = match head {
-            Some(head) => {
+            Some(mut head) => {
                 let open = match newest.filter(|run| run.first() > head.sealed) {
-                    Some(run) if self.is_valid_run(&run, run.first())? => run,
+                    // The copy may be hours old. The check that follows a lost head reads the runs above it.
+                    Some(run) if self.is_valid_run(&run, run.first())? => {
+                        if has_head {
+                            self.continue_at(run, &mut head).await?
+                        } else {
+                            run
+                        }
+                    }
                     _ => Run::new(head.sealed.next()),
                 };
                 (head, open)
@@ -169,6 +176,27 @@ impl Task {
             head.check.pass = None;
         }
         Ok(Upload { head, open, point: None, has_backlog: false })
+    }
+
+    /// Returns the open run of an archive whose head may be older than its `newest` blocks.
+    ///
+    /// The round that wrote them may have given up blocks, which only its own head records. So the runs between the
+    /// two are read before a head lists them.
+    async fn continue_at(&self, newest: Run, head: &mut Head) -> Result<Run, Error> {
+        let unconfirmed = Head { sealed: newest.first().previous(), ..head.clone() };
+        let mut next = head.sealed.next();
+        while next < newest.first() {
+            match self.read_run(next, &unconfirmed).await? {
+                Found::Run(run) => next = run.end(),
+                Found::Cold { end } => next = end,
+                Found::Lost => break,
+            }
+        }
+        let available = self.reader.pruned().next().max(next).min(newest.first());
+        if next < available {
+            head.lose(next, available.previous());
+        }
+        Ok(if available < newest.first() { Run::new(available) } else { newest })
     }
 
     /// Adds new blocks to the open run, and uploads the runs that they seal.
