@@ -270,6 +270,22 @@ fn unknown_keys_and_contradictions_are_refused_by_name() {
 }
 
 #[test]
+fn a_plan_leaves_only_a_namespace_that_it_calls_former() {
+    let with = |namespace: &str, former: &str| {
+        let head = HEAD.replace("id: one", &format!("id: one\n  former_namespaces: [{former}]"));
+        format!("{head}{HOSTS}").replace("namespace: ns", &format!("namespace: {namespace}"))
+    };
+    let site = Site::planned(&with("ns", ""));
+    site.refuses(&with("next", "other"), &["add \"ns\" to chain.former_namespaces"]);
+    site.plan(&with("next", "ns")).unwrap();
+    assert_eq!(site.setting("out/hosts/a/home", "da.namespace"), "next");
+    for mistake in ["ns", "nxet"] {
+        site.refuses(&with(mistake, "ns"), &["uses \"next\""]);
+    }
+    site.plan(&with("next", "")).unwrap();
+}
+
+#[test]
 fn a_plan_that_contradicts_an_earlier_run_is_refused() {
     let plan = format!("{HEAD}{HOSTS}");
     let site = Site::planned(&plan);

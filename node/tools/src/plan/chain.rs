@@ -32,7 +32,7 @@ use crate::{app, genesis, keys};
 
 const DIRECTORY: &str = "chain";
 const UNFINISHED: &str = "chain.unfinished";
-/// The file with the values that can never change.
+/// The file with the values that never change, except for the namespaces in a move.
 const FIXED: &str = "fixed.json";
 /// The file that names the settings with a recommended value at the chain's creation, one per line.
 const ADVICE: &str = "recommended.txt";
@@ -40,6 +40,9 @@ const ADVICE: &str = "recommended.txt";
 pub(super) const KEEP_BLOCKS: &str = "keep_blocks";
 /// The file with the `node.trusted_block` of the last theft or restore.
 pub(super) const TRUSTED_BLOCK: &str = "trusted_block";
+
+const NAMESPACES: [&str; 3] =
+    [table::DA_NAMESPACE.name, table::DA_DATA_NAMESPACE.name, table::DA_FORCED_INCLUSION_NAMESPACE.name];
 
 /// Maximum size of the small files, in bytes.
 const MAX_BYTES: u64 = 1 << 20;
@@ -96,7 +99,15 @@ pub(super) fn provide(
     for (key, _) in plan.chain.options() {
         recorded.entry(key.to_owned()).or_default();
     }
+    let has_moved = follow_move(&mut recorded, &fixed, &plan.chain.former_namespaces);
     if let Some((key, was, now)) = difference(&recorded, &fixed) {
+        if NAMESPACES.contains(&key) {
+            return Err(ExitError::config(format!(
+                "{key} is {now:?}, but the chain in {} uses {was:?}: restore the value, or add {was:?} to \
+                 chain.former_namespaces and run `baton da move` on each host",
+                root.display()
+            )));
+        }
         return Err(ExitError::config(format!(
             "{key} is {now:?}, but the chain in {} was created with {was:?}: restore the value, or set --out to a new \
              directory for another chain",
@@ -118,6 +129,9 @@ pub(super) fn provide(
     // With these settings, `baton keys add` and `retire` work on the directory.
     let signer = partial_template(&member.settings, |one| one.key.section() == "signer");
     update(&home.config(), format!("{GENERATED}{signer}").as_bytes())?;
+    if has_moved {
+        record_fixed(&root, &recorded)?;
+    }
     Ok(ChainFiles { change, genesis, engine_file, key })
 }
 
@@ -257,8 +271,25 @@ fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool)
     std::fs::remove_dir_all(home.data()).map_err(failed("remove", home.data()))?;
     let advice: String = advised().flat_map(|key| [key, "\n"]).collect();
     update(&home.root().join(ADVICE), advice.as_bytes())?;
+    record_fixed(home.root(), fixed)
+}
+
+fn record_fixed(root: &Path, fixed: &Values) -> Result<(), ExitError> {
     let fixed = serde_json::to_vec_pretty(fixed).map_err(ExitError::other)?;
-    update(&home.root().join(FIXED), &fixed).map(drop)
+    update(&root.join(FIXED), &fixed).map(drop)
+}
+
+/// Replaces each recorded namespace that is among the `former` ones by the plan's. Returns whether one has changed.
+fn follow_move(recorded: &mut Values, planned: &Values, former: &[String]) -> bool {
+    let mut has_moved = false;
+    for key in NAMESPACES {
+        let Some((was, now)) = recorded.get_mut(key).zip(planned.get(key)) else { continue };
+        if was != now && former.contains(was) {
+            was.clone_from(now);
+            has_moved = true;
+        }
+    }
+    has_moved
 }
 
 /// Reads the engine's genesis. The plan's own file replaces the chain's if the two differ in future forks only.
@@ -285,7 +316,7 @@ fn epoch(plan: &Plan) -> u64 {
     plan.chain.forced_inclusion_epoch.map_or(FORCED_INCLUSION_EPOCH, Into::into)
 }
 
-/// Returns the values of the plan that can never change.
+/// Returns the values of the plan that [`FIXED`] records.
 fn fixed_values(plan: &Plan, member: &Config) -> Values {
     let chain = &plan.chain;
     let mut fixed = BTreeMap::from([

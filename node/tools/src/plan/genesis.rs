@@ -13,6 +13,9 @@ use crate::init::ethereum::EthereumArgs;
 pub(super) struct Chain {
     pub(super) id: String,
     pub(super) forced_inclusion_epoch: Option<NonZeroU64>,
+    /// The DA namespaces that the chain may leave. They are in no genesis file.
+    #[serde(default)]
+    pub(super) former_namespaces: Vec<String>,
     /// An Ethereum genesis in place of all following values.
     pub(super) eth_genesis: Option<PathBuf>,
     pub(super) eth_chain_id: Option<u64>,

@@ -10,14 +10,17 @@ use crate::clients::{self, CHAIN_ID, FORCER};
 use crate::hosts::{Host, Port, Role};
 use crate::progress::first_block;
 use crate::script::{Feature, name};
-use crate::settings::{ACCOUNTS_DIRECTORY, ARCHIVE, FIRST_VAULT_KEY, FORCED_EPOCH_DA_BLOCKS, flags, words};
+use crate::settings::{
+    ACCOUNTS_DIRECTORY, ARCHIVE, FIRST_VAULT_KEY, FORCED_EPOCH_DA_BLOCKS, data_namespace, flags,
+    header_namespace, words,
+};
 use crate::year::Year;
 
 /// The operator's copy of the genesis files and keys. A single node's operator keeps it in the plan's layout.
 pub const CHAIN: &str = "cluster/chain/config";
 pub const PASSPHRASE: &str = "--signer.passphrase_file $PWD/cluster/chain/passphrase";
 pub const ETH_GENESIS: &str = "eth-genesis.json";
-pub const PLAN: &str = "baton cluster plan cluster.yaml --insecure-fast-kdf";
+const PLAN: &str = "baton cluster plan cluster.yaml --insecure-fast-kdf";
 /// The flag with which a new chain reaches its first pruning in seconds.
 const FAST_BLOCKS: &str = "--node.block_time 30ms";
 
@@ -88,12 +91,15 @@ impl Year {
         }
     }
 
-    pub fn write_plan(&self) {
+    fn write_plan(&self) {
         let mut plan = yaml(&[self.shared_settings(), self.member_settings()].concat());
         for flag in self.etcd.as_ref().map(|etcd| etcd.flags()).unwrap_or_default().chunks(2) {
             plan[flag[0].trim_start_matches('-')] = json!(flag[1]);
         }
         plan["chain"] = json!({ "id": "year", "eth_genesis": ETH_GENESIS, "forced_inclusion_epoch": FORCED_EPOCH_DA_BLOCKS });
+        if let Some(former) = self.namespace_moves.checked_sub(1) {
+            plan["chain"]["former_namespaces"] = json!([header_namespace(former), data_namespace(former)]);
+        }
         for host in self.planned_hosts() {
             let (mut settings, raft) = (self.host_settings(host), self.network.address(host, Port::Raft));
             if host.role != Role::Full {

@@ -1,33 +1,14 @@
 //! Moves the chain to other namespaces or another DA network, and posts blocks again: `celestia.md`, "Move the chain".
 
-use serde_json::{Value, json};
-
 use super::keys;
 use crate::clients::{self, FORCER};
 use crate::da::Da;
-use crate::install::PLAN;
 use crate::progress::first_block;
-use crate::settings::{data_namespace, header_namespace};
 use crate::year::Year;
-
-/// The plan's record of the values that never change.
-const FIXED: &str = "cluster/chain/fixed.json";
 
 pub async fn to_namespace(year: &mut Year) {
     year.scan_da().await;
     year.namespace_moves += 1;
-    if !year.is_single() {
-        year.write_plan();
-        let output = year.sh.attempt(PLAN).await;
-        if output.code == Some(78) {
-            // No guide has this edit. It lets the year continue, so that the steps after a move are tested.
-            year.report(format!("the plan refuses the chain's new namespaces: {}", output.text.trim()));
-            let mut fixed: Value = serde_json::from_str(&year.sh.read(FIXED)).expect("JSON");
-            fixed["da.namespace"] = json!(header_namespace(year.namespace_moves));
-            fixed["da.data_namespace"] = json!(data_namespace(year.namespace_moves));
-            year.sh.write(FIXED, &fixed.to_string());
-        }
-    }
     move_nodes(year).await;
 }
 
