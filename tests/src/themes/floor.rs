@@ -3,7 +3,7 @@
 //!
 //! - **Always.** The floor passes only final blocks. Headers go only below it, and only with `node.prune_headers`.
 //! - **After each step (L1).** Every member can lead, and waits for no block. With roles, nothing is lost (`losses`).
-//! - **In the end.** Every member prunes again, and has the last header of each retired key (P13).
+//! - **In the end.** Every member prunes again, has the last header of each retired key (P13), and reports no problem.
 
 mod losses;
 mod networks;
@@ -95,6 +95,7 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
     }
     history.finish();
     history.require_no_loss();
+    history.require_health();
 }
 
 struct Driver {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use baton_messages::cluster::Condition;
+use baton_messages::reason::{Ends, Kind};
 use baton_messages::types::Height;
 use baton_storage::Reader;
 use baton_storage::snapshots::SnapshotFiles;
@@ -69,6 +71,28 @@ impl Driver {
         self.check_fees();
         self.cluster.empty_queues();
         self.cluster.check_places();
+    }
+
+    /// Waits until no member reports a problem, other than the memory of an earlier one.
+    pub(super) fn require_health(&mut self) {
+        self.require_reports("a healthy member reports a problem", |report| {
+            let is_role = |kind: Kind| report.witness && kind.is_normal_for_witness();
+            report.kinds().all(|kind| is_role(kind) || kind.row().ends == Ends::InTime)
+        });
+    }
+
+    /// Waits until the status of the cluster has a report of every member for which a condition holds.
+    pub(super) fn require_reports(&mut self, problem: &str, holds: impl Fn(&Condition) -> bool) {
+        let deadline = self.cluster.elapsed() + WITHIN;
+        loop {
+            let members = self.cluster.view(self.members()[0]).members;
+            let Some(member) = members.iter().find(|member| !member.condition.as_ref().is_some_and(&holds))
+            else {
+                return;
+            };
+            assert!(self.cluster.elapsed() < deadline, "P14: {problem}: {member:?}");
+            self.pass(1);
+        }
     }
 
     /// Checks that the full node without a retention has dropped no block, not even for a while.

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use baton_actors::retention::archiver::{Retention, Setup};
+use baton_messages::reason::Kind;
 use baton_messages::types::Height;
 use baton_storage::memory::Keep;
 use baton_wiring::following::Following;
@@ -129,6 +130,9 @@ impl Driver {
         let bucket = self.bucket.clone().expect("the step is drawn only with an archive");
         bucket.lock().fails = true;
         self.pass(OUTAGE_SECONDS);
+        self.require_reports("a member hides the archive's outage", |report| {
+            report.witness || report.kinds().any(|kind| kind == Kind::Archive)
+        });
         bucket.lock().fails = false;
     }
 
