@@ -46,6 +46,7 @@ use tokio::sync::watch;
 
 use self::client::Seconds;
 use self::driver::Driver;
+use self::durability::LastSearch;
 use self::proposer::Observed;
 use self::record::Records;
 use self::token::Secret;
@@ -172,6 +173,7 @@ pub struct Remote {
     chain: Arc<watch::Sender<Option<Arc<Chain>>>>,
     /// Whether the client has been verified to accept requests as large as a full block.
     request_size_checked: bool,
+    last_search: LastSearch,
     /// The last observation of the next proposer, which saves all but one request per block.
     proposer: Option<Observed>,
     rotations: Rotations,

@@ -153,7 +153,7 @@ fn rules(genesis: B256, fee_recipient: Address) -> Rules {
 }
 
 /// Checks that the client has the configured block 0, and that it accepts the secret. If the node `prunes`, also
-/// checks that the client has its state on disk.
+/// checks that the client shows which state is on its disk.
 async fn probe(config: remote::Config, prunes: bool) -> Result<String, String> {
     let driver = Driver::new(&config)?;
     let block = driver.block(0).await.map_err(|error| error.to_string())?;

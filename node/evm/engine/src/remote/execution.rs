@@ -24,6 +24,7 @@ use tracing::{error, info, warn};
 
 use super::client::code;
 use super::driver::{Driver, Fault};
+use super::durability::LastSearch;
 use super::payload::BlockAttributes;
 use super::position::ClientPosition;
 use super::record::{Head, Record, Records};
@@ -53,6 +54,7 @@ impl Remote {
             head,
             chain,
             request_size_checked: false,
+            last_search: LastSearch::default(),
             proposer: None,
             rotations: Default::default(),
             activity: Activity::default(),
@@ -261,16 +263,9 @@ impl Execution for Remote {
     }
 
     async fn durable_height(&mut self) -> Result<Option<Height>, EngineError> {
-        let height = self.position().await?.final_height;
-        // An error would make the engine unhealthy, although it executes blocks.
-        let Ok(Some(block)) = self.driver.block(height.0).await else { return Ok(Some(Height(0))) };
-        match self.driver.check_durable(block.header.state_root).await {
-            Ok(()) => Ok(Some(height)),
-            Err(error) => {
-                tracing::debug!(%error, height = height.0, "the engine's state may not be on disk");
-                Ok(Some(Height(0)))
-            }
-        }
+        let last = self.position().await?.final_height;
+        let head = self.head()?;
+        Ok(Some(Height(self.durable_block(&head, last.0).await)))
     }
 
     async fn resume_before(&mut self, next: &Header) -> Result<(), EngineError> {

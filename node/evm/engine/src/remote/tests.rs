@@ -38,6 +38,9 @@ struct ClientState {
     times_out: bool,
     /// The time that building takes.
     build_time: Duration,
+    /// The keys that `debug_dbGet` finds, if the client has that method.
+    database: Option<HashMap<Vec<u8>, Vec<u8>>>,
+    is_geth: bool,
 }
 
 #[derive(Clone, Default)]
@@ -149,6 +152,13 @@ impl ClientState {
                 }
                 self.chain = chain;
                 Ok(json!({ "payloadStatus": valid(true), "payloadId": null }))
+            }
+            "engine_getClientVersionV1" if self.is_geth => Ok(json!([{ "code": "GE" }])),
+            "debug_dbGet" => {
+                let database = self.database.as_ref().ok_or((-32601_i64, "no such method"))?;
+                let value =
+                    database.get(&read::<Raw>(&params[0])[..]).ok_or((-32000_i64, "pebble: not found"))?;
+                Ok(json!(Raw::copy_from_slice(value)))
             }
             _ => Err((-32601, "no such method")),
         }
@@ -342,4 +352,50 @@ async fn a_block_that_outlasts_the_request_timeout_is_finished() {
     let both = futures::future::join(is_seen_working, is_finished);
     tokio::time::timeout(Duration::from_secs(60), both).await.unwrap();
     assert_eq!(activity.work(), None);
+}
+
+#[tokio::test]
+async fn only_states_on_the_disk_of_geth_count_as_durable() {
+    // The state changes in blocks 2, 4, 6 and 8. Each root is the hash of its node.
+    let mut member = Member::start().await;
+    let genesis: B256 = read(&member.client.state().blocks.values().next().unwrap()["stateRoot"]);
+    let mut states = vec![(genesis, vec![])];
+    for number in 1..=10 {
+        let txs = if number % 2 == 0 && number < 10 { vec![transfer(number)] } else { vec![] };
+        if let Some(tx) = txs.first() {
+            let node = [states[states.len() - 1].0.as_slice(), &tx.0[..]].concat();
+            states.push((keccak256(&node), node));
+        }
+        member.lead(&block(number, txs)).await;
+    }
+    member.engine.set_final(Height(9)).await.unwrap();
+    assert_eq!(member.engine.durable_height().await.unwrap(), Some(Height(9)), "another client");
+
+    let hash_scheme = |first: usize| {
+        Some(
+            states[first..]
+                .iter()
+                .map(|(root, node)| (root.to_vec(), node.clone()))
+                .collect::<HashMap<_, _>>(),
+        )
+    };
+    let path_scheme = |stored: u64| {
+        let keys = states.iter().map(|(root, _)| [&b"L"[..], root.as_slice()].concat());
+        let numbers = keys.zip(1_u64..).chain([(b"LastStateID".to_vec(), stored)]);
+        Some(numbers.map(|(key, number)| (key, number.to_be_bytes().to_vec())).collect::<HashMap<_, _>>())
+    };
+    member.client.state().is_geth = true;
+    for (case, database, durable) in [
+        ("no debug API", None, 0),
+        ("an archive node", hash_scheme(1), 9),
+        ("only a clean stop has written states", hash_scheme(3), 0),
+        ("only the genesis is written", path_scheme(1), 1),
+        ("a later write", path_scheme(4), 7),
+        ("no write since", path_scheme(4), 7),
+        ("an older copy of the data", path_scheme(2), 3),
+        ("a write beyond the final block", path_scheme(5), 9),
+    ] {
+        member.client.state().database = database;
+        assert_eq!(member.engine.durable_height().await.unwrap(), Some(Height(durable)), "{case}");
+    }
 }
