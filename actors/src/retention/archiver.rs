@@ -7,6 +7,7 @@
 //!
 //! Two writers do no harm. So if the archive stands still, a follower uploads until another member writes again.
 
+mod beginning;
 mod checking;
 mod chores;
 mod cold;
@@ -26,10 +27,11 @@ use actix::{
 };
 use baton_messages::archive::{GetArchiveView, LimitPruning};
 use baton_messages::chain::Signer;
+use baton_messages::cluster::GetCluster;
 use baton_messages::raft::GetRaftView;
 use baton_messages::reason::ReasonsFound;
 use baton_messages::supervisor::GetSupervisorView;
-use baton_messages::types::{Height, Role};
+use baton_messages::types::{Height, MemberId, Role};
 use baton_storage::snapshots::SnapshotError;
 use baton_storage::{Reader, Snapshots, StoreError};
 use bytes::Bytes;
@@ -127,6 +129,8 @@ enum Error {
     Ahead(Height),
     #[error("the archive waits for block {0}, whose body or signature this member lacks")]
     Lacks(Height),
+    #[error("the empty archive waits for block {0}, which another member has")]
+    Older(Height),
     #[error(
         "the archive has another block {0}, so the key signed two: keep it as evidence, and set a new archive.url"
     )]
@@ -141,6 +145,8 @@ struct Task {
     /// This node's public key. The store has those of other proposers.
     signer: Signer,
     snapshots: Option<Snapshots>,
+    /// This member's id, and the source of the other members' first blocks.
+    cluster: Option<(MemberId, Recipient<GetCluster>)>,
 }
 
 /// The outcome of a round.
@@ -236,7 +242,7 @@ impl Archiver {
         snapshots: Option<Snapshots>,
     ) -> Self {
         Self {
-            task: Task { setup, reader, signer, snapshots },
+            task: Task { setup, reader, signer, snapshots, cluster: None },
             links,
             world,
             began: Instant::now(),
@@ -270,6 +276,13 @@ impl Archiver {
     #[must_use]
     pub fn with_reasons(mut self, reasons: Recipient<ReasonsFound>) -> Self {
         self.reasons = Some(reasons);
+        self
+    }
+
+    /// Leaves the first upload to the member with the oldest blocks.
+    #[must_use]
+    pub fn with_cluster(mut self, own: MemberId, cluster: Recipient<GetCluster>) -> Self {
+        self.task.cluster = Some((own, cluster));
         self
     }
 
@@ -327,6 +340,8 @@ impl Archiver {
                 self.upload = Some(upload);
             }
             Err(Error::Lacks(height)) => next = Some(height),
+            // The wait continues while the other members' first blocks move.
+            Err(Error::Older(_)) => next = Some(Height(1)),
             Err(_) => {}
         }
         if self.round_error.message.is_none() {

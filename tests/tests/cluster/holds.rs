@@ -91,6 +91,44 @@ fn no_change_of_members_loses_blocks_that_the_archive_lacks() {
 }
 
 #[test]
+fn an_empty_archive_begins_with_the_oldest_block_of_any_member() {
+    for is_away in [false, true] {
+        cluster_run(4, |seed| {
+            let plan = ClusterPlan {
+                adjust: Some(Rc::new(|index, wiring| {
+                    wiring.settings.keep_blocks = (index != 2).then_some(24)
+                })),
+                ..plan()
+            };
+            let (mut cluster, bucket) = (Cluster::start_with(3, seed, plan), Bucket::default());
+            let setup = bucket.setup(Retention::default());
+            let has_room = Arc::new(|| false);
+            cluster.machine(0).use_archive(Setup { interval: SECOND / 10, has_room, ..setup });
+            bucket.lock().fails = true;
+            cluster.reach_everywhere(5);
+            cluster.elect(0);
+            cluster.until("pruning", |cluster| cluster.reader(0).pruned() > Height(70));
+            if is_away {
+                cluster.kill(2);
+            }
+            bucket.lock().fails = false;
+            cluster.until("the first upload", |_| bucket.head().last > Height(0));
+            if is_away {
+                assert_eq!(
+                    bucket.head().lost().map(|(from, _)| from),
+                    Some(Height(1)),
+                    "{:?}",
+                    bucket.head()
+                );
+                cluster.restart(2);
+                cluster.until("the old blocks", |_| bucket.head().lost().is_none());
+            }
+            assert_eq!((bucket.head().first, bucket.head().lost()), (Height(1), None));
+        });
+    }
+}
+
+#[test]
 fn members_without_blocks_and_snapshot_take_one_at_once() {
     cluster_run(3, |seed| {
         let interval = Rc::new(Cell::new(20));

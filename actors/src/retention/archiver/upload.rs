@@ -48,7 +48,7 @@ impl Task {
         let rewrites = done.iter().any(|done| matches!(done, Done::Check(step) if step.needs_rewrite));
         let (mut upload, is_resumed) = match before {
             Some(before) if stored.as_ref() == Some(&before.head) => (before, false),
-            _ => (Box::new(self.resume(stored, is_deleted, owed_from).await?), true),
+            _ => (Box::new(self.resume(stored, is_deleted, owed_from, may_skip).await?), true),
         };
         let old = upload.head.clone();
         let point = self.restore_point();
@@ -121,6 +121,7 @@ impl Task {
         stored: Option<Head>,
         is_deleted: bool,
         owed_from: Option<Height>,
+        may_skip: bool,
     ) -> Result<Upload, Error> {
         let archive = &self.setup.archive;
         let genesis = self.reader.genesis();
@@ -161,7 +162,10 @@ impl Task {
                     Head { format: FORMAT, genesis: genesis.hash().to_string(), first, ..Head::default() };
                 // Both heads may be lost from an archive that still has older blocks. A check then finds them.
                 let has_older = !matches!(self.read_run(first.previous(), &head).await?, Found::Lost);
-                let owed_from = owed_from.or(has_older.then(|| self.reader.initial_height()));
+                let owed_from = match owed_from.or(has_older.then(|| self.reader.initial_height())) {
+                    Some(from) => Some(from),
+                    None => self.wait_for_older(first, may_skip).await?,
+                };
                 if let Some(from) = owed_from.filter(|from| *from < first) {
                     head.lose(from, first.previous());
                 }

@@ -495,10 +495,13 @@ impl Wiring {
         let snapshots = self.parts.snapshots.as_ref().map(|plan| plan.snapshots.clone());
         let keep_blocks = self.settings.keep_blocks;
         let reasons = port(supervisor);
+        let own = MemberId::of(self.settings.raft.member.storage);
+        let cluster = port(&actors.raft);
         port(&start_blocking(self.parts.threads, move || {
             Archiver::new(setup, links, world, reader, signer, snapshots)
                 .keeping(keep_blocks)
                 .with_reasons(reasons)
+                .with_cluster(own, cluster)
         }))
     }
 
