@@ -272,8 +272,8 @@ pub fn window_below(last: Height, count: Option<u64>) -> Height {
 pub struct Holds {
     list: Vec<Hold>,
     pruned: Height,
-    /// The number of blocks that justify a write.
-    batch: u64,
+    /// The lowest height up to which pruning justifies a write.
+    batch_end: Height,
 }
 
 impl Holds {
@@ -291,8 +291,10 @@ impl Holds {
             add(Need::History, &facts.history(import));
         }
         let closes_gap = facts.role == Role::Witness && !facts.prunes_headers;
-        let batch = if closes_gap { 1 } else { (facts.keep_blocks.unwrap_or(0) / 16).max(1) };
-        Self { list, pruned: facts.pruned, batch }
+        let batch_start = if closes_gap { 0 } else { facts.pruned.0 };
+        let batch = (facts.keep_blocks.unwrap_or(0) / 16).max(1);
+        let batch_end = Height(batch_start.saturating_add(batch)).max(facts.pruned);
+        Self { list, pruned: facts.pruned, batch_end }
     }
 
     fn lowest(&self, counts: impl Fn(&Hold) -> bool) -> Option<Hold> {
@@ -323,7 +325,7 @@ impl Holds {
     /// Returns the block before a hold, or the pruned height if too few blocks are in between.
     fn batch_below(&self, hold: Option<Hold>) -> Height {
         let last = hold.map_or(self.pruned, |hold| hold.from.previous());
-        if last.0 >= self.pruned.0.saturating_add(self.batch) { last } else { self.pruned }
+        if last >= self.batch_end { last } else { self.pruned }
     }
 
     /// Returns the height up to which this node itself needs no block. The floor follows from these heights.
@@ -382,32 +384,13 @@ pub fn against_removal(
         .find(|hold| hold.from <= last_copy)
 }
 
-/// The reason for removing a snapshot before its time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shortage {
-    /// The free space is below `disk.min_free`.
-    Disk,
-    /// The next snapshot has run out of space after `written` bytes. The newest complete one has `newest` bytes.
-    NextSnapshot { written: u64, newest: u64 },
-}
-
 /// Returns the snapshot to remove for space, among the `stored` ones in ascending order.
 ///
-/// Pruning ends without a snapshot. The newest one of a node that `prunes` therefore gives way only to its successor,
-/// and only if that one fits with an eighth to spare.
+/// The `newest` complete one goes last, and never while it `is_held`: new nodes may have no other way to the chain.
 #[must_use]
-pub fn expendable_snapshot(
-    stored: &[Height],
-    newest: Option<Height>,
-    prunes: bool,
-    shortage: Shortage,
-) -> Option<Height> {
-    let is_newest_held = match shortage {
-        Shortage::Disk => prunes,
-        Shortage::NextSnapshot { written, newest: size } => !prunes || written <= size / 8,
-    };
+pub fn expendable_snapshot(stored: &[Height], newest: Option<Height>, is_held: bool) -> Option<Height> {
     let other = stored.iter().copied().find(|height| Some(*height) != newest);
-    other.or_else(|| stored.first().copied().filter(|_| !is_newest_held))
+    other.or_else(|| stored.first().copied().filter(|_| !is_held))
 }
 
 /// Returns whether a node has removed blocks that no snapshot of its own replaces, so that no new member can join.

@@ -22,7 +22,7 @@ use std::sync::{Arc, PoisonError};
 use baton_messages::chain::{SignedHeader, Signer};
 use baton_messages::codec;
 use baton_messages::engine::EnginePosition;
-use baton_messages::holds::{self, Shortage};
+use baton_messages::holds;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::snapshot::{Manifest, Offer};
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -130,8 +130,8 @@ pub struct Snapshots {
     genesis: Hash,
     keep: usize,
     chunk: usize,
-    /// Whether the node prunes its blocks.
-    prunes: bool,
+    /// Whether the newest complete snapshot stays on a full disk.
+    is_newest_held: bool,
     creation: Arc<Mutex<CreationState>>,
     /// The height of the newest complete snapshot, or zero if there is none.
     newest: Arc<AtomicU64>,
@@ -153,7 +153,7 @@ impl Snapshots {
     pub fn open(files: Arc<dyn SnapshotFiles>, genesis: Hash, keep: usize) -> io::Result<Self> {
         let newest = Arc::default();
         let (keep, creation) = (keep.max(1), Arc::default());
-        let snapshots = Self { files, genesis, keep, chunk: CHUNK, prunes: false, creation, newest };
+        let snapshots = Self { files, genesis, keep, chunk: CHUNK, is_newest_held: false, creation, newest };
         for height in snapshots.files.heights()? {
             let is_written = snapshots.files.read(height, MANIFEST)?.is_some();
             match snapshots.files.read(height, NEXT)? {
@@ -183,44 +183,40 @@ impl Snapshots {
         Some(Height(self.newest.load(Ordering::Relaxed))).filter(|height| *height > Height(0))
     }
 
-    /// Sets whether the node prunes its blocks. Its newest snapshot then gives way only to the next one (P15).
+    /// Sets whether the newest complete snapshot stays on a full disk, because it replaces pruned blocks (P15).
     #[must_use]
-    pub fn with_pruning(mut self, prunes: bool) -> Self {
-        self.prunes = prunes;
+    pub fn with_newest_held(mut self, is_held: bool) -> Self {
+        self.is_newest_held = is_held;
         self
     }
 
-    /// Frees disk space by removing the oldest snapshot that is neither pending nor needed for pruning. Returns its
-    /// height, or `None` if there is no such snapshot.
+    /// Frees disk space by removing the oldest snapshot that is neither pending nor held. Returns its height, or
+    /// `None` if there is no such snapshot.
     ///
     /// # Errors
     ///
     /// Returns an error if the snapshots cannot be listed or removed.
     pub fn make_room(&self) -> io::Result<Option<Height>> {
-        self.remove_for(Shortage::Disk)
+        self.remove_expendable(self.is_newest_held)
     }
 
-    /// Writes a chunk of a new snapshot, of which `written` bytes are stored. Earlier snapshots make room for it.
-    fn write_chunk(&self, height: Height, index: u32, chunk: &[u8], written: u64) -> io::Result<()> {
+    /// Writes a chunk of a new snapshot. Earlier ones make room for it, except the newest, because this one may fail.
+    fn write_chunk(&self, height: Height, index: u32, chunk: &[u8]) -> io::Result<()> {
         loop {
             let error = match self.files.write(height, &chunk_name(index), chunk) {
                 Err(error) if error.kind() == io::ErrorKind::StorageFull => error,
                 result => return result,
             };
-            let manifest = self.newest().and_then(|newest| self.manifest(newest).ok().flatten());
-            let newest = manifest.map_or(0, |manifest| manifest.bytes);
-            let Some(removed) = self.remove_for(Shortage::NextSnapshot { written, newest })? else {
-                return Err(error);
-            };
+            let Some(removed) = self.remove_expendable(true)? else { return Err(error) };
             info!(height = removed.0, "removed a snapshot early, to make room for the next one");
         }
     }
 
-    fn remove_for(&self, shortage: Shortage) -> io::Result<Option<Height>> {
+    fn remove_expendable(&self, is_newest_held: bool) -> io::Result<Option<Height>> {
         let mut stored = self.files.heights()?;
         let pending = self.pending();
         stored.retain(|height| Some(*height) != pending);
-        let Some(height) = holds::expendable_snapshot(&stored, self.newest(), self.prunes, shortage) else {
+        let Some(height) = holds::expendable_snapshot(&stored, self.newest(), is_newest_held) else {
             return Ok(None);
         };
         let _ = self.newest.compare_exchange(height.0, 0, Ordering::Relaxed, Ordering::Relaxed);
@@ -566,7 +562,7 @@ impl Chunks<'_> {
         }
         let chunk = self.next.take();
         let index = u32::try_from(self.written.len()).map_err(io::Error::other)?;
-        self.snapshots.write_chunk(self.height, index, &chunk, self.bytes)?;
+        self.snapshots.write_chunk(self.height, index, &chunk)?;
         self.written.push(Hash::of(&chunk));
         self.bytes += chunk.len() as u64;
         Ok(())

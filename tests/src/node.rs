@@ -685,7 +685,7 @@ fn parts(plan: &Plan, machine: &Machine, store: &Store, clock: &SimClock) -> Par
         snapshots: plan.snapshots_every.filter(|_| !plan.witness).map(|every| {
             let files = Arc::new(machine.snapshots.clone());
             let snapshots = Snapshots::open(files, machine.genesis.hash(), 2).expect("memory can be read");
-            let snapshots = snapshots.in_chunks_of(CHUNK).with_pruning(plan.keep_blocks.is_some());
+            let snapshots = snapshots.in_chunks_of(CHUNK).with_newest_held(plan.keep_blocks.is_some());
             engine::SnapshotPlan::new(snapshots, store.clone(), machine.own_signer(), every)
         }),
     }

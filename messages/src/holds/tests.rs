@@ -63,8 +63,9 @@ fn pruning_stops_below_the_lowest_hold() {
         ("its height is unknown", Facts { voter_executed: at(0), ..away }, 400, 400, Member),
         ("the witness's disk fills up", Facts { is_disk_short: true, ..away }, 800, 400, Floor),
         ("a witness that keeps its blocks", keeping, 0, 0, Retention),
-        ("it closes a small gap", Facts { unfillable: at(3), ..keeping }, 3, 3, Retention),
-        ("but not a recent one", Facts { unfillable: at(900), ..keeping }, 800, 800, Retention),
+        ("it closes a gap", Facts { unfillable: at(50), pruned: Height(47), ..keeping }, 50, 50, Retention),
+        ("but none in the first batch", Facts { unfillable: at(3), ..keeping }, 0, 0, Retention),
+        ("nor a recent one", Facts { unfillable: at(900), ..keeping }, 800, 800, Retention),
         ("an external engine", external(), 790, 790, EngineDisk),
         ("its state is in memory", Facts { durable: at(0), ..external() }, 0, 0, EngineDisk),
         ("a full node", full(), 800, 800, Retention),
@@ -161,21 +162,16 @@ fn a_member_stays_while_its_last_copies_are_needed() {
 }
 
 #[test]
-fn the_newest_snapshot_gives_way_only_to_its_successor() {
-    let next = |written| Shortage::NextSnapshot { written, newest: 800 };
-    for (case, stored, prunes, shortage, removed) in [
-        ("the oldest first", &[10, 20][..], true, Shortage::Disk, at(10)),
-        ("a partial download", &[20, 90], true, Shortage::Disk, at(90)),
-        ("pruning needs it", &[20], true, Shortage::Disk, None),
-        ("the blocks replace it", &[20], false, Shortage::Disk, at(20)),
-        ("room for two and a half", &[10, 20], true, next(400), at(10)),
-        ("room for one and a half", &[20], true, next(400), at(20)),
-        ("the successor may not fit", &[20], true, next(100), None),
-        ("no pruning waits for the successor", &[20], false, next(400), None),
-        ("nothing is left", &[], true, next(400), None),
+fn a_held_snapshot_never_makes_room() {
+    for (case, stored, is_held, removed) in [
+        ("the oldest first", &[10, 20][..], false, at(10)),
+        ("a partial download", &[20, 90], true, at(90)),
+        ("the last way back", &[20], true, None),
+        ("the blocks replace it", &[20], false, at(20)),
+        ("nothing is left", &[], false, None),
     ] {
         let stored: Vec<Height> = stored.iter().copied().map(Height).collect();
-        assert_eq!(expendable_snapshot(&stored, at(20), prunes, shortage), removed, "{case}");
+        assert_eq!(expendable_snapshot(&stored, at(20), is_held), removed, "{case}");
     }
 }
 

@@ -43,11 +43,12 @@ impl SnapshotFiles for SmallDisk {
 }
 
 /// Tries to take a snapshot at each of the heights 1 to 4.
-fn take_four(room: u32, prunes: bool) -> Snapshots {
+fn take_four(room: u32, is_held: bool) -> Snapshots {
     let store = Store::create_in_memory(&Disk::new(), options("chain"), Uuid::nil()).unwrap();
     let files = Arc::new(SmallDisk { files: MemoryFiles::default(), room });
-    let open =
-        || Snapshots::open(files.clone(), Hash::default(), 2).unwrap().in_chunks_of(1).with_pruning(prunes);
+    let open = || {
+        Snapshots::open(files.clone(), Hash::default(), 2).unwrap().in_chunks_of(1).with_newest_held(is_held)
+    };
     let record = Record { family: Family::ENGINE[0], key: "key".into(), value: "value".into() };
     for height in (1..=4).map(Height) {
         let snapshots = open();
@@ -66,23 +67,18 @@ fn heights(snapshots: &Snapshots) -> Vec<u64> {
 }
 
 #[test]
-fn earlier_snapshots_make_room_for_the_next_one() {
-    for (room, prunes, kept) in [
-        (35, true, vec![3, 4]),
-        (25, true, vec![3, 4]),
-        (25, false, vec![3, 4]),
-        (15, true, vec![4]),
-        (15, false, vec![1]),
-        (10, true, vec![1]),
-    ] {
-        assert_eq!(heights(&take_four(room, prunes)), kept, "room for {room} chunks, pruning: {prunes}");
+fn all_snapshots_but_the_newest_make_room_for_the_next() {
+    for (room, kept) in [(35, vec![3, 4]), (25, vec![3, 4]), (20, vec![3, 4]), (15, vec![1])] {
+        for is_held in [true, false] {
+            assert_eq!(heights(&take_four(room, is_held)), kept, "room for {room} chunks, held: {is_held}");
+        }
     }
 }
 
 #[test]
 fn a_full_disk_leaves_the_snapshot_that_pruning_needs() {
-    for (prunes, kept) in [(true, vec![4]), (false, vec![])] {
-        let snapshots = take_four(35, prunes);
+    for (is_held, kept) in [(true, vec![4]), (false, vec![])] {
+        let snapshots = take_four(35, is_held);
         while snapshots.make_room().unwrap().is_some() {}
         assert_eq!(heights(&snapshots), kept);
     }

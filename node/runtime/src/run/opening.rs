@@ -134,7 +134,7 @@ pub(super) async fn open(start: Start, mode: &Mode) -> Result<(OpenHome, Newcome
         Engine::default()
     };
     let snapshots = if has_snapshots(&config, &store, &role)? {
-        Some(snapshots::plan(&config, &genesis, &store, &signer)?)
+        Some(snapshots::plan(&config, &genesis, &store, &signer, matches!(role, Role::Member(_)))?)
     } else {
         None
     };

@@ -7,6 +7,7 @@ use baton_actors::execution::engine::SnapshotPlan;
 use baton_actors::execution::syncer::snapshots;
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
+use baton_messages::types::Height;
 use baton_storage::snapshots::Directory;
 use baton_storage::{Snapshots, Store};
 
@@ -24,16 +25,19 @@ pub(super) fn plan(
     genesis: &Genesis,
     store: &Store,
     signer: &Signer,
+    is_member: bool,
 ) -> Result<SnapshotPlan, ExitError> {
     // Production stops if the free space falls below `disk.min_free`. As a safety margin, a snapshot must
     // leave twice that much space free.
     let files = Directory::new(config.files.snapshots(), config.min_free_disk.saturating_mul(2));
     let opened = Snapshots::open(Arc::new(files), genesis.hash(), config.snapshot.keep);
-    let snapshots = opened.map_err(ExitError::retry_later)?.with_pruning(config.node.keep_blocks.is_some());
+    // A member prunes only below a snapshot. A full node prunes without one, so removing it frees the blocks too.
+    let prunes = config.node.keep_blocks.is_some() || store.reader().pruned() > Height(0);
+    let snapshots = opened.map_err(ExitError::retry_later)?.with_newest_held(is_member && prunes);
     Ok(SnapshotPlan::new(snapshots, store.clone(), signer.clone(), config.snapshot.interval))
 }
 
-/// Returns a callback that removes snapshots, oldest first, when disk space is low. A node that prunes keeps its newest.
+/// Returns a callback that removes snapshots, oldest first, when disk space is low. A member that prunes keeps its newest.
 pub(super) fn relief(snapshot_files: Snapshots) -> FreeSpaceHook {
     let removed =
         move || Ok(snapshot_files.make_room()?.map(|height| format!("the snapshot of height {height}")));
