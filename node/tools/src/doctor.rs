@@ -72,15 +72,14 @@ pub fn run(args: &DoctorArgs) -> Result<(), ExitError> {
     let mut findings = match load(&root, &args.node) {
         Ok((config, mut findings)) => {
             findings.extend(check_node(&config)?);
-            findings
+            let edition = Edition::of_home(&root, &config.settings);
+            findings.into_iter().map(|finding| finding.for_home(edition)).collect()
         }
         Err(failure) => vec![failure],
     };
     findings.push(clock::synchronisation());
     // The node raises its soft limit to the hard one.
     findings.push(open_files(getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX)));
-    let edition = Edition::of_home(&root);
-    let findings = findings.into_iter().map(|finding| finding.for_home(edition)).collect();
     let report = Report::new(findings, if args.strict { Level::Warning } else { Level::Failure });
     print(&if args.json { report.json() } else { report.text() })?;
     if report.passed {
@@ -111,7 +110,9 @@ fn load(root: &Path, args: &NodeArgs) -> Result<(Config, Vec<Finding>), Finding>
 /// Returns the first edition that warns of this setting without effect.
 fn edition_of(warning: &Warning, settings: &Settings) -> Edition {
     let is_mistyped = matches!(warning.said.source, Source::Env(_)) && settings.warnings().contains(warning);
-    if is_mistyped || settings.misread().contains(warning) || engine::unused(settings).contains(warning) {
+    if engine::unused(settings).contains(warning) {
+        Edition::Third
+    } else if is_mistyped || settings.misread().contains(warning) {
         Edition::Second
     } else {
         Edition::First

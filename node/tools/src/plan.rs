@@ -130,7 +130,7 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
         peer_ids.insert(&node.host.name, p2p::peer_id(&keys::node_key(&node.config.files)?).to_string());
     }
     let nodes = nodes::configure(&plan, &out, &peer_ids)?;
-    let edition = Edition::among(chain::advice(&out)?);
+    let edition = Edition::of_plan(&chain::advice(&out)?);
     let mut summary = String::new();
     for node in &nodes {
         warnings.extend(node.warnings.iter().map(|warning| format!("{}: {warning}", node.host.name)));

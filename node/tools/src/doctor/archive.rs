@@ -61,7 +61,7 @@ fn unreadable_part(head: &Head) -> Option<Finding> {
         ));
     }
     Some(Finding::advice(
-        Edition::Second,
+        Edition::Third,
         CHECK,
         format!("objects up to block {} are in cold storage, and are not checked", head.check.cold?),
         "bring them back before a restore, or choose a storage class with immediate reads",

@@ -42,7 +42,7 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
         findings.push(if is_raft && !ports::is_running(config) {
             Finding::failure(CHECK, found, remedy)
         } else {
-            Finding::advice(Edition::Second, CHECK, found, remedy)
+            Finding::advice(Edition::Fourth, CHECK, found, remedy)
         });
     }
     findings

@@ -30,7 +30,7 @@ pub(super) fn judge(address: &Address, limits: &Limits, fee_utia: u64) -> Vec<Fi
 fn exposure(grant: &Balance, granter: &Balance) -> Option<Finding> {
     let found = format!("a thief of this member's account could stop finality: {grant}, and {granter}");
     let remedy = "keep more TIA in the granter's account than all its grants allow together";
-    (grant.utia >= granter.utia).then(|| Finding::advice(Edition::Second, CHECK, found, remedy))
+    (grant.utia >= granter.utia).then(|| Finding::advice(Edition::Fourth, CHECK, found, remedy))
 }
 
 #[cfg(test)]

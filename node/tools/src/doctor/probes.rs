@@ -12,6 +12,7 @@ use tokio::time::timeout;
 
 use super::finding::{Finding, Level};
 use super::posting::CHECK;
+use crate::advice::Edition;
 use crate::config::Config;
 use crate::config::celestia::celestia_config;
 use crate::config::text::quoted;
@@ -107,24 +108,26 @@ fn largest_blob(config: &Config) -> usize {
 /// Describes an obstacle at the node that `setting` names. `level` is the severity of a refusal.
 fn finding(node: &str, setting: &str, obstacle: &Obstacle, bytes: usize, level: Level) -> Finding {
     let cause = quoted(&obstacle.to_string());
-    let (level, found, remedy) = match obstacle {
+    let (found, remedy) = match obstacle {
         Obstacle::Price { .. } => (
-            level,
             format!("{node} takes no transaction: {cause}"),
             format!("set a higher gas_price in da.submit_options, or change {setting}"),
         ),
         Obstacle::Size(_) => (
-            level,
             format!("{node} refuses a full block of {bytes} bytes, which would stop finality: {cause}"),
             format!(
                 "raise its proxy's limit (nginx: client_max_body_size 16m), change {setting}, or lower block.max_bytes"
             ),
         ),
-        _ => (
-            Level::Warning,
-            format!("cannot show that {node} takes a full block of {bytes} bytes: {cause}"),
-            format!("check the uplink, and the limits of a proxy at {setting}"),
-        ),
+        // A slow uplink, on which the chain works, has the same effect.
+        _ => {
+            return Finding::advice(
+                Edition::Fourth,
+                CHECK,
+                format!("cannot show that {node} takes a full block of {bytes} bytes: {cause}"),
+                format!("check the uplink, and the limits of a proxy at {setting}"),
+            );
+        }
     };
     Finding { level, ..Finding::warning(CHECK, found, remedy) }
 }

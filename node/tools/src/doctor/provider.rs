@@ -27,7 +27,7 @@ pub(super) async fn check(config: &Config) -> Option<Finding> {
         return Some(Finding::ok(CHECK, format!("not all members read DA from {name}")));
     }
     Some(Finding::advice(
-        Edition::Second,
+        Edition::Third,
         CHECK,
         format!(
             "all {} members that reply read DA from {name}: if it withholds blobs, restored members can replace \

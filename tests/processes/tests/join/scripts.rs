@@ -38,13 +38,22 @@ async fn a_strict_doctor_passes_the_home_of_each_release() {
     let homes = Homes::new();
     let da = ("127.0.0.1", homes.port);
     homes.until(0, "DA", || async { tokio::net::TcpStream::connect(da).await.is_ok() }).await;
-    // No release before 0.4.0 has warned of a setting of another engine.
-    let stray = "--engine.kv_pool";
     for (node, settings) in (0..).zip(RELEASES) {
         write_settings(&homes, node, settings);
         homes.init(node, &format!("--fund-dev-accounts {}", homes.da())).await;
-        let found = objections(&homes, node, stray).await;
+        let found = objections(&homes, node, "").await;
         assert!(found.is_empty(), "{settings}{found:#?}");
+        // Version 0.4.0 was the first to warn of a setting of another engine.
+        let found = objections(&homes, node, "--engine.kv_pool").await;
+        assert_eq!(found.len(), usize::from(node == 2), "{settings}{found:#?}");
+    }
+    // The advice of a home's own release still counts.
+    for (node, line, key) in
+        [(1, "confirm_tip: \"wait\"", "node.confirm_tip"), (2, "max_tx_tip: 1", "eth.max_tx_tip")]
+    {
+        write_settings(&homes, node, &RELEASES[usize::from(node)].replace(line, ""));
+        let found = objections(&homes, node, "").await;
+        assert!(found.len() == 1 && found[0]["found"] == format!("{key} is not set"), "{found:#?}");
     }
 
     homes.init(3, &format!("--signer.passphrase_file passphrase {}", homes.da())).await;
