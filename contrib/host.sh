@@ -15,6 +15,7 @@ usage: sh host.sh HOST VERB
   vacate                             stop the node of such a home, and remove the home
   install [FLAG…]                    copy the program and the host's directory, and run its install.sh
   preview                            the same up to the first change, for `--dry-run`
+  move                               stop the node, and install with --move
   restore URL [NAME=VALUE…]          install from an archive, with variables that last until the next install
   restore-backup DIR [NAME=VALUE…]   the same from a backup on this machine
   try-restore URL [NAME=VALUE…]      the same into a scratch home, which is removed at once
@@ -168,6 +169,10 @@ case $verb in
             rm -rf /etc/baton.host $home/config $home/data $home/plan.revision' <"$from/home/config/genesis.json"
         ;;
     install) install_with "$@" ;;
+    move)
+        stage_program
+        with_directory 'systemctl stop baton; briefly sh $d/install.sh "$@"' --move
+        ;;
     preview)
         compare_programs
         with_directory 'sh $d/install.sh "$@"' --check

@@ -6,10 +6,11 @@ umask 077
 
 usage() {
     cat >&2 <<'END'
-usage: sh install.sh [--new-chain | --certificates | --if-empty] [--home DIR] [--restore BACKUP --others-are-gone]
+usage: sh install.sh [--new-chain | --certificates | --if-empty | --move] [--home DIR] [--restore BACKUP --others-are-gone]
   --new-chain       the chain has never run: form its cluster with the other voters of the plan
   --certificates    only replace the certificates in an existing home
   --if-empty        only make the home again, if its disk was lost; otherwise keep its keys for that case
+  --move            also run `baton da move` with the new settings; the node must be stopped
   --home DIR        only make the home DIR, as the current user, without systemd
   --restore BACKUP  every member is lost: make the home from a backup, or from the URL of the archive
   --drill           with --home and --restore URL: try that restore beside the live chain, and remove the home
@@ -35,12 +36,13 @@ kept=/etc/baton.host
 PATH=$PATH:/usr/sbin:/sbin
 settings=$from/home/config/evnode.yaml
 system=yes backup='' confirmed='' new_chain='' certificates='' if_empty='' drill='' check='' overwrite='' staged=''
-allow_failures='' known_report=''
+allow_failures='' known_report='' move=''
 while [ $# -gt 0 ]; do
     case $1 in
         --new-chain) new_chain=yes ;;
         --certificates) certificates=yes ;;
         --if-empty) if_empty=yes ;;
+        --move) move=yes ;;
         --drill) drill=yes ;;
         --check) check=yes ;;
         --overwrite) overwrite=yes ;;
@@ -56,6 +58,7 @@ while [ $# -gt 0 ]; do
 done
 [ -z "$new_chain" ] || [ -z "$backup" ] || usage
 [ -z "$certificates$if_empty" ] || [ -z "$new_chain$backup" ] || usage
+[ -z "$move" ] || [ -z "$new_chain$backup$certificates$if_empty" ] || usage
 [ -z "$check" ] || [ -z "$certificates$if_empty" ] || usage
 [ -z "$drill" ] || { [ -n "$backup" ] && [ -z "$system" ]; } || usage
 # Only voters have this file.
@@ -394,6 +397,13 @@ refuse() { # exit code
     exit "$1"
 }
 
+if [ -n "$move" ]; then
+    node da move --yes --home "$home" || refuse $?
+    # The store may now refuse the former settings.
+    former_settings=''
+    put /dev/null $undo
+fi
+
 # Prints `CHECK: REMEDY` for each failure in a report. Two failures are the same if they need the same repair.
 repairs() { printf '%s\n' "$1" | awk -F '  +' '/^FAIL/ { check = $2; getline; sub(/^ *-> /, ""); print check ": " $0 }'; }
 # Any other failure may keep the node from starting or from joining, even if the running one has it too.
@@ -409,6 +419,10 @@ can_repeat_last_start() {
 # Stops only for a failure that this installation adds.
 judge_failures() { # exit code, report
     needed=$(repairs "$2")
+    # The nodes that have yet to move differ in their namespaces. The plan keeps all their other fixed values.
+    if [ -n "$move" ] && [ -n "$needed" ]; then
+        needed=$(printf '%s\n' "$needed" | grep -vxF "peer: set the chain's values") || return 0
+    fi
     if ! can_start_with "$needed"; then
         printf '%s\n' "$2" >&2
         refuse "$1"

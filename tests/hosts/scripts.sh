@@ -78,6 +78,34 @@ upgrades() {
     refuses 'Connection reset by peer.*--skip node3' script upgrade
 }
 
+# Moves a chain with a full node to another namespace, and then to another network.
+moves() {
+    make_host full1
+    echo '  full1: { address: 10.0.0.9, role: full }' >>cluster.yaml
+    launch
+    until_true full_node_finalizes 0
+
+    sed -i 's/namespace: my-chain/namespace: next/' cluster.yaml
+    refuses 'chain.former_namespaces' script upgrade --move
+    sed -i 's/id: my-chain/&, former_namespaces: [my-chain]/' cluster.yaml
+    refuses 'baton da move' script upgrade
+    script upgrade --move
+    until_true full_node_finalizes "$(awk '/is committed/ { print $2 }' said)"
+
+    baton da --strict --listen "${strict_da#http://}" --block-time 1s >"$STAGE/strict.log" 2>&1 &
+    until_true strict dev.Fund "\"$treasury\", 1000000000"
+    sed -i "s|$DA|$strict_da|; s/, mempool_ttl: 1//" cluster.yaml
+    sed -i "1i da.tx_signer: { enabled: true, grpc_address: '$strict_da' }" cluster.yaml
+    sed -i "1i da.submit_options: { fee_granter_address: $treasury }" cluster.yaml
+    # Without grants, the first member stays stopped until the command is repeated.
+    refuses 'FAIL +posting' script upgrade --move
+    for host in node{1..3}; do grant "$host"; done
+    script upgrade --move
+    until_true full_node_finalizes "$(awk '/is committed/ { print $2 }' said)"
+    has_more_submissions 0
+}
+full_node_finalizes() { [[ $(curl -s http://10.0.0.9:7331/status) =~ \"included\":([0-9]+) ]] && ((BASH_REMATCH[1] > $1)); }
+
 # Changes one thing in the plan `damaged`. A restore survives the harmless ones.
 harmful=(archive da passphrase key genesis branch)
 harmless=(authority derived)

@@ -11,7 +11,7 @@ const INSTALL: &str = include_str!("../../../contrib/install.sh");
 /// Replaces the first part of the script. A host's "settings" are the report that they cause.
 const PRELUDE: &str = r#"set -eu
 home=home settings=planned undo=config/evnode.former system=yes
-former_settings=$(cat former) known_report=$(cat like) allow_failures=$(cat allow)
+former_settings=$(cat former) known_report=$(cat like) allow_failures=$(cat allow) move=''
 as_node() { "$@"; }
 put() { cat "$1" >"$home/$2"; }
 examine() { cat $home/config/evnode.yaml; ! grep -q ^FAIL $home/config/evnode.yaml || return 78; }

@@ -223,6 +223,7 @@ fn next_steps(args: &PlanArgs, out: &Path, chain: &ChainFiles) -> String {
                 stored::PLAN
             )
         }
+        Change::Changed | Change::Unchanged if chain.has_moved => format!("next: {upgrade} --move"),
         Change::Changed | Change::Unchanged => {
             format!("next: `{upgrade}` for changed hosts, `{replace}` for new ones")
         }

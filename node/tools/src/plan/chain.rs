@@ -51,6 +51,8 @@ const MAX_BYTES: u64 = 1 << 20;
 pub(super) struct ChainFiles {
     /// `New` if this run created the chain.
     pub(super) change: Change,
+    /// Whether this run gave the chain other DA namespaces.
+    pub(super) has_moved: bool,
     pub(super) genesis: Vec<u8>,
     /// The engine's own genesis, if it has one.
     pub(super) engine_file: Option<Vec<u8>>,
@@ -104,7 +106,7 @@ pub(super) fn provide(
         if NAMESPACES.contains(&key) {
             return Err(ExitError::config(format!(
                 "{key} is {now:?}, but the chain in {} uses {was:?}: restore the value, or add {was:?} to \
-                 chain.former_namespaces and run `baton da move` on each host",
+                 chain.former_namespaces and run `upgrade.sh --move`",
                 root.display()
             )));
         }
@@ -132,7 +134,7 @@ pub(super) fn provide(
     if has_moved {
         record_fixed(&root, &recorded)?;
     }
-    Ok(ChainFiles { change, genesis, engine_file, key })
+    Ok(ChainFiles { change, has_moved, genesis, engine_file, key })
 }
 
 pub(super) fn root(out: &Path) -> PathBuf {

@@ -319,7 +319,10 @@ impl Run<'_> {
         let (out, services) = (self.out.display(), "install haproxy.cfg and prometheus.yml again");
         let mut words = match self.operation {
             Operation::Launch(_) => format!("the chain runs; update your copies of {out}"),
-            Operation::Upgrade { .. } => {
+            Operation::Upgrade { moves: true, .. } => {
+                format!("the chain has moved, and posts its stored blocks again; update your copies of {out}")
+            }
+            Operation::Upgrade { moves: false, .. } => {
                 format!("the hosts run this program with the plan's settings; update your copies of {out}")
             }
             Operation::Replace { .. } => {

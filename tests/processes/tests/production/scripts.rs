@@ -57,6 +57,12 @@ fn celestia_accounts_outlive_every_script() {
 }
 
 #[test]
+#[ignore = "takes two minutes"]
+fn a_planned_chain_moves_to_another_namespace_and_network() {
+    trial("a_planned_chain_moves_to_another_namespace_and_network", Stage::new, "moves");
+}
+
+#[test]
 #[ignore = "takes a minute"]
 fn an_empty_treasury_does_not_stop_a_rotation() {
     trial("an_empty_treasury_does_not_stop_a_rotation", Stage::new, "empty_treasury");

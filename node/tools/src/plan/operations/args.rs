@@ -25,6 +25,9 @@ pub enum Operation {
     Upgrade {
         #[command(flatten)]
         common: Common,
+        /// Also move the chain to the plan's DA namespaces and network. It then posts all stored blocks again.
+        #[arg(long = "move")]
+        moves: bool,
     },
     /// Let the plan's new hosts join, and give them the votes of removed ones.
     Replace {
@@ -129,7 +132,7 @@ impl Operation {
     pub(super) const fn common(&self) -> &Common {
         match self {
             Self::Launch(common)
-            | Self::Upgrade { common }
+            | Self::Upgrade { common, .. }
             | Self::Replace { common, .. }
             | Self::Rotate(RotateArgs { common, .. })
             | Self::Restore { common, .. }

@@ -36,6 +36,12 @@ impl Run<'_> {
                 self.await_node(host, "--caught-up")
             }
             (Step::Update(host), _) => self.update(host),
+            (Step::Move(host), _) => {
+                self.await_redundancy(host)?;
+                self.install(host, &["move"])?;
+                self.start(host)?;
+                self.await_node(host, "--caught-up")
+            }
             (Step::Roster, _) => self.patiently(|| self.apply_roster()),
             (Step::Seats, _) => self.patiently(|| self.assign_seats()),
             (Step::NewAuthority, _) => self.replace_authority(),
@@ -155,6 +161,12 @@ impl Run<'_> {
 
     /// Starts a node, or restarts it once the cluster can spare it.
     fn start_safely(&self, host: &str) -> Result<(), ExitError> {
+        self.await_redundancy(host)?;
+        self.start(host)
+    }
+
+    /// Waits until the cluster can spare a node.
+    fn await_redundancy(&self, host: &str) -> Result<(), ExitError> {
         let may_be_needed =
             self.node(host).host.role != Role::Full && !self.operation.common().allow_downtime;
         self.patiently(|| {
@@ -174,8 +186,7 @@ impl Run<'_> {
             verdict.map_err(|error| {
                 ExitError::new(error.code, format!("{error} (--allow-downtime restarts it regardless)"))
             })
-        })?;
-        self.start(host)
+        })
     }
 
     fn wait(&self, host: &str, condition: &str) -> Result<(), ExitError> {

@@ -22,6 +22,7 @@ pub(super) enum Step {
     Join(String),
     Restart(String),
     Update(String),
+    Move(String),
     Roster,
     Seats,
     NewPassphrase,
@@ -61,7 +62,9 @@ impl Step {
 
     /// Returns whether the step must be repeated after a change of the plan or the program.
     pub(super) const fn depends_on_files(&self) -> bool {
-        use Step::{Await, InstallFounder, Join, Open, Restart, Roster, Seats, Start, Update, Withdraw};
+        use Step::{
+            Await, InstallFounder, Join, Move, Open, Restart, Roster, Seats, Start, Update, Withdraw,
+        };
         matches!(
             self,
             InstallFounder(_)
@@ -70,6 +73,7 @@ impl Step {
                 | Join(_)
                 | Restart(_)
                 | Update(_)
+                | Move(_)
                 | Roster
                 | Seats
                 | Withdraw(_)
@@ -90,6 +94,7 @@ impl fmt::Display for Step {
             Self::Join(host) => write!(f, "install and start {host}"),
             Self::Restart(host) => write!(f, "update and restart {host}"),
             Self::Update(host) => write!(f, "update {host} without a restart"),
+            Self::Move(host) => write!(f, "stop {host}, move it on DA, and start it"),
             Self::Roster => write!(f, "put the plan's roster and revocations into force"),
             Self::Seats => write!(f, "give the votes to the plan's hosts"),
             Self::NewPassphrase => write!(f, "store stolen names and a new passphrase in the plan"),
@@ -140,7 +145,8 @@ pub(super) fn list(
         Operation::Launch(_) => [Step::CheckEmpty, Step::InstallFounder, Step::Start, Step::Await]
             .map(|step| each(step, &|_| true))
             .concat(),
-        Operation::Upgrade { .. } => [restarts, vec![Step::Block]].concat(),
+        Operation::Upgrade { moves: true, .. } => [each(Step::Move, &|_| true), vec![Step::Block]].concat(),
+        Operation::Upgrade { moves: false, .. } => [restarts, vec![Step::Block]].concat(),
         Operation::Replace { .. } => {
             let updates = each(Step::Update, &|host| !is_new(host) && undisturbed.contains(&host.name));
             let restarts = each(Step::Restart, &|host| !is_new(host) && !undisturbed.contains(&host.name));
