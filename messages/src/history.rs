@@ -16,7 +16,7 @@ use crate::chain::Block;
 use crate::cluster::FetchedBlock;
 use crate::engine::EngineError;
 use crate::p2p::PeerId;
-use crate::types::{Height, StateRoot};
+use crate::types::{Height, StateRoot, Timestamp};
 
 /// Read access to an engine's history.
 ///
@@ -40,6 +40,13 @@ pub trait EngineHistory: fmt::Debug + Send + Sync {
     fn max_record_bytes(&self, height: Height) -> u64 {
         let _ = height;
         256 << 20
+    }
+
+    /// Returns whether the state root after a block of this time proves all records in a snapshot of its parent.
+    /// Otherwise a restored sequencer takes no snapshot from a peer.
+    fn root_proves_records(&self, time: Timestamp) -> bool {
+        let _ = time;
+        false
     }
 
     /// Verifies the records of consecutive blocks. The first block is the one below [`HistoryRange::first`], and

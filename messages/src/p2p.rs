@@ -247,6 +247,17 @@ pub struct FetchData {
     pub count: u64,
 }
 
+/// Fetch one block's data from each source that the operator has configured: the peers in `p2p.peers`, or the archive.
+///
+/// Sent by a restored sequencer, for the metadata that no signature covers. The reply omits a source that is
+/// unreachable or lacks the block.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Fetched<P2pData>")]
+pub struct FetchTrustedData {
+    pub height: Height,
+}
+
 /// Maximum encoded size of the reply to [`FetchHeaders`] or [`FetchData`], in bytes.
 ///
 /// A single item is returned even if it is larger.

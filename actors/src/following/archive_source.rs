@@ -13,7 +13,9 @@ use std::time::Duration;
 use actix::{Actor, Context, Handler, Message, Recipient, ResponseFuture};
 use baton_messages::chain::{P2pData, P2pSignedHeader};
 use baton_messages::cluster::{self, FetchBlocks, FetchedBlock};
-use baton_messages::p2p::{FetchData, FetchError, FetchHead, FetchHeaders, Fetched, ReportPeer};
+use baton_messages::p2p::{
+    FetchData, FetchError, FetchHead, FetchHeaders, FetchTrustedData, Fetched, ReportPeer,
+};
 use baton_messages::snapshot::{FetchChunk, FindSnapshots, NoChunk, Offer};
 use baton_storage::Reader;
 use bytes::Bytes;
@@ -161,6 +163,14 @@ impl Handler<FetchData> for ArchiveSource {
             self.reading.clone().items(request.from, request.count, Run::data),
             timeout_error(),
         )
+    }
+}
+
+impl Handler<FetchTrustedData> for ArchiveSource {
+    type Result = ResponseFuture<Fetched<P2pData>>;
+
+    fn handle(&mut self, request: FetchTrustedData, _: &mut Context<Self>) -> Self::Result {
+        Box::pin(self.reading.clone().items(request.height, 1, Run::data).map(Result::unwrap_or_default))
     }
 }
 

@@ -257,7 +257,7 @@ impl Node {
     /// Returns whether the snapshot is better than executing the blocks that it covers.
     fn prefers(&self, snapshot: &Snapshot, min_gain: u64) -> bool {
         let gain = snapshot.height.0 - self.executed.0;
-        // A sequencer cannot fetch history from peers once it produces, and the root does not cover all of a snapshot.
+        // Without an archive, a sequencer never gets back the history that it skips.
         let is_last_resort = matches!(self.role, Role::Restore { .. }) && snapshot.source == Source::Peers;
         if gain < min_gain
             || is_last_resort

@@ -21,9 +21,10 @@
 //! - `proposer` follows rotations of the proposer's key.
 //! - `forks` handles conflicting headers, and `skipped` those below a snapshot.
 //! - `proofs` fetches the blocks that verify a peer's snapshot.
-//! - `window` fetches a restored sequencer's replay window below its snapshot.
+//! - `base_link` and `window` fetch what a restored sequencer needs beside its snapshot.
 //! - `progress` reports the sync state, with the estimates of `catch_up`.
 
+mod base_link;
 pub mod candidates;
 pub mod catch_up;
 mod cursor;
@@ -53,7 +54,7 @@ use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
 use baton_messages::follow::{DaGapChanged, DaHint, DaRead, ForkFound, RotationSuspected};
-use baton_messages::p2p::ReportPeer;
+use baton_messages::p2p::{FetchTrustedData, ReportPeer};
 use baton_messages::raft::Applied;
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp, Tip};
 use baton_storage::{Evidence, FollowError, FollowRecord, Store, StoreError, Writer};
@@ -190,8 +191,8 @@ pub struct Following {
     gap: Option<gap::Gap>,
     gap_subscriber: Option<Recipient<DaGapChanged>>,
     has_archive: bool,
-    /// Whether the data of a snapshot's block must come from a source, instead of being derived from its header.
-    needs_base_data: bool,
+    /// `None` unless this is a restored sequencer, or its drill.
+    base_link: Option<base_link::BaseLink>,
     is_filling_window: bool,
     /// The wall time of the start.
     started_at: Timestamp,
@@ -266,7 +267,7 @@ impl Following {
             gap: None,
             gap_subscriber: None,
             has_archive: false,
-            needs_base_data: false,
+            base_link: None,
             is_filling_window: false,
         })
     }
@@ -298,14 +299,14 @@ impl Following {
     #[doc(hidden)]
     #[must_use]
     pub fn with_archive(self, has_archive: bool) -> Self {
-        Self { has_archive, needs_base_data: self.needs_base_data || has_archive, ..self }
+        Self { has_archive, ..self }
     }
 
-    /// Sets whether the node is a restored sequencer, which must continue the right hash of the previous data.
+    /// Makes the node a restored sequencer, which takes unsigned metadata only from the first of `trusted` that has it.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_restore(self, is_restore: bool) -> Self {
-        Self { needs_base_data: self.needs_base_data || is_restore, ..self }
+    pub fn with_restore(self, trusted: Vec<Recipient<FetchTrustedData>>) -> Self {
+        Self { base_link: Some(base_link::BaseLink::new(trusted)), ..self }
     }
 
     pub(super) const fn has_archive(&self) -> bool {

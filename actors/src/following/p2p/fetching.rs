@@ -32,6 +32,8 @@ type Reply<T> = oneshot::Sender<Result<T, FetchError>>;
 
 struct RangeJob<T> {
     range: Range<T>,
+    /// The only peer to ask, or `None` for any.
+    only: Option<PeerId>,
     reply: Reply<Fetched<T>>,
 }
 
@@ -136,12 +138,19 @@ impl Fetches {
 
     pub(super) fn headers(&mut self, from: Height, count: u64, reply: Reply<Fetched<P2pSignedHeader>>) {
         let range = self.range(from, count);
-        self.add(reply, |reply| Job::Headers(RangeJob { range, reply }));
+        self.add(reply, |reply| Job::Headers(RangeJob { range, only: None, reply }));
     }
 
     pub(super) fn data(&mut self, from: Height, count: u64, reply: Reply<Fetched<P2pData>>) {
         let range = self.range(from, count);
-        self.add(reply, |reply| Job::Data(RangeJob { range, reply }));
+        self.add(reply, |reply| Job::Data(RangeJob { range, only: None, reply }));
+    }
+
+    /// Fetches one block's data from one peer. The caller bounds the number of these jobs, so that no peer is left out.
+    pub(super) fn data_of_peer(&mut self, peer: PeerId, height: Height, reply: Reply<Fetched<P2pData>>) {
+        let job = RangeJob { range: self.range(height, 1), only: Some(peer), reply };
+        self.next += 1;
+        self.jobs.insert(self.next, Job::Data(job));
     }
 
     /// Returns the requests to send for a job, given the available peers.
@@ -152,8 +161,10 @@ impl Fetches {
             Job::Headers(RangeJob { range, .. }) => {
                 ranges(Service::Headers, range.questions(peers, now, || ids.next()))
             }
-            Job::Data(RangeJob { range, .. }) => {
-                ranges(Service::Data, range.questions(peers, now, || ids.next()))
+            Job::Data(RangeJob { range, only, .. }) => {
+                let mut peers = peers.to_vec();
+                peers.retain(|(peer, _)| only.as_ref().is_none_or(|only| only == peer));
+                ranges(Service::Data, range.questions(&peers, now, || ids.next()))
             }
             Job::Hash(hash) if hash.open.is_none() && hash.tried.len() < HASH_TRIES => {
                 let fit = peers.iter().find(|(peer, room)| *room > 0 && !hash.tried.contains(peer));
@@ -183,8 +194,8 @@ impl Fetches {
         let over: Vec<JobId> = self.jobs.iter().filter(|(_, job)| over(job)).map(|(id, _)| *id).collect();
         for id in over {
             match self.jobs.remove(&id) {
-                Some(Job::Headers(RangeJob { range, reply })) => drop(reply.send(range.end())),
-                Some(Job::Data(RangeJob { range, reply })) => drop(reply.send(range.end())),
+                Some(Job::Headers(RangeJob { range, reply, .. })) => drop(reply.send(range.end())),
+                Some(Job::Data(RangeJob { range, reply, .. })) => drop(reply.send(range.end())),
                 Some(Job::Head(head)) => head.end(),
                 Some(Job::Hash(HashJob { tried, reply, .. })) => {
                     let error = match tried.len() {

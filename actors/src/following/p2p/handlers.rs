@@ -1,16 +1,19 @@
 //! Handlers for the messages that other actors send to the p2p actor.
 
+use std::collections::BTreeSet;
+
 use actix::{ActorContext, Context, Handler, MessageResult, ResponseFuture};
 use baton_messages::chain::{P2pData, P2pSignedHeader};
 use baton_messages::p2p::{
-    FetchByHash, FetchData, FetchError, FetchHead, FetchHeaders, Fetched, GetNetInfo, Item, NotPublished,
-    Offence, PeerId, PublishBlock, PublishTail, ReportPeer,
+    FetchByHash, FetchData, FetchError, FetchHead, FetchHeaders, FetchTrustedData, Fetched, GetNetInfo, Item,
+    NotPublished, Offence, PeerId, PublishBlock, PublishTail, ReportPeer,
 };
 use baton_messages::raft::LeadershipChanged;
 use baton_messages::supervisor::Shutdown;
 use baton_messages::syncer::ExecutionFollowed;
 use baton_messages::types::{Grant, Height};
 use baton_messages::wire::p2p::MAX_PUBSUB_RPC;
+use futures::future::join_all;
 use tokio::sync::oneshot;
 use tracing::{debug, info, warn};
 
@@ -121,6 +124,22 @@ impl Handler<FetchData> for P2p {
         self.drive_fetches();
         self.metrics.fetches.set(gauge(self.fetches.len()));
         Box::pin(answered(answer))
+    }
+}
+
+impl Handler<FetchTrustedData> for P2p {
+    type Result = ResponseFuture<Fetched<P2pData>>;
+
+    fn handle(&mut self, message: FetchTrustedData, _: &mut Context<Self>) -> Self::Result {
+        let configured: BTreeSet<PeerId> = self.config.seeds.iter().map(|(peer, _)| peer.clone()).collect();
+        let mut answers = vec![];
+        for peer in configured {
+            let (reply, answer) = oneshot::channel();
+            self.fetches.data_of_peer(peer, message.height, reply);
+            answers.push(answered(answer));
+        }
+        self.drive_fetches();
+        Box::pin(async move { join_all(answers).await.into_iter().flatten().flatten().collect() })
     }
 }
 

@@ -103,6 +103,8 @@ pub(super) struct Exchange {
     /// Connected peers that do not support the protocol.
     unsupported: BTreeSet<PeerId>,
     offered: BTreeMap<Hash, Offered>,
+    /// Whether only the configured peers are asked for offers.
+    is_restore: bool,
 }
 
 impl Exchange {
@@ -119,6 +121,7 @@ impl Exchange {
             in_flight: BTreeMap::new(),
             unsupported: BTreeSet::new(),
             offered: BTreeMap::new(),
+            is_restore: false,
         }
     }
 
@@ -273,6 +276,15 @@ impl P2p {
         self
     }
 
+    /// Sets whether the node is a restored sequencer. It takes offers only from its configured peers, because nothing
+    /// proves that the blocks below a snapshot are on DA.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_restore(mut self, is_restore: bool) -> Self {
+        self.snapshots.is_restore = is_restore;
+        self
+    }
+
     pub(super) fn on_snapshot_request(
         &mut self,
         token: Token,
@@ -365,6 +377,9 @@ impl Handler<ListPeers> for P2p {
 
     fn handle(&mut self, _: ListPeers, _: &mut Context<Self>) -> Self::Result {
         let mut peers = self.snapshot_peers();
+        if self.snapshots.is_restore {
+            peers.retain(|peer| self.config.seeds.iter().any(|(configured, _)| configured == peer));
+        }
         peers.truncate(MAX_QUERIED_PEERS);
         MessageResult(peers)
     }

@@ -103,6 +103,7 @@ impl Following {
             worked: None,
             timed: None,
             forks: None,
+            is_restore: restore.is_some(),
         };
         let observer_ctx = context::<HealthObserver>();
         let syncer_ctx = context::<Syncer>();
@@ -147,10 +148,12 @@ impl Following {
 
         observer_ctx.run(self.observer(left_out));
         let mut syncer = self.syncer_setup(&builder, &actors, &engine);
-        syncer.follow = Some(following.with_restore(restore.is_some()));
         if let Some(restore) = restore {
+            let trusted = actors.archive.iter().map(port).chain(actors.p2p.iter().map(port));
+            following = following.with_restore(trusted.collect());
             connect_restore(&mut syncer, restore, &actors, &engine);
         }
+        syncer.follow = Some(following);
         syncer.prunes_headers = prunes_headers;
         syncer.retention = builder.retention(retention);
         if builder.snapshots.is_none() {

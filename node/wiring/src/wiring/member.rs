@@ -130,6 +130,7 @@ impl Wiring {
             timed: Some(port(&supervisor_ctx.address())),
             worked: Some(port(&supervisor_ctx.address())),
             forks: verifier_address.as_ref().map(port),
+            is_restore: false,
         };
         let runs_sequencer = self.sequencer.is_none() || self.sequencer_events.is_none();
         let runs_syncer = self.syncer.is_none();

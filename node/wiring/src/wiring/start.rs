@@ -41,6 +41,8 @@ pub(super) struct Builder {
     pub(super) timed: Option<Recipient<StepTimed>>,
     /// The tip verifier, on a member.
     pub(super) forks: Option<Recipient<HeaderSeen>>,
+    /// Whether the node is a restored sequencer that has not taken over yet.
+    pub(super) is_restore: bool,
 }
 
 impl Builder {
@@ -91,9 +93,10 @@ impl Builder {
         let history = port(&self.history);
         let shelf = self.snapshots.as_ref().map(SnapshotPlan::shelf);
         let forks = self.forks.clone();
+        let is_restore = self.is_restore;
         start_blocking(self.threads, move || {
             let p2p = P2p::new(config, links, metrics, world, reader, parts);
-            p2p.serving(shelf).serving_history(history).reporting_forks(forks)
+            p2p.serving(shelf).serving_history(history).reporting_forks(forks).with_restore(is_restore)
         })
     }
 

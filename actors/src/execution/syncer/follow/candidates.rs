@@ -461,6 +461,20 @@ impl Candidates {
         Some(ready)
     }
 
+    /// Returns the link in the data that the proposer has signed for this height, if its header is buffered.
+    pub(super) fn signed_link(&self, height: Height) -> Option<Bytes> {
+        self.headers.get(&height)?;
+        let signed = self.data.get(&height)?.iter().find(|data| data.is_signed)?;
+        Some(signed.data.metadata.as_ref()?.last_data_hash.clone())
+    }
+
+    /// Returns the block at this height with the given link, whichever link its buffered data has.
+    pub(super) fn ready_with_link(&self, height: Height, last_data_hash: &Bytes) -> Option<Ready> {
+        let mut ready = self.ready(height, last_data_hash).or_else(|| self.ready_unlinked(height))?;
+        Arc::make_mut(&mut ready.data).metadata.as_mut()?.last_data_hash = last_data_hash.clone();
+        Some(ready)
+    }
+
     /// Returns the buffered headers that peers have sent.
     pub(super) fn headers_of_peers(&self) -> Vec<Candidate> {
         let headers = self.headers.values().filter(|header| header.from.da().is_none());

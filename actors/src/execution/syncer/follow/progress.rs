@@ -153,6 +153,7 @@ impl Syncer {
             }));
         }
         self.begin_tracing_skipped(ctx);
+        self.begin_fetching_base_link(ctx);
         self.begin_filling_window(ctx);
         self.write_progress(ctx);
         self.resume(ctx);

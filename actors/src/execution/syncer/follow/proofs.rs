@@ -50,6 +50,12 @@ impl Proofs {
         !matches!(self.history.send(GetEngineHistory).timeout(REPLY_TIMEOUT).await, Ok(None))
     }
 
+    /// Returns whether a trial of this header's block leaves nothing in the snapshot below it unverified.
+    pub(in crate::execution::syncer) async fn trial_proves_all(&self, header: &Header) -> bool {
+        let history = self.history.send(GetEngineHistory).timeout(REPLY_TIMEOUT).await;
+        history.is_ok_and(|history| history.is_none_or(|history| history.root_proves_records(header.time)))
+    }
+
     /// Fetches the block of a trusted header, and the state root that the same key has signed after it.
     pub(in crate::execution::syncer) async fn trial(&self, header: &Header) -> Option<RequireTrial> {
         let root = self.root_after(header).await?;

@@ -102,6 +102,10 @@ impl Following {
         if self.knows_links() {
             return Ok(ready.or_else(|| self.candidates.ready_relinked(next, &last)));
         }
+        if let Some(base_link) = &self.base_link {
+            let link = self.candidates.signed_link(next).or_else(|| base_link.at(next));
+            return Ok(link.and_then(|link| self.candidates.ready_with_link(next, &link)));
+        }
         // After a snapshot, the hash of the previous data is unknown or unconfirmed. So also accept
         // *unlinked* data, which does not reference that hash.
         //
@@ -113,18 +117,18 @@ impl Following {
         if !is_base {
             return Ok(ready.or(unlinked));
         }
-        // An archive has that hash, and a restored sequencer must continue the right one.
-        if self.needs_base_data {
+        // An archive has that hash.
+        if self.has_archive {
             return Ok(unlinked);
         }
         Ok(unlinked.or(ready))
     }
 
     /// Returns whether the data hash that the next block must reference is known. After a snapshot, the hash
-    /// is unconfirmed until data signed by the proposer is found on DA.
+    /// is unconfirmed until data signed by the proposer is found on DA. A restored sequencer confirms it with the base.
     pub(super) fn knows_links(&self) -> bool {
         let reader = self.store.reader();
-        reader.expected_base().is_none() && !reader.has_unproven_links()
+        reader.expected_base().is_none() && (self.base_link.is_some() || !reader.has_unproven_links())
     }
 
     /// Stores the next block if it is complete and valid. `root` is the engine's state root after the tip.

@@ -321,9 +321,19 @@ impl Search {
         }
     }
 
-    /// Returns the trial that the snapshot needs, if any. The outer `None` means that its blocks are unavailable.
+    /// Returns the trial that the snapshot needs, if any. The outer `None` means that it cannot be verified.
     async fn trial(&self, source: Source, offer: &Offer) -> Option<Option<RequireTrial>> {
         let header = &offer.next.header;
+        // A sequencer would sign the results of a false record.
+        if let (Role::Restore { .. }, Source::Peers, Some(proofs)) = (self.node.role, source, &self.proofs)
+            && !proofs.trial_proves_all(header).await
+        {
+            info!(
+                height = offer.manifest.height.0,
+                "passing over a peer's snapshot: this chain's state roots do not cover all of it, as without EIP-2935"
+            );
+            return None;
+        }
         let trial = match (source, &self.proofs) {
             (Source::Local | Source::Members, _) => return Some(None),
             (_, Some(proofs)) if proofs.needs_trial().await => proofs.trial(header).await,

@@ -11,12 +11,14 @@ use std::sync::Arc;
 
 use alloy_consensus::Header;
 use alloy_consensus::proofs::calculate_transaction_root;
+use alloy_eips::eip2935::{HISTORY_STORAGE_ADDRESS, HISTORY_STORAGE_CODE};
+use alloy_hardforks::EthereumHardforks;
 use alloy_primitives::B256;
 use alloy_rlp::{RlpDecodable, RlpEncodable};
 use baton_messages::chain::Block;
 use baton_messages::engine::EngineError;
 use baton_messages::history::{EngineHistory, HistoryError, HistoryRange, OldBlock, VerifiedHistory};
-use baton_messages::types::Height;
+use baton_messages::types::{Height, Timestamp};
 use baton_storage::{Backend, Batch, Family, StoreError};
 use bytes::Bytes;
 
@@ -85,6 +87,13 @@ impl EngineHistory for StoredHistory {
         let gas =
             if self.chain.has_admin_at(height.0) { MAX_GAS_LIMIT } else { self.chain.genesis().gas_limit };
         gas / MIN_GAS_PER_BYTE + MAX_HEADER_BYTES
+    }
+
+    fn root_proves_records(&self, time: Timestamp) -> bool {
+        // The contract of EIP-2935 records the parent's hash, and cannot be removed.
+        let account = self.chain.genesis().alloc.get(&HISTORY_STORAGE_ADDRESS);
+        account.is_some_and(|account| account.code.as_ref() == Some(&HISTORY_STORAGE_CODE))
+            && self.chain.is_prague_active_at_timestamp(time.0 / 1_000_000_000)
     }
 
     fn verify(&self, blocks: &[OldBlock]) -> Result<VerifiedHistory, HistoryError> {
