@@ -30,6 +30,8 @@ pub mod retention;
 #[doc(hidden)]
 pub mod roster;
 pub mod routing;
+#[doc(hidden)]
+pub mod runbooks;
 pub mod show;
 pub mod socket;
 pub mod status;

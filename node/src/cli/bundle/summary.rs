@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use baton_messages::types::Role;
-use baton_web::admin::{problems, show};
+use baton_web::admin::problems::{self, Problem};
+use baton_web::admin::{runbooks, show};
 use baton_web::versions;
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::node::{Collection, Node};
@@ -23,7 +25,7 @@ pub(super) fn text(time: &str, collection: &Collection, entries: &[Entry]) -> St
     let Collection { nodes, missed, logs } = collection;
     let mut text = format!("Bundle of {time}, collected by baton {}\n\n", crate::cli::version());
     let _ = writeln!(text, "{}", one_line(&verdict(nodes)));
-    section(&mut text, "Problems (remedies: docs/operate/failures.md)", problems_of(nodes));
+    section(&mut text, "Problems", problems_of(nodes));
     section(&mut text, "Missed (run `baton bundle --home DIR` on their machines)", missed.clone());
     section(&mut text, "Nodes", nodes.iter().map(describe).collect());
     section(&mut text, "Latest warnings of each node", latest_warnings(entries));
@@ -97,31 +99,48 @@ fn verdict(nodes: &[Node]) -> String {
 
 /// Returns each problem once, with the nodes that report it. Their disagreement reveals a partition.
 fn problems_of(nodes: &[Node]) -> Vec<String> {
-    let mut reported: Vec<(String, Vec<&str>)> = vec![];
+    let mut reported: Vec<(Listed, Vec<&str>)> = vec![];
     let mut own = vec![];
     for node in nodes {
-        let listed: Vec<String> = match (node.status["problems"].as_array(), &node.view) {
-            (Some(listed), _) => {
-                listed.iter().filter_map(|problem| problem["text"].as_str()).map(str::to_owned).collect()
-            }
-            (None, Some(view)) => {
-                problems::all(view, SILENT_AFTER_MS).into_iter().map(|problem| problem.text).collect()
-            }
-            (None, None) => vec![],
-        };
         let reasons = node.status["reasons"].as_array().into_iter().flatten().filter_map(Value::as_str);
         own.extend(reasons.map(|reason| format!("{} is not ready: {reason}", node.name)));
         own.extend(node.findings.iter().map(|finding| format!("{}: {finding}", node.name)));
-        for problem in listed {
-            match reported.iter().position(|(known, _)| *known == problem) {
+        for problem in listed_by(node) {
+            match reported.iter().position(|(known, _)| known.text == problem.text) {
                 Some(index) => reported[index].1.push(node.name.as_str()),
                 None => reported.push((problem, vec![node.name.as_str()])),
             }
         }
     }
-    let lines =
-        reported.iter().map(|(problem, names)| format!("{problem} [reported by {}]", names.join(" ")));
-    lines.chain(own).collect()
+    let mut lines = vec![];
+    for (Listed { text, runbook }, names) in reported {
+        lines.push(text);
+        let remedy = runbook.map(|runbook| format!("; see {runbook}")).unwrap_or_default();
+        lines.push(format!("    reported by {}{remedy}", names.join(" ")));
+    }
+    lines.extend(own);
+    lines
+}
+
+/// An entry of `problems` in `/status`.
+#[derive(Deserialize)]
+struct Listed {
+    text: String,
+    runbook: Option<String>,
+}
+
+/// Returns a node's own list. For a full node, or a member of an earlier release, it derives one.
+fn listed_by(node: &Node) -> Vec<Listed> {
+    if let Ok(listed) = Vec::deserialize(&node.status["problems"]) {
+        return listed;
+    }
+    if let Some(view) = &node.view {
+        let listed =
+            |problem: Problem| Listed { text: problem.text, runbook: problem.runbook.map(str::to_owned) };
+        return problems::all(view, SILENT_AFTER_MS).into_iter().map(listed).collect();
+    }
+    let Some(trouble) = node.status["follow"]["da_trouble"].as_str() else { return vec![] };
+    vec![Listed { text: format!("DA cannot be read: {trouble}"), runbook: Some(runbooks::DA.to_owned()) }]
 }
 
 fn describe(node: &Node) -> String {

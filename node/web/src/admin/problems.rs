@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use baton_messages::reason::{Effect, Kind, Reason, Severity};
 use serde::Serialize;
 
+use crate::admin::runbooks;
 use crate::admin::show::{Note, cluster_notes, production_notes};
 use crate::admin::status::{Line, Status};
 
@@ -22,12 +23,21 @@ pub struct Problem {
     pub reason: Option<String>,
     /// The sentence for an operator.
     pub text: String,
+    /// The section of the manual that has the remedy, as in an alert's annotation.
+    pub runbook: Option<&'static str>,
 }
 
 /// Returns the problems, the gravest first. A member is silent if its last report is older than `silent_after_ms`.
 #[must_use]
 pub fn all(status: &Status, silent_after_ms: u64) -> Vec<Problem> {
     let mut problems: Vec<_> = production_notes(status).iter().map(of_note).collect();
+    problems.extend(status.da.trouble.iter().map(|trouble| Problem {
+        severity: Severity::Failure,
+        member: None,
+        reason: None,
+        text: format!("DA takes no blocks: {trouble}"),
+        runbook: Some(runbooks::DA),
+    }));
     // The vote record has notes of its own.
     for line in status.members.iter().filter(|line| line.role != "record") {
         if line.told_ms_ago.is_some_and(|ms| ms <= silent_after_ms) {
@@ -40,6 +50,7 @@ pub fn all(status: &Status, silent_after_ms: u64) -> Vec<Problem> {
                 member: Some(line.id.clone()),
                 reason: None,
                 text,
+                runbook: Some(runbooks::SILENT_MEMBER),
             });
         }
     }
@@ -69,6 +80,7 @@ pub(super) fn of_member(line: &Line) -> Vec<Problem> {
             member: Some(line.id.clone()),
             reason: Some(reason.clone()),
             text,
+            runbook: runbooks::of_reason(kind),
         })
     };
     line.reasons.iter().chain(&line.notes).filter_map(problem).collect()
@@ -79,7 +91,7 @@ fn of_note(note: &Note) -> Problem {
         Note::Waits { .. } | Note::Idle { .. } | Note::Alone { .. } | Note::NoQuorum(_) => Severity::Failure,
         _ => Severity::Warning,
     };
-    Problem { severity, member: None, reason: None, text: note.to_string() }
+    Problem { severity, member: None, reason: None, text: note.to_string(), runbook: runbooks::of_note(note) }
 }
 
 #[cfg(test)]
@@ -129,6 +141,17 @@ mod tests {
         let expected =
             ["n2: fork: c", "n2 cannot take over: disk: b", "n2 is not preferred as leader: slow: a"];
         assert_eq!(texts(&node_with(&["slow: a", "disk: b", "fork: c"])), expected);
+    }
+
+    #[test]
+    fn an_outage_of_da_comes_before_its_consequences() {
+        let mut node = node_with(&["da: no funds"]);
+        node.cluster.as_mut().unwrap().da_trouble = Some("no funds".to_owned());
+        let first = all(&status("n1", &node), SILENT_MS).remove(0);
+        assert_eq!(
+            (first.text.as_str(), first.runbook),
+            ("DA takes no blocks: no funds", Some(runbooks::DA))
+        );
     }
 
     #[test]

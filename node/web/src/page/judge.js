@@ -51,10 +51,9 @@ const problems = (s) => s.problems ?? [];
 function concern(s) {
   const all = problems(s);
   const waits = s.da.max_backlog && s.da.backlog > s.da.max_backlog / 2;
-  const da = s.da.trouble ? ['DA takes no blocks'] : waits ? [`${count(s.da.backlog)} blocks wait for DA`] : [];
-  const texts = all.map((problem) => problem.text);
+  const backlog = waits && !s.da.trouble ? [`${count(s.da.backlog)} blocks wait for DA`] : [];
   const isCritical = all[0]?.severity === 'critical';
-  const [first = '', ...more] = isCritical ? [...texts, ...da] : [...da, ...texts];
+  const [first = '', ...more] = [...all.map((problem) => problem.text), ...backlog];
   return { level: isCritical ? 'bad' : first ? 'warn' : 'good', worry: more.length ? `${first} (and ${more.length} more)` : first };
 }
 

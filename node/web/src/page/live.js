@@ -99,7 +99,7 @@ const stateOf = (problem) => (problem.severity === 'warning' ? 'warns' : 'failed
 
 function listProblems(s) {
   $('problems').hidden = problems(s).length === 0;
-  rows($('problem-list'), problems(s).map((problem) => [{ text: problem.text, state: stateOf(problem) }]));
+  rows($('problem-list'), problems(s).map((problem) => [{ text: problem.text, state: stateOf(problem) }, { text: problem.runbook ?? '', code: true }]));
 }
 
 function leads(s) {

@@ -119,9 +119,10 @@ async fn status_lists_the_problems_of_the_members() {
             let problems = body["problems"].as_array().unwrap();
             assert_eq!(problems[0]["text"], "n3 does not answer");
             let (member, text) = (MemberId(1).to_string(), "n1: archive: away");
+            let runbook = "docs/operate/failures.md#the-archive-fails";
             assert_eq!(
                 problems[1],
-                json!({ "severity": "warning", "member": member, "reason": "archive: away", "text": text })
+                json!({ "severity": "warning", "member": member, "reason": "archive: away", "text": text, "runbook": runbook })
             );
         })
         .await;
