@@ -166,7 +166,7 @@ theft() {
     printf '%s\n' '  node4: { address: 10.0.0.4, spare: yes }' '  full1: { address: 10.0.0.9, role: full }' 'engine: evm' \
         'balancer: { addresses: [10.0.0.10], hosts: [front] }' >>cluster.yaml
     launch
-    sh cluster/host.sh front run 'cat >/etc/haproxy/haproxy.cfg && systemctl restart haproxy' <cluster/haproxy.cfg
+    balance
     until_true has_archived
     start_thief node3
 
@@ -187,6 +187,53 @@ theft() {
     until_true full_node_has "$(cut -d : -f 1 cluster/chain/trusted_block)"
     full_node_reports '"evidence":0'
     kill "$thief"
+}
+
+# Takes the steps of "Prune old blocks" in deploy.md. The URL must keep an early receipt, also without one full node.
+pruned_members() {
+    local host method hash
+    for host in full1 node7 front; do make_host $host; done
+    sed -i "s/id: my-chain/&, fund: ['$OWNER=1000']/; s/500ms/100ms/" cluster.yaml
+    printf '%s\n' '  full1: { address: 10.0.0.9, role: full, settings: { eth.namespaces: "*" } }' 'engine: evm' \
+        'eth.namespaces: [eth, net, web3, baton, evolve]' 'balancer: { addresses: [10.0.0.10], hosts: [front] }' \
+        'sequencer.replay_window: 10' 'snapshot.interval: 50' 'archive.interval: 1s' 'archive.snapshot_interval: 1s' >>cluster.yaml
+    launch
+    balance
+    until_true replies 10.0.0.10 eth_blockNumber '' result
+    for method in debug_getRawHeader trace_block; do replies 10.0.0.10 $method '"0x1"' -32601; done
+    replies 10.0.0.10 txpool_status '' -32601
+    replies 10.0.0.9 txpool_status '' result
+    transfer
+    hash=$(first_transaction)
+
+    sed -i 's/^  full1: .*/  full1: { address: 10.0.0.9, role: full }/' cluster.yaml
+    sed -i '/^  full1: /a \  node7: { address: 10.0.0.7, role: full, settings: { snapshot.join_blocks: 0 } }' cluster.yaml
+    script replace
+    sed -i 's/hosts: \[front\]/&, role: full/' cluster.yaml
+    script upgrade
+    balance
+    echo 'node.keep_blocks: 20' >>cluster.yaml
+    script upgrade
+    for host in 10.0.0.{1..3}; do until_true lacks_receipt "$host" "$hash"; done
+    for host in full1 node7; do
+        console $host systemctl stop baton
+        until_true replies 10.0.0.10 eth_getTransactionReceipt "\"$hash\"" '"status":"0x1"'
+        transfer
+        console $host systemctl start baton
+    done
+}
+balance() { sh cluster/host.sh front run 'cat >/etc/haproxy/haproxy.cfg && systemctl restart haproxy' <cluster/haproxy.cfg; }
+call() { curl -fsS --json "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"$2\",\"params\":[$3]}" "http://$1:8545"; } # host, method, parameters
+replies() { [[ $(call "${@:1:3}") == *"$4"* ]]; } # the same, and a part of the reply
+lacks_receipt() { replies "$1" eth_getTransactionReceipt "\"$2\"" '"result":null'; }
+transfer() { baton load --eth http://10.0.0.10:8545 --eth-key "$(cat admin.key)" --connections 1 --rate 2 --for 1s; }
+first_transaction() {
+    local - height
+    set +x
+    for ((height = 1; height < 1000; height++)); do
+        [[ $(call 10.0.0.10 eth_getBlockByNumber "\"$(printf '%#x' $height)\", false") =~ \"transactions\":\[\"(0x[0-9a-f]+) ]] && break
+    done
+    echo "${BASH_REMATCH[1]:?}"
 }
 full_node_has() { [[ $(curl -s http://10.0.0.9:7331/status) =~ \"executed\":([0-9]+) ]] && ((BASH_REMATCH[1] > $1)); }
 

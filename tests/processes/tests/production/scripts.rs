@@ -63,6 +63,12 @@ fn a_planned_chain_moves_to_another_namespace_and_network() {
 }
 
 #[test]
+#[ignore = "takes several minutes, and needs haproxy"]
+fn the_url_keeps_the_history_that_members_prune() {
+    trial("the_url_keeps_the_history_that_members_prune", Stage::new, "pruned_members");
+}
+
+#[test]
 #[ignore = "takes a minute"]
 fn an_empty_treasury_does_not_stop_a_rotation() {
     trial("an_empty_treasury_does_not_stop_a_rotation", Stage::new, "empty_treasury");
