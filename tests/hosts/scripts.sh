@@ -76,6 +76,14 @@ upgrades() {
 
     touch "$STAGE/node3/down"
     refuses 'Connection reset by peer.*--skip node3' script upgrade
+    script upgrade --dry-run --program next
+    grep -x 'dry run: nothing was changed; not compared: node3' said
+    # A dry run does not wait for a quorum that may be down.
+    rm "$STAGE/node3/down"
+    for host in node{2,3}; do console "$host" systemctl stop baton && touch "$STAGE/$host/down"; done
+    script upgrade --dry-run
+    grep -F '  ~ program' said
+    grep 'not compared: node2, node3$' said
 }
 
 # Moves a chain with a full node to another namespace, and then to another network.

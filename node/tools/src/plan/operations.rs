@@ -71,6 +71,8 @@ struct Run<'a> {
     nodes: Vec<Node<'a>>,
     /// The hosts on which a dry run could not log in.
     uncompared: Vec<String>,
+    /// Whether the steps follow from the status of the running cluster.
+    has_status: bool,
     journal: Journal,
 }
 
@@ -120,9 +122,10 @@ pub fn run(operation: &Operation) -> Result<(), ExitError> {
         is_balancer_safe: Cell::new(operation.stolen().is_empty()),
         nodes,
         uncompared: vec![],
+        has_status: false,
     };
     let steps = run.prepare()?;
-    let tries_checks = operation.changes_running_cluster() && run.reaches_a_member();
+    let tries_checks = run.has_status;
     for (number, step) in (1..).zip(&steps) {
         let is_done = run.journal.is_done(step);
         let mark = if is_done {
@@ -195,8 +198,8 @@ impl Run<'_> {
         }
         let mut hosts: Vec<_> = self.nodes.iter().map(|node| node.host).collect();
         let mut can_restart = false;
-        if self.operation.changes_running_cluster() && self.reaches_a_member() {
-            let status = self.patiently(|| self.status())?;
+        if let Some(status) = self.initial_status()? {
+            self.has_status = true;
             self.check_members(&status)?;
             if !is_dry {
                 comparison = self.preview()?;
@@ -288,8 +291,17 @@ impl Run<'_> {
         self.nodes.iter().filter(|node| node.host.role == Role::Member)
     }
 
-    fn reaches_a_member(&self) -> bool {
-        self.members().any(|node| !self.uncompared.contains(&node.host.name))
+    /// Returns the status of the cluster that the operation changes. A dry run that lacks hosts does not wait for it,
+    /// because the quorum may be down.
+    fn initial_status(&self) -> Result<Option<Status>, ExitError> {
+        let is_uncompared = |node: &Node<'_>| self.uncompared.contains(&node.host.name);
+        if !self.operation.changes_running_cluster() || self.members().all(is_uncompared) {
+            return Ok(None);
+        }
+        if self.uncompared.is_empty() {
+            return self.patiently(|| self.status()).map(Some);
+        }
+        Ok(self.status().inspect_err(|error| note(&format!("warning: {error}"))).ok())
     }
 
     /// Returns the member on which a restore begins. A backup has the addresses of the host that made it.
