@@ -47,7 +47,7 @@ pub struct Recommendation {
 
 /// Returns whether a DA block time is that of a development server, on which batching saves nothing. Such a server has
 /// 1 s by default, and tests choose 500 ms or less. The values between are left for a faster Celestia.
-fn is_development(da_block_time: Duration) -> bool {
+pub(super) fn is_development(da_block_time: Duration) -> bool {
     da_block_time == Duration::from_secs(1) || da_block_time <= Duration::from_millis(500)
 }
 

@@ -11,6 +11,7 @@ use zeroize::Zeroizing;
 use crate::cluster::security::{SecurityError, TlsSettings};
 use crate::config::cluster::{self, advertised};
 use crate::config::key::{Treatment, TypedKey};
+use crate::config::recommended::is_development;
 use crate::config::settings::{Setting, Settings, contradiction};
 use crate::config::text::bindable;
 use crate::config::value::Value;
@@ -25,6 +26,9 @@ const DEFAULT_BACKLOG: u64 = 100_000;
 
 /// Number of DA blocks for which Celestia's mempool keeps a transaction.
 const POOL_BLOCKS: u64 = 36;
+/// The same in the draft CIP-54, whose blocks take 0.8 to 1.2 s instead of 2.6 s.
+const FAST_POOL_BLOCKS: u64 = 117;
+const FAST_DA_BLOCKS_BELOW: Duration = Duration::from_secs(2);
 
 /// Maximum number of bytes that the block encoding adds to a transaction.
 pub const TX_FRAME: usize = 16;
@@ -145,7 +149,7 @@ fn typed(home: &Path, settings: Settings) -> Config {
             data_namespace: s.non_empty(table::DA_DATA_NAMESPACE).unwrap_or_else(|| namespace.clone()),
             namespace,
             block_time: s.value(table::DA_BLOCK_TIME),
-            pool_blocks: or(s.value(table::DA_MEMPOOL_TTL), POOL_BLOCKS),
+            pool_blocks: or(s.value(table::DA_MEMPOOL_TTL), pool_blocks(s.value(table::DA_BLOCK_TIME))),
             request_timeout: s.value(table::DA_REQUEST_TIMEOUT),
             max_blob_bytes: s.size(table::DA_MAX_BLOB_BYTES),
             max_response_bytes: s.size(table::DA_MAX_RESPONSE_BYTES),
@@ -238,6 +242,15 @@ pub fn submit_options(s: &Settings) -> String {
         options.insert("is_gas_price_set".to_owned(), true.into());
     }
     serde_json::Value::Object(options).to_string()
+}
+
+/// Returns the mempool period of the Celestia network that has this block time.
+fn pool_blocks(da_block_time: Duration) -> u64 {
+    if da_block_time < FAST_DA_BLOCKS_BELOW && !is_development(da_block_time) {
+        FAST_POOL_BLOCKS
+    } else {
+        POOL_BLOCKS
+    }
 }
 
 fn batching(s: &Settings) -> Batching {
@@ -495,4 +508,16 @@ fn check_addresses(config: &Config) -> Result<(), ConfigError> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_mempool_period_follows_the_da_block_time() {
+        let periods =
+            [250, 800, 1_000, 1_200, 2_600, 6_000].map(|time| pool_blocks(Duration::from_millis(time)));
+        assert_eq!(periods, [36, 117, 36, 117, 36, 36]);
+    }
 }

@@ -165,7 +165,7 @@ settings! {
     DA_BLOCK_TIME = same("da.block_time", Duration, "6s").rule(Rule::Positive).doc("DA block time, for polling and back-off (Celestia: 2.6s). The node logs a warning if it measures a different block time."),
         scope(Shared, READERS);
     DA_MEMPOOL_TTL = translated("da.mempool_ttl", Count, "0", "unused in ev-node")
-        .doc("DA blocks to wait before repeating a submission of unknown outcome; 0: 36, as on Celestia. Use 1 with `baton da`, which has no pool.");
+        .doc("DA blocks to wait before repeating a submission of unknown outcome; 0: 36, as on Celestia, or 117 for a `da.block_time` above 500ms and below 2s, except 1s. Use 1 with `baton da`, which has no pool.");
     DA_MAX_SUBMIT_ATTEMPTS = ignored(
         "da.max_submit_attempts",
         Count,
