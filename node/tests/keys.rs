@@ -270,7 +270,10 @@ fn a_plan_with_an_external_signer_has_no_key_file() {
 fn a_plan_follows_rotations_to_a_key_file_and_a_signer() {
     let site = Site::new();
     let plan = |signer: &str| {
-        let (da, hosts) = (&site.addresses()[0], "{a: 127.0.0.2, b: 127.0.0.3, c: 127.0.0.4}");
+        let (da, hosts) = (
+            &site.addresses()[0],
+            "{a: 127.0.0.2, b: 127.0.0.3, c: 127.0.0.4, f: {address: 127.0.0.5, role: full}}",
+        );
         let head =
             format!("chain: {{id: one}}\nda: {{address: 'http://{da}', namespace: ns}}\nhosts: {hosts}");
         site.write("out.yaml", &format!("{head}\nsigner: {{data_key_from: 1, {signer}}}"));
@@ -283,8 +286,13 @@ fn a_plan_follows_rotations_to_a_key_file_and_a_signer() {
         assert!(installed.status.success(), "{installed:?}");
         site.keys(host)
     };
+    let full_node_trusts = |key: &str| {
+        let settings = fs::read_to_string(site.path("out/hosts/f/home/config/evnode.yaml")).unwrap();
+        settings.lines().any(|line| line.trim_start().starts_with("trusted_proposer:") && line.contains(key))
+    };
     site.ok(plan(""));
     let first = install("a").remove(0);
+    assert!(!full_node_trusts(&first), "the genesis names that key");
     site.refused(plan(&format!("rotated_address: {}", "ab".repeat(32))), 78, "lacks that key");
 
     let add = "keys add --home out/chain --generate --insecure-fast-kdf --signer.passphrase_file=out/chain/passphrase";
@@ -295,6 +303,7 @@ fn a_plan_follows_rotations_to_a_key_file_and_a_signer() {
         site.ok(plan("")).starts_with("unchanged")
             && !site.path("out/hosts/a/home/config/signer.json").exists()
     );
+    assert!(full_node_trusts(&second));
     assert_eq!(install("a"), [&*first, &*second], "only the member can tell whether it needs the first key");
     assert_eq!(install("b"), [&*second]);
 
@@ -302,6 +311,7 @@ fn a_plan_follows_rotations_to_a_key_file_and_a_signer() {
     site.ok(&format!("keys retire {second} --home out/chain"));
     site.ok(plan(""));
     assert!(!site.has_private_key("out/hosts"));
+    assert!(full_node_trusts(&site.kms_address()));
     assert_eq!(install("c"), [site.kms_address()]);
     for host in ["a", "b"] {
         assert!(String::from_utf8_lossy(&run_script(host).stderr).contains("nothing was changed"));

@@ -12,7 +12,7 @@ use baton_actors::availability::da::DaLayer;
 use baton_actors::execution::engine;
 use baton_actors::execution::syncer::follow::candidates::Limits;
 use baton_actors::execution::syncer::follow::forced;
-use baton_actors::execution::syncer::{self, follow};
+use baton_actors::execution::syncer::{self, Restore, follow, retention};
 use baton_actors::following::archive_source::Purpose;
 use baton_actors::following::{da_retriever, p2p, peer_sync};
 use baton_actors::world::World;
@@ -124,15 +124,7 @@ impl FollowingNode {
     ///
     /// Panics if the store belongs to a producing node.
     pub async fn start(plan: &FollowPlan) -> Option<Self> {
-        Self::start_adjusted(plan, |_| {}).await
-    }
-
-    /// Like [`Self::start`], but lets `adjust` change the wiring first.
-    pub(crate) async fn start_adjusted(
-        plan: &FollowPlan,
-        adjust: impl FnOnce(&mut Following),
-    ) -> Option<Self> {
-        Self::start_with(plan, OnOmission::Stop, adjust).await
+        Self::start_with(plan, OnOmission::Stop, |_| {}).await
     }
 
     /// Like [`Self::start`], with a reaction to omitted forced transactions and a change of the wiring.
@@ -143,6 +135,16 @@ impl FollowingNode {
     pub async fn start_with(
         plan: &FollowPlan,
         on_omission: OnOmission,
+        adjust: impl FnOnce(&mut Following),
+    ) -> Option<Self> {
+        Self::start_restoring(plan, on_omission, None, adjust).await
+    }
+
+    /// Like [`Self::start_with`]. With `restore`, the node is a restored sequencer before its takeover.
+    pub(crate) async fn start_restoring(
+        plan: &FollowPlan,
+        on_omission: OnOmission,
+        restore: Option<Restore>,
         adjust: impl FnOnce(&mut Following),
     ) -> Option<Self> {
         let machine = &plan.machine;
@@ -188,10 +190,13 @@ impl FollowingNode {
         let metrics = following.metrics.clone();
         let archive = machine.archiver().map(|it| ReadArchive {
             archive: it.archive,
-            purpose: Purpose::Follow,
+            purpose: if restore.is_some() { Purpose::Restore } else { Purpose::Follow },
             needs_peer: true,
         });
-        match following.start_pruning(on_omission, archive, machine.prunes_headers()).await {
+        let mut holds = retention::Setup::default();
+        holds.is_restoring = restore.is_some();
+        match following.start_retaining(on_omission, archive, machine.prunes_headers(), holds, restore).await
+        {
             Ok(wired) => Some(Self { wired, metrics, power: plan.power.clone(), alarms, store }),
             Err(error) => {
                 assert!(plan.power.is_off(), "{error}");

@@ -1,6 +1,7 @@
 //! A simulated node: real actors on a machine that can lose power. Also contains the final checks of the
 //! stored chain.
 
+mod scratch;
 pub(crate) mod settings;
 
 use std::collections::BTreeMap;
@@ -493,6 +494,7 @@ impl Node {
             setup.archive =
                 machine.claims.watch(setup.archive.clone(), clock.clone(), machine.executions.clone());
         }
+        extras.scratch = Some(Arc::new(scratch::MemoryScratch::beside(&machine)));
         let (wired, _) = wiring.start_with_extras(extras);
         Self { wired, machine, power: plan.power.clone(), alarms, announced, clock, store }
     }

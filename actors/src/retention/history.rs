@@ -112,6 +112,7 @@ pub struct History {
     filler: Filler,
     /// Fetches headers from peers, for their public keys. `None` on a member.
     headers: Option<Recipient<FetchHeaders>>,
+    is_restore: bool,
     reserves: Option<Reserves>,
     /// Whether the members have failed, so that rounds use the reserves until the history is complete.
     uses_reserves: bool,
@@ -146,6 +147,7 @@ impl History {
             reader: store.reader(),
             filler: store.filler(),
             headers: None,
+            is_restore: false,
             reserves: None,
             uses_reserves: false,
             skips_peers: false,
@@ -166,6 +168,13 @@ impl History {
     #[must_use]
     pub fn with_headers(self, headers: Option<Recipient<FetchHeaders>>) -> Self {
         Self { headers, ..self }
+    }
+
+    /// Sets whether the node is a restored sequencer that has not taken over yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_restore(self, is_restore: bool) -> Self {
+        Self { is_restore, ..self }
     }
 
     /// Sets the sources that a member uses once the other members have failed.
@@ -196,7 +205,7 @@ impl History {
         let config = self.config.clone();
         let reader = self.reader.clone();
         let filler = self.filler.clone();
-        self.local = Some(Local { config, engine, reader, filler });
+        self.local = Some(Local { config, engine, reader, filler, is_restore: self.is_restore });
         self.begin_round(ctx);
     }
 

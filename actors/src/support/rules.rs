@@ -3,7 +3,7 @@
 //! A *piece* is a header or a block's data. Each piece is checked on its own before it is buffered. A
 //! complete block is checked against the tip before it is stored.
 
-use baton_messages::chain::{Data, Header, SignedHeader, State};
+use baton_messages::chain::{Block, Data, Header, SignedHeader, State};
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Height, StateRoot, Timestamp, Tip};
 use baton_messages::wire::validate::{Invalid, NotNext, Payload};
@@ -131,6 +131,15 @@ pub fn next_by(
 /// failure.
 pub fn next_header(genesis: &Genesis, tip: &Tip, header: &Header) -> Result<(), NotNext> {
     next(genesis, tip, &StateRoot(header.app_hash.clone()), header)
+}
+
+/// Returns whether the next block names exactly this block's data. A true link thus proves all links below it.
+pub(crate) fn is_linked(block: &Block, above: &Block) -> bool {
+    above
+        .data()
+        .metadata
+        .as_ref()
+        .is_some_and(|metadata| metadata.last_data_hash == block.data().hash().0[..])
 }
 
 /// Returns whether a header's data hash denotes a block without transactions.

@@ -5,17 +5,22 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use baton_actors::execution::syncer::Restore;
+use baton_actors::signing::signer::guard::{Guard, GuardStore};
 use baton_actors::signing::signer::key::Key;
-use baton_messages::types::{Hash, Height, Tip};
-use baton_storage::LeftOut;
+use baton_actors::signing::signer::slot::ChainId;
+use baton_messages::types::{Hash, Height, Term, Tip};
 use baton_storage::memory::Keep;
-use baton_wiring::following::Following;
+use baton_storage::{Continuation, LeftOut};
+use baton_wiring::following::{Following, OnOmission};
+use futures::executor::block_on;
 use futures::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+use uuid::Uuid;
 
-use super::{Cluster, HostRuntime, name};
+use super::{Cluster, HostRuntime, member, name};
 use crate::following::{FollowPlan, FollowingNode};
 use crate::node::Machine;
 use crate::p2p_net::{P2pNet, Peering};
@@ -67,6 +72,8 @@ pub(crate) struct Full {
     /// The last known tip.
     last: Cell<Tip>,
     adjust: Option<AdjustFull>,
+    /// Set if the node is a restored sequencer.
+    restore: Option<Restore>,
 }
 
 impl Full {
@@ -178,7 +185,9 @@ async fn run_node(full: Rc<Full>) {
     full.starts.set(full.starts.get() + 1);
     // The start fails if the node loses power. The caller detects that through `Full::power`.
     let adjust = |following: &mut Following| full.adjust.iter().for_each(|adjust| adjust(following));
-    let Some(node) = FollowingNode::start_adjusted(&full.plan(), adjust).await else { return };
+    let plan = full.plan();
+    let started = FollowingNode::start_restoring(&plan, OnOmission::Stop, full.restore, adjust).await;
+    let Some(node) = started else { return };
     let node = Rc::new(node);
     *full.node.borrow_mut() = Some(node.clone());
     full.touched.touch();
@@ -210,6 +219,48 @@ impl Cluster {
         self.full = Some(Rc::new(self.make_full(FULL_NAME.to_owned(), machine, sources, light, adjust)));
     }
 
+    /// Starts a restored sequencer in the place of the full node. `peers` is its `p2p.peers`.
+    #[doc(hidden)]
+    pub fn start_restore(&mut self, sources: Sources, peers: Vec<String>, replay_window: u64) {
+        let machine = self.hosts[0].machine().another(FULL);
+        let full = self.make_full(FULL_NAME.to_owned(), machine, sources, false, None);
+        let restore = Some(Restore { replay_window, executed_blocks: None, trusts_peers: true });
+        self.full = Some(Rc::new(Full { dials: peers, restore, ..full }));
+        self.start_full();
+    }
+
+    /// Ends all members, and returns the cluster of the restored sequencer, which fetches the blocks from
+    /// `refetches_from` again. The checks of the old cluster continue.
+    ///
+    /// # Panics
+    ///
+    /// Panics if no restore has started, or if its store refuses the takeover.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn finish_restore(mut self, refetches_from: Option<Height>) -> Self {
+        let votes = self.hosts.iter().filter_map(|host| host.vote());
+        let term = Term(votes.map(|vote| vote.leader_id.term).max().unwrap_or(0));
+        for index in self.up().collect::<Vec<_>>() {
+            self.kill(index);
+        }
+        self.crash_full(Keep::All);
+        let machine = self.full.take().expect("a restore has started").machine.clone();
+        machine.disk.set_hook(None);
+        let store = machine.open();
+        let Tip { height, hash, .. } = store.reader().tip();
+        let chain = ChainId { name: machine.genesis.chain_id.clone(), genesis: machine.genesis.hash() };
+        let guard = Guard::at(&chain, height, hash, term).expect("the chain's name is short");
+        machine.guard.clone().create(&guard.record().encode()).expect("the disk works");
+        let mut continuation = Continuation::default();
+        continuation.refetches_from = refetches_from;
+        let writer = store.writer(Box::new(|_| {}));
+        let own = member(0, &machine);
+        block_on(writer.take_over_with(height, hash, own, Uuid::from_u128(7), term, continuation))
+            .expect("the store has a signed tip");
+        drop((writer, store));
+        self.restored(machine)
+    }
+
     fn make_full(
         &self,
         peer_name: String,
@@ -238,6 +289,7 @@ impl Cluster {
             da_cut: Arc::default(),
             last: Cell::default(),
             adjust,
+            restore: None,
         }
     }
 

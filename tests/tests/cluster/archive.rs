@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use baton_actors::retention::archive::{HEAD, Head, PROFILE};
 use baton_actors::retention::archiver::{Retention, Setup};
+use baton_messages::command::Command;
 use baton_messages::reason::Kind;
 use baton_messages::types::{Hash, Height};
+use baton_storage::Snapshots;
 use sim::{
     Bucket, Cluster, ClusterPlan, FollowPlan, FollowingNode, Machine, Power, cluster_run, listed_seeds,
     sim_run,
@@ -376,6 +378,30 @@ fn retention_removes_no_block_for_a_damaged_snapshot() {
         until(&mut cluster, &bucket, "the removal", |head| head.first.0 == 256);
         let oldest = bucket.head().snapshots[0].height;
         assert!(bucket.lock().objects.contains_key(&format!("snapshots/{oldest}/000000")), "{oldest}");
+    });
+}
+
+#[test]
+fn a_new_member_imports_the_snapshot_that_only_the_archive_has() {
+    cluster_run(13, |seed| {
+        let (mut cluster, bucket) = start(seed, Some(30), 60);
+        cluster.until("an archive without the first blocks", |_| bucket.head().first > Height(1));
+        let leader = cluster.wait_for_leader();
+        cluster.record(leader, Command::Pause(Some("no more snapshots".to_owned()))).expect("it leads");
+        cluster.pass(Duration::from_secs(5));
+        for index in 0..3 {
+            let machine = cluster.machine(index);
+            let own = Snapshots::open(Arc::new(machine.snapshots.clone()), machine.genesis.hash(), 2);
+            let own = own.expect("memory can be read");
+            for offer in own.offers(Height(0)).expect("they are whole") {
+                own.remove(offer.manifest.height).expect("memory can be written");
+            }
+        }
+        let (late, tip) = (cluster.join(), highest_tip(&cluster));
+        cluster.until("the new member to run", |cluster| cluster.heights()[late] > Height(0));
+        cluster
+            .until("its engine", |cluster| cluster.metrics(late).engine.height.get() >= tip.0.cast_signed());
+        assert_eq!(cluster.metrics(late).syncer.snapshot.taken.get(), 1);
     });
 }
 

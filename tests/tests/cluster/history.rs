@@ -2,6 +2,7 @@
 
 mod forged;
 mod large;
+mod restored;
 
 use std::sync::Arc;
 use std::time::Duration;

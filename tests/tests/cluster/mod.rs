@@ -45,6 +45,7 @@ mod record;
 mod recovery;
 mod regressions;
 mod removal;
+mod restore;
 mod resume;
 mod roster;
 mod rounds;

@@ -273,6 +273,34 @@ fn a_full_node_that_joined_by_a_snapshot_keeps_its_blocks() {
     });
 }
 
+#[test]
+fn a_short_outage_replaces_only_a_small_state() {
+    for (records, imports) in [(None, 1), (Some(300_000), 0)] {
+        cluster_run(49, move |seed| {
+            let net = P2pNet::new(seed);
+            let mut cluster = Cluster::start_with(3, seed, ClusterPlan { p2p: Some(net.clone()), ..plan() });
+            cluster.add_full(Sources { peers: true, da: false }, false);
+            cluster.start_full();
+            // Too few blocks for a history that would forbid the import.
+            cluster.until("a state", |cluster| cluster.full_is_level(Height(3)));
+            cluster.crash_full(baton_storage::memory::Keep::All);
+            grow(&mut cluster, 80);
+            for index in 0..3 {
+                net.meddle(&name(index), move |_, mut answer| {
+                    if let (SnapshotAnswer::Offers(offers), Some(records)) = (&mut answer, records) {
+                        offers.iter_mut().for_each(|offer| offer.manifest.records = records);
+                    }
+                    Some(answer)
+                });
+            }
+            let height = highest_tip(&cluster);
+            cluster.start_full();
+            cluster.until("the full node to follow", |cluster| cluster.full_is_level(height));
+            assert_eq!(taken_by_full(&cluster), (imports, 0), "{records:?} records");
+        });
+    }
+}
+
 /// Returns the peers that the full node has banned.
 fn banned(net: &P2pNet) -> Vec<String> {
     let bans = net.bans().into_iter().filter(|(by, _)| &*by.0 == "full");

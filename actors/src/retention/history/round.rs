@@ -23,7 +23,7 @@ use super::Config;
 use super::plan::{self, MAX_BYTES, MAX_TXS, Watermarks};
 use super::replay::{self, ReplayHistory};
 use crate::support::blocking::blocking;
-use crate::support::history_pieces;
+use crate::support::{history_pieces, rules};
 
 /// Timeout for a fetch, which may try several nodes, and for the engine's write.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(180);
@@ -103,6 +103,8 @@ pub(super) struct Local {
     pub(super) engine: Arc<dyn EngineHistory>,
     pub(super) reader: Reader,
     pub(super) filler: Filler,
+    /// Whether the node is a restored sequencer, which stores no block with an unproven link.
+    pub(super) is_restore: bool,
 }
 
 /// The work of a round.
@@ -340,6 +342,17 @@ impl Local {
         })
     }
 
+    /// Ends a batch before its first false link. The sender may be honest, and have begun with a snapshot itself.
+    fn keep_linked(&self, top: Height, blocks: &mut Vec<Backfill>) -> Result<(), Error> {
+        let mut above = self.reader.block(top.next())?;
+        let linked = blocks.iter().take_while(|Backfill { block, .. }| {
+            above.replace(Arc::clone(block)).is_some_and(|above| rules::is_linked(block, &above))
+        });
+        let count = linked.count();
+        blocks.truncate(count);
+        if blocks.is_empty() { Err(Error::NoSource(top)) } else { Ok(()) }
+    }
+
     /// Stores fetched blocks, if they are the committed ones from `top` downwards.
     fn restore(
         &self,
@@ -369,7 +382,10 @@ impl Local {
         };
         // A peer's batch ends before an unknown key, which the next round fetches. Members are trusted.
         let sent = sent.into_iter().take_while(|sent| is_member || self.signer_of(&sent.block).is_some());
-        let blocks = sent.map(checked).collect::<Result<Vec<_>, _>>()?;
+        let mut blocks = sent.map(checked).collect::<Result<Vec<_>, _>>()?;
+        if self.is_restore {
+            self.keep_linked(top, &mut blocks)?;
+        }
         match self.filler.restore(&blocks) {
             Ok(true) => Ok(blocks.into_iter().map(|restored| restored.block).collect()),
             Ok(false) | Err(BackfillError::Complete) => Ok(vec![]),

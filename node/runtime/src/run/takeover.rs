@@ -40,12 +40,13 @@ pub async fn take_over(
     }
     network::check(config, store.reader().genesis(), store.reader().da_network()?).await?;
     let (reader, point) = (store.reader(), archived::restore_point(config, store).await?);
-    archived::adopt_inclusion(config, store).await?;
+    let history_start = archived::history_start(config, store).await?;
+    archived::adopt_inclusion(config, store, history_start).await?;
     let revocations = archived::adopt_orders(config, store).await?;
     let term = import::guard(&config.files, reader.genesis(), &reader, last)?;
     let (mut continuation, queue) = (Continuation::default(), export_queue(config, store)?);
     continuation.forced = forced;
-    continuation.refetches_from = archived::history_start(config, store).await?;
+    continuation.refetches_from = history_start;
     continuation.pause = point.pause_at(last.height);
     continuation.clears_queue = queue.is_some();
     let pause = continuation

@@ -166,7 +166,7 @@ impl Following {
         if let Some(peers) = &actors.peers {
             peer_sync_ctx.run(self.peer_sync(&actors, peers));
         }
-        let history = history_ctx.run(self.history(&actors, &engine));
+        let history = history_ctx.run(self.history(&actors, &engine).with_restore(builder.is_restore));
         Ok(full_node(actors, engine, &history, reader))
     }
 

@@ -1,8 +1,10 @@
 //! New and restored nodes of a chain whose first blocks are only on a former DA network.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 
 use baton_evm_engine::dev::{FIRST_KEY, Key};
+use baton_messages::chain::SignedHeader;
 use sim::process::{DaNetwork, Eth, free_ports};
 use tempfile::{NamedTempFile, TempDir};
 
@@ -140,4 +142,42 @@ async fn a_retired_key_holds_up_no_restore_on_a_reset_network() {
     assert!(moved.out.contains("the chain continues"), "{moved:?}");
     let _following = full.start(&["--snapshot.join_blocks=0"]);
     full.until("finality", |status| status["da"]["included"].as_u64() >= Some(goal)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reset_network_gets_the_blocks_below_a_restores_snapshot() {
+    let (former, present) = (DaNetwork::strict().await, DaNetwork::strict().await);
+    let (archive, passphrase) =
+        (tempfile::tempdir().expect("a directory"), private_file("a passphrase for this test"));
+    let ([da, token], key) = (da_flags(&former), ["--signer.passphrase_file", show(passphrase.path())]);
+    let mut init = vec!["init", "--insecure-fast-kdf", "--archive.url", show(archive.path()), &da, &token];
+    init.extend(["--snapshot.interval=20", "--archive.snapshot_interval=0s", "--sequencer.replay_window=5"]);
+    init.push("--da.mempool_ttl=1");
+    let sequencer = Newcomer::made_by(&[&init[..], &FAST, &key].concat()).await;
+    let running = sequencer.start(&[]);
+    sequencer.until("an upload", |status| status["cluster"]["archive"]["snapshot"].as_u64() > Some(0)).await;
+    running.kill().await;
+
+    let (keys, [da, token]) = (sequencer.home().join("config"), da_flags(&present));
+    // The guard may be ahead of the archive.
+    fs::remove_file(keys.join("guard")).expect("the sequencer has a guard");
+    let mut restore =
+        vec!["backup", "restore", show(archive.path()), &da, &token, "--signer-from", show(&keys)];
+    restore.extend(["--others-are-gone", "--archive.restore_without_peers"]);
+    let restored = Newcomer::made_by(&[&restore[..], &key].concat()).await;
+    let _running = restored.start(&[]);
+    let goal = finalize(&restored, 1).await;
+    assert!(restored.log().contains("imported a snapshot"), "{}", restored.log());
+    let has_all_headers = async || {
+        let [headers, _] = present.blobs().await;
+        let heights =
+            headers.iter().filter_map(|blob| Some(SignedHeader::decode(blob).ok()?.header.height.0));
+        heights.filter(|height| *height <= goal).collect::<BTreeSet<_>>().into_iter().eq(1..=goal)
+    };
+    let reposted = async {
+        while !has_all_headers().await {
+            finalize(&restored, 1).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, reposted).await.expect("DA gets every header");
 }

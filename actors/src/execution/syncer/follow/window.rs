@@ -7,13 +7,13 @@ use std::sync::Arc;
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::chain::Block;
 use baton_messages::types::Height;
-use baton_storage::{Backfill, Filler, Reader, verdict};
+use baton_storage::{Backfill, Filler, Reader};
 use tracing::debug;
 
 use super::super::Syncer;
 use super::Proofs;
 use crate::support::blocking::blocking;
-use crate::support::planner;
+use crate::support::{planner, rules};
 
 /// Maximum number of blocks in one write.
 const BATCH_BLOCKS: u64 = 32;
@@ -58,8 +58,8 @@ async fn fill(proofs: Proofs, reader: Reader, filler: Filler, from: Height, top:
         for (signed, data) in fetched.iter().rev() {
             signed.verify_signer().ok()?;
             let block = Block::shared(signed.header.clone(), data.clone());
-            // Members that join later refuse a block whose data the next one does not name.
-            if !verdict::agrees_with_above(&block, &above) {
+            // A false link, even in an empty block, would make the true blocks below it look false.
+            if !rules::is_linked(&block, &above) {
                 return None;
             }
             above = Arc::clone(&block);

@@ -5,7 +5,7 @@ use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network;
 use baton_actors::retention::archive::{Error, Head};
 use baton_actors::support::planner;
-use baton_messages::command::{Command, Lane, Submitted};
+use baton_messages::command::{Command, DaNote, Lane, Submitted};
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::roster::Roster;
 use baton_messages::types::{DaHeight, Hash, Height};
@@ -80,8 +80,13 @@ fn with_revoked(roster: Roster, words: &str, own: &str) -> Result<Roster, String
 /// Records final blocks that DA no longer shows, if the node should not or cannot post them again.
 ///
 /// Posting blocks that DA has pruned would pay for the whole chain again. A block of a retired key cannot be posted,
-/// and would hold up the finality of all later ones.
-pub(super) async fn adopt_inclusion(config: &Config, store: &Store) -> Result<(), ExitError> {
+/// and would hold up the finality of all later ones. If DA has lost the snapshot's block, the blocks below it are due
+/// too, from `history_start` on.
+pub(super) async fn adopt_inclusion(
+    config: &Config,
+    store: &Store,
+    history_start: Option<Height>,
+) -> Result<(), ExitError> {
     let reader = store.reader();
     let (to, progress) = (head(config, store).await?.included.min(reader.tip().height), reader.da_progress());
     let Some(record) = reader.follow().filter(|_| to > progress.included && reader.evidence().is_empty())
@@ -108,6 +113,13 @@ pub(super) async fn adopt_inclusion(config: &Config, store: &Store) -> Result<()
         store
             .writer(Box::new(|_| {}))
             .follow(&ranges.chain([Command::Included(to)]).collect::<Vec<_>>(), &record)?;
+    } else if let Some(first) = history_start
+        && first <= reader.pruned()
+        && reader.last_da_height()? == DaHeight(0)
+    {
+        let skipped = (first, reader.pruned());
+        let lost = [Lane::Header, Lane::Data].map(|lane| Submitted::noting(lane, skipped, DaNote::Lost));
+        store.writer(Box::new(|_| {})).follow(&lost.map(Command::Submitted), &record)?;
     }
     Ok(())
 }
