@@ -133,7 +133,9 @@ if baton import --home node1 --finish --at 1 --old-key-stays --unreachable-ok 2>
 grep -q "old cluster's member" refusal.log || die "the takeover was refused for another reason"
 guide migration 2
 
-# The cluster ends, and its member with the most blocks runs out alone.
+# The two others continue the chain. Then the cluster ends, and its member with the most blocks runs out alone.
+continued=$(($(tip 7) + 20))
+until_true "block $continued of the two others" reached 7 "$continued"
 for node in 5 6; do
     on_old "$node"
     guide raft 2
@@ -151,6 +153,7 @@ done
 on_old "$highest"
 guide raft 5
 guide migration 4 5 6
+((most >= continued)) || die "no member reports block $continued"
 ((last >= most)) || die "the chain ends at $last, but a member has block $most"
 guide raft 6
 guide migration 8
