@@ -83,7 +83,8 @@ if ! has_libclang; then
     fi
     read -r -a clang <<<"$(libclang_packages || echo "libclang-dev")"
 fi
-line="apt-get install -y --no-install-recommends ${missing[*]} ${clang[*]}"
+# A fresh machine often runs its own update, and apt would fail at once on that lock.
+line="apt-get -o DPkg::Lock::Timeout=300 install -y --no-install-recommends ${missing[*]} ${clang[*]}"
 if ! can_install; then
     say "Something is missing that only root can install. Run this, then try again:"
     say "    sudo sh -c 'apt-get update && $line'"

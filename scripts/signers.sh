@@ -39,7 +39,7 @@ case ${1:-} in
                 die "install the packages softhsm2 and opensc, and name libsofthsm2.so in BATON_SOFTHSM"
             fi
             apt-get update -qq >&2
-            DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends softhsm2 opensc >/dev/null
+            DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y -qq --no-install-recommends softhsm2 opensc >/dev/null
         fi
         printf '%s\n' "$module"
         ;;

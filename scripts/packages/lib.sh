@@ -39,7 +39,7 @@ install_packages() {
     [ "$(id -u)" = 0 ] || sudo=(sudo)
     say "Installing: $*"
     "${sudo[@]}" apt-get update -qq >&2 || true
-    "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >&2 ||
+    "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y -qq --no-install-recommends "$@" >&2 ||
         die "could not install them; run as root: apt-get install $*"
 }
 
