@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::Write;
 
 use baton_evm_engine::dev::{FIRST_KEY, Key};
-use baton_messages::chain::SignedHeader;
+use baton_messages::chain::DaHeaderEnvelope;
 use sim::process::{DaNetwork, Eth, free_ports};
 use tempfile::{NamedTempFile, TempDir};
 
@@ -170,8 +170,9 @@ async fn a_reset_network_gets_the_blocks_below_a_restores_snapshot() {
     assert!(restored.log().contains("imported a snapshot"), "{}", restored.log());
     let has_all_headers = async || {
         let [headers, _] = present.blobs().await;
-        let heights =
-            headers.iter().filter_map(|blob| Some(SignedHeader::decode(blob).ok()?.header.height.0));
+        let heights = headers
+            .iter()
+            .filter_map(|blob| Some(DaHeaderEnvelope::decode(blob).ok()?.signed.header.height.0));
         heights.filter(|height| *height <= goal).collect::<BTreeSet<_>>().into_iter().eq(1..=goal)
     };
     let reposted = async {
