@@ -93,7 +93,7 @@ fn no_change_of_members_loses_blocks_that_the_archive_lacks() {
 #[test]
 fn an_empty_archive_begins_with_the_oldest_block_of_any_member() {
     for is_away in [false, true] {
-        cluster_run(4, |seed| {
+        cluster_run(4, move |seed| {
             let plan = ClusterPlan {
                 adjust: Some(Rc::new(|index, wiring| {
                     wiring.settings.keep_blocks = (index != 2).then_some(24)
