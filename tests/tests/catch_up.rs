@@ -226,3 +226,33 @@ fn the_catch_up_waits_for_the_block_of_a_known_signed_header() {
         assert!(waits.contains(&behind.to_string()), "{waits:?}");
     });
 }
+
+/// The old key's headers end at a rotation, and only those of the next key show the chain's end.
+#[test]
+fn a_node_has_not_caught_up_with_the_last_block_of_an_old_key() {
+    const LAST: u64 = 120;
+    let (old, next_key) = (produced(77, LAST + 2), Machine::new(78));
+    sim_run(1, move || async move {
+        let plan = FollowPlan::on(old.another(1), Power::default());
+        let plan = FollowPlan { reads_da: false, clock_offset: 1_000_000_000_000, ..plan };
+        let node = FollowingNode::start(&plan).await.expect("on");
+        let chain = Neighbours::of(old.open().reader(), old.signer(), None);
+        let mut end = chain.header(Height(LAST)).signed;
+        end.signer = next_key.signer();
+        end.header.height = Height(700);
+        end.header.proposer_address = end.signer.address.clone();
+        end.signature = next_key.sign(&end.header.encode());
+        let mut pieces = vec![Piece::Header(Arc::new(end))];
+        for height in (1..=LAST).map(Height) {
+            pieces.push(Piece::Header(Arc::new(chain.header(height).signed)));
+            let data = chain.data(height).data;
+            pieces.extend((!data.txs.is_empty()).then(|| Piece::Data(Arc::new(data))));
+        }
+        let candidates =
+            pieces.into_iter().map(|piece| Candidate { piece, origin: Origin::Peer("p".into()) });
+        node.wired.offer.send(Offer { candidates: candidates.collect(), read: None }).await.expect("it runs");
+        node.until("the old key's blocks", |node| node.tip().height == Height(LAST)).await;
+        tokio::time::sleep(QUIET).await;
+        assert_eq!(node.sync().await.catch_up.map(|view| view.blocks_left), Some(700 - LAST));
+    });
+}
