@@ -43,6 +43,7 @@ const MIN_UPLOAD_BYTES_PER_SECOND: usize = 4 << 10;
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 const MAX_QUOTED_CHARS: usize = 400;
 const MAX_ENDPOINTS: usize = 8;
+const MIN_TOKEN_BYTES: usize = 8;
 
 /// The reason why a list of endpoints is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -215,7 +216,12 @@ impl Endpoint {
     /// Converts the failure of a call. The error says nothing about earlier broadcasts.
     pub(crate) fn error(&self, status: &Status) -> DaError {
         let causes = std::iter::successors(status.source(), |cause| (*cause).source());
-        let text = causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string);
+        let mut text = causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string);
+        // A provider may quote the token, and the status is public. A short one may be an ordinary word.
+        let token = self.target.token.as_ref().and_then(|token| token.to_str().ok());
+        if let Some(token) = token.filter(|token| token.len() >= MIN_TOKEN_BYTES) {
+            text = text.replace(token, "…");
+        }
         let text = format!("consensus node {self}: {}", printable(text.as_bytes()));
         if matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied)
             || matches!(reply::gateway_status(status), Some(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN))

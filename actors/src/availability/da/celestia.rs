@@ -215,7 +215,10 @@ impl Celestia {
         purpose: Purpose,
     ) -> Result<T, DaError> {
         let response = self.in_time(method, self.exchange(id, text, purpose)).await?;
-        response.decode((id, method), purpose, self.auth_token.as_ref())
+        let token = self.auth_token.as_ref();
+        response
+            .decode((id, method), purpose, token)
+            .map_err(|error| reply::without_credentials(error, &self.url, token))
     }
 
     /// Submits blobs. Hashing and encoding run on another thread. On the actors' thread, encoding a few

@@ -5,7 +5,7 @@
 
 use baton_messages::da::DaError;
 use baton_ports::jsonrpc;
-use reqwest::StatusCode;
+use reqwest::{StatusCode, Url};
 use serde::de::DeserializeOwned;
 
 use crate::availability::da::credentials::{self, AuthToken};
@@ -13,6 +13,10 @@ use crate::availability::da::rpc;
 
 /// The body with which celestia-node refuses a request above its concurrency limit, before any handler runs.
 const TOO_MANY_REQUESTS: &[u8] = b"server busy, try again later";
+
+/// A shorter token, or a shorter part of a URL, may be an ordinary word of an error.
+const MIN_TOKEN_BYTES: usize = 8;
+const MIN_URL_KEY_BYTES: usize = 16;
 
 /// The purpose of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,9 +87,45 @@ impl Response {
     }
 }
 
+/// Removes the token, and the keys in the URL, from an error. A provider may quote them, and the status is public.
+pub(super) fn without_credentials(mut error: DaError, url: &Url, token: Option<&AuthToken>) -> DaError {
+    let text = match &mut error {
+        DaError::TooBig(text)
+        | DaError::AlreadyInMempool(text)
+        | DaError::NotIncluded(text)
+        | DaError::AccountSequence(text)
+        | DaError::FromTheFuture(text)
+        | DaError::Pruned(text)
+        | DaError::Unavailable(text)
+        | DaError::NotSent(text)
+        | DaError::Rejected(text)
+        | DaError::Other(text) => text,
+        DaError::StaleGrant(_) => return error,
+    };
+    let parts = url.path().split('/').chain(url.query().unwrap_or_default().split(['&', '=']));
+    let keys = parts.filter(|part| part.len() >= MIN_URL_KEY_BYTES);
+    let token = token.map(AuthToken::reveal).filter(|token| token.len() >= MIN_TOKEN_BYTES);
+    for secret in token.into_iter().chain(keys) {
+        *text = text.replace(secret, "…");
+    }
+    error
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_error_quotes_no_credential() {
+        let url = Url::parse("https://da.invalid/celestia/0123456789abcdef?key=fedcba9876543210").unwrap();
+        let quoted =
+            "celestia: hunter2-hunter2, 0123456789abcdef and key fedcba9876543210 are over their quota";
+        let token = AuthToken::new("hunter2-hunter2");
+        assert_eq!(
+            without_credentials(DaError::Other(quoted.to_owned()), &url, Some(&token)),
+            DaError::Other("celestia: …, … and key … are over their quota".to_owned())
+        );
+    }
 
     fn decode(purpose: Purpose, status: u16, body: &str) -> Result<Option<u64>, DaError> {
         let status = StatusCode::from_u16(status).unwrap();
