@@ -6,6 +6,7 @@
 mod collect;
 mod home;
 mod node;
+mod problems;
 mod summary;
 mod tar;
 mod timeline;
@@ -73,7 +74,7 @@ async fn create(args: BundleArgs) -> Result<(), ExitError> {
     let name = format!("baton-bundle-{}Z", time[..19].replace([':', '-'], ""));
     let path = args.output.clone().unwrap_or_else(|| format!("{name}.tar").into());
     let (collection, secrets) = gather(&args).await?;
-    let (summary, files) = files(&time, &collection, &secrets);
+    let (summary, files) = files(now(), &collection, &secrets);
     let archive = tar::pack(&name, now() / 1_000_000_000, &files);
     if path == Path::new("-") {
         print(&archive)?;
@@ -113,9 +114,9 @@ async fn gather(args: &BundleArgs) -> Result<(Collection, Secrets), ExitError> {
 }
 
 /// Returns the summary, and all files with their paths. The most useful come first, as the size limit drops the last.
-fn files(time: &str, collection: &Collection, secrets: &Secrets) -> (String, Vec<(String, String)>) {
+fn files(now: u64, collection: &Collection, secrets: &Secrets) -> (String, Vec<(String, String)>) {
     let entries = timeline::merge(collection);
-    let summary = timeline::printable(&secrets.remove_from(&summary::text(time, collection, &entries)));
+    let summary = timeline::printable(&secrets.remove_from(&summary::text(now, collection, &entries)));
     let timeline: String = entries.iter().map(|entry| format!("{entry}\n")).collect();
     let mut files = vec![("summary.txt".to_owned(), summary.clone()), ("timeline.txt".to_owned(), timeline)];
     // The number keeps nodes of one name apart.

@@ -85,10 +85,10 @@ impl fmt::Display for Spending {
             writeln!(f, "fees     {} {coin} a day", amount(fees))?;
         }
         match (float(&self.balance_tia), float(&self.days_left)) {
-            (Some(balance), Some(days)) => {
+            (Some(balance), Some(days)) if days > 0.0 => {
                 writeln!(f, "da funds {} TIA for this member, {} left", amount(balance), time_left(days))
             }
-            (Some(balance), None) => writeln!(f, "da funds {} TIA for this member", amount(balance)),
+            (Some(balance), _) => writeln!(f, "da funds {} TIA for this member", amount(balance)),
             (None, _) => {
                 writeln!(f, "da funds unknown: {}", self.balance_unknown.as_deref().unwrap_or_default())
             }

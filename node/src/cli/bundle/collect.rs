@@ -146,7 +146,7 @@ impl<'a> Collector<'a> {
         if !node.is_running() {
             let reason = outcome.err().unwrap_or_default();
             node.findings.push(format!("the node is stopped or does not answer: {reason}"));
-            node.gaps = vec!["status, metrics and warnings: add its log with --log".to_owned()];
+            node.gaps = vec!["status, metrics and warnings: only its log has them (--log)".to_owned()];
         } else if let Err(error) = public {
             node.add_gap("status and metrics", error, self.secrets);
         }
@@ -175,7 +175,8 @@ impl<'a> Collector<'a> {
                     .insert("warnings.log", node.warnings.iter().map(|line| format!("{line}\n")).collect());
             }
             Err(error) => {
-                let part = "warnings and running settings (members after 0.4.0 report them)";
+                let part =
+                    "warnings and running settings (they need the role operator, and a release after 0.4.0)";
                 node.add_gap(part, error, self.secrets);
             }
         }
@@ -212,6 +213,7 @@ impl<'a> Collector<'a> {
             return Err(format!("another node answers there: {name}"));
         }
         node.name = name;
+        node.reply_time = Some(Duration::from_nanos(after.saturating_sub(before)));
         let status = node.add_json("status.json", status, self.secrets);
         if let Some(theirs) = status["now"].as_u64() {
             let offset_ms = theirs.saturating_sub(after).max(before.saturating_sub(theirs)) / 1_000_000;

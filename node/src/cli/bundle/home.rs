@@ -67,13 +67,13 @@ impl Stored {
                 secrets,
             );
         }
-        let guard =
-            keys::show_guard(&files).map_or_else(|error| error.to_string(), |guard| guard.to_string());
+        let guard = keys::show_guard(&files)
+            .map_or_else(|error| format!("guard: {error}"), |guard| guard.to_string());
         let free = match rustix::fs::statvfs(files.data()) {
             Ok(disk) => format!("{} MiB", disk.f_bavail.saturating_mul(disk.f_frsize) >> 20),
             Err(error) => format!("unknown: {error}"),
         };
-        node.add_text("home.txt", &format!("free disk: {free}\nguard: {guard}\n"), secrets);
+        node.add_text("home.txt", &format!("free disk: {free}\n{guard}\n"), secrets);
 
         // A rotation may just have emptied the current file.
         let mut text = tail(&numbered(&files.events(), 1), EVENTS_SEARCH_BYTES).unwrap_or_default();

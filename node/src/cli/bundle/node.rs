@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::time::Duration;
 
 use baton_base::secrets::{MARK, Secrets, is_secret_name};
 use baton_messages::cluster::MemberSettings;
@@ -34,6 +35,8 @@ pub(super) struct Node {
     pub(super) version: Option<String>,
     /// The reply of `/status`, or `Null`. It stays untyped, because its fields differ between releases.
     pub(super) status: Value,
+    /// The time that `/status` took to arrive.
+    pub(super) reply_time: Option<Duration>,
     /// The node's view of the cluster.
     pub(super) view: Option<Status>,
     /// The settings that the members compare.

@@ -3,32 +3,40 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
+use baton_messages::holds::RetentionView;
 use baton_messages::types::Role;
-use baton_web::admin::problems::{self, Problem};
-use baton_web::admin::{runbooks, show};
-use baton_web::versions;
+use baton_web::admin::show;
+use baton_web::{units, versions};
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::node::{Collection, Node};
-use super::timeline::{Entry, one_line};
+use super::problems;
+use super::timeline::{self, Entry, one_line};
 use crate::admin::status::{Status, differences};
 
 const MAX_SECTION_LINES: usize = 60;
 const LATEST_EVENTS: usize = 12;
 /// The number of warnings of each node, and of last lines of each log.
 const LATEST_LINES: usize = 4;
-/// The age of a report at which a member counts as silent, for a node that does not list its problems itself.
-const SILENT_AFTER_MS: u64 = 5000;
 
-pub(super) fn text(time: &str, collection: &Collection, entries: &[Entry]) -> String {
+/// Formats the summary. `now` is the end of the collection, in nanoseconds since the Unix epoch.
+pub(super) fn text(now: u64, collection: &Collection, entries: &[Entry]) -> String {
     let Collection { nodes, missed, logs } = collection;
+    let time = timeline::format(now);
     let mut text = format!("Bundle of {time}, collected by baton {}\n\n", crate::cli::version());
     let _ = writeln!(text, "{}", one_line(&verdict(nodes)));
-    section(&mut text, "Problems", problems_of(nodes));
+    let problems = problems::lines(nodes);
+    if problems.is_empty() && !nodes.is_empty() {
+        text.push_str("The nodes that answered report no problem.\n");
+    }
+    section(&mut text, "Problems now", problems);
     section(&mut text, "Missed (run `baton bundle --home DIR` on their machines)", missed.clone());
     section(&mut text, "Nodes", nodes.iter().map(describe).collect());
-    section(&mut text, "Latest warnings of each node", latest_warnings(entries));
+    section(
+        &mut text,
+        "Past warnings of each node (their causes may have ended)",
+        latest_warnings(entries, now),
+    );
     let events: Vec<_> = entries.iter().filter(|entry| !entry.is_warning).map(ToString::to_string).collect();
     section(&mut text, "Latest events (all in timeline.txt)", last(&events, LATEST_EVENTS).to_vec());
     for log in logs {
@@ -42,7 +50,8 @@ pub(super) fn text(time: &str, collection: &Collection, entries: &[Entry]) -> St
     }
     if let Some((node, view)) = best_view(nodes) {
         let view = Status { differences: differences(&node.shared_settings), ..view.clone() };
-        let page = show::page_with(&view, &versions::of(&node.shared_settings), None);
+        let retention = RetentionView::deserialize(&node.status["retention"]).ok();
+        let page = show::page_with(&view, &versions::of(&node.shared_settings), retention.as_ref());
         let title = format!("The cluster, as {} sees it", one_line(&node.name));
         section(&mut text, &title, page.lines().map(str::to_owned).collect());
     }
@@ -97,52 +106,6 @@ fn verdict(nodes: &[Node]) -> String {
     }
 }
 
-/// Returns each problem once, with the nodes that report it. Their disagreement reveals a partition.
-fn problems_of(nodes: &[Node]) -> Vec<String> {
-    let mut reported: Vec<(Listed, Vec<&str>)> = vec![];
-    let mut own = vec![];
-    for node in nodes {
-        let reasons = node.status["reasons"].as_array().into_iter().flatten().filter_map(Value::as_str);
-        own.extend(reasons.map(|reason| format!("{} is not ready: {reason}", node.name)));
-        own.extend(node.findings.iter().map(|finding| format!("{}: {finding}", node.name)));
-        for problem in listed_by(node) {
-            match reported.iter().position(|(known, _)| known.text == problem.text) {
-                Some(index) => reported[index].1.push(node.name.as_str()),
-                None => reported.push((problem, vec![node.name.as_str()])),
-            }
-        }
-    }
-    let mut lines = vec![];
-    for (Listed { text, runbook }, names) in reported {
-        lines.push(text);
-        let remedy = runbook.map(|runbook| format!("; see {runbook}")).unwrap_or_default();
-        lines.push(format!("    reported by {}{remedy}", names.join(" ")));
-    }
-    lines.extend(own);
-    lines
-}
-
-/// An entry of `problems` in `/status`.
-#[derive(Deserialize)]
-struct Listed {
-    text: String,
-    runbook: Option<String>,
-}
-
-/// Returns a node's own list. For a full node, or a member of an earlier release, it derives one.
-fn listed_by(node: &Node) -> Vec<Listed> {
-    if let Ok(listed) = Vec::deserialize(&node.status["problems"]) {
-        return listed;
-    }
-    if let Some(view) = &node.view {
-        let listed =
-            |problem: Problem| Listed { text: problem.text, runbook: problem.runbook.map(str::to_owned) };
-        return problems::all(view, SILENT_AFTER_MS).into_iter().map(listed).collect();
-    }
-    let Some(trouble) = node.status["follow"]["da_trouble"].as_str() else { return vec![] };
-    vec![Listed { text: format!("DA cannot be read: {trouble}"), runbook: Some(runbooks::DA.to_owned()) }]
-}
-
 fn describe(node: &Node) -> String {
     let mut facts = vec![format!("version {}", node.version.as_deref().unwrap_or("unknown"))];
     if !node.is_running() {
@@ -167,13 +130,14 @@ fn describe(node: &Node) -> String {
 }
 
 /// Returns each node's latest warnings. Of those that differ only in numbers, it keeps the last.
-fn latest_warnings(entries: &[Entry]) -> Vec<String> {
+fn latest_warnings(entries: &[Entry], now: u64) -> Vec<String> {
     let mut shown: BTreeSet<(&str, String)> = BTreeSet::new();
     let mut lines = vec![];
     for entry in entries.iter().rev().filter(|entry| entry.is_warning) {
         let has_room = shown.iter().filter(|(node, _)| *node == entry.node).count() < LATEST_LINES;
         if has_room && shown.insert((entry.node.as_str(), entry.text.replace(char::is_numeric, ""))) {
-            lines.push(entry.to_string());
+            let age = units::time_left(now.saturating_sub(entry.time) / 1_000_000_000);
+            lines.push(format!("{age} ago  {}  {}", entry.node, entry.text));
         }
     }
     lines.reverse();

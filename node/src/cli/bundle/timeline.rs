@@ -1,6 +1,6 @@
 //! Merges the events, warnings and failed DA submissions of all nodes by time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -33,6 +33,11 @@ impl fmt::Display for Entry {
 
 /// Returns the entries, the oldest first.
 pub(super) fn merge(collection: &Collection) -> Vec<Entry> {
+    let members = collection.nodes.iter().flat_map(|node| &node.view).flat_map(|view| &view.members);
+    let names: BTreeMap<&str, &str> = members
+        .filter(|line| !line.id.is_empty())
+        .map(|line| (line.id.as_str(), line.name.as_str()))
+        .collect();
     let mut entries = BTreeSet::new();
     for node in &collection.nodes {
         // `/status` repeats events of the file, with fewer fields. The file's come last in the list.
@@ -46,7 +51,11 @@ pub(super) fn merge(collection: &Collection) -> Vec<Entry> {
                 seen.insert((time, kind));
             }
             if is_from_file || !seen.contains(&(time, kind)) {
-                let text = format!("{kind}{}", fields(event, &["time", "event"]));
+                let mut text = format!("{kind}{}", fields(event, &["time", "event"]));
+                // A node records a member's id while it does not know the name yet.
+                for (id, name) in &names {
+                    text = text.replace(&format!("\"{id}\""), &format!("\"{name}\""));
+                }
                 entries.insert(Entry { time, node: node.name.clone(), text, is_warning: false });
             }
         }

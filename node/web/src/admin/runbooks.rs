@@ -6,6 +6,10 @@ use crate::admin::show::Note;
 
 /// The section for an outage of the DA layer.
 pub const DA: &str = "docs/operate/failures.md#da-fails";
+/// The section for a member that replies late.
+pub const SLOW_LINK: &str = "docs/operate/failures.md#a-link-is-slow";
+/// The section for a running member that others do not reach.
+pub const NO_CONNECTION: &str = "docs/operate/failures.md#a-member-cannot-connect";
 /// The section for a member that sends no reports.
 pub(super) const SILENT_MEMBER: &str = "docs/operate/failures.md#a-minority-of-followers-fails";
 
@@ -20,7 +24,7 @@ pub(super) fn of_reason(kind: Kind) -> Option<&'static str> {
         Kind::Takeover => "docs/operate/recovery.md#the-last-block-is-not-confirmed",
         Kind::Rules | Kind::Settings => "docs/operate/failures.md#settings-differ",
         Kind::Vote => "docs/operate/failures.md#a-removed-member-still-runs",
-        Kind::Connections | Kind::Majority => "docs/operate/failures.md#a-member-cannot-connect",
+        Kind::Connections | Kind::Majority => NO_CONNECTION,
         Kind::Slow | Kind::Refused | Kind::Unproven | Kind::Da | Kind::DaNode | Kind::DaNetwork => {
             "docs/operate/failures.md#a-member-is-sick"
         }
@@ -42,7 +46,7 @@ pub(super) fn of_reason(kind: Kind) -> Option<&'static str> {
 /// Returns the section for a note, or `None` if its subjects have different ones.
 pub(super) fn of_note(note: &Note) -> Option<&'static str> {
     Some(match note {
-        Note::Waits { .. } => "docs/operate/failures.md#a-member-cannot-connect",
+        Note::Waits { .. } => NO_CONNECTION,
         Note::Paused(_) => "docs/operate/failures.md#the-chain-is-paused",
         Note::ResumeHeld(_) => "docs/operate/recovery.md#resuming-a-paused-chain",
         Note::Maintenance => "docs/operate/failures.md#maintenance-is-still-on",

@@ -47,6 +47,9 @@ const deadlineConcern = (s) => near(s).map((one) => `Deadline: ${one.text}`).joi
 /** The node's list of problems, the gravest first. It derives them from the table of reasons. */
 const problems = (s) => s.problems ?? [];
 
+/** Ends a long problem after a word, because the list below has all of it. */
+const brief = (text) => (text.length > 90 ? `${text.slice(0, 80).replace(/[\s:]+\S*$/, '')}…` : text);
+
 /** What an operator should look at although blocks are made. */
 function concern(s) {
   const all = problems(s);
@@ -54,7 +57,7 @@ function concern(s) {
   const backlog = waits && !s.da.trouble ? [`${count(s.da.backlog)} blocks wait for DA`] : [];
   const isCritical = all[0]?.severity === 'critical';
   const [first = '', ...more] = [...all.map((problem) => problem.text), ...backlog];
-  return { level: isCritical ? 'bad' : first ? 'warn' : 'good', worry: more.length ? `${first} (and ${more.length} more)` : first };
+  return { level: isCritical ? 'bad' : first ? 'warn' : 'good', worry: more.length ? `${brief(first)} (and ${more.length} more)` : brief(first) };
 }
 
 /** The sentence of a node that follows the chain. `waited`: milliseconds since the newest block. */

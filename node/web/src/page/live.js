@@ -209,7 +209,7 @@ function spending(figures) {
   const amount = (value, unit) => (value === null ? 'unknown' : `${rounded(value)} ${unit}`);
   put($('da-cost'), amount(cost_tia_per_day, 'TIA'));
   put($('da-fees'), amount(fees_per_day, figures.coin));
-  const left = days_left === null ? '' : `, ${span(days_left * DAY)} left`;
+  const left = days_left ? `, ${span(days_left * DAY)} left` : '';
   fill($('da-funds'), { text: amount(balance_tia, 'TIA') + left, name: figures.warning ? 'odd' : '' });
   const price = `${figures.gas_price_assumed ? 'an assumed ' : ''}${figures.gas_price_utia} utia per gas`;
   const basis = cost_tia_per_day === null ? '' : `Computed from the last ${span(figures.window_seconds * 1000)}, at ${price}. `;

@@ -1,0 +1,130 @@
+//! The summary's list of problems: those that only a comparison of the nodes reveals, then those that they report.
+
+use std::time::Duration;
+
+use baton_web::admin::problems::{self, Problem};
+use baton_web::admin::runbooks;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::node::Node;
+
+/// The age of a report at which a member counts as silent, for a node that does not list its problems itself.
+const SILENT_AFTER_MS: u64 = 5000;
+/// A reply is slow if it takes this long, and [`SLOW_FACTOR`] times as long as the fastest node's.
+const SLOW_REPLY: Duration = Duration::from_secs(1);
+const SLOW_FACTOR: u32 = 4;
+
+/// An entry of `problems` in `/status`.
+#[derive(Deserialize)]
+struct Listed {
+    text: String,
+    runbook: Option<String>,
+}
+
+/// Returns the lines of the list. Each problem appears once, with the nodes that report it.
+pub(super) fn lines(nodes: &[Node]) -> Vec<String> {
+    let mut reported: Vec<(Listed, Vec<&str>)> = vec![];
+    for node in nodes {
+        for problem in listed_by(node) {
+            match reported.iter().position(|(known, _)| known.text == problem.text) {
+                Some(index) => reported[index].1.push(node.name.as_str()),
+                None => reported.push((problem, vec![node.name.as_str()])),
+            }
+        }
+    }
+    let mut lines: Vec<String> = nodes.iter().flat_map(|node| link_problem(node, nodes)).flatten().collect();
+    for (Listed { text, runbook }, names) in &reported {
+        let remedy = runbook.as_ref().map(|runbook| format!("; see {runbook}")).unwrap_or_default();
+        lines.extend([text.clone(), format!("    reported by {}{remedy}", names.join(" "))]);
+    }
+    for node in nodes {
+        let reasons = node.status["reasons"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        lines.extend(reasons.map(|reason| format!("{} is not ready: {reason}", node.name)));
+        lines.extend(node.findings.iter().map(|finding| format!("{}: {finding}", node.name)));
+    }
+    lines
+}
+
+/// Returns a node's own list. For a full node, or a member of an earlier release, it derives one.
+fn listed_by(node: &Node) -> Vec<Listed> {
+    if let Ok(listed) = Vec::deserialize(&node.status["problems"]) {
+        return listed;
+    }
+    if let Some(view) = &node.view {
+        let listed =
+            |problem: Problem| Listed { text: problem.text, runbook: problem.runbook.map(str::to_owned) };
+        return problems::all(view, SILENT_AFTER_MS).into_iter().map(listed).collect();
+    }
+    let Some(trouble) = node.status["follow"]["da_trouble"].as_str() else { return vec![] };
+    vec![Listed { text: format!("DA cannot be read: {trouble}"), runbook: Some(runbooks::DA.to_owned()) }]
+}
+
+/// Describes a node that runs, but is slow to reach or silent for other members. They cannot tell it from a dead one.
+fn link_problem(node: &Node, nodes: &[Node]) -> Option<[String; 2]> {
+    let (name, reply_time) = (&node.name, node.reply_time?);
+    let fastest = nodes.iter().filter_map(|node| node.reply_time).min()?;
+    if reply_time >= SLOW_REPLY.max(fastest * SLOW_FACTOR) {
+        let [own, fastest] = [reply_time, fastest].map(|time| time.as_millis());
+        return Some([
+            format!("{name} runs, but its link is slow or its machine is overloaded"),
+            format!(
+                "    its status took {own} ms, and another node's {fastest} ms; see {}",
+                runbooks::SLOW_LINK
+            ),
+        ]);
+    }
+    let misses_it = |other: &&Node| {
+        let mut members = other.view.iter().flat_map(|view| &view.members);
+        members.any(|line| line.name == *name && line.told_ms_ago.is_none_or(|ms| ms > SILENT_AFTER_MS))
+    };
+    let others: Vec<_> = nodes.iter().filter(misses_it).map(|other| other.name.as_str()).collect();
+    if others.is_empty() {
+        return None;
+    }
+    Some([
+        format!("{name} runs, but its reports do not reach {}", others.join(" ")),
+        format!("    check the network and the certificates; see {}", runbooks::NO_CONNECTION),
+    ])
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::admin::status::{Line, Status};
+
+    #[test]
+    fn a_running_member_is_told_from_a_dead_one() {
+        let node = |name: &str, reply_ms: u64, b_told_ms_ago: u64| {
+            let line = Line { name: "b".into(), told_ms_ago: Some(b_told_ms_ago), ..Line::default() };
+            Node {
+                name: name.to_owned(),
+                status: json!({ "problems": [] }),
+                reply_time: Some(Duration::from_millis(reply_ms)),
+                view: Some(Status { members: vec![line], ..Status::default() }),
+                ..Node::default()
+            }
+        };
+        for (a_ms, b_ms, b_told_ms_ago, wanted) in [
+            (10, 900, 10, None),
+            // The collecting machine's own link is slow.
+            (2000, 3000, 10, None),
+            (10, 8000, 60_000, Some("b runs, but its link is slow or its machine is overloaded")),
+            (10, 10, 60_000, Some("b runs, but its reports do not reach a")),
+        ] {
+            let found = lines(&[node("a", a_ms, b_told_ms_ago), node("b", b_ms, 0)]);
+            assert_eq!(found.first().map(String::as_str), wanted);
+        }
+        assert_eq!(lines(&[node("a", 10, 60_000)]), [""; 0], "b was not collected");
+    }
+
+    #[test]
+    fn a_problem_appears_once_with_its_runbook() {
+        let status = json!({ "problems": [{ "text": "DA is away", "runbook": "page" }] });
+        let nodes =
+            ["a", "b"].map(|name| Node { name: name.into(), status: status.clone(), ..Node::default() });
+        assert_eq!(lines(&nodes), ["DA is away", "    reported by a b; see page"]);
+    }
+}
