@@ -685,9 +685,10 @@ fn logs_go_to_stderr_as_json_when_asked() {
     ];
     let output = baton(&args).output().unwrap();
     let stderr = String::from_utf8(output.stderr).unwrap();
-    let first: serde_json::Value = serde_json::from_str(stderr.lines().next().unwrap()).unwrap();
-    assert_eq!(first["level"], "WARN");
-    assert!(first["message"].as_str().unwrap().contains("clear_cache"));
+    let line = |index| serde_json::from_str::<serde_json::Value>(stderr.lines().nth(index).unwrap()).unwrap();
+    assert!(line(0)["version"].as_str().unwrap().starts_with(env!("CARGO_PKG_VERSION")));
+    assert_eq!(line(1)["level"], "WARN");
+    assert!(line(1)["message"].as_str().unwrap().contains("clear_cache"));
     assert!(output.stdout.is_empty());
 }
 
