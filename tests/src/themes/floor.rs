@@ -2,8 +2,9 @@
 //! release, and a restore. Most seeds add some `roles`: a witness, an archive, full nodes and a second DA network.
 //!
 //! - **Always.** The floor passes only final blocks. Headers go only below it, and only with `node.prune_headers`.
-//! - **After each step (L1).** Every member can lead, and waits for no block. With roles, nothing is lost (`losses`).
-//! - **In the end.** Every member prunes again, has the last header of each retired key (P13), and reports no problem.
+//! - **After each step (L1).** Every member can lead, waits for no block, and reports no problem. With roles, nothing
+//!   is lost (`losses`).
+//! - **In the end.** Every member prunes again, and has the last header of each retired key (P13).
 
 mod losses;
 mod networks;
@@ -66,7 +67,7 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
     let mut history = Driver::start(seed, roles);
     history.require_pruning();
     history.require_no_loss();
-    // Roles and their checks take about the CPU time of one step.
+    // Roles make each step more expensive.
     let count = history.rng.between(3, 5) - u64::from(!roles.is_basic());
     for _ in 0..count {
         let retention = Step::Retention(history.rng.pick(&RETENTIONS));
@@ -91,6 +92,7 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
             history = history.take(step, victim);
             history.require_eligibility();
             history.require_no_loss();
+            history.require_health();
         }
     }
     history.finish();

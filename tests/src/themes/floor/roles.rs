@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use baton_actors::retention::archiver::{Retention, Setup};
+use baton_messages::da::GetDaHead;
 use baton_messages::reason::Kind;
 use baton_messages::types::Height;
 use baton_storage::memory::Keep;
@@ -164,5 +165,9 @@ impl Driver {
             cluster.reader(index).logged_da_network().as_deref() == Some(SECOND_ID)
                 && stored.clone().all(|height| second.header(Height(height)).is_some())
         });
+        // The binary's periodic check of the DA node ends the reason `da_network`, and no simulated node runs it.
+        for index in self.engines() {
+            self.cluster.ask(index, |node| async move { node.ports().da.head.send(GetDaHead).await });
+        }
     }
 }
