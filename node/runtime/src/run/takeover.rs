@@ -3,6 +3,7 @@
 mod archived;
 mod forced;
 pub mod network;
+mod proposers;
 
 use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_messages::command::ForcedPosition;
@@ -41,6 +42,9 @@ pub async fn take_over(
     network::check(config, store.reader().genesis(), store.reader().da_network()?).await?;
     let (reader, point) = (store.reader(), archived::restore_point(config, store).await?);
     let history_start = archived::history_start(config, store).await?;
+    if let Some(first) = history_start {
+        proposers::adopt(config, store, first).await?;
+    }
     archived::adopt_inclusion(config, store, history_start).await?;
     let revocations = archived::adopt_orders(config, store).await?;
     let term = import::guard(&config.files, reader.genesis(), &reader, last)?;

@@ -19,7 +19,7 @@ use crate::exit::ExitError;
 use crate::keys::layout;
 use crate::namespaces::signpost;
 
-async fn head(config: &Config, store: &Store) -> Result<Head, ExitError> {
+pub(super) async fn head(config: &Config, store: &Store) -> Result<Head, ExitError> {
     let Some(archive) = archive::open(&config.settings)? else { return Ok(Head::default()) };
     match archive.head().await {
         Err(Error::Missing(_)) => Ok(Head::default()),
