@@ -351,11 +351,15 @@ impl Driver {
 
     fn require_pruning(&mut self) {
         let goal = self.tip().next();
-        let prunes_headers = self.cluster.machine(0).prunes_headers();
+        // Without `node.prune_headers`, a witness keeps its blocks, and the floor stays below them (ADR 81).
+        let witness_keeps_blocks = self.roles.has_witness && !self.cluster.machine(0).prunes_headers();
         self.until("pruning has ended", |cluster, index| {
             let reader = cluster.reader(index);
-            let keeps_blocks = is_witness(cluster, index) && !prunes_headers;
-            (keeps_blocks || reader.pruned() > goal) && reader.floor() > goal
+            if witness_keeps_blocks {
+                is_witness(cluster, index) || reader.pruned() > goal
+            } else {
+                reader.pruned() > goal && reader.floor() > goal
+            }
         });
         if self.roles.has_full_nodes {
             self.until("pruning has ended on the full node", |cluster, _| {
