@@ -35,7 +35,7 @@ pub(crate) fn offer(settings: Settings, root: &Path, version: &str) {
         let secrets = secrets(&settings, Some(&root));
         Report {
             version: version.clone(),
-            settings: secrets.remove_from(&listing(&settings)),
+            settings: secrets.remove_from(&(listing(&settings) + &cloud_variables())),
             warnings: recent::lines().iter().map(|line| secrets.remove_from(line)).collect(),
         }
     }));
@@ -50,6 +50,15 @@ pub fn listing(settings: &Settings) -> String {
         let _ = writeln!(text, "{name}: {value:?} # {source}");
     }
     text
+}
+
+/// Names the variables that stand in for empty settings, so that a key of the archive does not appear to be missing.
+fn cloud_variables() -> String {
+    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    let mut names: Vec<_> =
+        names.filter(|name| name.starts_with("AWS_") || name.starts_with("VAULT_")).collect();
+    names.sort();
+    names.iter().map(|name| format!("# The environment has {name}\n")).collect()
 }
 
 /// Collects the secrets of this process's environment, of the settings, and of the files of the home at `root`.

@@ -144,9 +144,10 @@ impl<'a> Collector<'a> {
             None => Err("its RPC address is unknown".to_owned()),
         };
         if !node.is_running() {
-            let reason = outcome.err().unwrap_or_default();
-            node.findings.push(format!("the node is stopped or does not answer: {reason}"));
-            node.gaps = vec!["status, metrics and warnings: only its log has them (--log)".to_owned()];
+            node.findings
+                .push("the node is stopped or hangs; if it has exited, its log ends with the cause".into());
+            node.gaps.clear();
+            node.add_gap("status, metrics and warnings", outcome.err().unwrap_or_default(), self.secrets);
         } else if let Err(error) = public {
             node.add_gap("status and metrics", error, self.secrets);
         }

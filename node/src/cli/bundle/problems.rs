@@ -1,5 +1,6 @@
 //! The summary's list of problems: those that only a comparison of the nodes reveals, then those that they report.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use baton_web::admin::problems::{self, Problem};
@@ -8,6 +9,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::node::Node;
+use crate::admin::status::Line;
 
 /// The age of a report at which a member counts as silent, for a node that does not list its problems itself.
 const SILENT_AFTER_MS: u64 = 5000;
@@ -38,6 +40,7 @@ pub(super) fn lines(nodes: &[Node]) -> Vec<String> {
         let remedy = runbook.as_ref().map(|runbook| format!("; see {runbook}")).unwrap_or_default();
         lines.extend([text.clone(), format!("    reported by {}{remedy}", names.join(" "))]);
     }
+    lines.extend(last_reasons(nodes));
     for node in nodes {
         let reasons = node.status["reasons"].as_array().into_iter().flatten().filter_map(Value::as_str);
         lines.extend(reasons.map(|reason| format!("{} is not ready: {reason}", node.name)));
@@ -58,6 +61,18 @@ fn listed_by(node: &Node) -> Vec<Listed> {
     }
     let Some(trouble) = node.status["follow"]["da_trouble"].as_str() else { return vec![] };
     vec![Listed { text: format!("DA cannot be read: {trouble}"), runbook: Some(runbooks::DA.to_owned()) }]
+}
+
+/// Returns the last reasons of the members that have fallen silent. They often explain the silence.
+fn last_reasons(nodes: &[Node]) -> BTreeSet<String> {
+    let members = nodes.iter().flat_map(|node| &node.view).flat_map(|view| &view.members);
+    let is_gone = |line: &&Line| !nodes.iter().any(|node| node.name == line.name && node.is_running());
+    let silent =
+        members.filter(|line| line.told_ms_ago.is_some_and(|ms| ms > SILENT_AFTER_MS)).filter(is_gone);
+    silent
+        .filter(|line| !line.witness && !line.reasons.is_empty())
+        .map(|line| format!("{} last reported: {}", line.name, line.reasons.join("; ")))
+        .collect()
 }
 
 /// Describes a node that runs, but is slow to reach or silent for other members. They cannot tell it from a dead one.
@@ -93,7 +108,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::admin::status::{Line, Status};
+    use crate::admin::status::Status;
 
     #[test]
     fn a_running_member_is_told_from_a_dead_one() {
@@ -118,6 +133,9 @@ mod tests {
             assert_eq!(found.first().map(String::as_str), wanted);
         }
         assert_eq!(lines(&[node("a", 10, 60_000)]), [""; 0], "b was not collected");
+        let mut survivor = node("a", 10, 60_000);
+        survivor.view.as_mut().unwrap().members[0].reasons = vec!["disk: full".to_owned()];
+        assert_eq!(lines(&[survivor]), ["b last reported: disk: full"]);
     }
 
     #[test]

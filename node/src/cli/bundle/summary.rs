@@ -101,6 +101,9 @@ fn verdict(nodes: &[Node]) -> String {
         _ if view.spare_voters.is_none() => format!("NO QUORUM: {} reaches too few voters.", node.name),
         (Some(reason), _) => format!("PAUSED by an operator ({reason}): `baton resume` continues."),
         (None, Some(reason)) => format!("NO BLOCKS: {name} leads, but waits: {reason}"),
+        (None, None) if is_producing && view.da.trouble.is_some() => {
+            format!("NO FINALITY: {name} produces blocks, but DA takes none.")
+        }
         (None, None) if is_producing => format!("{name} leads in term {} and produces blocks.", leader.term),
         (None, None) => format!("NO BLOCKS: {name} leads, but does not produce."),
     }
@@ -161,7 +164,10 @@ mod tests {
         };
         let members = vec![Line { name: "a".into(), producing: true, ..Line::default() }];
         let good = Status { leader: Some(leader), spare_voters: Some(1), members, ..Status::default() };
+        let mut without_da = good.clone();
+        without_da.da.trouble = Some("no funds".into());
         for (view, wanted) in [
+            (without_da, "NO FINALITY"),
             (good.clone(), "a leads in term 2"),
             (Status { spare_voters: None, ..good.clone() }, "NO QUORUM"),
             (Status { paused: Some("upgrade".into()), ..good.clone() }, "PAUSED by an operator (upgrade)"),

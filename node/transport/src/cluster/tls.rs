@@ -67,7 +67,10 @@ pub enum TlsError {
         reason: String,
     },
     /// The certificate fails verification against the CA, so other members would reject it.
-    #[error("the certificate {} is not valid with the authority {}: {reason}", cert.display(), ca.display())]
+    #[error(
+        "the certificate {} is not valid with the authority {}: {reason}; renew it: docs/operate/certificates.md#renew",
+        cert.display(), ca.display()
+    )]
     Untrusted {
         /// The certificate file.
         cert: PathBuf,
