@@ -45,7 +45,6 @@ mod alone;
 mod app;
 mod bucket;
 pub mod campaign;
-mod claims;
 mod client;
 mod cluster;
 mod da;

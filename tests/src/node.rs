@@ -1,6 +1,7 @@
 //! A simulated node: real actors on a machine that can lose power. Also contains the final checks of the
 //! stored chain.
 
+mod claims;
 mod scratch;
 pub(crate) mod settings;
 
@@ -38,8 +39,8 @@ use baton_storage::{Completion, OpenError, OpenOptions, Reader, Snapshots, Stats
 use baton_wiring::wiring::{self, Parts, Threads, Wiring};
 use bytes::Bytes;
 
+use self::claims::Claims;
 use crate::app::ChainApp;
-use crate::claims::Claims;
 use crate::client::{Ack, Oracle};
 use crate::cluster::Executions;
 use crate::da::{FakeDa, Ledger};

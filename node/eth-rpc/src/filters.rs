@@ -3,8 +3,6 @@
 //! A filter stores a position in the chain instead of events, so any member can continue it. A read returns as many
 //! events as its limits allow, with the position after them. `front` holds the filters and their positions.
 
-mod external;
-
 use std::sync::{Arc, PoisonError};
 
 use baton_evm_engine::pool::Pool;
@@ -42,7 +40,7 @@ impl Criteria {
     pub(crate) async fn check(&self, server: &Server) -> Result<(), RpcError> {
         let Self::Logs(query) = self else { return Ok(()) };
         match (check_criteria(query), server) {
-            (Err(_), Server::External(gateway)) => external::check_criteria(gateway, query).await,
+            (Err(_), Server::External(gateway)) => gateway.check_criteria(query).await,
             (checked, _) => checked,
         }
     }
@@ -111,7 +109,7 @@ impl Source {
     pub(crate) async fn start(&self, server: &Server) -> Result<Cursor, RpcError> {
         let next = match server {
             Server::Embedded(api) => api.cursor_after_head(),
-            Server::External(gateway) => Cursor::at(external::head(gateway).await?.saturating_add(1)),
+            Server::External(gateway) => Cursor::at(gateway.head().await?.saturating_add(1)),
         };
         Ok(match self {
             Self::Logs(watch) => watch.start(next),
@@ -127,10 +125,8 @@ impl Source {
     pub(crate) async fn read(&self, server: &Server, from: Cursor) -> Result<Changes, RpcError> {
         let limit = server.result_bytes();
         match (self.clone(), server) {
-            (Self::Blocks, Server::External(gateway)) => external::read_hashes(gateway, from.block).await,
-            (Self::Logs(watch), Server::External(gateway)) => {
-                external::read_logs(gateway, &watch, from.block).await
-            }
+            (Self::Blocks, Server::External(gateway)) => gateway.read_hashes(from.block).await,
+            (Self::Logs(watch), Server::External(gateway)) => gateway.read_logs(&watch, from.block).await,
             (Self::Blocks, Server::Embedded(api)) => {
                 api.run(Cost::Scan, move |api| {
                     let step =
@@ -164,7 +160,7 @@ impl Source {
     pub(crate) async fn all_logs(&self, server: &Server) -> Answer {
         let Self::Logs(watch) = self else { return Err(not_found()) };
         match server {
-            Server::External(gateway) => external::all_logs(gateway, watch).await,
+            Server::External(gateway) => gateway.all_logs(watch).await,
             Server::Embedded(api) => {
                 let (watch, limit) = (Arc::clone(watch), server.result_bytes());
                 api.run(Cost::Scan, move |api| encode(&api.capacity, &api.find_logs(&watch.query)?, limit))
@@ -179,7 +175,7 @@ fn lock(watch: &Mutex<PendingWatch>) -> MutexGuard<'_, PendingWatch> {
 }
 
 /// Returns the limits of a poll that begins now. They leave room for the other responses of a batch.
-fn budget(config: &Config) -> Budget {
+pub(crate) fn budget(config: &Config) -> Budget {
     let deadline = Instant::now() + config.history.search_timeout;
     Budget { items: config.logs, bytes: config.answer_bytes / 2, deadline }
 }

@@ -3,6 +3,8 @@
 //! Read-only methods are passed to the client, with limits on size, concurrency and time. A submitted
 //! transaction is offered to the client's pool, which validates it, and then goes into the node's durable queue.
 
+mod filters;
+
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -438,7 +438,7 @@ async fn status(
     }
     body["problems"] = json!(plain.about.problems(&plain.node, &status));
     if let (Some(Extension(survey)), Some(view)) = (survey, &status.cluster) {
-        let versions = survey.versions(view).await;
+        let versions = survey.versions(view, admin::status::silent_after_ms(view)).await;
         body["versions"] = json!(versions);
     }
     if let Some(Extension(feed)) = retention {

@@ -12,8 +12,6 @@ use baton_messages::cluster::{ClusterView, CompareSettings, MemberSettings, Memb
 use baton_messages::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout};
 
-use crate::admin::status::silent_after_ms;
-
 /// The entry of [`MemberSettings`] that holds the version.
 pub const KEY: &str = "version";
 
@@ -69,9 +67,11 @@ impl Survey {
     }
 
     /// Returns the version with which each member sent its last report.
-    pub(crate) async fn versions(&self, view: &ClusterView) -> Versions {
+    ///
+    /// A member without a report for `silent_after_ms` causes no survey.
+    pub(crate) async fn versions(&self, view: &ClusterView, silent_after_ms: u64) -> Versions {
         let all = boots(view, u64::MAX);
-        let running = boots(view, silent_after_ms(view));
+        let running = boots(view, silent_after_ms);
         if self.begin_if_due(&all, &running) {
             // The task continues without this request, for the next one.
             let _ = timeout(WAIT, tokio::spawn(self.clone().survey(running))).await;
@@ -122,6 +122,7 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
+    use crate::admin::status::silent_after_ms;
     use crate::admin::status::tests::node_status;
 
     #[test]
@@ -169,7 +170,7 @@ mod tests {
             ] {
                 sleep(pause).await;
                 view.members[1].condition.as_mut().unwrap().boot = boot;
-                let versions = survey.versions(&view).await;
+                let versions = survey.versions(&view, silent_after_ms(&view)).await;
                 assert_eq!(versions.get("n2").map(String::as_str), expected, "boot {boot}");
                 assert_eq!(versions.get("n1"), None);
             }
