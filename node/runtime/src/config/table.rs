@@ -278,7 +278,7 @@ settings! {
     ETH_PROXIES = own("eth.proxies", List, "").doc("Addresses or ranges of reverse proxies whose `eth.proxy_header` is trusted. Without it, all users of a proxy count as one client.");
     ETH_PROXY_HEADER = own("eth.proxy_header", Text, "X-Forwarded-For").rule(Rule::NotEmpty).doc("Header in which `eth.proxies` report the client's address.");
     ETH_FORWARD = own("eth.forward", List, "").rule(Rule::HttpUrls).doc("URLs of members' `eth.address`, tried in turn. A full node forwards signed transactions and requests for `pending` nonces there; empty: it refuses them. Members ignore this setting.");
-    ETH_KEEP_STATES = own("eth.keep_states", Count, "90000").doc("Number of recent blocks whose states can be queried; 0: all. States that are not final are always kept."),
+    ETH_KEEP_STATES = own("eth.keep_states", Count, "90000").doc("Number of recent blocks whose states can be queried; 0: all. `node.keep_blocks` also limits them. States that are not final are always kept."),
         scope(Retention, EXECUTORS).with(&["evm"]);
     ETH_CALL_GAS = own("eth.call_gas", Count, "50000000").rule(Rule::Positive).doc("Gas limit of a simulated call.");
     ETH_CALL_TIMEOUT = own("eth.call_timeout", Duration, "5s").rule(Rule::Positive).doc("Time limit of a request that executes code, such as a call, an estimate or a trace.");

@@ -11,7 +11,7 @@ use super::clock;
 use super::finding::Finding;
 use crate::admin::client;
 use crate::admin::protocol::{Answer, Command};
-use crate::admin::status::behind;
+use crate::admin::status::{Status, behind};
 use crate::config::Config;
 
 const DEADLINE: &str = "deadline";
@@ -36,7 +36,7 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
     let mut near = Deadlines::default().update(all, now);
     let answer = client::ask(config.files.root(), &config.files.admin_socket(), Command::Status).await;
     if let Ok(Answer::Status(status)) = answer {
-        findings.push(match behind(&status) {
+        findings.push(match takeover_obstacle(&status) {
             Some(reason) => Finding::warning("takeover", reason, "see `baton cluster status`"),
             None => Finding::ok("takeover", "the running node is ready for a failover"),
         });
@@ -58,4 +58,34 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
     }
     findings.extend(near.iter().map(|text| Finding::warning(DEADLINE, text, REMEDY)));
     findings
+}
+
+/// Returns the reason why the reporting member could not take over. A leader that has lost its quorum has still
+/// caught up.
+fn takeover_obstacle(status: &Status) -> Option<String> {
+    if let Some(reason) = behind(status) {
+        return Some(reason.to_string());
+    }
+    status.spare_voters.is_none().then(|| "no quorum: most voters are unreachable".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::status::{Leader, Line};
+
+    #[test]
+    fn a_leader_without_a_quorum_is_not_ready() {
+        let id = "1".to_owned();
+        let mut status = Status {
+            member_id: Some(id.clone()),
+            leader: Some(Leader { id: id.clone(), ..Leader::default() }),
+            members: vec![Line { id, told_ms_ago: Some(0), ..Line::default() }],
+            spare_voters: Some(0),
+            ..Status::default()
+        };
+        assert_eq!(takeover_obstacle(&status), None);
+        status.spare_voters = None;
+        assert_eq!(takeover_obstacle(&status).as_deref(), Some("no quorum: most voters are unreachable"));
+    }
 }

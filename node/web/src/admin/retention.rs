@@ -47,6 +47,7 @@ pub fn lines(view: &RetentionView) -> String {
     let floor = view.floor.map(|floor| format!(", floor {floor}")).unwrap_or_default();
     let limit = match view.limit.map(|hold| hold.holder) {
         None | Some(Holder::Retention) => "kept by the settings".to_owned(),
+        Some(_) if view.held_blocks == 0 => "kept by the settings".to_owned(),
         Some(holder) => format!("{} more held by {}", view.held_blocks, holder.name()),
     };
     let snapshot = match (view.snapshot, view.snapshot_age_seconds) {

@@ -15,9 +15,6 @@ use super::chain::extensions::Extensions;
 /// The address of the precompile.
 pub(crate) const PRECOMPILE: Address = address!("0x000000000000000000000000000000000000F102");
 
-/// Maximum number of deployers, as in ev-reth.
-pub(crate) const MAX_DEPLOYERS: usize = 1024;
-
 /// The entry of a deployer that the genesis does not list.
 const ADDED: U256 = U256::ONE;
 

@@ -13,8 +13,8 @@ use revm::precompile::{PrecompileId, PrecompileOutput};
 use self::IDeployPermissions::IDeployPermissionsCalls as Function;
 use super::stateful::{Access, Failure, admit, require};
 use crate::rules::chain::Chain;
-use crate::rules::chain::extensions::Extensions;
-use crate::rules::deployers::{Listed, MAX_DEPLOYERS, PRECOMPILE, count_slot, disabled_slot, member_slot};
+use crate::rules::chain::extensions::{Extensions, MAX_DEPLOYERS};
+use crate::rules::deployers::{Listed, PRECOMPILE, count_slot, disabled_slot, member_slot};
 
 sol! {
     /// The functions of the precompile.

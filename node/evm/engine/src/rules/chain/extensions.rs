@@ -14,6 +14,9 @@ use baton_messages::settings::FROM_BLOCK;
 use crate::rules::fees::FeeRules;
 use crate::rules::proposer::ProposerControl;
 
+/// Maximum number of deployers, as in ev-reth.
+pub(crate) const MAX_DEPLOYERS: usize = 1024;
+
 /// A value that applies from a block on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scheduled<T> {

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::{Extensions, Scheduled, Switches};
 use crate::rules::chain::GenesisError;
+use crate::rules::chain::extensions::MAX_DEPLOYERS;
 use crate::rules::chain::json::Field;
-use crate::rules::deployers::MAX_DEPLOYERS;
 use crate::rules::fees::{FeeRules, MAX_GAS_PER_BYTE, MAX_MIN_BASE_FEE, OutOfBounds};
 use crate::rules::proposer::ProposerControl;
 
