@@ -423,7 +423,8 @@ impl Syncer {
             return;
         }
         let Some(wanted) = check.progress.wanted else { return };
-        let view = check.reposted.view(self.reader.tip(), is_reading);
+        let initial_header = follow.inclusion.header_place(self.reader.initial_height());
+        let view = check.reposted.view(self.reader.tip(), is_reading, initial_header);
         if view.is_waiting(wanted.epoch) {
             return;
         }

@@ -49,8 +49,8 @@ impl Following {
         now: Timestamp,
     ) -> Result<PieceStatus, StoreError> {
         let height = signed.header.height;
-        if origin.da().is_some() {
-            self.note_posted_header(height);
+        if let Some(place) = origin.da() {
+            self.note_posted_header(height, place);
         }
         let hash = signed.header.hash();
         let reader = self.store.reader();

@@ -27,8 +27,9 @@ use crate::availability::da_reader::DaReader;
 pub(super) struct State {
     /// The namespaces of headers and data. Without them, no later block counts as on time.
     namespaces: Option<[Namespace; 2]>,
-    /// The heights of the first and the highest header that this run has read on DA, under any key.
-    first_header: Option<Height>,
+    /// The lowest DA height at which this run has read a header above the chain's first, under any key.
+    later_header: Option<DaHeight>,
+    /// The highest header that this run has read on DA, under any key.
     highest_header: Height,
     /// The block that completed the last such epoch. Epochs are included in order, so the next search begins there.
     last_match: Height,
@@ -63,11 +64,13 @@ pub(super) struct View {
     tip: Tip,
     /// Whether DA has blocks that the node has not read.
     is_reading: bool,
+    /// The DA height of the chain's first header, until its inclusion is recorded.
+    initial_header: Option<DaHeight>,
 }
 
 impl State {
-    pub(super) const fn view(self, tip: Tip, is_reading: bool) -> View {
-        View { state: self, tip, is_reading }
+    pub(super) const fn view(self, tip: Tip, is_reading: bool, initial_header: Option<DaHeight>) -> View {
+        View { state: self, tip, is_reading, initial_header }
     }
 
     /// Records an outcome that is no omission.
@@ -108,11 +111,17 @@ impl Following {
         }
     }
 
-    /// Notes the height of a header on DA, which need not be the proposer's.
-    pub(in crate::execution::syncer::follow) fn note_posted_header(&mut self, height: Height) {
-        if let Some(check) = &mut self.check {
-            check.reposted.first_header.get_or_insert(height);
-            check.reposted.highest_header = check.reposted.highest_header.max(height);
+    /// Notes a header on DA, which need not be the proposer's.
+    pub(in crate::execution::syncer::follow) fn note_posted_header(
+        &mut self,
+        height: Height,
+        place: DaHeight,
+    ) {
+        let Some(check) = &mut self.check else { return };
+        let state = &mut check.reposted;
+        state.highest_header = state.highest_header.max(height);
+        if height > self.store.reader().initial_height() {
+            state.later_header = Some(state.later_header.map_or(place, |known| known.min(place)));
         }
     }
 }
@@ -141,7 +150,7 @@ impl EpochCheck {
         let first = match self.reader.left_namespaces_after()? {
             Some(last) => last.next().max(initial),
             // A new node knows of no move, but a moved chain does not begin with its first block.
-            None if self.view.state.first_header > Some(initial) => initial,
+            None if self.begins_with_later_header()? => initial,
             None => return Ok(false),
         };
         let place = match self.recent.get(&first) {
@@ -152,8 +161,16 @@ impl EpochCheck {
         Ok(self.wanted.epoch.end < place)
     }
 
+    /// Returns whether a later header is in an earlier DA block than the chain's first header. The order in which
+    /// this run has read them proves nothing, because it may have begun anywhere.
+    fn begins_with_later_header(&self) -> Result<bool, StoreError> {
+        let recorded = self.reader.present_header_place(self.reader.initial_height())?;
+        let initial = recorded.or(self.view.initial_header);
+        Ok(self.view.state.later_header.zip(initial).is_some_and(|(later, initial)| later < initial))
+    }
+
     async fn search_stored(&self, mut missing: BTreeSet<Hash>) -> Result<Later, Error> {
-        let View { state, tip, is_reading } = self.view;
+        let View { state, tip, is_reading, .. } = self.view;
         let lowest = self.wanted.height.next().0;
         let start = state.last_match.min(tip.height).0.max(lowest);
         for height in (start..=tip.height.0).chain(lowest..start).map(Height) {
