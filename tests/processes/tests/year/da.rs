@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use crate::hosts::{Host, Network, POLL_INTERVAL, Port, Role};
 use crate::shell::Shell;
 
-pub const DA_BLOCK_TIME: Duration = Duration::from_millis(250);
+pub const DA_BLOCK_TIME: Duration = Duration::from_millis(500);
 /// The account that pays for the members' own accounts.
 pub const TREASURY: &str = "celestia1zzzzzzzzzzzzzzzzzzzzzzzzzzzzzzzz8m0p4r";
 const FUNDS_UTIA: u64 = 1_000_000_000_000;

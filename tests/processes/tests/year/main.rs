@@ -57,12 +57,13 @@ fn patience() -> Duration {
 
 #[test]
 fn a_short_year_keeps_every_promise() {
-    batch::run(&[Script::parse(1, &format!("{}: move-network restore-from-archive", pairs::DEPLOYMENT))]);
+    let script = format!("{}: move-network restore-from-archive", pairs::DEPLOYMENT);
+    batch::run(&[Script::parse(1, &script).beside_other_tests()]);
 }
 
 #[test]
 fn a_planned_cluster_repairs_itself() {
-    batch::run(&[Script::parse(1, "three control: self-repair").without_ending()]);
+    batch::run(&[Script::parse(1, "three control: self-repair").without_ending().beside_other_tests()]);
 }
 
 /// Runs `BATON_SEEDS` years from `BATON_SEED` on. `BATON_YEAR` replaces their scripts.

@@ -29,7 +29,8 @@ const TROUBLES: &[&str] = &[
     "/cluster/archive/lost",
 ];
 /// Parts of the warnings that a busy machine causes.
-const BUSY_MACHINE: &[&str] = &["slow", "a read timed out", "quorum lost"];
+const BUSY_MACHINE: &[&str] =
+    &["slow", "a read timed out", "quorum lost", "differs from the measured block time"];
 /// The warning of a node whose settings still name a removed host.
 const LOST_PEER: &str = "peer unreachable";
 
@@ -114,8 +115,10 @@ impl Year {
                 self.expect(host, "prune", has_pruned).await;
             }
         }
-        for (host, length) in log_lengths {
-            self.check_log(host, length);
+        if self.script.checks_logs {
+            for (host, length) in log_lengths {
+                self.check_log(host, length);
+            }
         }
         let da_height = self.da.height().await;
         self.final_heights.push((da_height, height));

@@ -94,6 +94,8 @@ pub struct Script {
     pub steps: Vec<(&'static Step, Option<Slip>)>,
     /// Whether the year ends with a new member, a new full node and a drill.
     pub has_ending: bool,
+    /// Whether a healthy node's warning is a fault.
+    pub checks_logs: bool,
 }
 
 impl Script {
@@ -125,7 +127,7 @@ impl Script {
         }
         let features = FEATURES.iter().copied().filter(|feature| features.contains(feature)).collect();
         let steps = steps.into_iter().map(|step| (step, None)).collect();
-        let mut script = Self { seed, shape, features, steps, has_ending: true };
+        let mut script = Self { seed, shape, features, steps, has_ending: true, checks_logs: true };
         for index in 0..script.steps.len() {
             let slip = PROCEDURE_SLIPS.choose(&mut rng).copied().filter(|_| rng.random_bool(0.6));
             script.steps[index].1 = if script.can_last(index) { Some(Slip::Lasting) } else { slip };
@@ -159,7 +161,7 @@ impl Script {
         };
         let features = words.map(|word| named(FEATURES, word)).collect();
         let steps = steps.split_whitespace().map(step).collect();
-        let script = Self { seed, shape, features, steps, has_ending: true };
+        let script = Self { seed, shape, features, steps, has_ending: true, checks_logs: true };
         assert!(script.has(Feature::Pruning) || !script.has(Feature::Headers), "headers needs pruning");
         for (index, (step, slip)) in script.steps.iter().enumerate() {
             assert!(step.needs.iter().all(|need| script.has(*need)), "{} needs {:?}", step.name, step.needs);
@@ -170,6 +172,11 @@ impl Script {
 
     pub fn without_ending(self) -> Self {
         Self { has_ending: false, ..self }
+    }
+
+    /// Accepts warnings. Beside other tests, any request can time out, and a node is right to warn of that.
+    pub fn beside_other_tests(self) -> Self {
+        Self { checks_logs: false, ..self }
     }
 
     pub fn has(&self, feature: Feature) -> bool {

@@ -12,7 +12,7 @@ use crate::year::Year;
 pub const BLOCK_TIME: Duration = Duration::from_millis(250);
 pub const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 pub const FORCED_NAMESPACE: &str = "year-forced";
-pub const FORCED_EPOCH_DA_BLOCKS: u64 = 40;
+pub const FORCED_EPOCH_DA_BLOCKS: u64 = 20;
 pub const FIRST_VAULT_KEY: &str = "first";
 /// The first `node.keep_blocks` of a chain that prunes.
 pub const KEEP_BLOCKS: u64 = 20;
