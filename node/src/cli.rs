@@ -235,12 +235,9 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
         }
         Command::Completions { shell } => {
             let mut script = vec![];
-            clap_complete::generate(
-                shell,
-                &mut operations::add_to(prove::add_to(roster::add_to(da_account::add_to(Cli::command())))),
-                "baton",
-                &mut script,
-            );
+            let command = prove::add_to(roster::add_to(da_account::add_to(Cli::command())));
+            let mut command = bundle::add_to(operations::add_to(command));
+            clap_complete::generate(shell, &mut command, "baton", &mut script);
             print(&String::from_utf8_lossy(&script))
         }
     }
