@@ -1,4 +1,4 @@
-//! Runs the themed histories. Each theme gets a share of CPU time, after its seeds from `tests/seeds.txt`.
+//! Runs the themed histories. Each theme gets the same CPU time, after its seeds from `tests/seeds.txt`.
 
 use std::time::Duration;
 
@@ -9,14 +9,12 @@ const SHARE: Duration = Duration::from_secs(30);
 
 /// Runs a theme's share of seeds. One that is listed as `known/THEME` must still fail.
 fn run(theme: Theme) {
-    // The scenarios of `cluster::floor` cover the same subject.
-    let share = if theme == Theme::Floor { SHARE / 2 } else { SHARE };
     let known = listed(&format!("known/{theme}"));
     for seed in &known {
         let report = theme.history(*seed).run();
         assert!(report.broken.is_some(), "seed {seed} passes: list it as `{theme}` in tests/seeds.txt");
     }
-    listed_seeds(&theme.to_string(), sample(theme.seeds_in(share)), |seed| {
+    listed_seeds(&theme.to_string(), sample(theme.seeds_in(SHARE)), |seed| {
         if !known.contains(&seed) {
             let report = theme.history(seed).run();
             assert!(report.broken.is_none(), "`{}` fails:\n{report}", theme.replay_command(seed));
