@@ -63,7 +63,6 @@ fn a_short_year_keeps_every_promise() {
 }
 
 #[test]
-#[ignore = "has yet to run to its end"]
 fn a_planned_cluster_repairs_itself() {
     batch::run(&[Script::parse(1, "three control: self-repair").without_ending().beside_other_tests()]);
 }
