@@ -18,6 +18,14 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(65);
 /// Number of false replies after which a snapshot is passed over in one search.
 const MAX_FALSE_REPLIES: usize = 4;
 
+/// An unverified block, with the peers that have sent its parts.
+pub(super) struct SentBlock {
+    pub(super) signed: SignedHeader,
+    pub(super) header_peer: PeerId,
+    pub(super) data: Data,
+    pub(super) data_peer: PeerId,
+}
+
 /// Links to the peers and the engine of a full node that downloads snapshots.
 #[derive(Clone, Debug)]
 pub struct Proofs {
@@ -72,7 +80,7 @@ impl Proofs {
     }
 
     /// Fetches the blocks from `from` to `to`, in ascending order. Checks only that each one's data fits its header.
-    pub(super) async fn signed_blocks(&self, from: Height, to: Height) -> Option<Vec<(SignedHeader, Data)>> {
+    pub(super) async fn signed_blocks(&self, from: Height, to: Height) -> Option<Vec<SentBlock>> {
         let mut blocks = vec![];
         let mut next = from;
         while next <= to {
@@ -88,7 +96,12 @@ impl Proofs {
                     self.demote_peer(data.peer);
                     return None;
                 }
-                blocks.push((signed.clone(), data.item.data.clone()));
+                blocks.push(SentBlock {
+                    signed: signed.clone(),
+                    header_peer: header.peer,
+                    data: data.item.data.clone(),
+                    data_peer: data.peer,
+                });
                 next = next.next();
             }
             if next == first {
@@ -147,7 +160,8 @@ impl Proofs {
     }
 
     /// Lowers a peer's rank. At a rotation or a fork the peer is honest, so it is not banned.
-    fn demote_peer(&self, peer: PeerId) {
+    /// Makes later requests prefer other peers.
+    pub(super) fn demote_peer(&self, peer: PeerId) {
         let reason = "a block that does not belong to the snapshot".to_owned();
         let report = ReportPeer { peer, offence: Offence::Useless, reason };
         // The first report only cancels the credit for the reply.

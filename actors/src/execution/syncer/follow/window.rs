@@ -12,6 +12,7 @@ use tracing::debug;
 
 use super::super::Syncer;
 use super::Proofs;
+use super::proofs::SentBlock;
 use crate::support::blocking::blocking;
 use crate::support::{planner, rules};
 
@@ -49,17 +50,24 @@ impl Syncer {
 }
 
 /// Stores the blocks from `from` to `top`. The store checks them against the parent hash of the block above.
+///
+/// A peer that sends a false block is demoted, or the fastest liar would answer every attempt.
 async fn fill(proofs: Proofs, reader: Reader, filler: Filler, from: Height, top: Height) -> Option<()> {
     let fetched = proofs.signed_blocks(from, top).await?;
     let completion = reader.completion();
     let store = move || {
         let mut above = reader.block(top.next()).ok()??;
         let mut blocks = vec![];
-        for (signed, data) in fetched.iter().rev() {
-            signed.verify_signer().ok()?;
+        for SentBlock { signed, header_peer, data, data_peer } in fetched.iter().rev() {
+            let is_parent = above.header().last_header_hash == signed.header.hash().0[..];
+            if !is_parent || signed.verify_signer().is_err() {
+                proofs.demote_peer(header_peer.clone());
+                return None;
+            }
             let block = Block::shared(signed.header.clone(), data.clone());
             // A false link, even in an empty block, would make the true blocks below it look false.
             if !rules::is_linked(&block, &above) {
+                proofs.demote_peer(data_peer.clone());
                 return None;
             }
             above = Arc::clone(&block);
@@ -68,7 +76,7 @@ async fn fill(proofs: Proofs, reader: Reader, filler: Filler, from: Height, top:
         if !filler.restore(&blocks).ok()? {
             return None;
         }
-        let unknown = fetched.iter().map(|(signed, _)| &signed.signer);
+        let unknown = fetched.iter().map(|sent| &sent.signed.signer);
         unknown
             .filter(|signer| reader.signer_of(&signer.address).is_none())
             .try_for_each(|signer| filler.note_signer(signer))
