@@ -1,8 +1,10 @@
 //! Tests the restore of an Ethereum chain from a snapshot, and the return of its history.
 
 use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
+use alloy_primitives::U256;
 use baton_actors::execution::engine::Execution;
 use baton_actors::retention::archiver::Retention;
+use baton_evm_engine::dev::Key;
 use baton_evm_engine::rules::genesis;
 use baton_evm_engine::{Chain, Config, Evm, EvmHandle};
 use baton_messages::engine::EngineError;
@@ -53,7 +55,8 @@ fn a_restore_produces_first_and_rebuilds_its_history_later() {
         cluster.start_restore(Sources { peers: false, da: true }, vec![], WINDOW);
         wait_for_restore(&mut cluster, tip, WINDOW);
         let executed = cluster.full_node().expect("it runs").metrics.engine.blocks.get();
-        assert!(executed <= tip.0 - SNAPSHOT, "it has executed {executed} of {tip} blocks");
+        // It reads the first blocks from DA until it finds the snapshot.
+        assert!(imports(&cluster) == 1 && executed < tip.0 / 4, "it has executed {executed} of {tip} blocks");
 
         let mut cluster = cluster.finish_restore(Some(Height(1)));
         cluster.reach(tip.0 + 1);
@@ -66,17 +69,17 @@ fn a_restore_produces_first_and_rebuilds_its_history_later() {
     });
 }
 
-/// A chain without transactions.
-struct Idle(Arc<Chain>);
+/// An Ethereum chain with a genesis of its own.
+struct OwnGenesis(Arc<Chain>);
 
-impl SimApp for Idle {
+impl SimApp for OwnGenesis {
     fn open(&self, state: Arc<dyn Backend>) -> Result<Box<dyn Execution>, EngineError> {
         let evm = Evm::open(state, EvmHandle::new(self.0.clone()), Config::default());
         Ok(Box::new(evm.map_err(|error| EngineError::Corrupt(error.to_string()))?))
     }
 
-    fn tx(&self, _: Sender, _: u64, _: String) -> Tx {
-        unreachable!("this chain has no clients")
+    fn tx(&self, sender: Sender, number: u64, text: String) -> Tx {
+        EvmChain.tx(sender, number, text)
     }
 }
 
@@ -84,16 +87,22 @@ impl SimApp for Idle {
 fn a_restore_takes_a_peers_snapshot_only_with_eip_2935() {
     for has_contract in [true, false] {
         cluster_run(56, move |seed| {
-            let mut file: Value = serde_json::from_str(&genesis::new(4242, &[])).expect("a genesis is JSON");
+            let funds = [genesis::Fund { address: Key::of(0).address(), balance: U256::from(u128::MAX) }];
+            let mut file: Value =
+                serde_json::from_str(&genesis::new(31_337, &funds)).expect("a genesis is JSON");
             if !has_contract {
                 let alloc = file["alloc"].as_object_mut().expect("a genesis has accounts");
                 alloc.remove(&HISTORY_STORAGE_ADDRESS.to_string()).expect("a new genesis has the contract");
             }
-            let app = ChainApp::new(Idle(Arc::new(Chain::read(&file.to_string()).expect("a valid genesis"))));
+            let app =
+                ChainApp::new(OwnGenesis(Arc::new(Chain::read(&file.to_string()).expect("a valid genesis"))));
+            let tx = app.tx(Sender::Sitting(0), 0, String::new());
             let plan = ClusterPlan { p2p: Some(P2pNet::new(seed)), keep_blocks: Some(40), ..plan(app, 20) };
             let mut cluster = Cluster::start_with(1, seed, plan);
             cluster.reach(1);
-            cluster.until("pruning", |cluster| cluster.reader(0).pruned() > Height(0));
+            // The headers of empty blocks would suffice without a snapshot.
+            cluster.submit_tx(0, tx);
+            cluster.until("pruning", |cluster| cluster.reader(0).pruned() > Height(20));
             let tip = end_chain(&mut cluster);
             cluster.start_restore(Sources { peers: true, da: false }, vec![name(0)], 30);
             cluster.pass(Duration::from_secs(15));
