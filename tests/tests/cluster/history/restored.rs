@@ -64,8 +64,10 @@ fn a_restore_produces_first_and_rebuilds_its_history_later() {
         end_chain(&mut cluster);
         wait_for_history(&mut cluster, 0);
         assert!(stored(&cluster) == before, "the blocks or their signatures differ");
-        app.check(Arc::new(lost.disk.attach()), &lost.open().reader());
-        cluster.check();
+        cluster.kill(0);
+        for machine in [lost, cluster.machine(0)] {
+            app.check(Arc::new(machine.disk.attach()), &machine.open().reader());
+        }
     });
 }
 
@@ -102,7 +104,13 @@ fn a_restore_takes_a_peers_snapshot_only_with_eip_2935() {
             cluster.reach(1);
             // The headers of empty blocks would suffice without a snapshot.
             cluster.submit_tx(0, tx);
-            cluster.until("pruning", |cluster| cluster.reader(0).pruned() > Height(20));
+            cluster.until("the transfer", |cluster| {
+                let reader = cluster.reader(0);
+                let block = |height| reader.block(Height(height)).expect("the disk works");
+                (1..=reader.tip().height.0).filter_map(block).any(|block| !block.txs().is_empty())
+            });
+            let mined = cluster.reader(0).tip().height;
+            cluster.until("pruning", |cluster| cluster.reader(0).pruned() > mined);
             let tip = end_chain(&mut cluster);
             cluster.start_restore(Sources { peers: true, da: false }, vec![name(0)], 30);
             cluster.pass(Duration::from_secs(15));
