@@ -112,6 +112,9 @@ fn a_restore_takes_a_peers_snapshot_only_with_eip_2935() {
             let mined = cluster.reader(0).tip().height;
             cluster.until("pruning", |cluster| cluster.reader(0).pruned() > mined);
             let tip = end_chain(&mut cluster);
+            // The store's cache still has the pruned blocks.
+            cluster.kill(0);
+            cluster.restart(0);
             cluster.start_restore(Sources { peers: true, da: false }, vec![name(0)], 30);
             cluster.pass(Duration::from_secs(15));
             assert_eq!(imports(&cluster), u64::from(has_contract));
