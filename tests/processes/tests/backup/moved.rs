@@ -152,7 +152,7 @@ async fn a_reset_network_gets_the_blocks_below_a_restores_snapshot() {
     let ([da, token], key) = (da_flags(&former), ["--signer.passphrase_file", show(passphrase.path())]);
     let mut init = vec!["init", "--insecure-fast-kdf", "--archive.url", show(archive.path()), &da, &token];
     init.extend(["--snapshot.interval=20", "--archive.snapshot_interval=0s", "--sequencer.replay_window=5"]);
-    init.push("--da.mempool_ttl=1");
+    init.extend(["--da.mempool_ttl=1", "--da.namespace=chaos-headers", "--da.data_namespace=chaos-data"]);
     let sequencer = Newcomer::made_by(&[&init[..], &FAST, &key].concat()).await;
     let running = sequencer.start(&[]);
     sequencer.until("an upload", |status| status["cluster"]["archive"]["snapshot"].as_u64() > Some(0)).await;
