@@ -115,6 +115,26 @@ impl Store {
         chain.da_notes = notes;
         Ok(())
     }
+
+    /// Durably records that DA lacks this inclusive range of blocks, before a restored node takes the chain over.
+    /// [`Writer::follow`](crate::Writer::follow) keeps no notes. The store must not be in use concurrently.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails.
+    #[doc(hidden)]
+    pub async fn note_lost_blocks(&self, blocks: (Height, Height)) -> Result<(), StoreError> {
+        let inner = &*self.inner;
+        let mut notes = inner.chain.read().unwrap_or_else(PoisonError::into_inner).da_notes.clone();
+        for lane in [Lane::Header, Lane::Data] {
+            notes.note(&Submitted::noting(lane, blocks, DaNote::Lost));
+        }
+        let mut batch = Batch::default();
+        batch.put(Family::Meta, meta::DA_NOTES, encode(&notes));
+        inner.jobs.run(Kind::Other, batch, true).await?;
+        inner.chain.write().unwrap_or_else(PoisonError::into_inner).da_notes = notes;
+        Ok(())
+    }
 }
 
 #[cfg(test)]

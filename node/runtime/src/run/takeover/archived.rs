@@ -5,7 +5,7 @@ use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network;
 use baton_actors::retention::archive::{Error, Head};
 use baton_actors::support::planner;
-use baton_messages::command::{Command, DaNote, Lane, Submitted};
+use baton_messages::command::{Command, Lane, Submitted};
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::roster::Roster;
 use baton_messages::types::{DaHeight, Hash, Height};
@@ -117,9 +117,7 @@ pub(super) async fn adopt_inclusion(
         && first <= reader.pruned()
         && reader.last_da_height()? == DaHeight(0)
     {
-        let skipped = (first, reader.pruned());
-        let lost = [Lane::Header, Lane::Data].map(|lane| Submitted::noting(lane, skipped, DaNote::Lost));
-        store.writer(Box::new(|_| {})).follow(&lost.map(Command::Submitted), &record)?;
+        store.note_lost_blocks((first, reader.pruned())).await?;
     }
     Ok(())
 }
