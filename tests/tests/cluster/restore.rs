@@ -106,7 +106,10 @@ fn a_restore_continues_the_true_data_beside_a_liar() {
             let reader = cluster.full_node().expect("it runs").reader();
             if is_configured {
                 cluster.pass(Duration::from_secs(10));
-                assert_eq!(reader.tip().height, Height(0), "the configured peers disagree");
+                assert!(
+                    reader.expected_base().is_some(),
+                    "it has continued, but the configured peers disagree"
+                );
                 net.leave(LIAR);
             }
             wait_for_restore(&mut cluster, tip, WINDOW);
