@@ -115,7 +115,7 @@ pub(super) async fn adopt_inclusion(
             .follow(&ranges.chain([Command::Included(to)]).collect::<Vec<_>>(), &record)?;
     } else if let Some(first) = history_start
         && first <= reader.pruned()
-        && reader.last_da_height()? == DaHeight(0)
+        && progress.headers <= reader.pruned()
     {
         store.note_lost_blocks((first, reader.pruned())).await?;
     }
