@@ -156,7 +156,7 @@ impl Source {
     ///
     /// # Errors
     ///
-    /// Returns an error if this is another kind of filter, or `eth_getLogs` would.
+    /// Returns an error if this is not a log filter, or if the search fails.
     pub(crate) async fn all_logs(&self, server: &Server) -> Answer {
         let Self::Logs(watch) = self else { return Err(not_found()) };
         match server {

@@ -32,7 +32,7 @@ type Reply<T> = oneshot::Sender<Result<T, FetchError>>;
 
 struct RangeJob<T> {
     range: Range<T>,
-    /// The only peer to ask, or `None` for any.
+    /// The peer that must serve the request, or `None` for any peer.
     only: Option<PeerId>,
     reply: Reply<Fetched<T>>,
 }

@@ -75,7 +75,9 @@ fn last_reasons(nodes: &[Node]) -> BTreeSet<String> {
         .collect()
 }
 
-/// Describes a node that runs, but is slow to reach or silent for other members. They cannot tell it from a dead one.
+/// Describes a running node that replies late, or whose reports do not reach the other members.
+///
+/// The members' own status cannot distinguish such a node from a stopped one.
 fn link_problem(node: &Node, nodes: &[Node]) -> Option<[String; 2]> {
     let (name, reply_time) = (&node.name, node.reply_time?);
     let fastest = nodes.iter().filter_map(|node| node.reply_time).min()?;

@@ -7,7 +7,7 @@ use crate::settings::{ARCHIVE, KEEP_BLOCKS, flags};
 use crate::steps;
 use crate::year::Year;
 
-/// A full node of another operator, who has only the guide.
+/// A third party's full node, set up from the guide alone.
 const STRANGER: Host = Host { number: 250, role: Role::Full };
 
 impl Year {

@@ -279,7 +279,7 @@ impl Year {
         self.hosts().into_iter().filter(|host| host.role == Role::Full).collect()
     }
 
-    /// Returns the full node whose view stands for that of the users.
+    /// Returns the full node that represents the users' view of the chain.
     pub fn full(&self) -> Host {
         self.present_full_nodes()[0]
     }
