@@ -51,7 +51,7 @@ fn print_idle(options: &Options, genesis: &Genesis) {
             let network = Network::temporary(options, system, genesis, flags);
             let before = Sent::of(&network);
             let since = Instant::now();
-            std::thread::sleep(options.time);
+            std::thread::sleep(options.time_with_da);
             let sent = Sent::of(&network).since(&before);
             sent.add_to(&mut table, name, system, SECONDS_PER_DAY / since.elapsed().as_secs_f64() / 1e6);
         }

@@ -7,12 +7,16 @@ use crate::network::Network;
 use crate::table::Table;
 use crate::threads::Threads;
 
+/// The row that is printed as a total. Zero means that the run was too short to include the cost of DA.
+const SUBMISSIONS: &str = "DA submissions in the run";
+
 /// Rows and their metrics. A member sends one message for each call that it makes or serves.
-const METRICS: [(&str, &[&str]); 4] = [
+const METRICS: [(&str, &[&str]); 5] = [
     ("messages", &["evnode_cluster_calls_total", "evnode_cluster_served_total"]),
     ("log entries", &["evnode_raft_last_log_index"]),
     ("store syncs", &["evnode_storage_fsyncs_total"]),
     ("store jobs", &["evnode_storage_jobs_total"]),
+    (SUBMISSIONS, &["evnode_sequencer_da_submitter_batches_total"]),
 ];
 
 /// Totals by row. Rows that a system does not report are absent.
@@ -46,7 +50,11 @@ impl Counts {
     /// Adds each total, divided by the number of `units`.
     pub fn add_to(&self, table: &mut Table, column: &str, unit: &str, units: f64) {
         for (row, total) in &self.0 {
-            table.add(&format!("{row} per {unit}"), column, total / units);
+            if *row == SUBMISSIONS {
+                table.add(row, column, *total);
+            } else {
+                table.add(&format!("{row} per {unit}"), column, total / units);
+            }
         }
     }
 }

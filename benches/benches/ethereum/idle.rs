@@ -15,7 +15,7 @@ pub fn print(options: &Options, genesis: &Genesis) {
         let network = Network::temporary(options, system, genesis, BLOCKS_OF_100_MS);
         let counts = Counts::of(&network);
         let (first, before, since) = (network.height(), network.threads(), Instant::now());
-        std::thread::sleep(options.time);
+        std::thread::sleep(options.time_with_da);
         let (nodes, seconds) = (network.threads_since(&before), since.elapsed().as_secs_f64());
         let counts = Counts::of(&network).since(&counts, &nodes);
         let blocks = (network.height() - first) as f64;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use baton_benches::place;
 
+use crate::counts::Counts;
 use crate::genesis::Genesis;
 use crate::network::{Network, Node};
 use crate::numbers::quantile;
@@ -22,7 +23,7 @@ const CONNECTIONS: usize = 20;
 const IDLE_TIME: Duration = Duration::from_secs(2);
 
 pub fn print(options: &Options, genesis: &Genesis) {
-    let count = options.time.div_duration_f64(INTERVAL) as usize / CONNECTIONS;
+    let count = options.time_with_da.div_duration_f64(INTERVAL) as usize / CONNECTIONS;
     let make = |sender, nonce| Workload::Transfer.tx(genesis, sender, nonce);
     let senders = txs::sign(genesis, 0..2 * CONNECTIONS, count, make);
     let mut table = Table::default();
@@ -35,7 +36,9 @@ pub fn print(options: &Options, genesis: &Genesis) {
             }
             let column = system.name.as_str();
             let first = network.height();
+            let (counts, threads) = (Counts::of(&network), network.threads());
             let millis = receipt_millis(nodes, senders);
+            let counts = Counts::of(&network).since(&counts, &network.threads_since(&threads));
             table.add_quantiles(&format!("{role}: receipt"), column, &millis);
             let last = network.height();
             table.add(
@@ -43,6 +46,7 @@ pub fn print(options: &Options, genesis: &Genesis) {
                 column,
                 (last - first) as f64 / millis.len() as f64,
             );
+            counts.add_to(&mut table, column, &format!("transaction to the {role}"), millis.len() as f64);
             let since = Instant::now();
             table.add("sync of 512 bytes, p50, ms", column, sync_millis());
             sleep(IDLE_TIME.saturating_sub(since.elapsed()));

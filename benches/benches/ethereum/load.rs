@@ -68,7 +68,7 @@ impl Run {
 }
 
 /// Repeats transactions until all are accepted, and returns the number of refusals.
-fn deliver(rpc: &mut Rpc, sender: &Sender, mut nonces: Vec<usize>) -> usize {
+pub fn deliver(rpc: &mut Rpc, sender: &Sender, mut nonces: Vec<usize>) -> usize {
     let (since, mut count) = (Instant::now(), 0);
     loop {
         let refusals = rpc.submit(&sender.requests, &nonces);

@@ -26,18 +26,22 @@ mod overload;
 #[path = "../peers/process.rs"]
 mod process;
 mod reads;
+mod relay;
 mod requests;
 mod rpc;
 mod single;
 mod site;
 #[path = "../../../tests/src/process/stacks.rs"]
 mod stacks;
+mod state;
 mod stored;
 mod stores;
 mod subscribers;
 mod table;
 mod threads;
 mod txs;
+mod usage;
+mod wallets;
 mod workloads;
 
 use std::env;
@@ -56,6 +60,9 @@ const PARTS: &[(&str, Part)] = &[
     ("workloads", workloads::print),
     ("single", single::print_saturated),
     ("paced", single::print_paced),
+    ("wallets", wallets::print_loopback),
+    ("distance", wallets::print_distance),
+    ("state", state::print),
     ("stored", stored::print),
     ("bandwidth", bandwidth::print),
     ("hour", hour::print),

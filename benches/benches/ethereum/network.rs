@@ -19,7 +19,7 @@ use crate::threads::Threads;
 
 pub const BLOCKS_OF_100_MS: &str = "--node.block_time 100ms";
 /// Timeout for background work, such as compaction and indexing.
-const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(3_600);
+pub const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 pub struct Node {
     /// `host:port` of Ethereum's JSON-RPC.
@@ -66,7 +66,7 @@ impl Network {
         network
     }
 
-    /// Waits until every member is ready and DA has caught up, and moves the leader to the front.
+    /// Waits until every member is ready and DA has the first block, and moves the leader to the front.
     pub fn await_ready(&mut self) {
         for rpc in self.nodes.iter().flat_map(|node| &node.rpc) {
             until("readiness", || client::get(rpc, "/health/ready").starts_with("READY"));
@@ -76,7 +76,8 @@ impl Network {
             sleep(Duration::from_secs(1));
             until("a leader", || self.leader().map(|leader| self.nodes.swap(0, leader)).is_some());
         }
-        self.await_da();
+        // A new leader posts at once. Waiting for later blocks would take a whole batching delay.
+        self.await_included(self.height().min(1));
     }
 
     fn leader(&self) -> Option<usize> {
@@ -86,11 +87,17 @@ impl Network {
             .position(|rpc| client::json(rpc, "/raft/node")["is_leader"] == true)
     }
 
-    /// Waits until DA has included all current blocks.
+    /// Waits until DA has included all current blocks, which takes up to one batching delay.
     pub fn await_da(&self) {
+        self.await_included(self.height());
+    }
+
+    fn await_included(&self, height: u64) {
         if let Some(rpc) = &self.nodes[0].rpc {
-            let height = self.height();
-            until("DA", || client::json(rpc, "/status")["da"]["included"].as_u64() >= Some(height));
+            until("DA", || {
+                sleep(Duration::from_millis(100));
+                client::json(rpc, "/status")["da"]["included"].as_u64() >= Some(height)
+            });
         }
     }
 

@@ -54,6 +54,8 @@ pub struct Options {
     pub rounds: u64,
     /// Duration of each timed measurement.
     pub time: Duration,
+    /// Duration of the timed measurements that count a chain's costs. The default spans two DA batches.
+    pub time_with_da: Duration,
     /// Duration of the part `hour`.
     pub minutes: u64,
     /// Transactions per request in the part `hour`.
@@ -65,6 +67,12 @@ pub struct Options {
     pub window: u64,
     pub accounts: u64,
     pub blocks: u64,
+    /// Sizes of the state in the part `state`.
+    pub slots: Vec<u64>,
+    /// Round trips between members in the part `distance`, in ms.
+    pub round_trips: Vec<u64>,
+    /// The first of the ports that the nodes listen on.
+    pub first_port: u64,
     pub init_flags: String,
     pub start_flags: String,
     /// The directory of the npm packages `v2-core` and `v2-periphery`.
@@ -89,12 +97,18 @@ impl Options {
             overload_workloads: choices("WORKLOADS", "erc20", &workloads)?,
             rounds: number("ROUNDS", 3)?,
             time: Duration::from_secs(number("SECONDS", 10)?),
+            time_with_da: Duration::from_secs(number("SECONDS", 60)?),
             minutes: number("MINUTES", 60)?,
             batch: number("BATCH", 1)? as usize,
-            txs_per_sender: (number("TXS", 30_000)? as usize).div_ceil(SENDERS),
+            txs_per_sender: (number("TXS", 120_000)? as usize).div_ceil(SENDERS),
             window: number("WINDOW", 12_000)?,
             accounts: number("ACCOUNTS", 10_000_000)?,
             blocks: number("BLOCKS", 1_000_000)?,
+            slots: numbers("SLOTS", "200000 2000000")?,
+            round_trips: numbers("ROUND_TRIPS", "80 160")?,
+            // The default is below the range for outgoing connections, which could take a port before its node
+            // listens.
+            first_port: number("FIRST_PORT", 29_000)?,
             init_flags: text("INIT_FLAGS").unwrap_or_default(),
             start_flags: text("START_FLAGS").unwrap_or_default(),
             uniswap: text("BATON_UNISWAP").ok_or("BATON_UNISWAP is empty")?.into(),
@@ -128,6 +142,16 @@ impl Options {
 
 fn text(variable: &str) -> Option<String> {
     env::var(variable).ok().filter(|text| !text.trim().is_empty())
+}
+
+/// Reads a list of positive numbers from an environment variable. The error is a message for the user.
+fn numbers(variable: &str, default: &str) -> Result<Vec<u64>, String> {
+    let words = text(variable).unwrap_or_else(|| default.to_owned());
+    let parse = |word: &str| {
+        let number = word.parse::<u64>().ok().filter(|number| *number > 0);
+        number.ok_or_else(|| format!("{variable} has {word:?}, but must have numbers above zero"))
+    };
+    words.split_whitespace().map(parse).collect()
 }
 
 fn choice<T: Copy>(variable: &str, word: &str, known: &[(&str, T)]) -> Result<T, String> {

@@ -15,7 +15,7 @@ pub fn print_saturated(options: &Options, genesis: &Genesis) {
 }
 
 pub fn print_paced(options: &Options, genesis: &Genesis) {
-    let count = ((options.time.as_secs_f64() * RATE) as usize).div_ceil(SENDERS);
+    let count = ((options.time_with_da.as_secs_f64() * RATE) as usize).div_ceil(SENDERS);
     measure(options, genesis, count, Some(RATE))
         .print(&format!("One transfer per request, {RATE} per second"));
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::Value;
 
@@ -13,17 +13,10 @@ use crate::network::{Network, Node};
 use crate::options::{Kind, Options, System};
 use crate::process::{self, Process};
 
-/// The first port and the number of ports. They are below the range for outgoing connections, which could
-/// take a port before its node listens.
-const PORTS: (u32, u32) = (29_000, 2_000);
-
-fn free_address() -> String {
-    static TRIED: AtomicU32 = AtomicU32::new(0);
-    // Concurrent benchmarks begin at different ports.
-    let next = |_| PORTS.0 + (std::process::id() * 101 + TRIED.fetch_add(1, Ordering::Relaxed)) % PORTS.1;
-    let mut addresses = (0..PORTS.1).map(next).map(|port| format!("127.0.0.1:{port}"));
-    addresses.find(|address| TcpListener::bind(address).is_ok()).expect("a port is free")
-}
+/// Number of ports, from `FIRST_PORT` on.
+const PORTS: u64 = 1_000;
+/// Celestia's block time. With it, `baton init` writes the batching of a production chain.
+const DA_BLOCK_TIME: &str = "2600ms";
 
 /// The files of a system under test.
 pub struct Site<'a> {
@@ -39,6 +32,24 @@ impl Site<'_> {
 
     pub fn log(&self) -> PathBuf {
         self.directory.join("log")
+    }
+
+    fn free_port(&self) -> u16 {
+        static TRIED: AtomicU64 = AtomicU64::new(0);
+        // Concurrent benchmarks begin at different ports.
+        let offset =
+            |_| (u64::from(std::process::id()) * 101 + TRIED.fetch_add(1, Ordering::Relaxed)) % PORTS;
+        let mut ports =
+            (0..PORTS).map(offset).filter_map(|offset| u16::try_from(self.options.first_port + offset).ok());
+        ports.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).expect("a port is free")
+    }
+
+    pub fn free_address(&self) -> String {
+        format!("127.0.0.1:{}", self.free_port())
+    }
+
+    pub fn free_multiaddr(&self) -> String {
+        format!("/ip4/127.0.0.1/tcp/{}", self.free_port())
     }
 
     fn nodes(&self) -> usize {
@@ -70,15 +81,18 @@ impl Site<'_> {
         Process::start(&self.system.program, &self.log(), Stdio::null(), &words)
     }
 
-    /// Creates the homes of a new chain. `flags` apply to Baton only.
-    pub fn init(&self, genesis: &Value, flags: &str) {
+    /// Creates the homes of a new chain, and returns the members' Raft addresses. `flags` apply to Baton only.
+    pub fn init(&self, genesis: &Value, flags: &str) -> Vec<String> {
         for node in 0..self.nodes() {
             let config = self.home(node).join("config");
             fs::create_dir_all(&config).expect("the directory is writable");
             fs::write(config.join("eth-genesis.json"), genesis.to_string()).expect("the disk has room");
         }
         let acknowledge = match self.system.kind {
-            Kind::Geth => return self.run("init --datadir ./node0 ./node0/config/eth-genesis.json"),
+            Kind::Geth => {
+                self.run("init --datadir ./node0 ./node0/config/eth-genesis.json");
+                return vec![];
+            }
             Kind::Quorum => "--sequencer.acknowledge quorum",
             Kind::Local if self.system.has_flag("start", "--sequencer.acknowledge") => {
                 "--sequencer.acknowledge local"
@@ -86,7 +100,7 @@ impl Site<'_> {
             Kind::Local | Kind::One => "",
         };
         process::passphrase(self.directory);
-        let addresses: Vec<String> = (0..self.nodes()).map(|_| free_address()).collect();
+        let addresses: Vec<String> = (0..self.nodes()).map(|_| self.free_address()).collect();
         let peers: Vec<String> =
             addresses.iter().enumerate().map(|(node, address)| format!("node{node}@{address}")).collect();
         for (node, address) in addresses.iter().enumerate() {
@@ -102,12 +116,35 @@ impl Site<'_> {
             self.run(&format!(
                 "init --home ./node{node} {role} {} {acknowledge} --engine.kind evm --insecure-fast-kdf \
                  --signer.passphrase_file ./passphrase --da.address http://{} --da.namespace bench \
-                 --da.block_time 1s --da.mempool_ttl 1 --p2p.listen_address= --kv.listen= {flags} {}",
+                 --da.block_time {DA_BLOCK_TIME} --da.mempool_ttl 1 --p2p.listen_address= --kv.listen= \
+                 {flags} {}",
                 if peers.len() > 1 { &raft } else { "" },
-                free_address(),
+                self.free_address(),
                 self.options.init_flags
             ));
         }
+        addresses
+    }
+
+    /// Creates and starts a full node without DA, beside a single node. It does not wait for the start.
+    pub fn start_full_node(&self, flags: &str) -> Node {
+        let config = self.home(1).join("config");
+        fs::create_dir_all(&config).expect("the directory is writable");
+        fs::copy(self.home(0).join("config/eth-genesis.json"), config.join("eth-genesis.json"))
+            .expect("the disk has room");
+        self.run(&format!(
+            "init --home ./node1 --genesis ./node0/config/genesis.json --node.aggregator=false \
+             --engine.kind evm --da.address http://{} --da.namespace bench --kv.listen=",
+            self.free_address()
+        ));
+        let (eth, rpc) = (self.free_address(), self.free_address());
+        let process = self.spawn(&format!(
+            "start --home ./node1 --da.address= --eth.address {eth} --rpc.address {rpc} \
+             --p2p.listen_address {} {flags} {}",
+            self.free_multiaddr(),
+            self.options.start_flags
+        ));
+        Node { eth, rpc: Some(rpc), process }
     }
 
     /// Starts the system, and waits until it accepts transactions. `flags` apply to Baton only.
@@ -140,10 +177,10 @@ impl Site<'_> {
     }
 
     fn start_baton(&self, flags: &str, da_flags: &[&str]) -> Network {
-        let da = free_address();
-        let server = Process::da(self.directory, &da, da_flags);
+        let da = self.free_address();
+        let server = Process::da(self.directory, &da, DA_BLOCK_TIME, da_flags);
         let start = |node| {
-            let (eth, rpc) = (free_address(), free_address());
+            let (eth, rpc) = (self.free_address(), self.free_address());
             let process = self.spawn(&format!(
                 "start --home ./node{node} --signer.passphrase_file ./passphrase --da.address http://{da} \
                  --eth.address {eth} --rpc.address {rpc} {flags} {}",
@@ -155,7 +192,7 @@ impl Site<'_> {
     }
 
     pub fn start_geth(&self, flags: &str) -> Network {
-        let eth = free_address();
+        let eth = self.free_address();
         let (host, port) = eth.split_once(':').expect("an address has a port");
         let process = self.spawn(&format!(
             "--dev --datadir ./node0 --miner.gaslimit {GAS_LIMIT} --ipcdisable --nodiscover --maxpeers 0 \

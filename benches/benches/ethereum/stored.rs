@@ -17,7 +17,7 @@ use crate::table::Table;
 use crate::txs::{self, ALL_SENDERS, SENDERS, Workload};
 
 /// Number of recent blocks whose state geth keeps in memory, and in a journal while it is stopped.
-const GETH_UNWRITTEN_BLOCKS: usize = 128;
+pub const GETH_UNWRITTEN_BLOCKS: usize = 128;
 
 const CACHE_BYTES: usize = 16 << 20;
 
@@ -112,7 +112,7 @@ fn geth_bytes(site: &Site<'_>) -> u64 {
 }
 
 /// Adds up the files below `directory` whose names end with `suffix`.
-fn file_bytes(directory: &Path, suffix: &str) -> io::Result<u64> {
+pub fn file_bytes(directory: &Path, suffix: &str) -> io::Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(directory)? {
         let entry = entry?;

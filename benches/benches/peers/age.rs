@@ -93,7 +93,7 @@ fn prepare(homes: &Homes, blocks: u64, init: &str, contents: &str) {
     for name in ["archive", "key"] {
         fs::create_dir(directory.join(name)).expect("the disk has room");
     }
-    let _da = Process::da(directory, &da_address(), &[]);
+    let _da = Process::da(directory, &da_address(), "1s", &[]);
     let retention = format!(
         "--node.keep_blocks {KEEP_BLOCKS} --sequencer.replay_window 100 --snapshot.interval {SNAPSHOT_INTERVAL_BLOCKS} \
          --archive.snapshot_interval 1s"
@@ -129,7 +129,7 @@ fn prepare(homes: &Homes, blocks: u64, init: &str, contents: &str) {
 fn measure_member(homes: &Homes, add: &mut dyn FnMut(&str, f64)) {
     let megabytes =
         |path: &str, counts: fn(&Path) -> bool| bytes(&homes.directory.join(path), counts) as f64 / 1e6;
-    let _da = Process::da(homes.directory, &da_address(), &[]);
+    let _da = Process::da(homes.directory, &da_address(), "1s", &[]);
     let since = Instant::now();
     let mut first = homes.start(&format!("start {}", member_flags(FIRST)));
     await_production(homes, FIRST, &mut first);
@@ -164,7 +164,7 @@ fn measure_member(homes: &Homes, add: &mut dyn FnMut(&str, f64)) {
 
 /// Returns the time from the start of a restore from the archive to the first new block.
 fn measure_restore(homes: &Homes) -> Duration {
-    let _da = Process::da(homes.directory, &da_address(), &[]);
+    let _da = Process::da(homes.directory, &da_address(), "1s", &[]);
     let since = Instant::now();
     homes.run(&format!(
         "backup restore ./archive {} {} --p2p.listen_address= --others-are-gone --signer-from ./key \

@@ -55,8 +55,13 @@ impl Connection {
 
     /// Calls a method of ev-node's `StoreService`. Returns `Null` on failure.
     pub fn call(&mut self, method: &str, body: &str) -> Value {
+        self.call_service("StoreService", method, body)
+    }
+
+    /// Calls a method of one of ev-node's services. Returns `Null` on failure.
+    pub fn call_service(&mut self, service: &str, method: &str, body: &str) -> Value {
         let request = format!(
-            "POST /evnode.v1.StoreService/{method} HTTP/1.1\r\nHost: localhost\r\n\
+            "POST /evnode.v1.{service}/{method} HTTP/1.1\r\nHost: localhost\r\n\
              Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         );

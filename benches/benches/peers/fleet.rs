@@ -94,7 +94,7 @@ impl Fleet {
     fn start_ev_node(&mut self, program: &Path, count: u16, block_time: &str) {
         let home = self.home.path();
         let (passphrase, da) = (process::passphrase(home), format!("127.0.0.1:{}", PORTS.1));
-        let server = Process::da(home, &da, &[]);
+        let server = Process::da(home, &da, "1s", &[]);
         let place =
             |number: u16| EvNode { home: home.join(format!("node{number}")), port: PORTS.1 + 10 * number };
         let places: Vec<EvNode> = (1..=count).map(place).collect();

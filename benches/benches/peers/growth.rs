@@ -78,7 +78,7 @@ impl Case {
     fn measure(self) -> [f64; 3] {
         let directory = place::directory();
         let (log, passphrase) = (directory.path().join("log"), process::passphrase(directory.path()));
-        let _da = Process::da(directory.path(), DA, &["--max-blob-size", BLOB_BYTES]);
+        let _da = Process::da(directory.path(), DA, "1s", &["--max-blob-size", BLOB_BYTES]);
         let home = directory.path().join("node").display().to_string();
         let node = ["--home", &home, "--signer.passphrase_file", &passphrase, "--node.aggregator"];
         let command = |words: &str| run(&baton(), &log, &words.split(' ').chain(node).collect::<Vec<_>>());

@@ -13,6 +13,8 @@ use crate::stacks::StacksOnPanic;
 
 /// Timeout of every wait.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// Position of a process's own times for [`stat_times`]. Those of the children that it has awaited follow.
+pub const OWN_TIMES: usize = 11;
 
 pub fn baton() -> PathBuf {
     std::env::var_os("BATON_BIN").map(PathBuf::from).expect("`make bench-peers` sets it")
@@ -32,10 +34,11 @@ impl Process {
     }
 
     /// Starts `baton da` and waits until it listens.
-    pub fn da(home: &Path, address: &str, flags: &[&str]) -> Self {
+    pub fn da(home: &Path, address: &str, block_time: &str, flags: &[&str]) -> Self {
         assert!(std::net::TcpStream::connect(address).is_err(), "{address} is in use by another process");
         let files = home.join("da").display().to_string();
-        let args = [&["da", "--listen", address, "--block-time", "1s", "--home", &files], flags].concat();
+        let args =
+            [&["da", "--listen", address, "--block-time", block_time, "--home", &files], flags].concat();
         let server = Self::start(&baton(), &home.join("da.log"), Stdio::null(), &args);
         until("the DA server", || std::net::TcpStream::connect(address).is_ok());
         server
@@ -92,10 +95,14 @@ pub fn signal(pid: u32, signal: Signal) {
 
 /// Returns the CPU time used so far. `of` is a process id or `thread-self`.
 pub fn cpu(of: impl std::fmt::Display) -> Duration {
+    stat_times(of, OWN_TIMES)
+}
+
+/// Returns the sum of a user time and a system time in `/proc/*/stat`. `position` counts the fields after the name.
+pub fn stat_times(of: impl std::fmt::Display, position: usize) -> Duration {
     let stat = fs::read_to_string(format!("/proc/{of}/stat")).expect("the process runs");
-    // The process name is in parentheses. It is followed by the state and ten numbers, which are skipped. The
-    // next two fields are the user time and the system time.
-    let times = stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' ').skip(11).take(2);
+    // The process name is in parentheses, and may contain spaces.
+    let times = stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' ').skip(position).take(2);
     let ticks: u64 = times.filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
     Duration::from_millis(ticks * 1_000 / rustix::param::clock_ticks_per_second())
 }
