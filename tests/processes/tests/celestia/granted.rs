@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use sim::process::{DaNetwork, Load, Members, Scrape, free_ports};
 
 use super::lossy::{Loss, LossyProxy};
+use super::nginx::Nginx;
 use super::{FUNDS_UTIA, finalize, wish};
 
 const MEMBERS: usize = 3;
@@ -17,10 +18,18 @@ const GRANT_UTIA: u64 = 10_000_000;
 /// Number of DA blocks for which the treasury stays empty.
 const EMPTY_BLOCKS: u64 = 5;
 
+/// The members' way to the lossy proxy.
+#[derive(Clone, Copy)]
+enum Route {
+    Direct,
+    /// With TLS. A loss then reaches a member as a gateway's error.
+    ThroughNginx,
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_with_fee_grants_survive_the_strict_mode() {
     // A leader without funds hands over after this timeout.
-    survive(DaNetwork::strict().await, &["--da.request_timeout=3s"]).await;
+    survive(DaNetwork::strict().await, Route::Direct, &["--da.request_timeout=3s"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -28,7 +37,7 @@ async fn members_with_fee_grants_survive_the_strict_mode() {
 async fn members_with_fee_grants_survive_the_real_celestia() {
     let test = "celestia::granted::members_with_fee_grants_survive_the_real_celestia";
     if let Some(network) = DaNetwork::real(test).await {
-        survive(network, &[]).await;
+        survive(network, Route::ThroughNginx, &[]).await;
     }
 }
 
@@ -54,8 +63,9 @@ async fn the_end_of_a_fee_grant_is_a_deadline() {
     members.until("the grant's deadline", pages).await;
 }
 
-async fn survive(network: DaNetwork, flags: &[&str]) {
-    let mut trial = Trial::start(network, flags).await;
+async fn survive(network: DaNetwork, route: Route, flags: &[&str]) {
+    let mut trial = Trial::start(network, route, flags).await;
+    trial.probe_the_default_limit().await;
     let load = Load::over(&trial.members.kv_urls(), &trial.members.oracle, 1, 2 * trial.network.block_time);
     trial.settle("start").await;
     trial.settle("no fault").await;
@@ -97,6 +107,7 @@ fn repeated(blobs: &[Vec<u8>]) -> BTreeSet<usize> {
 
 struct Trial {
     members: Members,
+    nginx: Option<Nginx>,
     proxy: LossyProxy,
     network: DaNetwork,
     treasury: String,
@@ -109,15 +120,24 @@ struct Trial {
 }
 
 impl Trial {
-    async fn start(network: DaNetwork, flags: &[&str]) -> Self {
+    async fn start(network: DaNetwork, route: Route, flags: &[&str]) -> Self {
         let treasury = network.accounts[0].clone();
         network.fund(&treasury, FUNDS_UTIA).await;
         let proxy = LossyProxy::to(network.grpc_address()).await;
         let mut wish = wish(&network, MEMBERS, flags);
+        let nginx = match route {
+            Route::Direct => None,
+            Route::ThroughNginx => Some(Nginx::before(proxy.address, network.root()).await),
+        };
+        let mut endpoint = format!("http://{}", proxy.address);
+        if let Some(nginx) = &nginx {
+            endpoint.clone_from(&nginx.url);
+            wish.env.push(("SSL_CERT_FILE".to_owned(), nginx.certificate.display().to_string()));
+        }
         wish.flags.extend([
             "--da.tx_signer.enabled".to_owned(),
             "--da.batching_strategy=immediate".to_owned(),
-            format!("--da.tx_signer.grpc_address=http://{}", proxy.address),
+            format!("--da.tx_signer.grpc_address={endpoint}"),
             format!("--da.submit_options={}", json!({ "fee_granter_address": treasury })),
         ]);
         wish.env.push(("BATON_DA_AUTH_TOKEN".to_owned(), network.read_token.clone()));
@@ -134,12 +154,20 @@ impl Trial {
         }
         let first_balance_utia = network.balance(&treasury).await;
         let output = succeed(&members, 0, &["doctor"]).await;
-        assert!(output.contains("10.00 TIA"), "{output}");
+        assert!(output.contains("10.00 TIA") && !output.contains("a full block"), "{output}");
         let longest_delay_ms = Arc::<AtomicU64>::default();
         let urls = (0..MEMBERS).map(|number| members.rpc_url(number) + "/status").collect();
         tokio::spawn(measure_delays(urls, longest_delay_ms.clone()));
         members.start_all().await;
-        Self { members, proxy, network, treasury, first_balance_utia, accounts, longest_delay_ms }
+        Self { members, nginx, proxy, network, treasury, first_balance_utia, accounts, longest_delay_ms }
+    }
+
+    /// Checks that `doctor` finds nginx's default limit. `compare_fees` later shows that its probes were free.
+    async fn probe_the_default_limit(&self) {
+        let Some(nginx) = &self.nginx else { return };
+        let endpoint = format!("--da.tx_signer.grpc_address={}", nginx.default_url);
+        let (code, output) = self.members.command(0, &["doctor", &endpoint]).await;
+        assert!(code == Some(78) && output.contains("refuses a full block"), "{output}");
     }
 
     /// Waits for finality on every member, and prints the fault's effect.

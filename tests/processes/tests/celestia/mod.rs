@@ -3,6 +3,7 @@
 mod contract;
 mod granted;
 mod lossy;
+mod nginx;
 mod own_account;
 mod posting;
 mod survival;
