@@ -14,9 +14,10 @@ use baton_actors::production::reaper::{self, Reaper};
 use baton_actors::retention::archiver::Retention;
 use baton_messages::types::Hash;
 use baton_wiring::wiring::Handles;
+use sim::evm::EvmChain;
 use sim::history::History;
 use sim::prelude::*;
-use sim::{Bucket, P2pNet};
+use sim::{Bucket, ChainApp, FakeVoteStore, P2pNet, SimApp};
 
 const SEED: u64 = 3;
 const KEEP_BLOCKS: u64 = 20;
@@ -102,10 +103,22 @@ fn prune_everywhere(cluster: &mut Cluster, height: Height) {
     }
 }
 
-/// Runs a cluster with all features through a crash of its leader, a hand-off and pruning. Returns the digest.
+/// The two deployments that together have every feature.
+#[derive(Clone, Copy)]
+enum Deployment {
+    ThreeMembers,
+    /// Two members of an Ethereum chain, each with its pool, and a vote record.
+    EthereumWithRecord,
+}
+
 fn digest_with_all_features(adjust: impl Fn(&mut Wiring) + Send + 'static) -> Hash {
+    digest_of(Deployment::ThreeMembers, adjust)
+}
+
+/// Runs a cluster through a crash of its leader and a hand-off, with pruning on. Returns the digest.
+fn digest_of(deployment: Deployment, adjust: impl Fn(&mut Wiring) + Send + 'static) -> Hash {
     cluster_run(SEED, move |seed| {
-        let plan = ClusterPlan {
+        let mut plan = ClusterPlan {
             snapshots_every: Some(10),
             keep_blocks: Some(KEEP_BLOCKS),
             replay_window: 10,
@@ -119,16 +132,31 @@ fn digest_with_all_features(adjust: impl Fn(&mut Wiring) + Send + 'static) -> Ha
             })),
             ..ClusterPlan::recommended()
         };
-        let (mut cluster, bucket) = (Cluster::of(3, seed, plan), Bucket::default());
+        let members = match deployment {
+            Deployment::ThreeMembers => 3,
+            Deployment::EthereumWithRecord => {
+                plan.app = ChainApp::new(EvmChain);
+                plan.pools = EvmChain.pools(&History::calm(seed));
+                plan.vote_store = Some(FakeVoteStore::default());
+                2
+            }
+        };
+        let (mut cluster, bucket) = (Cluster::of(members, seed, plan), Bucket::default());
         let chain = cluster.machine(0);
         chain.confirm_tips(true, "");
         chain.detect_silence(true);
         chain.prune_headers();
         chain.use_archive(bucket.setup(Retention { snapshots: 2, blocks: 0, member_blocks: KEEP_BLOCKS }));
-        for index in 0..3 {
+        for index in 0..members {
             cluster.restart(index);
         }
         cluster.reach_everywhere(5);
+        if let Deployment::EthereumWithRecord = deployment {
+            cluster.until("a usable record", |cluster| {
+                cluster.up().all(|index| cluster.metrics(index).raft.record_usable.get() == 1)
+            });
+            cluster.pass(Duration::from_secs(1));
+        }
         let first = cluster.wait_for_leader();
         cluster.kill(first);
         cluster.reach(15);
@@ -136,7 +164,10 @@ fn digest_with_all_features(adjust: impl Fn(&mut Wiring) + Send + 'static) -> Ha
         cluster.reach_everywhere(25);
         cluster.elect(first);
         // With an archive, pruning waits for the archiver's message to the syncer.
-        prune_everywhere(&mut cluster, Height(1));
+        match deployment {
+            Deployment::ThreeMembers => prune_everywhere(&mut cluster, Height(1)),
+            Deployment::EthereumWithRecord => cluster.pass(Duration::from_secs(5)),
+        }
         cluster.net().trace().0
     })
 }
@@ -158,6 +189,19 @@ fn an_actor_replaced_by_itself_gives_the_same_digest() {
         });
     });
     assert_ne!(lacking, built_in, "the digest shows a missing part");
+}
+
+#[test]
+fn replacements_keep_the_pool_and_the_vote_record() {
+    let created = Created::default();
+    let counter = created.clone();
+    let replaced = digest_of(Deployment::EthereumWithRecord, move |wiring| {
+        for (_, replace) in BY_ITSELF {
+            replace(wiring, counter.clone());
+        }
+    });
+    assert!(created.count() >= 2 * BY_ITSELF.len(), "{} actors were created", created.count());
+    assert_eq!(replaced, digest_of(Deployment::EthereumWithRecord, |_| ()));
 }
 
 /// Creates all six actors with the constructors and builder methods of release 0.4.

@@ -7,7 +7,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::child::baton;
 use super::stacks::StacksOnPanic;
@@ -72,7 +72,9 @@ impl Devnet {
 
     /// Returns the next event of the given kind, skipping other lines.
     pub async fn event(&mut self, event: &str) -> Value {
+        let deadline = Instant::now() + PATIENCE;
         loop {
+            assert!(Instant::now() < deadline, "waited {PATIENCE:?} for the event {event}");
             let line = self.next().await.unwrap_or_else(|| panic!("no event {event} before the end"));
             if line["event"] == event {
                 return line;
