@@ -38,7 +38,7 @@ rate=$((block_bytes * 20 * ${SOAK_TIMES:-2} / tx_bytes))
 # Create the file first, because the loop below may read it before the devnet starts.
 : >"$work/events"
 "$baton" devnet --json --home "$work/net" --base-port "$port" --block-time 50ms \
-    -- --block.max_bytes "$block_bytes" --queue.max_bytes "$queue_bytes" --log.level warn >"$work/events" 2>"$work/devnet-log" &
+    -- --node.memory $((ceiling << 20)) --block.max_bytes "$block_bytes" --queue.max_bytes "$queue_bytes" --log.level warn >"$work/events" 2>"$work/devnet-log" &
 devnet=$!
 node=
 for _ in {1..600}; do

@@ -7,6 +7,8 @@ use std::path::Path;
 use baton_messages::engine::EngineError;
 use bytes::Bytes;
 
+use crate::stats::Usage;
+
 /// The column families.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Family {
@@ -369,6 +371,11 @@ pub trait Backend: Send + Sync + 'static {
     /// it returns `None` and calls `go` itself later.
     fn wait_to_sync(&self, go: SyncContinuation) -> Option<SyncContinuation> {
         Some(go)
+    }
+
+    /// Returns the database's statistics, without waiting for the device. The default implementation returns zeros.
+    fn usage(&self) -> Usage {
+        Usage::default()
     }
 
     /// Closes the backend and waits until its lock is released. All later calls fail.

@@ -2,6 +2,7 @@
 
 mod reclaim;
 mod synced;
+mod tuning;
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -17,23 +18,22 @@ use bytes::Bytes;
 use fail::fail_point;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB,
-    DBCompressionType, DBRecoveryMode, Error, ErrorKind, IngestExternalFileOptions, IteratorMode, Options,
-    ReadOptions, ReadTier, Snapshot, SstFileWriter, WriteBatch, WriteOptions,
+    Cache, ColumnFamily, DB, Error, ErrorKind, IngestExternalFileOptions, IteratorMode, Options, ReadOptions,
+    ReadTier, Snapshot, SstFileWriter, WriteBatch, WriteOptions,
 };
-use rustix::process::{Resource, getrlimit};
 
 use self::reclaim::Reclaimer;
 use self::synced::SyncCounter;
+use self::tuning::{Tuning, family_options};
 use crate::backend::{
     Backend, Batch, Direction, Family, Operation, ReadMeta, ReadView, StoreError, View, Visit,
 };
+#[doc(hidden)]
+pub use crate::budget::max_open_files;
 use crate::memory::is_empty;
+use crate::stats::Usage;
 
 const MIB: usize = 1 << 20;
-/// Minimum size in bytes at which RocksDB stores a block body in a separate blob file. This keeps compaction
-/// from rewriting large bodies.
-const MIN_BLOB_BYTES: u64 = 4 * 1024;
 
 /// The name of a marker file that exists while the database is being created.
 const UNFINISHED: &str = "UNFINISHED";
@@ -56,6 +56,7 @@ pub struct Rocks {
     /// Whether the backend is closed permanently.
     closed: AtomicBool,
     path: PathBuf,
+    tuning: Tuning,
     /// The number of reopens. Changes only while `db` is write-locked.
     generation: AtomicU64,
 }
@@ -83,20 +84,22 @@ impl Rocks {
     /// Returns an error if the database cannot be opened. If another process has it open, the error is `Io`
     /// (see `is_lock_error`).
     pub fn open(path: &Path) -> Result<Self, StoreError> {
-        let mut create = options();
+        let tuning = Tuning::new();
+        let mut create = tuning.options.clone();
         create.create_if_missing(true);
-        let (db, access) = open(path, &create)?;
-        Self::of(db, path, access)
+        let (db, access) = open(path, &create, &tuning)?;
+        Self::of(db, path, access, tuning)
     }
 
     /// Opens an existing database without its lock, and changes no file.
     pub(crate) fn open_read_only(path: &Path) -> Result<Self, StoreError> {
         synced::verify(path)?;
-        let db = DB::open_cf_descriptors_read_only(&options(), path, families(), false);
-        Self::of(db.map_err(|error| store_error(&error))?, path, Access::ReadOnly)
+        let tuning = Tuning::new();
+        let db = DB::open_cf_descriptors_read_only(&tuning.options, path, tuning.families(), false);
+        Self::of(db.map_err(|error| store_error(&error))?, path, Access::ReadOnly, tuning)
     }
 
-    fn of(db: DB, path: &Path, access: Access) -> Result<Self, StoreError> {
+    fn of(db: DB, path: &Path, access: Access, tuning: Tuning) -> Result<Self, StoreError> {
         let (user, users) = mpsc::channel();
         Ok(Self {
             db: RwLock::new(Some(InUse::new(db, access, user)?)),
@@ -104,6 +107,7 @@ impl Rocks {
             incoming_lock: Mutex::default(),
             closed: AtomicBool::default(),
             path: path.to_owned(),
+            tuning,
             generation: AtomicU64::default(),
         })
     }
@@ -210,9 +214,10 @@ impl Deref for InUse {
     }
 }
 
-fn open(path: &Path, options: &Options) -> Result<(DB, Access), StoreError> {
+fn open(path: &Path, options: &Options, tuning: &Tuning) -> Result<(DB, Access), StoreError> {
     synced::verify(path)?;
-    let db = DB::open_cf_descriptors(options, path, families()).map_err(|error| store_error(&error))?;
+    let db =
+        DB::open_cf_descriptors(options, path, tuning.families()).map_err(|error| store_error(&error))?;
     let counter = SyncCounter::open(&db)?;
     Ok((db, Access::ReadWrite(Arc::new(counter))))
 }
@@ -232,78 +237,6 @@ pub fn retry_while_changing<T, E>(directory: &Path, mut read: impl FnMut() -> Re
         }
     }
     read()
-}
-
-fn families() -> [ColumnFamilyDescriptor; Family::ALL.len()] {
-    let cache = Cache::new_lru_cache(16 * MIB);
-    Family::ALL.map(|family| ColumnFamilyDescriptor::new(family.name(), family_options(family, &cache)))
-}
-
-/// Returns the number of table and blob files that a database keeps open, given the process's limit of open files.
-#[doc(hidden)]
-#[must_use]
-pub fn max_open_files(limit: u64) -> usize {
-    usize::try_from(limit / 4).unwrap_or(usize::MAX).min(512)
-}
-
-fn options() -> Options {
-    // Manual WAL flushes, insert hints and smaller write buffers are not used, because they give no
-    // measurable gain.
-    let mut options = Options::default();
-    options.create_missing_column_families(true);
-    // P4 relies on this mode: the writes that survive a power loss are a prefix of all writes.
-    options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
-    options.set_manual_wal_flush(false);
-    options.set_max_total_wal_size(128 * MIB as u64);
-    options.set_db_write_buffer_size(48 * MIB);
-    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    options.set_max_open_files(i32::try_from(max_open_files(limit)).unwrap_or(i32::MAX));
-    // One flush and one compaction. RocksDB starts a second compaction when it falls behind, as during a long one of
-    // `reclaim`.
-    options.set_max_background_jobs(3);
-    options.set_keep_log_file_num(4);
-    options.set_max_log_file_size(4 * MIB);
-    options
-}
-
-fn family_options(family: Family, cache: &Cache) -> Options {
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
-    // Filters and indices grow with the chain, so keep them in the block cache to bound their memory.
-    // Partition them so that a read loads only a few kilobytes. An unpartitioned filter or index takes half a
-    // megabyte, and such large entries keep evicting each other from the cache.
-    table.set_cache_index_and_filter_blocks(true);
-    table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
-    table.set_partition_filters(true);
-    table.set_metadata_block_size(4096);
-    table.set_pin_top_level_index_and_filter(true);
-    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-    table.set_bloom_filter(10.0, false);
-    let mut options = Options::default();
-    options.set_block_based_table_factory(&table);
-    options.set_compression_type(DBCompressionType::Lz4);
-    // Each flush frees a whole write buffer at once. The buffer size therefore determines how much resident
-    // memory fluctuates under load (docs/internals/testing.md).
-    options.set_write_buffer_size(8 * MIB);
-    match family {
-        Family::Bodies => {
-            options.set_write_buffer_size(16 * MIB);
-            options.set_enable_blob_files(true);
-            options.set_min_blob_size(MIN_BLOB_BYTES);
-            options.set_blob_compression_type(DBCompressionType::Lz4);
-            // Bodies are deleted in the order of their writing, so whole files become free. Garbage collection would
-            // copy the oldest live ones, which are the next to go.
-            options.set_enable_blob_gc(false);
-        }
-        Family::KvState | Family::KvTree => {
-            options.set_write_buffer_size(16 * MIB);
-            // Most reads are of keys that have not changed recently. A filter saves their search of the write buffer.
-            options.set_memtable_whole_key_filtering(true);
-            options.set_memtable_prefix_bloom_ratio(0.02);
-        }
-        _ => {}
-    }
-    options
 }
 
 fn store_error(error: &Error) -> StoreError {
@@ -502,7 +435,7 @@ impl Backend for Rocks {
         if !Self::exists(&self.path) {
             return Err(StoreError::missing(&self.path));
         }
-        let (opened, access) = open(&self.path, &options())?;
+        let (opened, access) = open(&self.path, &self.tuning.options, &self.tuning)?;
         is_ours(&|key| get(&opened, Family::Meta, key))?;
         let (user, next_users) = mpsc::channel();
         let opened = InUse::new(opened, access, user)?;
@@ -515,6 +448,10 @@ impl Backend for Rocks {
 
     fn generation(&self) -> u64 {
         self.generation.load(Ordering::Relaxed)
+    }
+
+    fn usage(&self) -> Usage {
+        self.tuning.usage()
     }
 
     fn close(&self) {

@@ -1,4 +1,4 @@
-//! Statistics of the storage thread, for metrics and the watchdog.
+//! Statistics of the storage thread and of the database, for metrics and the watchdog.
 
 use std::sync::PoisonError;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,6 +28,22 @@ pub struct Stats {
     pub apply: Duration,
     /// Start time of the group in progress; `None` while the storage thread is idle.
     pub busy_since: Option<Instant>,
+}
+
+/// The use of the database's block cache, and the stalls of its writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Usage {
+    /// Number of table blocks that were found in the cache.
+    pub cache_hits: u64,
+    /// Number of table blocks that were not.
+    pub cache_misses: u64,
+    /// Current size of the cache.
+    pub cache_bytes: usize,
+    /// Maximum size of the cache.
+    pub cache_capacity_bytes: usize,
+    /// Time that writes have waited for flushes and compactions. A stall counts once it has ended.
+    pub write_stall: Duration,
 }
 
 /// A sum of durations, in nanoseconds.

@@ -35,7 +35,7 @@ use crate::records::{
 use crate::rocks::{Rocks, is_lock_error};
 use crate::staging::{self, Staging};
 use crate::state_machine::StateMachine;
-use crate::stats::Stats;
+use crate::stats::{Stats, Usage};
 use crate::writer::{Notify, Writer};
 
 /// Options for opening or creating a store.
@@ -550,6 +550,12 @@ impl Store {
     #[must_use]
     pub fn stats(&self) -> Stats {
         self.inner.jobs.counters().view()
+    }
+
+    /// Returns the statistics of the database.
+    #[must_use]
+    pub fn usage(&self) -> Usage {
+        self.inner.backend.usage()
     }
 
     /// Returns the error that put the store into the failed state, if any. All writes fail with this error

@@ -17,6 +17,7 @@ mod full;
 mod join_gate;
 mod last_moved;
 mod members;
+mod memory;
 mod newcomer;
 mod opening;
 mod ports;
@@ -91,8 +92,9 @@ pub fn run(start: Start) -> Result<(), ExitError> {
     };
     let system = actix_rt::System::with_tokio_rt(runtime);
     let node = Box::pin(async move {
-        // The store and the app size themselves by the limit, so this comes first.
+        // The store and the app size themselves by these limits, so they come first.
         ClientFiles::install(rpc::serve::raise_open_files());
+        memory::install(&start.config.settings);
         let limits = Limits::default();
         let signals = Signals::listen()?;
         let (home, newcomer, role) = opening::open(start, &Mode::Real).await?;

@@ -130,6 +130,8 @@ settings! {
     NODE_TRUSTED_BLOCK = own("node.trusted_block", Text, "")
         .doc("`HEIGHT:HASH` of a header on DA. Up to that height, a full node or a restored sequencer ignores every header on DA that is not its ancestor. Selects the branch after a fork."),
         restore(Reset);
+    NODE_MEMORY = own("node.memory", Bytes, "0")
+        .doc("Memory by which the node sizes its store's cache and write buffers; 0: that of the machine or cgroup, which is also the maximum. Set it if the node shares them with other nodes or programs. It is no hard limit.");
     NODE_ARCHIVE = own("node.archive", Bool, "false")
         .doc("Execute every block, and keep all blocks, receipts and states. Sets `node.keep_blocks`, `eth.keep_states` and `snapshot.join_blocks` to 0.");
     NODE_KEEP_BLOCKS = own("node.keep_blocks", Count, "0")

@@ -107,7 +107,7 @@ pub const EXCLUDED: &[(&str, &str)] = &[
     ),
     (
         "it configures a disk, socket or service that the simulation replaces",
-        "db_path disk.min_free p2p.* evm.* da.address da.auth_token da.submit_options da.signing_addresses \
+        "db_path node.memory disk.min_free p2p.* evm.* da.address da.auth_token da.submit_options da.signing_addresses \
          da.submits_per_account da.tx_signer.* da.max_response_bytes signer.signer_* signer.passphrase_file signer.kms.* \
          signer.vault.* signer.pkcs11.* signer.grpc.* raft.raft_addr raft.advertise raft.dial raft.tls.* raft.record.*",
     ),
