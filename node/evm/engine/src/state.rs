@@ -10,6 +10,7 @@ pub mod checkpoints;
 pub mod database;
 mod earned;
 pub mod proof;
+mod read_nodes;
 pub mod records;
 mod storage;
 pub mod tables;
@@ -25,6 +26,8 @@ use baton_storage::{Backend, Batch, Direction, Family, StoreError};
 use bytes::Bytes;
 
 pub use self::earned::earned;
+pub(crate) use self::read_nodes::ReadNodes;
+use self::read_nodes::Recorder;
 pub(crate) use self::storage::StorageTries;
 use self::tables::{Account, Key, SlotName, UndoRecord};
 use self::trie::{Nodes, Trie};
@@ -151,6 +154,8 @@ pub struct State {
     storage: StorageTries,
     pub(crate) values: Values,
     code: database::CodeCache,
+    /// The trie nodes that the last call of `change` has read.
+    pub(crate) read_nodes: ReadNodes,
     /// The number of threads that hash a large block.
     pub(crate) threads: usize,
 }
@@ -164,6 +169,7 @@ impl State {
             storage: StorageTries::default(),
             values: Values::default(),
             code: database::CodeCache::default(),
+            read_nodes: ReadNodes::default(),
             threads: 1,
         }
     }
@@ -180,6 +186,7 @@ impl State {
         number: u64,
         changes: &BTreeMap<Address, AccountChange>,
     ) -> Result<B256, StoreError> {
+        self.read_nodes = ReadNodes::default();
         let (mut undo, mut leaves) = (UndoRecord::default(), Vec::with_capacity(changes.len()));
         for (address, change) in changes {
             let before = self.values.account(backend, *address)?;
@@ -197,8 +204,8 @@ impl State {
             leaves.push((keccak256(address), after.as_ref().map(Account::leaf)));
         }
         batch.put(Family::KvUndo, Bytes::copy_from_slice(&number.to_be_bytes()), tables::encode(&undo));
-        let (root, nodes) =
-            self.accounts.update(&StoredNodes { backend, owner: None }, leaves, self.threads)?;
+        let recorder = Recorder { backend, owner: None, read: &self.read_nodes };
+        let (root, nodes) = self.accounts.update(&recorder, leaves, self.threads)?;
         store_nodes(batch, None, nodes);
         self.accounts.forget_below(CACHED_DEPTH);
         Ok(root)
@@ -267,7 +274,8 @@ impl State {
         let storage_root = if change.slots.is_empty() {
             root
         } else {
-            self.storage.set_slots(backend, batch, (address, root), &change.slots, self.threads)?
+            let recorder = Recorder { backend, owner: Some(address), read: &self.read_nodes };
+            self.storage.set_slots(&recorder, batch, (address, root), &change.slots, self.threads)?
         };
         let account = change.account.map(|account| Account { storage_root, ..account });
         match account {

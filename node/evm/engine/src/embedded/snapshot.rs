@@ -180,7 +180,8 @@ impl Import {
         let mut batch = Batch::default();
         for (address, slots) in &sorted.slots {
             let root = storage_root(store, *address)?;
-            let root = StorageTries::default().set_slots(store, &mut batch, (*address, root), slots, 1)?;
+            let stored = state::StoredNodes { backend: store, owner: Some(*address) };
+            let root = StorageTries::default().set_slots(&stored, &mut batch, (*address, root), slots, 1)?;
             batch.put(Family::KvTree, pending_root_key(*address), Bytes::copy_from_slice(root.as_slice()));
         }
         store.write(batch)?;

@@ -21,8 +21,8 @@ use baton_storage::{Backend, Batch, Direction, Family, StoreError};
 use bytes::Bytes;
 use tracing::info;
 
-use super::records;
 use super::tables::{self, BlockRecord, Head, UndoRecord, damaged};
+use super::{ReadNodes, records};
 
 const MARK: u8 = b'c';
 const LIST: u8 = b'l';
@@ -85,7 +85,7 @@ fn block_key(kind: u8, number: u64) -> Bytes {
 
 /// Returns the key under which block `number` saves a node. The separator is no nibble, so the versions of one node
 /// are adjacent.
-pub(super) fn saved_key(node_key: &[u8], number: u64) -> Bytes {
+pub(crate) fn saved_key(node_key: &[u8], number: u64) -> Bytes {
     [&[NODE][..], node_key, &[0xff], &number.to_be_bytes()].concat().into()
 }
 
@@ -141,6 +141,7 @@ impl Writer {
         config: Option<Config>,
         block: &BlockRecord,
         head: &Head,
+        read: ReadNodes,
     ) -> Result<(), StoreError> {
         if config.is_none() && self.is_empty {
             return Ok(());
@@ -172,7 +173,7 @@ impl Writer {
         });
         // On a quiet chain, the newest checkpoint is pruned before another one is needed.
         if interval.first >= first {
-            interval.save_nodes(backend, batch, number)?;
+            interval.save_nodes(backend, batch, number, read)?;
         }
         Coverage { first, last: number, hash: block.hash }.write(batch);
         Ok(())
@@ -212,6 +213,7 @@ impl Interval {
         backend: &dyn Backend,
         batch: &mut Batch,
         number: u64,
+        read: ReadNodes,
     ) -> Result<(), StoreError> {
         let written = batch.operations.iter().filter_map(|operation| match operation {
             Operation::Put(Family::KvTree, key, _) | Operation::Delete(Family::KvTree, key) => Some(key),
@@ -221,7 +223,7 @@ impl Interval {
             |key: &&Bytes| !self.touched.contains(&key[..]) && self.touched.insert(Box::from(&key[..]));
         let keys: Vec<Bytes> = written.filter(is_first).cloned().collect();
         let mut saved: Vec<Bytes> = vec![];
-        for (node, key) in backend.get_many(Family::KvTree, &keys)?.into_iter().zip(keys) {
+        for (node, key) in read.into_stored(backend, &keys)?.into_iter().zip(keys) {
             if let Some(node) = node {
                 batch.put(Family::KvUndo, saved_key(&key, number), node);
                 saved.push(key);

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, B256, U256, keccak256};
-use baton_storage::{Backend, Batch, Family, StoreError};
+use baton_storage::{Batch, Family, StoreError};
 use lru::LruCache;
 
 use super::tables::{self, Key};
-use super::trie::Trie;
-use super::{CACHED_DEPTH, StoredNodes, slot_leaf, store_nodes};
+use super::trie::{Nodes, Trie};
+use super::{CACHED_DEPTH, slot_leaf, store_nodes};
 
 /// Number of nodes in the cached levels of a full trie.
 const MAX_TRIE_NODES: usize = (16usize.pow(CACHED_DEPTH as u32) - 1) / 15;
@@ -41,7 +41,7 @@ impl StorageTries {
     /// Updates slots in the account's storage trie with the given root, and returns the new root.
     pub(crate) fn set_slots(
         &mut self,
-        backend: &dyn Backend,
+        stored: &(dyn Nodes + Sync),
         batch: &mut Batch,
         (address, root): (Address, B256),
         slots: &BTreeMap<U256, U256>,
@@ -61,7 +61,7 @@ impl StorageTries {
         let cached = cached.filter(|cached| cached.root == root);
         let (mut trie, nodes) =
             cached.map_or_else(|| (Trie::new(root), 0), |cached| (cached.trie, cached.nodes));
-        let (root, changes) = trie.update(&StoredNodes { backend, owner: Some(address) }, leaves, threads)?;
+        let (root, changes) = trie.update(stored, leaves, threads)?;
         store_nodes(batch, Some(address), changes);
         trie.forget_below(CACHED_DEPTH);
         self.keep(
