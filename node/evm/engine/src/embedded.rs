@@ -280,7 +280,14 @@ impl Evm {
         // The state in memory is now ahead of the store, and must be reloaded if the write fails.
         (at.state, self.needs_reload) = (state, true);
         let read = std::mem::take(&mut at.state.read_nodes);
-        at.checkpoints.add_block(self.backend.as_ref(), &mut batch, self.checkpoints, &record, &head, read)?;
+        at.checkpoints.add_block(
+            self.backend.as_ref(),
+            &mut batch,
+            self.checkpoints,
+            &record,
+            &head,
+            read,
+        )?;
         self.commit(batch, head, Some(record))?;
         self.pace.finished(changes, sealing + began.elapsed());
         self.follow_pending_rotation();

@@ -116,7 +116,8 @@ fn a_checkpoint_saves_the_stored_nodes_after_any_history() {
                     assert!(matches!(results[..], [TxResult::Applied(_)]), "seed {seed}, step {step}");
                     let after = tree(&backend);
                     for key in before.keys().chain(after.keys()) {
-                        let saved = backend.get(Family::KvUndo, &checkpoints::saved_key(key, height.0)).unwrap();
+                        let saved =
+                            backend.get(Family::KvUndo, &checkpoints::saved_key(key, height.0)).unwrap();
                         let node = saved.as_ref().or(after.get(key).filter(|_| before.contains_key(key)));
                         assert_eq!(node, before.get(key), "seed {seed}, step {step}");
                     }
@@ -144,7 +145,9 @@ fn checkpoints_have_their_golden_bytes() {
     let (mut batch, head) = (Batch::default(), records::head(&backend).unwrap().unwrap());
     batch.delete(Family::KvTree, key);
     batch.put(Family::KvUndo, 7_u64.to_be_bytes().to_vec(), tables::encode(&UndoRecord::default()));
-    Writer::default().add_block(&backend, &mut batch, ENABLED, &block, &head, state::ReadNodes::default()).unwrap();
+    Writer::default()
+        .add_block(&backend, &mut batch, ENABLED, &block, &head, state::ReadNodes::default())
+        .unwrap();
     backend.write(batch).unwrap();
     let coverage = format!("70=e30707a0{}", "bb".repeat(32));
     assert_eq!(
