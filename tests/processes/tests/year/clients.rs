@@ -24,8 +24,12 @@ pub const CHAIN_ID: u64 = 726_001;
 pub const ACCOUNTS: usize = 2;
 /// The account that sends only forced transactions.
 pub const FORCER: usize = ACCOUNTS;
+/// The account that sends only large transactions.
+pub const FILLER: usize = FORCER + 1;
 /// Maximum pause before a client's next request.
 const MAX_PAUSE_MS: u64 = 1_200;
+/// Covers Ethereum's price of a zero byte, and the gas floors that the steps set.
+const GAS_PER_BYTE: u64 = 30;
 
 /// A number of transactions for each account.
 pub type Nonces = [u64; ACCOUNTS];
@@ -35,10 +39,15 @@ pub fn key(account: usize) -> Key {
 }
 
 pub fn transfer(account: usize, nonce: u64) -> Bytes {
+    transfer_with_data(account, nonce, 0)
+}
+
+pub fn transfer_with_data(account: usize, nonce: u64, data_bytes: usize) -> Bytes {
     key(account).raw(TxEip1559 {
         chain_id: CHAIN_ID,
         nonce,
-        gas_limit: 100_000,
+        gas_limit: 100_000 + GAS_PER_BYTE * data_bytes as u64,
+        input: vec![0; data_bytes].into(),
         max_fee_per_gas: 10_000_000_000,
         max_priority_fee_per_gas: 1_000_000,
         to: TxKind::Call(Address::repeat_byte(1)),

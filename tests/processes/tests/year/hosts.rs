@@ -15,6 +15,10 @@ use crate::progress::troubles;
 use crate::year::Year;
 
 pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The first pause of a wait. Most waits are short, and a step has dozens.
+const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(60);
+/// Duration from which a wait is noted among the commands.
+const LONG_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
@@ -195,23 +199,33 @@ impl Year {
 
     /// Waits for a value, for at most `limit`.
     pub async fn poll<T>(&self, limit: Duration, probe: &impl AsyncFn() -> Option<T>) -> Option<T> {
-        let deadline = Instant::now() + limit;
+        let (deadline, mut pause) = (Instant::now() + limit, FIRST_POLL_INTERVAL);
         loop {
             self.running();
             let value = probe().await;
             if value.is_some() || Instant::now() >= deadline {
                 return value;
             }
-            sleep(POLL_INTERVAL).await;
+            sleep(pause).await;
+            pause = POLL_INTERVAL.min(2 * pause);
+        }
+    }
+
+    /// Notes a long wait, so that the commands show where a year's time goes.
+    pub fn note_wait(&self, began: Instant, what: &str) {
+        if began.elapsed() >= LONG_WAIT {
+            self.sh.note(&format!("# waited {:.1?} for {what}", began.elapsed()));
         }
     }
 
     /// Waits for a value, and repairs a lasting outage that blocks it. Otherwise panics with the state of all nodes.
     pub async fn wait_for<T>(&self, what: &str, probe: impl AsyncFn() -> Option<T>) -> T {
+        let began = Instant::now();
         loop {
             let is_outage = self.outages.lasting.get().is_some();
             let limit = if is_outage { BLOCKED_AFTER } else { patience() };
             if let Some(value) = self.poll(limit, &probe).await {
+                self.note_wait(began, what);
                 return value;
             }
             assert!(is_outage, "waited {limit:?} for {what}{}", self.describe().await);

@@ -44,6 +44,8 @@ pub struct Ledger {
     /// The final Ethereum blocks.
     blocks: RefCell<BTreeMap<u64, Block>>,
     txs: RefCell<BTreeSet<String>>,
+    /// The number of each account's transfers that were found in `txs`.
+    found_transfers: RefCell<BTreeMap<usize, u64>>,
     /// A host's entry ends with its disk.
     pub served: RefCell<BTreeMap<Host, Served>>,
     /// The `node.keep_blocks` at the last check.
@@ -148,7 +150,8 @@ impl Year {
     pub fn check_transactions(&self, acknowledged: Nonces) {
         let mined = self.ledger.txs.borrow();
         for (account, count) in acknowledged.into_iter().enumerate().chain([(FORCER, self.forced_txs)]) {
-            for nonce in 0..count {
+            let found = self.ledger.found_transfers.borrow_mut().insert(account, count);
+            for nonce in found.unwrap_or(0)..count {
                 let hash = keccak256(clients::transfer(account, nonce)).to_string();
                 assert!(mined.contains(&hash), "P3: transfer {nonce} of account {account} is in no block");
             }

@@ -1,6 +1,7 @@
 //! Checks that blocks, finality, snapshots and pruning advance on every node, without a warning.
 
 use std::fs;
+use std::time::Instant;
 
 use serde_json::{Value, json};
 
@@ -66,7 +67,9 @@ impl Year {
             let status = self.network.status(host).await;
             holds(&status).then_some(status)
         };
+        let began = Instant::now();
         let status = self.poll(patience(), &probe).await;
+        self.note_wait(began, &format!("{host} to {duty}"));
         if status.is_none() {
             self.fail(host, duty).await;
         }

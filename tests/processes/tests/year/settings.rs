@@ -7,6 +7,7 @@ use serde_json::json;
 use crate::da::{DA_BLOCK_TIME, TREASURY};
 use crate::hosts::{Host, Port, Role};
 use crate::script::Feature;
+use crate::text;
 use crate::year::Year;
 
 pub const BLOCK_TIME: Duration = Duration::from_millis(250);
@@ -113,6 +114,7 @@ impl Year {
         if self.script.has(Feature::Forced) {
             settings.push(format!("da.forced_inclusion_namespace={FORCED_NAMESPACE}"));
         }
+        settings.extend(words(&text("BATON_SETTINGS").unwrap_or_default()));
         settings
     }
 

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use rand::seq::IndexedRandom;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use crate::clients::{self, FILLER};
 use crate::hosts::Host;
 use crate::outage::{BLOCKED_AFTER, Outage};
 use crate::progress::{KEPT_HEADERS, first_block};
@@ -15,6 +16,9 @@ use crate::year::Year;
 
 /// Number of blocks within which members must prune. With an archive they do so in runs of up to 256 blocks.
 const MAX_PRUNING_DELAY_BLOCKS: u64 = 512;
+/// Transactions that together exceed the 1 MiB of a run.
+const LARGE_TXS: u64 = 9;
+const LARGE_TX_BYTES: usize = 120_000;
 
 /// A member and one of the full nodes are switched off, until the members have pruned their next blocks.
 pub async fn node_away(year: &mut Year) {
@@ -139,7 +143,25 @@ async fn expect_report(year: &Year, hosts: &[Host], outage: &str, shows: impl Fn
 /// Waits until the leader has pruned the block after `height`, unless a lasting outage holds it.
 pub async fn outlast_pruning(year: &Year, height: u64) {
     let is_held = matches!(year.outages.lasting.get(), Some(Outage::Da | Outage::Funds | Outage::Archive));
-    outlast_retention(year, height, year.script.has(Feature::Pruning) && !is_held).await;
+    let awaits_pruning = year.script.has(Feature::Pruning) && !is_held;
+    if awaits_pruning && year.archive_head()["sealed"].as_u64().is_some_and(|sealed| sealed <= height) {
+        fill_run(year).await;
+    }
+    outlast_retention(year, height, awaits_pruning).await;
+}
+
+/// Makes the archive seal its open run by size, so that the members need not wait a minute before they prune it.
+async fn fill_run(year: &Year) {
+    year.sh.note("# fill the archive's open run");
+    let eth = year.network.eth(year.leader().await);
+    let Some(first) = clients::nonce(&eth, FILLER, "pending").await else { return };
+    for nonce in first..first + LARGE_TXS {
+        let tx = clients::transfer_with_data(FILLER, nonce, LARGE_TX_BYTES);
+        // After a refusal, the run ends with its last block as usual.
+        if let Err(error) = eth.ask("eth_sendRawTransaction", json!([tx])).await {
+            return year.sh.note(&format!("# refused: {error}"));
+        }
+    }
 }
 
 /// Waits until the block at `height` has left the retention, or production has paused for DA.
