@@ -1,12 +1,16 @@
 //! The interface to the underlying key-value store: column families, atomic batches and one write-ahead log
 //! (WAL).
 
+mod bulk;
+
 use std::ops::{Bound, ControlFlow};
 use std::path::Path;
 
 use baton_messages::engine::EngineError;
 use bytes::Bytes;
 
+#[doc(hidden)]
+pub use self::bulk::{Bulk, Ingest, Table};
 use crate::stats::Usage;
 
 /// The column families.
@@ -275,6 +279,10 @@ pub trait View {
 /// A callback that reads from a [`View`].
 pub type ReadView<'a> = dyn FnMut(&dyn View) -> Result<(), StoreError> + 'a;
 
+/// A callback that writes a whole state into a staging area.
+#[doc(hidden)]
+pub type FillState<'a> = dyn FnMut(&dyn Backend) -> Result<(), StoreError> + 'a;
+
 /// A key-value store with a single write-ahead log.
 ///
 /// Writes are visible immediately and become durable in WAL order. The writes that survive a crash are a
@@ -333,6 +341,30 @@ pub trait Backend: Send + Sync + 'static {
     /// Returns an error if the device fails.
     fn put_large(&self, family: Family, key: Bytes, value: Bytes) -> Result<(), StoreError> {
         self.write(Batch { operations: vec![Operation::Put(family, key, value)], only_in: None })
+    }
+
+    /// Returns the files of a staging area. Other backends, and staging areas in memory, have none.
+    #[doc(hidden)]
+    fn bulk(&self) -> Option<&dyn Bulk> {
+        None
+    }
+
+    /// Returns the database, if it can adopt table files.
+    #[doc(hidden)]
+    fn table_files(&self) -> Option<&dyn Ingest> {
+        None
+    }
+
+    /// Replaces the engine's state with the one that `fill` stages. Returns `false`, without calling `fill`, if this
+    /// backend has no staging area with files.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device or `fill` fails.
+    #[doc(hidden)]
+    fn replace_state(&self, fill: &mut FillState<'_>) -> Result<bool, StoreError> {
+        let _ = fill;
+        Ok(false)
     }
 
     /// Makes all earlier writes durable with one fsync of the WAL.

@@ -2,6 +2,7 @@
 
 mod reclaim;
 mod synced;
+pub(crate) mod tables;
 mod tuning;
 
 use std::collections::BTreeSet;
@@ -26,7 +27,7 @@ use self::reclaim::Reclaimer;
 use self::synced::SyncCounter;
 use self::tuning::{Tuning, family_options};
 use crate::backend::{
-    Backend, Batch, Direction, Family, Operation, ReadMeta, ReadView, StoreError, View, Visit,
+    Backend, Batch, Direction, Family, Ingest, Operation, ReadMeta, ReadView, StoreError, View, Visit,
 };
 #[doc(hidden)]
 pub use crate::budget::max_open_files;
@@ -395,6 +396,10 @@ impl Backend for Rocks {
         written
             .and_then(|()| db.ingest_external_file_cf_opts(family_handle(&db, family), &moving, vec![&path]))
             .map_err(|error| store_error(&error))
+    }
+
+    fn table_files(&self) -> Option<&dyn Ingest> {
+        if self.db().is_ok_and(|db| matches!(db.access, Access::ReadOnly)) { None } else { Some(self) }
     }
 
     fn sync(&self) -> Result<(), StoreError> {

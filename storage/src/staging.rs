@@ -4,19 +4,28 @@
 //! no column family of its own, because an additional family would prevent older versions of baton from
 //! opening the store.
 //!
+//! On disk, an engine can also stage whole table files (`rocks/tables.rs`), which the database adopts without copying.
+//!
 //! The staged state replaces the engine's state only after its root has been verified. The replacement takes
-//! several batches. If the node crashes between them, the engine restarts with an empty state. The node then
-//! executes the chain from genesis or installs the snapshot again.
+//! several steps: mark and delete the old state, add the tables, copy the other records, remove the mark. After a
+//! crash between them, the next start repeats the replacement if the state has tables. Otherwise the engine restarts
+//! with an empty state, and the node executes the chain from genesis or installs the snapshot again.
+
+#[cfg(test)]
+mod file_tests;
+mod staged;
 
 use std::ops::{Bound, ControlFlow};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
 
 use bytes::Bytes;
-use tracing::warn;
+use tracing::{info, warn};
 
-use crate::backend::{Backend, Batch, Direction, Family, Operation, ReadView, StoreError};
+use self::staged::Staged;
+use crate::backend::{Backend, Batch, Direction, Family, FillState, StoreError};
 use crate::records::meta;
+use crate::rocks::tables::{self, TableSet};
 use crate::state::tag;
 use crate::store::Inner;
 
@@ -27,6 +36,9 @@ const PREFIX: [u8; 8] = [0xff; 8];
 /// Limits for one batch of a replacement, in bytes and in records.
 const PART_BYTES: usize = 1 << 20;
 const PART_RECORDS: usize = 8192;
+
+/// Number of tables that one step of a replacement adds. Other writes wait meanwhile.
+const PART_TABLES: u64 = 32;
 
 /// The key in `Family::KvMeta` whose value is the name of the app that owns the state. A replacement
 /// preserves this key.
@@ -48,64 +60,79 @@ impl std::fmt::Debug for Staging {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replacement {
     generation: u64,
+    tables: Option<TableSet>,
+    /// The number of tables that have been added to each of [`Family::ENGINE`].
+    ingested: [u64; 4],
+    /// The last staged key that has been copied.
     after: Bytes,
 }
 
-impl Staging {
-    pub(crate) const fn new(inner: Arc<Inner>) -> Self {
-        Self { inner }
-    }
-
-    fn backend(&self) -> &dyn Backend {
-        &*self.inner.backend
-    }
-
-    /// Clears the staging area and returns a backend that maps the engine's column families into it.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the device fails.
-    pub fn begin(&self) -> Result<Arc<dyn Backend>, StoreError> {
-        // An unfinished replacement leaves a partial state, which must be discarded.
-        if self.backend().get(Family::Meta, meta::REPLACING_STATE)?.is_some() {
-            self.clear_engine()?;
+impl Replacement {
+    /// Marks the replacement as unfinished, and deletes the engine's state.
+    fn begin(backend: &dyn Backend, generation: u64, tables: Option<TableSet>) -> Result<Self, StoreError> {
+        let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
+        batch.put(
+            Family::Meta,
+            meta::REPLACING_STATE,
+            tables.as_ref().map(TableSet::encode).unwrap_or_default(),
+        );
+        clear_engine(backend, &mut batch)?;
+        backend.write(batch)?;
+        // An added table is durable at once, and must not outlive the mark.
+        if tables.is_some() {
+            backend.sync()?;
         }
-        let mut batch = Batch::default();
+        Ok(Self { generation, tables, ingested: [0; 4], after: Bytes::copy_from_slice(&PREFIX) })
+    }
+
+    /// Performs the next step. Returns `None` after the last one.
+    fn step(mut self, backend: &dyn Backend) -> Result<Option<Self>, StoreError> {
+        if self.ingest_part(backend)? || self.copy_part(backend)? {
+            return Ok(Some(self));
+        }
+        let mut batch = Batch { only_in: Some(self.generation), ..Batch::default() };
         clear_staged(&mut batch);
-        self.inner.report_err(self.backend().write(batch))?;
-        Ok(Arc::new(Staged { inner: self.inner.clone(), generation: self.backend().generation() }))
+        batch.delete(Family::Meta, meta::REPLACING_STATE);
+        backend.write(batch)?;
+        if self.tables.is_some() {
+            // A start needs the files for as long as it may find the mark.
+            backend.sync()?;
+            remove_files(backend);
+        }
+        Ok(None)
     }
 
-    /// Deletes the engine's state and starts replacing it with the staged state. The engine has no valid
-    /// state until `replace` returns `None`.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the device fails.
-    pub fn begin_replacing(&self) -> Result<Replacement, StoreError> {
-        let generation = self.backend().generation();
-        let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
-        batch.put(Family::Meta, meta::REPLACING_STATE, vec![]);
-        clear_engine(self.backend(), &mut batch)?;
-        self.inner.report_err(self.backend().write(batch))?;
-        self.inner.engine_generation.fetch_add(1, Ordering::Relaxed);
-        Ok(Replacement { generation, after: Bytes::copy_from_slice(&PREFIX) })
+    /// Adds the next tables. Returns `false` if none were left.
+    fn ingest_part(&mut self, backend: &dyn Backend) -> Result<bool, StoreError> {
+        let Some(tables) = self.tables else { return Ok(false) };
+        let Some(index) =
+            (0..Family::ENGINE.len()).find(|index| self.ingested[*index] < tables.counts[*index])
+        else {
+            return Ok(false);
+        };
+        let files =
+            backend.table_files().ok_or_else(|| StoreError::Io("this store takes no tables".into()))?;
+        let (family, first) = (Family::ENGINE[index], self.ingested[index]);
+        if first == 0 {
+            files.drop_deleted(family)?;
+        }
+        let end = tables.counts[index].min(first + PART_TABLES);
+        files.ingest(
+            family,
+            &tables.paths(&files.staging_directory(), family, first..end),
+            self.generation,
+        )?;
+        self.ingested[index] = end;
+        Ok(true)
     }
 
-    /// Copies the next batch of staged records into the engine's column families. Returns `None` when the
-    /// replacement is complete.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the device fails or the store was reopened during the replacement. The caller must
-    /// then start over.
-    pub fn replace(&self, at: Replacement) -> Result<Option<Replacement>, StoreError> {
-        let Replacement { generation, after } = at;
-        let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
+    /// Copies the next batch of staged records. Returns `false` if none were left.
+    fn copy_part(&mut self, backend: &dyn Backend) -> Result<bool, StoreError> {
+        let mut batch = Batch { only_in: Some(self.generation), ..Batch::default() };
         let (mut last, mut bytes) = (None, 0);
         let end = staged_end();
-        let range = (Bound::Excluded(&after[..]), Bound::Excluded(&end[..]));
-        self.backend().freeze(&mut |view| {
+        let range = (Bound::Excluded(&self.after[..]), Bound::Excluded(&end[..]));
+        backend.freeze(&mut |view| {
             view.each(Family::Bodies, range, &mut |key, value| {
                 let family = Family::ENGINE[usize::from(key[PREFIX.len()])];
                 bytes += key.len() + value.len();
@@ -122,16 +149,82 @@ impl Staging {
                 }
             })
         })?;
-        if last.is_none() {
-            clear_staged(&mut batch);
-            batch.delete(Family::Meta, meta::REPLACING_STATE);
+        let Some(last) = last else { return Ok(false) };
+        backend.write(batch)?;
+        self.after = last;
+        Ok(true)
+    }
+}
+
+impl Staging {
+    pub(crate) const fn new(inner: Arc<Inner>) -> Self {
+        Self { inner }
+    }
+
+    fn backend(&self) -> &dyn Backend {
+        &*self.inner.backend
+    }
+
+    /// Clears the staging area and returns a backend that maps the engine's column families into it. Keep that
+    /// backend until `begin_replacing` returns, because dropping it removes the staged files.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails.
+    pub fn begin(&self) -> Result<Arc<dyn Backend>, StoreError> {
+        // An unfinished replacement leaves a partial state, which must be discarded.
+        if self.backend().get(Family::Meta, meta::REPLACING_STATE)?.is_some() {
+            self.clear_engine()?;
         }
+        let mut batch = Batch::default();
+        clear_staged(&mut batch);
         self.inner.report_err(self.backend().write(batch))?;
-        if last.is_none() {
+        *self.inner.staged_files.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        remove_files(self.backend());
+        Ok(Arc::new(Staged::new(self.inner.clone())))
+    }
+
+    /// Deletes the engine's state and starts replacing it with the staged state. The engine has no valid
+    /// state until `replace` returns `None`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails.
+    pub fn begin_replacing(&self) -> Result<Replacement, StoreError> {
+        let files = self.inner.staged_files.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let gone = || StoreError::Io("the staged files have been removed".into());
+        let tables = files.map(|files| files.upgrade().ok_or_else(gone)?.keep()).transpose()?;
+        let begun = Replacement::begin(self.backend(), self.backend().generation(), tables);
+        // A failed sync leaves the old state deleted too.
+        self.inner.engine_generation.fetch_add(1, Ordering::Relaxed);
+        self.inner.report_err(begun)
+    }
+
+    /// Moves the next part of the staged state into the engine's column families. Returns `None` when the
+    /// replacement is complete.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails or the store was reopened during the replacement. The caller must
+    /// then start over.
+    pub fn replace(&self, at: Replacement) -> Result<Option<Replacement>, StoreError> {
+        let left = self.inner.report_err(at.step(self.backend()))?;
+        if left.is_none() {
             // Change the generation, which makes the engine reload its position (see `Backend::generation`).
             self.inner.engine_generation.fetch_add(1, Ordering::Relaxed);
         }
-        Ok(last.map(|after| Replacement { generation, after }))
+        Ok(left)
+    }
+
+    /// Stages the state that `fill` writes, and replaces the engine's with it.
+    pub(crate) fn replace_with(&self, fill: &mut FillState<'_>) -> Result<(), StoreError> {
+        let staged = self.begin()?;
+        fill(&*staged)?;
+        let mut left = Some(self.begin_replacing()?);
+        while let Some(at) = left {
+            left = self.replace(at)?;
+        }
+        Ok(())
     }
 
     /// Deletes the engine's state and the staged state. Used when the engine's state turns out to be invalid.
@@ -144,19 +237,61 @@ impl Staging {
         abandon(self.backend(), &mut batch)?;
         self.inner.report_err(self.backend().write(batch))?;
         self.inner.engine_generation.fetch_add(1, Ordering::Relaxed);
+        remove_files(self.backend());
         Ok(())
     }
 }
 
-/// Removes a state whose installation was interrupted by a crash.
+/// Completes or abandons the installation that a crash has interrupted, and removes what was staged for it.
 pub(crate) fn recover(backend: &dyn Backend) -> Result<(), StoreError> {
+    if backend.table_files().is_none() {
+        return abandon_unfinished(backend);
+    }
+    let mark = backend.get(Family::Meta, meta::REPLACING_STATE)?;
+    if let Some(tables) = mark.as_deref().and_then(TableSet::decode) {
+        info!("the node stopped while it installed a state: completing the installation");
+        // A copy of the store has the mark, but not the files.
+        if let Err(error) = repeat_replacement(backend, tables) {
+            warn!(%error, "cannot complete the installation");
+        }
+    }
+    abandon_unfinished(backend)?;
+    remove_files(backend);
+    let end = staged_end();
+    let range = (Bound::Included(&PREFIX[..]), Bound::Excluded(&end[..]));
+    if backend.scan(Family::Bodies, range, Direction::Forward, 1).is_ok_and(|staged| staged.is_empty()) {
+        return Ok(());
+    }
+    let mut batch = Batch::default();
+    clear_staged(&mut batch);
+    backend.write(batch)
+}
+
+fn repeat_replacement(backend: &dyn Backend, tables: TableSet) -> Result<(), StoreError> {
+    let mut left = Some(Replacement::begin(backend, backend.generation(), Some(tables))?);
+    while let Some(at) = left {
+        left = at.step(backend)?;
+    }
+    Ok(())
+}
+
+/// Removes a partly installed state. A reopen never completes it, because the importer may clear it at any moment.
+pub(crate) fn abandon_unfinished(backend: &dyn Backend) -> Result<(), StoreError> {
     if backend.get(Family::Meta, meta::REPLACING_STATE)?.is_none() {
         return Ok(());
     }
     warn!("the node stopped while it installed a snapshot: the engine starts without a state");
     let mut batch = Batch::default();
     abandon(backend, &mut batch)?;
-    backend.write(batch)
+    backend.write(batch)?;
+    remove_files(backend);
+    Ok(())
+}
+
+fn remove_files(backend: &dyn Backend) {
+    if let Some(files) = backend.table_files() {
+        tables::remove(&files.staging_directory());
+    }
 }
 
 fn abandon(backend: &dyn Backend, batch: &mut Batch) -> Result<(), StoreError> {
@@ -199,69 +334,6 @@ fn staged_end() -> Bytes {
 /// Returns the key under which an engine record is staged.
 fn staged_key(family: Family, key: &[u8]) -> Bytes {
     [&PREFIX[..], &[tag(family)], key].concat().into()
-}
-
-/// A backend that maps the engine's column families into the staging area. It supports no other column
-/// families.
-struct Staged {
-    inner: Arc<Inner>,
-    /// The backend's generation when staging began. Writes fail after a reopen, which may have lost staged
-    /// records.
-    generation: u64,
-}
-
-impl Backend for Staged {
-    fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.inner.report_err(self.inner.backend.get(Family::Bodies, &staged_key(family, key)))
-    }
-
-    fn scan(
-        &self,
-        family: Family,
-        range: (Bound<&[u8]>, Bound<&[u8]>),
-        direction: Direction,
-        limit: usize,
-    ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
-        let moved = |bound: Bound<&[u8]>| bound.map(|key| staged_key(family, key));
-        let from = match moved(range.0) {
-            Bound::Unbounded => Bound::Included(staged_key(family, &[])),
-            from => from,
-        };
-        let to = match moved(range.1) {
-            Bound::Unbounded => Bound::Excluded([&PREFIX[..], &[tag(family) + 1]].concat().into()),
-            to => to,
-        };
-        let range = (from.as_ref().map(|key: &Bytes| &key[..]), to.as_ref().map(|key: &Bytes| &key[..]));
-        let found =
-            self.inner.report_err(self.inner.backend.scan(Family::Bodies, range, direction, limit))?;
-        Ok(found.into_iter().map(|(key, value)| (key.slice(PREFIX.len() + 1..), value)).collect())
-    }
-
-    fn write(&self, batch: Batch) -> Result<(), StoreError> {
-        let staged = |operation| match operation {
-            Operation::Put(family, key, value) => {
-                Operation::Put(Family::Bodies, staged_key(family, &key), value)
-            }
-            Operation::Delete(family, key) => Operation::Delete(Family::Bodies, staged_key(family, &key)),
-            Operation::DeleteRange(family, from, to) => {
-                Operation::DeleteRange(Family::Bodies, staged_key(family, &from), staged_key(family, &to))
-            }
-        };
-        let operations = batch.operations.into_iter().map(staged).collect();
-        self.inner.report_err(self.inner.backend.write(Batch { operations, only_in: Some(self.generation) }))
-    }
-
-    fn sync(&self) -> Result<(), StoreError> {
-        self.inner.report_err(self.inner.backend.sync())
-    }
-
-    fn freeze(&self, _: &mut ReadView<'_>) -> Result<(), StoreError> {
-        Err(StoreError::Io("the staging area has no views".into()))
-    }
-
-    fn generation(&self) -> u64 {
-        self.generation
-    }
 }
 
 #[cfg(test)]

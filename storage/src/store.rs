@@ -6,7 +6,7 @@
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, PoisonError, Weak};
 
 use baton_messages::codec::encode;
 use baton_messages::command::{COMMAND_VERSION, Lane};
@@ -17,7 +17,7 @@ use baton_messages::types::{Hash, Height, MemberId, Term};
 use bytes::Bytes;
 use uuid::Uuid;
 
-use crate::backend::{Backend, Batch, Direction, Family, ReadMeta, ReadView, StoreError};
+use crate::backend::{Backend, Batch, Direction, Family, FillState, ReadMeta, ReadView, StoreError};
 use crate::chain::Chain;
 use crate::checkpoint::CHECKPOINT_MARK;
 use crate::filler::Filler;
@@ -32,6 +32,7 @@ use crate::reader::Reader;
 use crate::records::{
     IdentityRecord, RangeRecord, VoteRecord, decode, key_number, meta, number_key, range_key,
 };
+use crate::rocks::tables::Area;
 use crate::rocks::{Rocks, is_lock_error};
 use crate::staging::{self, Staging};
 use crate::state_machine::StateMachine;
@@ -168,6 +169,8 @@ pub(crate) struct Inner {
     pub(crate) taken_over: AtomicBool,
     /// Incremented whenever the engine's state is cleared or replaced.
     pub(crate) engine_generation: AtomicU64,
+    /// The files of the staging area, if it has any. The backend from `Staging::begin` owns them.
+    pub(crate) staged_files: Mutex<Option<Weak<Area>>>,
     pub(crate) path: Option<PathBuf>,
 }
 
@@ -377,6 +380,7 @@ impl Store {
             first_roster: std::sync::OnceLock::new(),
             taken_over: AtomicBool::default(),
             engine_generation: AtomicU64::default(),
+            staged_files: Mutex::default(),
             path,
         };
         Ok(Self { inner: Arc::new(inner) })
@@ -603,7 +607,7 @@ impl Store {
         // Make concurrent writes fail before they reach the device.
         inner.jobs.report(&StoreError::reopening());
         inner.backend.reopen(&|read| inner.verify_identity(read))?;
-        staging::recover(&*inner.backend)?;
+        staging::abandon_unfinished(&*inner.backend)?;
         let chain = Chain::load(&*inner.backend, &inner.genesis)?;
         chain.expect_known(self.known_command_version())?;
         inner.log.reload(&*inner.backend)?;
@@ -673,6 +677,13 @@ impl Backend for ReportingBackend {
 
     fn put_large(&self, family: Family, key: Bytes, value: Bytes) -> Result<(), StoreError> {
         self.0.report_err(self.0.backend.put_large(family, key, value))
+    }
+
+    fn replace_state(&self, fill: &mut FillState<'_>) -> Result<bool, StoreError> {
+        if self.0.backend.table_files().is_none() {
+            return Ok(false);
+        }
+        Staging::new(self.0.clone()).replace_with(fill).map(|()| true)
     }
 
     fn sync(&self) -> Result<(), StoreError> {

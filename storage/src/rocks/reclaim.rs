@@ -86,6 +86,11 @@ impl Reclaimer {
             self.worker.deleted.insert(family, from.first().copied(), to);
         }
     }
+
+    /// Forgets the deletions in a column family that has been compacted.
+    pub(super) fn forget_deleted(&self, family: Family) {
+        self.worker.deleted.ends().retain(|(other, _), _| *other != family);
+    }
 }
 
 impl Drop for Reclaimer {
