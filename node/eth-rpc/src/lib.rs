@@ -96,6 +96,7 @@ mod witness;
 use std::sync::Arc;
 
 use baton_evm_engine::EvmHandle;
+use baton_evm_engine::state::proof::TrieCache;
 use baton_ports::barrier::Reads;
 use baton_storage::{Backend, Reader};
 use serde::Serialize;
@@ -208,6 +209,7 @@ pub struct Api {
     block_cache: Arc<indexed::BlockCache>,
     fee_cache: Arc<fee_summary::FeeCache>,
     chunk_cache: Arc<subscriptions::ChunkCache>,
+    trie_cache: TrieCache,
     /// Whether the request runs on an asynchronous thread, where it must be brief (`attempt`).
     is_attempt: bool,
     open_section: blooms::OpenSection,
@@ -248,6 +250,7 @@ impl Api {
             block_cache: Arc::default(),
             fee_cache: Arc::default(),
             chunk_cache: Arc::default(),
+            trie_cache: TrieCache::default(),
             is_attempt: false,
             open_section: Default::default(),
             horizon: Default::default(),

@@ -42,7 +42,7 @@ impl Api {
         let (backend, allow, mut result) = (self.backend.as_ref(), |bytes| budget.allow(bytes), None);
         backend.freeze(&mut |view| {
             // The store would take an error of this callback, such as a spent budget, for a failure of its own.
-            result = Some(Trees::after(backend, Some(view), header, &allow).and_then(|trees| {
+            result = Some(Trees::cached(backend, Some(view), header, &self.trie_cache).and_then(|trees| {
                 let found = read(&trees, &allow)?;
                 trees.check_retained().map(|()| found)
             }));

@@ -56,6 +56,44 @@ fn tenfold_later_changes_at_most_double_a_proofs_reads() {
     assert!(plain > 4 * early[0][0]);
 }
 
+/// Returns the reads of a verified proof after block `number`.
+fn cached_reads(node: &Node, number: u64, cache: &TrieCache) -> usize {
+    let (header, slots) = (node.header(number), [25_u64, 70, 5_000].map(U256::from));
+    node.meter.take();
+    let proof = cached_trees(&node.meter, &header, cache).prove(WRITERS[0], &slots, &|_| true).unwrap();
+    verify(&header, WRITERS[0], &slots, &proof);
+    node.meter.take().reads
+}
+
+#[test]
+fn a_proof_reuses_the_work_for_the_same_or_a_nearby_block() {
+    let (mut node, cache) = (Node::open(&Disk::new(), Mode::Disabled, 0), TrieCache::default());
+    node.traffic(8_000);
+    let [first, repeated, earlier, later] = [3, 3, 2, 4].map(|number| cached_reads(&node, number, &cache));
+    node.traffic(1);
+    let after_a_block = cached_reads(&node, 3, &cache);
+    println!("reads: {first}, repeated {repeated}, nearby {earlier} and {later}, after a block {after_a_block}");
+    assert!(repeated < 50 && first > 5_000);
+    assert!([earlier, later, after_a_block].iter().all(|reads| 4 * reads < first));
+}
+
+#[test]
+fn a_cached_trie_does_not_answer_for_the_blocks_that_replace_its_own() {
+    // The first rollback replaces the trie's base, and the second one also its block.
+    for kept in [3, 1] {
+        let (mut node, cache) = (Node::open(&Disk::new(), Mode::Disabled, 0), TrieCache::default());
+        node.traffic(2_000);
+        let head = node.head().number;
+        cached_reads(&node, 2, &cache);
+        block_on(node.engine.rollback(Height(kept))).unwrap();
+        for number in kept..head {
+            node.execute(&[(WRITERS[0], [number * 7, number + 99], 700_000)]).unwrap();
+        }
+        let [first, repeated] = [2, 2].map(|number| cached_reads(&node, number, &cache));
+        assert!(repeated < first, "the new trie replaces the old one");
+    }
+}
+
 #[test]
 fn checkpoints_add_few_writes_while_the_same_accounts_change() {
     let mut wide = checkpoints::Config::keeping(4_096);

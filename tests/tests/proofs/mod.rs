@@ -15,7 +15,7 @@ use alloy_trie::proof::verify_proof;
 use baton_actors::execution::engine::Execution;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::rules::genesis::{self, Fund};
-use baton_evm_engine::state::proof::{Keys, Proof, Trees, slot_key};
+use baton_evm_engine::state::proof::{Keys, Proof, Trees, TrieCache, slot_key};
 use baton_evm_engine::state::tables::{self, Account, Head};
 use baton_evm_engine::state::{self, checkpoints, records};
 use baton_evm_engine::{Chain, Config, Evm, EvmHandle};
@@ -122,6 +122,10 @@ impl Node {
 
 fn trees<'a>(backend: &'a Meter, header: &Header) -> Trees<'a> {
     Trees::after(backend, None, header, &|_| true).unwrap()
+}
+
+fn cached_trees<'a>(backend: &'a Meter, header: &Header, cache: &'a TrieCache) -> Trees<'a> {
+    Trees::cached(backend, None, header, cache).unwrap()
 }
 
 /// Verifies a proof's nodes and values against a block's state root.

@@ -18,6 +18,8 @@ struct History {
     keep_states: u64,
     /// The lowest block whose proofs must be bounded.
     bounded_from: u64,
+    /// It outlives every step, even those that replace the store.
+    cache: TrieCache,
 }
 
 impl History {
@@ -27,7 +29,7 @@ impl History {
         config.max_changes = rng.random_range(0..150);
         let (mode, keep_states) = (Mode::Checkpoints(config), [0, 12][rng.random_range(0..2_usize)]);
         let node = Node::open(&Disk::new(), mode, keep_states);
-        Self { rng, node, mode, config, keep_states, bounded_from: 0 }
+        Self { rng, node, mode, config, keep_states, bounded_from: 0, cache: TrieCache::default() }
     }
 
     fn restart(&mut self, disk: &Disk, mode: Mode) {
@@ -140,15 +142,19 @@ impl History {
             self.config
         );
         verify(&header, address, &slots, &tries.prove(address, &slots, &|_| true).unwrap());
+        let cache = self.cache.clone();
+        let cached = cached_trees(&meter, &header, &cache);
+        verify(&header, address, &slots, &cached.prove(address, &slots, &|_| true).unwrap());
         if number < head.number {
             let witness = |tries: &Trees<'_>| {
                 tries.witness(&mut Keys::from([(address, slots.into())]), &|_| true).unwrap()
             };
             let plain = Meter::new(&self.node.disk, Mode::OldRelease);
             assert!(witness(&tries) == witness(&trees(&plain, &header)), "the witness after block {number}");
+            assert!(witness(&tries) == witness(&cached), "the cached witness after block {number}");
         }
         self.step();
-        if let Ok(proof) = tries.prove(address, &slots, &|_| true) {
+        for proof in [&tries, &cached].iter().flat_map(|tries| tries.prove(address, &slots, &|_| true)) {
             verify(&header, address, &slots, &proof);
         }
     }

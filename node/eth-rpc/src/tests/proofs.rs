@@ -64,6 +64,18 @@ async fn the_window_for_proofs_ends_below_the_final_block() {
 }
 
 #[tokio::test]
+async fn a_repeated_proof_needs_no_budget_for_the_changes() {
+    let mut node = Node::at(2);
+    (0..100).for_each(|_| node.execute(vec![]));
+    let (api, sender) = (node.reads(), funds()[0].address);
+    let small = limited(api.clone(), CallLimits { memory_bytes: 5_000, ..AMPLE });
+    let error = small.answer("eth_getProof", json!([sender, [], "0x2"])).await.unwrap_err();
+    assert!(error.message.contains("eth.call_memory"), "{error}");
+    verify(&api, sender, "0x2").await;
+    verify(&small, sender, "0x2").await;
+}
+
+#[tokio::test]
 async fn new_blocks_do_not_disturb_a_proof() {
     let mut node = Node::at(3);
     let (api, address) = (node.reads(), HISTORY_STORAGE_ADDRESS);

@@ -1,20 +1,28 @@
 //! Merkle proofs for accounts and storage slots, at the latest or a recent block.
 //!
 //! The tries of an older block are rebuilt in memory by reverting the changes of later blocks. The rebuild starts at
-//! the next [checkpoint](super::checkpoints), or else at the last executed block.
+//! the next [checkpoint](super::checkpoints), or else at the last executed block. A cached trie of the same or
+//! a nearby block shortens it.
 
 mod base;
+mod cache;
+mod changes;
 mod overlay;
+mod rebuild;
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, U256, keccak256};
-use alloy_trie::EMPTY_ROOT_HASH;
 use baton_storage::{Backend, Family, StoreError, View};
 use bytes::Bytes;
 
 use self::base::Base;
+#[doc(hidden)]
+pub use self::cache::TrieCache;
+use self::changes::Changes;
 #[doc(hidden)]
 pub use self::overlay::Overlay;
 use super::tables::{self, Account, Head, SlotName, damaged};
@@ -57,8 +65,9 @@ pub struct Trees<'a> {
     state_root: B256,
     /// The block whose tries `base` holds.
     base_number: u64,
-    /// The accounts and slots that the blocks up to `base_number` have changed.
-    changed: Keys,
+    /// The changes that have been read, by the blocks between which they lie.
+    changes: RefCell<BTreeMap<(u64, u64), Rc<Changes>>>,
+    cache: Option<&'a TrieCache>,
 }
 
 /// Returns whether the block is recent enough for its tries to be rebuilt.
@@ -119,56 +128,48 @@ impl<'a> Trees<'a> {
         header: &Header,
         allow: Allow<'_>,
     ) -> Result<Self, StoreError> {
+        let trees = Self::open(backend, view, header)?;
+        trees.changes_between(trees.number, trees.base_number, allow)?;
+        Ok(trees)
+    }
+
+    /// Like `after`, but reuses and keeps rebuilt tries, and reads changes only when it needs them.
+    pub fn cached(
+        backend: &'a dyn Backend,
+        view: Option<&'a dyn View>,
+        header: &Header,
+        cache: &'a TrieCache,
+    ) -> Result<Self, StoreError> {
+        Ok(Self { cache: Some(cache), ..Self::open(backend, view, header)? })
+    }
+
+    fn open(backend: &'a dyn Backend, view: Option<&'a dyn View>, header: &Header) -> Result<Self, StoreError> {
         let head = match view {
             Some(view) => base::first(view, Family::KvMeta, records::HEAD, records::HEAD)?
                 .map(|bytes| tables::decode::<Head>("the engine's position", &bytes))
                 .transpose()?,
             None => records::head(backend)?,
         };
-        let (head, mut changed) = (head.map_or(0, |head| head.number), Keys::new());
+        let head = head.map_or(0, |head| head.number);
         let checkpoint = checkpoints::next(backend, header.number, head)?;
-        let (base, base_number) = (Base { backend, view, checkpoint }, checkpoint.unwrap_or(head));
-        for number in header.number + 1..=base_number {
-            add_changes(backend, number, &mut changed, allow)?;
-        }
-        Ok(Self { base, number: header.number, state_root: header.state_root, base_number, changed })
+        Ok(Self {
+            base: Base { backend, view, checkpoint },
+            number: header.number,
+            state_root: header.state_root,
+            base_number: checkpoint.unwrap_or(head),
+            changes: RefCell::default(),
+            cache: None,
+        })
     }
 
     /// Rebuilds the account trie.
     pub fn accounts(&self, allow: Allow<'_>) -> Result<Overlay<'a>, StoreError> {
-        let backend = self.base.backend;
-        let block = records::block_record(backend, self.base_number)?
-            .ok_or_else(|| damaged("a block", &"missing"))?;
-        let mut trie = Overlay::new(self.base, None, block.header.state_root);
-        let addresses: Vec<Address> = self.changed.keys().copied().collect();
-        trie.revert(
-            addresses,
-            |address| keccak256(address.as_slice()),
-            allow,
-            |trie, address| {
-                let account = state::account_at(backend, *address, self.number)?;
-                trie.set(keccak256(address), account.as_ref().map(Account::leaf))
-            },
-        )?;
-        if trie.root() == self.state_root { Ok(trie) } else { Err(changed("the state")) }
+        self.rebuild(None, allow)
     }
 
     /// Rebuilds the storage trie of an account.
     pub fn storage(&self, address: Address, allow: Allow<'_>) -> Result<Overlay<'a>, StoreError> {
-        let backend = self.base.backend;
-        let root_after = |number| {
-            let account = state::account_at(backend, address, number);
-            account.map(|account| account.map_or(EMPTY_ROOT_HASH, |account| account.storage_root))
-        };
-        let mut trie = Overlay::new(self.base, Some(address), root_after(self.base_number)?);
-        let slots: Vec<U256> = self.changed.get(&address).into_iter().flatten().copied().collect();
-        trie.revert(
-            slots,
-            |slot| slot_key(*slot),
-            allow,
-            |trie, slot| trie.set_slot(*slot, state::slot_at(backend, address, *slot, self.number)?),
-        )?;
-        if trie.root() == root_after(self.number)? { Ok(trie) } else { Err(changed("the storage")) }
+        self.rebuild(Some(address), allow)
     }
 
     /// Fails if the block's state has been pruned or rolled back. The undo log then yields another block's values.

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use alloy_primitives::{Address, B256, U256};
 use alloy_trie::{EMPTY_ROOT_HASH, Nibbles};
@@ -9,19 +10,23 @@ use baton_storage::{Backend, StoreError};
 use bytes::Bytes;
 
 use super::base::Base;
+use super::changes::Leaf;
 use super::{Allow, changed, charge, slot_key};
 use crate::state::trie::{Nodes, Trie};
 use crate::state::{StoredNodes, slot_leaf};
 
 /// Memory per encoded node in a collection, excluding the encoding.
-const NODE_BYTES: usize = 128;
+pub(super) const NODE_BYTES: usize = 128;
 
 /// Number of keys after which decoded nodes are dropped. A decoded branch takes about 2 KiB.
 const STEP_KEYS: usize = 256;
 
+/// Encoded nodes. A path that the trie no longer has may keep a node.
+pub(super) type NodesByPath = BTreeMap<Nibbles, Bytes>;
+
 /// The sources of an overlay's nodes, in the order in which they are tried.
 struct Layers<'a> {
-    reverted: BTreeMap<Nibbles, Bytes>,
+    reverted: Arc<NodesByPath>,
     base: Base<'a>,
     /// The account of a storage trie.
     owner: Option<Address>,
@@ -57,7 +62,7 @@ pub struct Overlay<'a> {
 impl<'a> Overlay<'a> {
     /// Opens the stored trie with this root.
     pub(super) fn new(base: Base<'a>, owner: Option<Address>, root: B256) -> Self {
-        Self { trie: Trie::new(root), nodes: Layers { reverted: BTreeMap::new(), base, owner, loaded: None } }
+        Self { trie: Trie::new(root), nodes: Layers { reverted: Arc::default(), base, owner, loaded: None } }
     }
 
     /// Creates an empty storage trie.
@@ -65,21 +70,43 @@ impl<'a> Overlay<'a> {
         Self::new(Base { backend, view: None, checkpoint: None }, Some(owner), EMPTY_ROOT_HASH)
     }
 
-    /// Calls `restore` for each item, in the order of their trie keys. Afterwards no node is decoded.
-    pub(super) fn revert<T>(
+    /// Returns the account of a storage trie.
+    pub(super) const fn owner(&self) -> Option<Address> {
+        self.nodes.owner
+    }
+
+    /// Returns the nodes that `apply` and `add_nodes` have put over the stored ones.
+    pub(super) fn rebuilt_nodes(&self) -> Arc<NodesByPath> {
+        Arc::clone(&self.nodes.reverted)
+    }
+
+    /// Becomes the trie with `root`, which differs from this one in `nodes`.
+    pub(super) fn add_nodes(
         &mut self,
-        mut items: Vec<T>,
-        key: impl FnMut(&T) -> B256,
+        root: B256,
+        nodes: &Arc<NodesByPath>,
         allow: Allow<'_>,
-        restore: impl Fn(&mut Self, &T) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        items.sort_by_cached_key(key);
-        for step in items.chunks(STEP_KEYS) {
-            step.iter().try_for_each(|item| restore(self, item))?;
+        // The map is copied now, or by the next change.
+        charge(allow, nodes.len() * NODE_BYTES)?;
+        if self.nodes.reverted.is_empty() {
+            self.nodes.reverted = Arc::clone(nodes);
+        } else {
+            Arc::make_mut(&mut self.nodes.reverted).append(&mut NodesByPath::clone(nodes));
+        }
+        self.trie = Trie::new(root);
+        Ok(())
+    }
+
+    /// Sets or removes leaves, in the order of their keys. Afterwards no node is decoded.
+    pub(super) fn apply(&mut self, mut leaves: Vec<Leaf>, allow: Allow<'_>) -> Result<(), StoreError> {
+        leaves.sort_unstable_by_key(|(key, _)| *key);
+        for step in leaves.chunks_mut(STEP_KEYS) {
+            step.iter_mut().try_for_each(|(key, leaf)| self.set(*key, leaf.take()))?;
             let (root, changes) = self.trie.commit();
             charge(allow, changes.written.iter().map(|(_, node)| NODE_BYTES + node.len()).sum())?;
             let written = changes.written.iter().map(|(path, node)| (*path, Bytes::copy_from_slice(node)));
-            self.nodes.reverted.extend(written);
+            Arc::make_mut(&mut self.nodes.reverted).extend(written);
             self.trie = Trie::new(root);
         }
         Ok(())
