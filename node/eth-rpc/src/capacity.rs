@@ -35,6 +35,9 @@ const SOCKETS_WHEN_SCARCE: usize = 8;
 /// Maximum number of subscriptions of a client that is not exempt, over all its connections.
 const SUBSCRIPTIONS_PER_CLIENT: usize = 10_000;
 
+/// Number of connection threads for which [`Slots::EMBEDDED`] suffices.
+const THREADS_PER_SHARE: usize = 4;
+
 /// The cost class of a method. Each class has its own slots, so a backlog in one does not delay another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cost {
@@ -96,14 +99,24 @@ pub(crate) struct Slots {
     execute: usize,
     notify: usize,
     forward: usize,
+    /// The number of quarters of a thread that slow and failed attempts may take.
+    attempts: u32,
 }
 
 impl Slots {
     /// The slots of the embedded EVM, which are threads of this process.
     pub(crate) const EMBEDDED: Self =
-        Self { submit: 4, read: 8, scan: 4, execute: 4, notify: 4, forward: 256 };
+        Self { submit: 4, read: 8, scan: 4, execute: 4, notify: 4, forward: 256, attempts: 1 };
     /// The slots of an external Ethereum client, which are requests to it.
     pub(crate) const EXTERNAL: Self = Self { submit: 32, read: 32, scan: 8, execute: 8, ..Self::EMBEDDED };
+
+    /// Returns the slots of the embedded EVM for a number of connection threads. The other classes do not grow,
+    /// because each of their slots may take much memory.
+    pub(crate) fn embedded_on(threads: usize) -> Self {
+        let factor = threads.div_ceil(THREADS_PER_SHARE).max(1);
+        let attempts = u32::try_from(factor).unwrap_or(u32::MAX);
+        Self { read: Self::EMBEDDED.read * factor, attempts, ..Self::EMBEDDED }
+    }
 }
 
 #[derive(Debug)]
@@ -158,7 +171,7 @@ impl Capacity {
             turns: Turns::new(),
             grouping: Grouping::new(),
             inline: InlineShare::new(),
-            attempts: InlineShare::new(),
+            attempts: InlineShare::times(slots.attempts),
             requests: Arc::default(),
             sockets: Arc::default(),
             subscriptions: Arc::default(),
@@ -375,6 +388,14 @@ fn may_be_named_in(params: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_reads_grow_with_more_threads_than_a_member_has() {
+        for (threads, read, attempts) in [(0, 8, 1), (4, 8, 1), (7, 16, 2), (63, 128, 16)] {
+            let slots = Slots::embedded_on(threads);
+            assert_eq!((slots.read, slots.attempts, slots.scan, slots.execute), (read, attempts, 4, 4));
+        }
+    }
 
     #[test]
     fn large_parameters_and_the_pending_block_are_no_plain_reads() {

@@ -18,22 +18,31 @@ const BURST: Duration = Duration::from_millis(40);
 /// The charge for a refused transaction. It limits those that reach the leader without a check of funds to 100 a second.
 const REFUSAL: Duration = Duration::from_micros(2_500);
 
-/// The time at which the work so far is within its share.
+/// A share of the threads' time.
 #[derive(Debug)]
-pub(super) struct InlineShare(Mutex<Instant>);
+pub(super) struct InlineShare {
+    /// The time at which the work so far is within its share.
+    settled: Mutex<Instant>,
+    factor: u32,
+}
 
 impl InlineShare {
     pub(super) fn new() -> Self {
-        Self(Mutex::new(Instant::now()))
+        Self::times(1)
+    }
+
+    /// Creates a share that is `factor` times as large, for a server with many threads. `factor` must not be zero.
+    pub(super) fn times(factor: u32) -> Self {
+        Self { settled: Mutex::new(Instant::now()), factor }
     }
 
     pub(super) fn has_room(&self, now: Instant) -> bool {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) < now + BURST
+        *self.settled.lock().unwrap_or_else(PoisonError::into_inner) < now + BURST
     }
 
     pub(super) fn charge(&self, began: Instant, took: Duration) {
-        let mut settled = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        *settled = began.max(*settled) + took * PARTS;
+        let mut settled = self.settled.lock().unwrap_or_else(PoisonError::into_inner);
+        *settled = began.max(*settled) + took * PARTS / self.factor;
     }
 
     pub(super) fn charge_refusal(&self, began: Instant) {
@@ -56,6 +65,16 @@ mod tests {
             inline += 1;
         }
         assert_eq!(inline, 2_500 + 100);
+    }
+
+    #[test]
+    fn a_double_share_admits_twice_the_work_at_once() {
+        let [single, double] = [1, 2].map(|factor| {
+            let share = InlineShare::times(factor);
+            let now = Instant::now();
+            (0..1_000).take_while(|_| share.has_room(now)).inspect(|_| share.charge(now, BURST / 40)).count()
+        });
+        assert_eq!((single, double), (10, 20));
     }
 
     #[test]

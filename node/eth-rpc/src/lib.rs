@@ -260,6 +260,13 @@ impl Api {
         }
     }
 
+    /// Sizes the capacity for reads by the number of threads that serve the connections. Up to four make no difference.
+    /// Call this before the back end is cloned or used.
+    #[must_use]
+    pub fn with_connection_threads(self, threads: usize) -> Self {
+        Self { capacity: Capacity::new(Arc::clone(&self.config), Slots::embedded_on(threads)), ..self }
+    }
+
     /// Runs blocking work in a slot of its cost class.
     async fn run<T: Send + 'static>(
         &self,

@@ -190,7 +190,10 @@ impl App for EvmApp {
             Box::new(move |intake| {
                 let submission = submission(intake.which_wait.is_some(), members);
                 let rpc = rpc::Config { reads: intake.reads.clone(), ..rpc };
+                // This runs in the context of the port's runtime.
+                let threads = tokio::runtime::Handle::current().metrics().num_workers();
                 let api = Api::new(rpc, shared, store, intake.reader.clone(), submission)
+                    .with_connection_threads(threads)
                     .with_proof_blocks(proof_blocks);
                 #[allow(clippy::disallowed_methods, reason = "the server is no part of the simulation")]
                 tokio::spawn(pending::follow_member(api.clone()));

@@ -10,7 +10,7 @@ use baton_web::control::{self, Metrics};
 use tokio::runtime::Handle;
 use tracing::{debug, info, warn};
 
-use super::ports::{Servers, bind_on_own_threads};
+use super::ports::{Servers, bind_on_own_threads, cores, member_threads};
 use crate::admin::answer::AdminService;
 use crate::backup::ServedHome;
 use crate::config::control::Control;
@@ -48,6 +48,7 @@ impl ControlPort {
         };
         let (listener, threads) = bind_on_own_threads(
             "control",
+            member_threads(cores()),
             table::CONTROL_ADDRESS.name,
             &address,
             control::limits(),

@@ -62,9 +62,10 @@ impl Ports {
         let (kv, metrics) = (rpc::serve::Metrics::default(), rpc::serve::Metrics::default());
         kv.register(registry.registry().sub_registry_with_prefix("kv_http"));
         metrics.register(registry.registry().sub_registry_with_prefix("metrics_http"));
+        let threads = if config.node.aggregator { member_threads(cores()) } else { follower_threads(cores()) };
         let kv = match &config.kv.listen {
             Some(address) => {
-                Some(bind_on_own_threads("intake", table::KV_LISTEN.name, address, limits, kv).await?)
+                Some(bind_on_own_threads("intake", threads, table::KV_LISTEN.name, address, limits, kv).await?)
             }
             None => None,
         };
@@ -91,7 +92,7 @@ impl Ports {
                 let app = crate::app::find(&config.settings.value(table::ENGINE_KIND));
                 let listens = app.and_then(|app| app.listen_address(&config.settings));
                 let setting = listens.map_or("the app's address", |(setting, _)| setting);
-                Some(bind_on_own_threads("app-server", setting, address, limits, counted).await?)
+                Some(bind_on_own_threads("app-server", threads, setting, address, limits, counted).await?)
             }
             None => None,
         };
@@ -154,18 +155,31 @@ impl Ports {
     }
 }
 
-/// Starts a runtime for a port that users reach, and binds the port on it.
+pub(super) fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// Returns the number of threads of a member's port. Clients must leave most cores to Raft and the blocks (P11).
+pub(super) fn member_threads(cores: usize) -> usize {
+    (cores / 2).clamp(1, 4)
+}
+
+/// Returns the number of threads of a full node's port. Clients must leave one core to the engine.
+fn follower_threads(cores: usize) -> usize {
+    cores.saturating_sub(1).max(1)
+}
+
+/// Starts a runtime with `count` threads for a port that users reach, and binds the port on it.
 ///
-/// The runtime has one thread for every two cores. It is separate from Raft's runtime, so that a flood of
-/// requests cannot delay heartbeats.
+/// The runtime is separate from Raft's, so that a flood of requests cannot delay heartbeats.
 pub(super) async fn bind_on_own_threads(
     name: &str,
+    count: usize,
     setting: &'static str,
     address: &str,
     limits: Limits,
     metrics: rpc::serve::Metrics,
 ) -> Result<(Listener, Handle), ExitError> {
-    let count = std::thread::available_parallelism().map_or(1, |cores| (cores.get() / 2).clamp(1, 4));
     let runtime = Builder::new_multi_thread().worker_threads(count).thread_name(name).enable_all().build();
     // Like the actors' threads, these threads run until the process exits.
     let threads = std::mem::ManuallyDrop::new(runtime.map_err(ExitError::retry_later)?).handle().clone();
@@ -220,4 +234,16 @@ fn closed(mut closing: watch::Receiver<bool>) -> Closed {
     Box::pin(async move {
         let _ = closing.wait_for(|closing| *closing).await;
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_full_node_gives_its_clients_most_cores() {
+        let cores = [1, 2, 4, 8, 64];
+        assert_eq!(cores.map(member_threads), [1, 1, 2, 4, 4]);
+        assert_eq!(cores.map(follower_threads), [1, 1, 3, 7, 63]);
+    }
 }
