@@ -68,7 +68,9 @@ async fn a_full_node_far_behind_catches_up_with_bounded_memory() {
     site.take_da().kill().await;
     let node = site.started().await;
     let peer = site.peer_address().await;
-    let mut follower = Follower::of(&site.home.genesis(), &[("--evnode.p2p.peers", &peer)], &[]).await;
+    // With the memory of a large machine, the store's cache and write buffers would still be filling.
+    let flags = ["--node.memory", "536870912"];
+    let mut follower = Follower::of(&site.home.genesis(), &[("--evnode.p2p.peers", &peer)], &flags).await;
     follower.start();
     follower.until("the first blocks", || async { executed(&follower).await > 0 }).await;
     let (began, from) = (Instant::now(), executed(&follower).await);

@@ -72,7 +72,9 @@ fn a_proof_reuses_the_work_for_the_same_or_a_nearby_block() {
     let [first, repeated, earlier, later] = [3, 3, 2, 4].map(|number| cached_reads(&node, number, &cache));
     node.traffic(1);
     let after_a_block = cached_reads(&node, 3, &cache);
-    println!("reads: {first}, repeated {repeated}, nearby {earlier} and {later}, after a block {after_a_block}");
+    println!(
+        "reads: {first}, repeated {repeated}, nearby {earlier} and {later}, after a block {after_a_block}"
+    );
     assert!(repeated < 50 && first > 5_000);
     assert!([earlier, later, after_a_block].iter().all(|reads| 4 * reads < first));
 }

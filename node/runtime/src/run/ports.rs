@@ -62,11 +62,12 @@ impl Ports {
         let (kv, metrics) = (rpc::serve::Metrics::default(), rpc::serve::Metrics::default());
         kv.register(registry.registry().sub_registry_with_prefix("kv_http"));
         metrics.register(registry.registry().sub_registry_with_prefix("metrics_http"));
-        let threads = if config.node.aggregator { member_threads(cores()) } else { follower_threads(cores()) };
+        let threads =
+            if config.node.aggregator { member_threads(cores()) } else { follower_threads(cores()) };
         let kv = match &config.kv.listen {
-            Some(address) => {
-                Some(bind_on_own_threads("intake", threads, table::KV_LISTEN.name, address, limits, kv).await?)
-            }
+            Some(address) => Some(
+                bind_on_own_threads("intake", threads, table::KV_LISTEN.name, address, limits, kv).await?,
+            ),
             None => None,
         };
         let rpc = Listener::bind(&config.rpc.address, limits, rpc.connections())

@@ -143,7 +143,11 @@ impl<'a> Trees<'a> {
         Ok(Self { cache: Some(cache), ..Self::open(backend, view, header)? })
     }
 
-    fn open(backend: &'a dyn Backend, view: Option<&'a dyn View>, header: &Header) -> Result<Self, StoreError> {
+    fn open(
+        backend: &'a dyn Backend,
+        view: Option<&'a dyn View>,
+        header: &Header,
+    ) -> Result<Self, StoreError> {
         let head = match view {
             Some(view) => base::first(view, Family::KvMeta, records::HEAD, records::HEAD)?
                 .map(|bytes| tables::decode::<Head>("the engine's position", &bytes))

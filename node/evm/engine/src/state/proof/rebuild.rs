@@ -18,7 +18,11 @@ use crate::state::{self, records};
 
 impl<'a> Trees<'a> {
     /// Rebuilds the account trie, or the storage trie of `owner`.
-    pub(super) fn rebuild(&self, owner: Option<Address>, allow: Allow<'_>) -> Result<Overlay<'a>, StoreError> {
+    pub(super) fn rebuild(
+        &self,
+        owner: Option<Address>,
+        allow: Allow<'_>,
+    ) -> Result<Overlay<'a>, StoreError> {
         let (version, base) = (self.version(owner, self.number)?, self.version(owner, self.base_number)?);
         if version.root == base.root {
             return Ok(Overlay::new(self.base, owner, base.root));
@@ -88,7 +92,8 @@ impl<'a> Trees<'a> {
         let leaves = if to.number < from.number {
             self.changes_between(to.number, from.number, allow)?.leaves_before(backend, owner, allow)?
         } else {
-            self.changes_between(from.number, to.number, allow)?.leaves_after(backend, owner, to.number, allow)?
+            self.changes_between(from.number, to.number, allow)?
+                .leaves_after(backend, owner, to.number, allow)?
         };
         trie.apply(leaves, allow)?;
         if trie.root() == to.root {
