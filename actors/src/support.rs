@@ -5,6 +5,7 @@
 //! - [`rules`]: validation of received headers and blocks.
 //! - [`snapshot_plan`]: handles to the node's state snapshots.
 //! - `history_pieces`: transfers a large record of an old block in pieces.
+//! - `send_window`: bounds the requests in flight to another member.
 //! - [`tally`]: counts voters by their settings.
 //! - [`log_throttle`], `patience`, `timer`, `blocking`: repeated log lines, timeouts, timers and disk I/O.
 
@@ -20,6 +21,7 @@ pub mod planner;
 pub mod progress;
 pub mod record_file;
 pub mod rules;
+pub(crate) mod send_window;
 pub mod snapshot_plan;
 pub mod tally;
 pub(crate) mod timer;

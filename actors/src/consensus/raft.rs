@@ -23,6 +23,7 @@ pub mod membership;
 pub mod network;
 mod notify;
 mod opening;
+mod pipeline;
 mod proposing;
 mod quorum_log;
 mod released;

@@ -5,6 +5,7 @@
 //! waits behind a block (hazard S15).
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use baton_messages::types::{Member, MemberId};
@@ -45,7 +46,7 @@ pub(crate) struct ProcessVoter {
     /// entries.
     class: Class,
     /// Current limit on the entries per request.
-    batch_limit: usize,
+    batch_limit: AtomicUsize,
 }
 
 /// Initial and maximum number of entries per request, equal to openraft's batch size.
@@ -80,7 +81,7 @@ fn unexpected(answer: &Answer) -> CallError {
 
 impl ProcessVoter {
     pub(crate) const fn new(calls: Calls, member: Member, class: Class) -> Self {
-        Self { calls, member, class, batch_limit: MAX_BATCH }
+        Self { calls, member, class, batch_limit: AtomicUsize::new(MAX_BATCH) }
     }
 
     fn target(&self) -> MemberId {
@@ -158,14 +159,14 @@ impl ProcessVoter {
 
     /// Encodes as many entries as the entry limit and the frame size allow, and returns the encoded request.
     /// If some entries did not fit, also returns the last entry that did.
-    fn fitting(&self, mut append: Append) -> Result<(Bytes, Option<wire::Record>), CallError> {
+    fn fitting(&self, mut append: Append, batch_limit: usize) -> Result<(Bytes, Option<wire::Record>), CallError> {
         let Some(cluster) = self.calls.store.cluster() else {
             return Err(CallError::Unreachable("this node belongs to no cluster yet".to_owned()));
         };
         let limit = self.calls.transport.limit(self.class);
         let mut last_sent = None;
-        if append.entries.len() > self.batch_limit {
-            append.entries.truncate(self.batch_limit);
+        if append.entries.len() > batch_limit {
+            append.entries.truncate(batch_limit);
             last_sent = append.entries.last().cloned();
         }
         loop {
@@ -187,12 +188,13 @@ impl ProcessVoter {
         }
     }
 
-    async fn send_entries(&mut self, append: Append, within: Duration) -> Result<Appended, CallError> {
+    async fn send_entries(&self, append: Append, within: Duration) -> Result<Appended, CallError> {
         let entries = append.entries.len();
         let previous = append.previous;
         let term = append.vote.term;
         let last = append.entries.last().map(|entry| entry.id.index);
-        let (request, last_sent) = self.fitting(append)?;
+        let batch_limit = self.batch_limit.load(Ordering::Relaxed);
+        let (request, last_sent) = self.fitting(append, batch_limit)?;
         let within = match self.class {
             Class::Urgent => within,
             // openraft's append timeout is one heartbeat interval, which may be too short to transfer and
@@ -205,7 +207,8 @@ impl ProcessVoter {
         let began = Instant::now();
         let bytes = request.len();
         let reply = self.send(self.class, request, within).await;
-        self.batch_limit = next_batch_limit(self.batch_limit, entries.min(self.batch_limit), bytes, &reply);
+        let next_limit = next_batch_limit(batch_limit, entries.min(batch_limit), bytes, &reply);
+        self.batch_limit.store(next_limit, Ordering::Relaxed);
         let (boot, answer) = reply?;
         let rollbacks = &self.calls.rollbacks;
         let target = self.target();
@@ -251,7 +254,7 @@ impl RemoteVoter for ProcessVoter {
         })
     }
 
-    fn append(&mut self, append: Append, within: Duration) -> Pending<'_, Appended> {
+    fn append(&self, append: Append, within: Duration) -> Pending<'_, Appended> {
         Box::pin(self.send_entries(append, within))
     }
 

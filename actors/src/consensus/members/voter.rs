@@ -37,8 +37,8 @@ pub(crate) trait RemoteVoter: Send + Sync {
     /// Requests a vote. A granted vote is durable.
     fn vote(&mut self, ballot: Ballot, within: Duration) -> Pending<'_, VoteReply>;
 
-    /// Sends log entries or a heartbeat.
-    fn append(&mut self, append: Append, within: Duration) -> Pending<'_, Appended>;
+    /// Sends log entries or a heartbeat. Several calls can be in flight, and arrive in any order.
+    fn append(&self, append: Append, within: Duration) -> Pending<'_, Appended>;
 
     /// Sends a Raft snapshot, and returns the voter's vote.
     fn install(&mut self, vote: VoteRecord, head: &Head) -> Pending<'_, VoteRecord>;

@@ -11,7 +11,7 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Member, MemberId};
 use baton_storage::raft_types::{TypeConfig, Vote};
 use baton_storage::{Snapshot, StateMachine, VoteRecord};
-use futures::Stream;
+use futures::{FutureExt, Stream};
 use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
@@ -27,6 +27,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::coalescing::gathered;
+use super::pipeline::{Pipeline, Reply};
 use crate::consensus::members::awaited::Indexes;
 use crate::consensus::members::pledge::Pledges;
 use crate::consensus::members::process_voter::{Calls, ProcessVoter};
@@ -104,7 +105,9 @@ impl Network {
         } else {
             Box::new(ProcessVoter::new(self.calls.clone(), member.clone(), class))
         };
-        MemberClient { network: self.clone(), target, voter }
+        // The record delays its replies on purpose, and a heartbeat is a single request.
+        let is_pipelined = !member.is_record() && class == Class::Append;
+        MemberClient { network: self.clone(), target, voter, is_pipelined }
     }
 }
 
@@ -125,6 +128,8 @@ pub struct MemberClient {
     network: Network,
     target: MemberId,
     voter: Box<dyn RemoteVoter>,
+    /// Whether several appends can be in flight.
+    is_pipelined: bool,
 }
 
 baton_ports::debug_with!(MemberClient { target });
@@ -176,7 +181,7 @@ impl MemberClient {
         response.map_err(|error| self.failed(RPCTypes::Vote, error))
     }
 
-    async fn append(&mut self, append: Append, within: Duration) -> Result<Appended, CallError> {
+    async fn append(&self, append: Append, within: Duration) -> Result<Appended, CallError> {
         if self.network.appends_paused.load(Ordering::Relaxed) {
             return Err(CallError::Unreachable("this leader has paused its heartbeats".to_owned()));
         }
@@ -186,10 +191,23 @@ impl MemberClient {
             appended => Ok(appended),
         }
     }
+
+    async fn replicate(&self, request: AppendEntriesRequest<TypeConfig>, within: Duration) -> Reply {
+        let previous = request.prev_log_id;
+        let last = request.entries.last().map(|entry| entry.log_id).or(previous);
+        let appended = self.append(request.into(), within).await;
+        if appended.is_err() && planted(Mutation::CommitWithoutQuorum) {
+            return Ok(Ok(last));
+        }
+        let invalid =
+            || CallError::Denied("the member reported a conflict before the first entry".to_owned());
+        let result = appended.and_then(|appended| appended.result(previous, last).ok_or_else(invalid));
+        result.map_err(|error| self.failed(RPCTypes::AppendEntries, error))
+    }
 }
 
 /// Stream of append results, one per request.
-type Appends<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+type Appends<'s> = BoxStream<'s, Reply>;
 
 impl RaftNetworkV2<TypeConfig> for MemberClient {
     type SnapshotData = SnapshotData;
@@ -199,16 +217,7 @@ impl RaftNetworkV2<TypeConfig> for MemberClient {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
-        let previous = request.prev_log_id;
-        let last = request.entries.last().map(|entry| entry.log_id).or(previous);
-        let appended = self.append(request.into(), option.hard_ttl()).await;
-        if appended.is_err() && planted(Mutation::CommitWithoutQuorum) {
-            return Ok(Ok(last));
-        }
-        let invalid =
-            || CallError::Denied("the member reported a conflict before the first entry".to_owned());
-        let result = appended.and_then(|appended| appended.result(previous, last).ok_or_else(invalid));
-        result.map_err(|error| self.failed(RPCTypes::AppendEntries, error))
+        self.replicate(request, option.hard_ttl()).await
     }
 
     fn stream_append<'s, S>(
@@ -220,7 +229,14 @@ impl RaftNetworkV2<TypeConfig> for MemberClient {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         let input = gathered(input, self.target, self.network.awaited.clone());
-        stream_append_sequential(self, input, option)
+        if !self.is_pipelined {
+            return stream_append_sequential(self, input, option);
+        }
+        let client: &'s Self = self;
+        let within = option.hard_ttl();
+        let pipeline = Pipeline::new(input, move |request| client.replicate(request, within).boxed());
+        let appends: Appends<'s> = Box::pin(pipeline);
+        Box::pin(std::future::ready(Ok(appends)))
     }
 
     async fn vote(

@@ -117,7 +117,7 @@ impl RemoteVoter for RecordVoter {
         })
     }
 
-    fn append(&mut self, append: Append, _: Duration) -> Pending<'_, Appended> {
+    fn append(&self, append: Append, _: Duration) -> Pending<'_, Appended> {
         // A heartbeat only repeats a position that the record has acknowledged.
         let end = if self.class == Class::Urgent {
             None
