@@ -235,8 +235,9 @@ pub struct Raft {
     appended: Option<Hash>,
     /// The last proposed block, unless its proposal has failed.
     proposed: Rc<RefCell<Option<Arc<Block>>>>,
-    /// The term of the last entry that adds to the shared queue, and a token that lives until it is decided.
-    adding: Option<(Term, rc::Weak<()>)>,
+    /// The last entry that adds to the shared queue: its term, the position at which it ends, and a token that lives
+    /// until it is decided.
+    adding: Option<(Term, u64, rc::Weak<()>)>,
     proposing: Rc<Cell<bool>>,
     /// Wakes the tasks that wait for the current proposal to finish.
     settled: Rc<tokio::sync::Notify>,

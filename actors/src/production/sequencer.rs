@@ -21,6 +21,7 @@ mod mirror;
 mod oversized;
 pub mod queue;
 pub mod refusals;
+mod rounds;
 mod sharing;
 mod shutdown;
 pub mod waiters;
@@ -153,7 +154,10 @@ pub struct Sequencer {
     dropping: BTreeMap<Hash, mirror::UnconfirmedDrop>,
     /// The number of transactions that the log has ever added to the shared queue, as far as it is mirrored.
     shared_added: u64,
-    round: sharing::Round,
+    /// The queue entries in flight.
+    rounds: rounds::Rounds,
+    /// The timer that lets the next queue entry follow those in flight.
+    next_round: Option<Timer>,
     /// The wait before the next queue entry, and the timer that ends it.
     gathering: Option<(Gathering, Timer)>,
     gather_within: Duration,
@@ -226,7 +230,8 @@ impl Sequencer {
             appending_since: None,
             dropping: BTreeMap::new(),
             shared_added: 0,
-            round: sharing::Round::default(),
+            rounds: rounds::Rounds::default(),
+            next_round: None,
             gathering: None,
             gather_within: Duration::ZERO,
             proposed: None,

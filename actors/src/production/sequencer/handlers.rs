@@ -131,6 +131,7 @@ impl Handler<LeadershipChanged> for Sequencer {
         let led = std::mem::replace(&mut self.leads, message.role == Role::Leader);
         let term = std::mem::replace(&mut self.term, message.term);
         if (self.leads, self.term) != (led, term) {
+            self.rounds.reset_window();
             self.undo_drops(Duration::ZERO);
             self.review_admission();
             self.begin_append(ctx);

@@ -214,7 +214,7 @@ impl Sequencer {
     /// Returns the number and total size of queued transactions, including those not yet on disk.
     fn held(&self) -> (usize, usize) {
         let incoming = if planted(Mutation::QueueWithoutIncoming) { 0 } else { self.incoming_txs };
-        let (txs, bytes) = self.round.counted_twice;
+        let (txs, bytes) = self.rounds.counted_twice();
         (
             (self.queue.len() + incoming).saturating_sub(txs),
             (self.queue.bytes() + self.incoming_bytes).saturating_sub(bytes),
@@ -258,7 +258,7 @@ impl Sequencer {
     /// Writes all submissions that arrived during the previous append to disk in one batch, or to the log.
     pub(super) fn begin_append(&mut self, ctx: &mut Context<Self>) {
         if self.appending {
-            return;
+            return self.begin_successor(ctx);
         }
         if self.shares() {
             return self.begin_share(ctx);

@@ -54,7 +54,7 @@ impl Sequencer {
                 SharedChange::Added(txs) => {
                     self.shared_added =
                         txs.last().map_or(self.shared_added, |last| last.number - FIRST_SHARED + 1);
-                    self.round.mirrored(&txs);
+                    self.rounds.mirrored(&txs);
                     self.add_shared(txs);
                 }
                 SharedChange::Dropped(txs) => {

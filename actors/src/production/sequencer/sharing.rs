@@ -1,12 +1,15 @@
-//! Writes the leader's changes of the shared queue to the log, one entry at a time.
+//! Writes the leader's changes of the shared queue to the log.
 //!
 //! An entry holds the pending drops, then this node's local transactions, then the waiting submissions. A submission
 //! is acknowledged once the log has all of its transactions. The entry is refused if a block or another entry
 //! overtakes it, so a transaction is never admitted behind the block that contains it (P3).
+//!
+//! If the quorum is distant, further submissions follow in a *successor* before the result of the previous entry. A
+//! successor names the position at which that entry ends, so the log refuses it unless that entry was applied.
 
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, WrapFuture};
 use baton_messages::command::{QueueEntry, SHARED_VERSION};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::ProposeError;
@@ -14,11 +17,13 @@ use baton_messages::relay::{Acknowledge, Acknowledging, ProposeQueue};
 use baton_messages::sequencer::{QueueChanged, SubmitError, TxsProposed};
 use baton_messages::types::{Hash, Tx};
 use baton_ports::gathering::Gathering;
-use baton_storage::{MAX_SHARED_BYTES, SharedTx};
-use hashbrown::HashSet;
+use baton_storage::MAX_SHARED_BYTES;
+use tokio::time::Instant;
 use tracing::debug;
 
 use super::Sequencer;
+use super::rounds::{Failure, Plan};
+use crate::support::send_window::Turn;
 use crate::support::timer::Timer;
 
 /// Maximum number of added or of dropped transactions per entry.
@@ -30,28 +35,13 @@ const MAX_ENTRY_BYTES: usize = 1 << 20;
 /// Delay before the next entry after one was refused.
 const RETRY_AFTER: Duration = Duration::from_millis(2);
 
-/// The entry in flight.
-#[derive(Debug, Default)]
-pub(super) struct Round {
-    /// The submitted transactions that the entry adds.
-    submitted: HashSet<Hash>,
-    /// Number and size of those that are in the queue already, although their submissions are still waiting.
-    pub(super) counted_twice: (usize, usize),
-}
-
-impl Round {
-    pub(super) fn mirrored(&mut self, txs: &[SharedTx]) {
-        for added in txs.iter().filter(|added| self.submitted.remove(&added.hash)) {
-            self.counted_twice = (self.counted_twice.0 + 1, self.counted_twice.1 + added.tx.0.len());
-        }
-    }
-}
-
 /// The transactions that an entry adds.
 #[derive(Debug, Default)]
 struct Additions {
     txs: Vec<Tx>,
     bytes: usize,
+    /// Whether a transaction did not fit.
+    is_full: bool,
 }
 
 impl Additions {
@@ -62,6 +52,7 @@ impl Additions {
             self.bytes += tx.0.len();
             self.txs.push(tx.clone());
         }
+        self.is_full = !fits;
         fits
     }
 }
@@ -123,41 +114,87 @@ impl Sequencer {
         // Additions are checked against the tip, and may need the room that the drops make.
         let can_add =
             self.read_error.is_none() && self.scanned >= tip.height && dropped.len() == self.dropping.len();
-        let (added, mut covered) = if can_add { self.additions() } else { (Vec::new(), 0) };
+        let (added, mut plan) = if can_add { self.additions(self.shared_added) } else { Default::default() };
         if added.is_empty() || planted(Mutation::AcceptBeforeQuorum) {
-            self.accept_incoming(std::mem::take(&mut covered));
+            self.accept_incoming(std::mem::take(&mut plan.covered));
         }
         if added.is_empty() && dropped.is_empty() {
             return;
         }
+        let entry = QueueEntry { after: tip.hash, added_before: self.shared_added, dropped, added };
+        self.propose(&log, entry, plan, ctx);
+    }
+
+    /// Proposes the submissions that have arrived since the entries in flight, if it is their turn.
+    pub(super) fn begin_successor(&mut self, ctx: &mut Context<Self>) {
+        let Some((turn, added_before)) = self.rounds.successor() else { return };
+        if self.incoming.len() <= self.rounds.covered() {
+            return;
+        }
+        match turn {
+            Turn::Now => {}
+            Turn::At(time) => return self.schedule_successor(time, ctx),
+            Turn::AfterReply => return,
+        }
+        let Some(log) = self.links.log.clone() else { return };
+        let tip = self.reader.tip();
+        let is_current = self.leads && self.read_error.is_none() && self.scanned >= tip.height;
+        // Drops wait for all results, because they depend on the queue that those entries leave.
+        if !is_current || !self.dropping.is_empty() || self.queue.has_local() {
+            return;
+        }
+        let (added, plan) = self.additions(added_before);
+        if added.is_empty() {
+            return self.rounds.cover(plan.covered);
+        }
+        let entry = QueueEntry { after: tip.hash, added_before, dropped: Vec::new(), added };
+        self.propose(&log, entry, plan, ctx);
+    }
+
+    fn schedule_successor(&mut self, time: Instant, ctx: &mut Context<Self>) {
+        self.next_round.get_or_insert_with(|| {
+            Timer::start(ctx, time.saturating_duration_since(Instant::now()), |this: &mut Self, ctx| {
+                this.next_round = None;
+                this.begin_successor(ctx);
+            })
+        });
+    }
+
+    fn propose(
+        &mut self,
+        log: &Recipient<ProposeQueue>,
+        entry: QueueEntry,
+        plan: Plan,
+        ctx: &mut Context<Self>,
+    ) {
         self.appending = true;
+        let id = self.rounds.begin(plan);
         if !self.idle.is_empty()
-            && !added.is_empty()
+            && !entry.added.is_empty()
             && let Some(pool) = &self.proposed
         {
-            pool.do_send(TxsProposed(self.round.submitted.iter().copied().collect()));
+            pool.do_send(TxsProposed(self.rounds.pending().collect()));
             // Dropping the reply channels wakes the executor.
             self.idle.clear();
         }
-        let entry = QueueEntry { after: tip.hash, added_before: self.shared_added, dropped, added };
-        let written = log.send(ProposeQueue { checked: self.scanned, entry }).timeout(within);
-        ctx.spawn(
-            written.into_actor(self).map(move |written, this, ctx| this.end_share(written, covered, ctx)),
-        );
+        let written =
+            log.send(ProposeQueue { checked: self.scanned, entry }).timeout(self.config.quorum_within);
+        ctx.spawn(written.into_actor(self).map(move |written, this, ctx| this.end_share(id, written, ctx)));
     }
 
-    /// Chooses the transactions of the next entry. Also returns the number of waiting submissions that they complete.
-    fn additions(&mut self) -> (Vec<Tx>, usize) {
+    /// Chooses the transactions of an entry that follows those in flight, and begins at the position `added_before`.
+    fn additions(&mut self, added_before: u64) -> (Vec<Tx>, Plan) {
+        let is_first = self.rounds.is_empty();
         // An entry with an unknown outcome may have taken the room that a submission was given on arrival.
-        while self.incoming.first().is_some_and(|first| !self.fits(&first.txs)) {
+        while is_first && self.incoming.first().is_some_and(|first| !self.fits(&first.txs)) {
             let txs = self.queue.len();
             let bytes = self.queue.bytes();
             self.fail_incoming(1, &SubmitError::QueueFull { txs, bytes });
         }
         let mut added = Additions::default();
-        let mut submitted = HashSet::new();
-        let mut covered = 0;
-        let all = (self.queue.len(), self.queue.bytes());
+        let mut plan = Plan::default();
+        let (pending_txs, pending_bytes) = self.rounds.pending_size();
+        let all = (self.queue.len() + pending_txs, self.queue.bytes() + pending_bytes);
         let (mut count, mut bytes) =
             self.queue.local().fold(all, |(count, bytes), tx| (count - 1, bytes - tx.0.len()));
         // Local transactions wait for room too, or each new leader would add a full queue to every member's (P9).
@@ -167,27 +204,33 @@ impl Sequencer {
             self.is_within_limits(count, bytes) && added.push(tx)
         };
         if self.queue.local().all(share) {
-            'entry: for submission in &self.incoming {
+            'entry: for submission in self.incoming.iter().skip(self.rounds.covered()) {
                 let is_new = |(hash, _): &&(Hash, Tx)| {
-                    !self.queue.contains(hash) && self.place_of(submission, hash).is_none()
+                    !self.queue.contains(hash)
+                        && !self.rounds.is_pending(hash)
+                        && self.place_of(submission, hash).is_none()
                 };
                 let new: Vec<_> = submission.txs.iter().filter(is_new).collect();
                 count += new.len();
                 bytes += new.iter().map(|(_, tx)| tx.0.len()).sum::<usize>();
-                if covered > 0 && !new.is_empty() && !self.is_within_limits(count, bytes) {
+                let is_known_to_fit = new.is_empty() || (is_first && plan.covered == 0);
+                if !is_known_to_fit && !self.is_within_limits(count, bytes) {
                     break;
                 }
                 for (hash, tx) in new {
-                    if !submitted.contains(hash) && !added.push(tx) {
+                    if !plan.submitted.contains(hash) && !added.push(tx) {
                         break 'entry;
                     }
-                    submitted.insert(*hash);
+                    plan.submitted.insert(*hash);
                 }
-                covered += 1;
+                plan.covered += 1;
             }
         }
-        self.round = Round { submitted, counted_twice: (0, 0) };
-        (added.txs, covered)
+        plan.bytes = added.bytes;
+        if !added.is_full && self.dropping.is_empty() && !self.queue.has_local() {
+            plan.next_position = Some(added_before + added.txs.len() as u64);
+        }
+        (added.txs, plan)
     }
 
     /// Returns whether the queue has room for those of the transactions that are new.
@@ -213,42 +256,53 @@ impl Sequencer {
         });
     }
 
-    fn end_share(
-        &mut self,
-        written: Result<Result<(), ProposeError>, MailboxError>,
-        covered: usize,
-        ctx: &mut Context<Self>,
-    ) {
+    fn end_share(&mut self, id: u64, written: Written, ctx: &mut Context<Self>) {
         self.catch_up_or_report(ctx);
-        let accepted = std::mem::take(&mut self.round).counted_twice.0;
-        let reason = match written {
-            Ok(Ok(())) => {
-                self.appending = false;
-                self.metrics.accepted.inc_by(accepted as u64);
+        self.rounds.end(id, result_of(written));
+        while let Some(round) = self.rounds.take_committed() {
+            self.metrics.accepted.inc_by(round.counted_twice.0 as u64);
+            // With a distant quorum, the interval between entries gathers the submissions.
+            if self.rounds.is_empty() && !self.rounds.is_distant() {
                 self.begin_gathering(ctx);
-                self.accept_incoming(covered);
-                self.begin_append(ctx);
-                return self.review_leaving();
             }
-            Ok(Err(ProposeError::Refused { .. })) => None,
-            Ok(Err(error)) => Some(error.to_string()),
-            Err(MailboxError::Timeout) => Some("no quorum has confirmed the transactions in time".to_owned()),
-            Err(MailboxError::Closed) => Some("the node is stopping".to_owned()),
+            self.accept_incoming(round.plan.covered);
+        }
+        let Some(failure) = self.rounds.take_failed() else {
+            self.appending = !self.rounds.is_empty();
+            self.begin_append(ctx);
+            return self.review_leaving();
         };
-        debug!(?reason, "the log did not take a change of the queue");
-        let Some(reason) = reason else {
-            ctx.run_later(RETRY_AFTER, |this, ctx| {
-                this.appending = false;
-                this.catch_up_or_report(ctx);
-                this.begin_append(ctx);
-            });
-            return;
-        };
-        // Drops and local transactions are proposed again after the next tick, entry or submission.
-        self.appending = false;
-        self.fail_incoming(self.incoming.len(), &not_ready(&reason));
-        self.review_leaving();
+        debug!(?failure, "the log did not take a change of the queue");
+        match failure {
+            Failure::Overtaken => {
+                ctx.run_later(RETRY_AFTER, |this, ctx| {
+                    this.appending = false;
+                    this.catch_up_or_report(ctx);
+                    this.begin_append(ctx);
+                });
+            }
+            // Drops and local transactions are proposed again after the next tick, entry or submission.
+            Failure::Unknown(reason) => {
+                self.appending = false;
+                self.fail_incoming(self.incoming.len(), &not_ready(&reason));
+                self.review_leaving();
+            }
+        }
     }
+}
+
+/// Raft's reply to a proposal.
+type Written = Result<Result<(), ProposeError>, MailboxError>;
+
+fn result_of(written: Written) -> Result<(), Failure> {
+    let reason = match written {
+        Ok(Ok(())) => return Ok(()),
+        Ok(Err(ProposeError::Refused { .. })) => return Err(Failure::Overtaken),
+        Ok(Err(error)) => error.to_string(),
+        Err(MailboxError::Timeout) => "no quorum has confirmed the transactions in time".to_owned(),
+        Err(MailboxError::Closed) => "the node is stopping".to_owned(),
+    };
+    Err(Failure::Unknown(reason))
 }
 
 fn not_ready(reason: &str) -> SubmitError {

@@ -28,7 +28,8 @@ impl Handler<ProposeQueue> for Raft {
         let undecided = Rc::new(());
         let written = self.check_queue_entry(message).map(|(term, entry)| {
             if !entry.added.is_empty() {
-                self.adding = Some((term, Rc::downgrade(&undecided)));
+                let end = entry.added_before + entry.added.len() as u64;
+                self.adding = Some((term, end, Rc::downgrade(&undecided)));
             }
             self.write(term, Command::Queue(entry))
         });
@@ -55,10 +56,11 @@ impl Raft {
             return Err(ProposeError::NoRoom(names.clone()));
         }
         // The sequencer proposes again after a timeout. On a slow link, its entries would pile up ahead of the blocks.
-        if self
-            .adding
-            .as_ref()
-            .is_some_and(|(earlier, undecided)| *earlier == term && undecided.strong_count() > 0)
+        // Only a successor, whose number the sequencer bounds, may follow an undecided entry.
+        if let Some((earlier, end, undecided)) = &self.adding
+            && *earlier == term
+            && *end != entry.added_before
+            && undecided.strong_count() > 0
         {
             return Err(ProposeError::NoQuorum);
         }
