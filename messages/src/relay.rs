@@ -92,6 +92,20 @@ pub struct RelayPosts {
     pub is_retry: bool,
 }
 
+/// The account whose posts must reach the leader in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Sender(pub [u8; 20]);
+
+/// Like [`RelayPosts`], but a post keeps its order only among those of its sender. It therefore need not wait for a
+/// distant leader's reply to another sender.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "PostResults")]
+pub struct RelayBySender {
+    pub posts: RelayPosts,
+    /// The sender of each post.
+    pub senders: Vec<Sender>,
+}
+
 /// Admit posts on this node, and add them to the queue.
 ///
 /// Sent by the leader's Raft to its relay, which passes them to the app's pool if there is one. Sending them again

@@ -322,7 +322,7 @@ impl Wiring {
         let (ctx, queue) = (context::<Relay>(), &self.settings.sequencer);
         let relay = (queue.acknowledge == Acknowledge::Quorum).then(|| ctx.address());
         let pool = self.pool.take().map(|pool| {
-            pool.start_before(builder.threads, sequencer, events, relay.as_ref().map(port), port(raft))
+            pool.start_before(builder.threads, sequencer, events, relay.as_ref(), port(raft))
         });
         let links = relay::Links {
             send: port(raft),

@@ -5,10 +5,11 @@
 
 use std::fmt;
 
-use actix::{Actor, Context, Recipient};
+use actix::{Actor, Addr, Context, Recipient};
+use baton_actors::production::relay::Relay;
 use baton_messages::cluster::{ForwardedTxs, SurveyKeys};
 use baton_messages::engine::BlockExecuted;
-use baton_messages::relay::{AdmitPosts, RelayPosts};
+use baton_messages::relay::{AdmitPosts, RelayBySender, RelayPosts};
 use baton_messages::sequencer::{
     DropTxs, FindTxs, HoldTxs, NextBatch, PostEach, PostTxs, QueueChanged, SubmitTxs,
 };
@@ -31,7 +32,10 @@ pub struct PoolLinks {
 /// The source of the members' keys. A full node has none.
 type Survey = Option<Recipient<SurveyKeys>>;
 
-type Start = dyn FnOnce(Threads, Option<PoolLinks>, Survey) -> PoolPorts + Send;
+/// The relay's port for posts with known senders. `None` if `PoolLinks::relay` is.
+type BySender = Option<Recipient<RelayBySender>>;
+
+type Start = dyn FnOnce(Threads, Option<PoolLinks>, Survey, BySender) -> PoolPorts + Send;
 
 /// An app's pool before it starts.
 pub struct Pool(Box<Start>);
@@ -59,16 +63,16 @@ impl Pool {
             + Handles<QueueChanged>
             + Handles<BlockExecuted>,
     {
-        Self(Box::new(|threads, links, _| PoolPorts::of(&start_blocking(threads, || make(links)))))
+        Self(Box::new(|threads, links, _, _| PoolPorts::of(&start_blocking(threads, || make(links)))))
     }
 
     /// Like `new`, for the Ethereum pool, which also reports its backlog, and checks rotations.
     #[cfg(feature = "evm")]
     pub(crate) fn ethereum(
-        make: impl FnOnce(Option<PoolLinks>, Survey) -> baton_evm_engine::pool::Mempool + Send + 'static,
+        make: impl FnOnce(Option<PoolLinks>, Survey, BySender) -> baton_evm_engine::pool::Mempool + Send + 'static,
     ) -> Self {
-        Self(Box::new(|threads, links, survey| {
-            let actor = start_blocking(threads, || make(links, survey));
+        Self(Box::new(|threads, links, survey, by_sender| {
+            let actor = start_blocking(threads, || make(links, survey, by_sender));
             PoolPorts {
                 check_backlog: Some(actor.clone().recipient()),
                 da_limit: Some(actor.clone().recipient()),
@@ -81,7 +85,7 @@ impl Pool {
 
     /// Starts the pool of a full node.
     pub(super) fn start_alone(self, threads: Threads) -> PoolPorts {
-        (self.0)(threads, None, None)
+        (self.0)(threads, None, None, None)
     }
 
     /// Starts the pool of a member, and redirects the sequencer's ports to it.
@@ -90,7 +94,7 @@ impl Pool {
         threads: Threads,
         sequencer: &mut SequencerPorts,
         events: &mut SequencerEvents,
-        relay: Option<Recipient<RelayPosts>>,
+        relay: Option<&Addr<Relay>>,
         survey: Recipient<SurveyKeys>,
     ) -> PoolPorts {
         let links = PoolLinks {
@@ -98,9 +102,10 @@ impl Pool {
             forwarded: sequencer.forwarded.clone(),
             drop_txs: sequencer.drop_txs.clone(),
             find: sequencer.find.clone(),
-            relay,
+            relay: relay.map(|relay| relay.clone().recipient()),
         };
-        let pool = (self.0)(threads, Some(links), Some(survey));
+        let by_sender = relay.map(|relay| relay.clone().recipient());
+        let pool = (self.0)(threads, Some(links), Some(survey), by_sender);
         sequencer.submit_txs = pool.submit_txs.clone();
         sequencer.post_txs = pool.post_txs.clone();
         sequencer.forwarded = pool.forwarded.clone();

@@ -14,7 +14,7 @@ use actix::{
 use alloy_primitives::{Address, B256};
 use baton_messages::cluster::ForwardedTxs;
 use baton_messages::engine::BlockExecuted;
-use baton_messages::relay::RelayPosts;
+use baton_messages::relay::{RelayBySender, RelayPosts};
 use baton_messages::sequencer::{
     Batch, DropTxs, FindTxs, HoldTxs, NextBatch, PostEach, QueueChanged, TxsProposed,
 };
@@ -68,6 +68,8 @@ pub struct Mempool {
     pub(super) ledger: Rc<dyn Ledger>,
     /// `None` on a full node, whose pool only shows the transactions that it has forwarded.
     pub(super) queue: Option<Queue>,
+    /// The port that replaces `Queue::relay`, if the relay can order posts by sender.
+    pub(super) relay_by_sender: Option<Recipient<RelayBySender>>,
     /// Whether the sequencer refused the last write, because it was not ready.
     pub(super) is_queue_down: Rc<Cell<bool>>,
     /// Whether this node is the leader.
@@ -113,6 +115,7 @@ impl Mempool {
             pool,
             ledger: Rc::new(ledger),
             queue,
+            relay_by_sender: None,
             is_queue_down: Rc::default(),
             leads: false,
             expiring: BTreeSet::new(),
@@ -128,6 +131,14 @@ impl Mempool {
             waiters: BTreeMap::new(),
             waiter_count: 0,
         }
+    }
+
+    /// Names each transaction's sender to the relay, so that different senders do not wait for each other.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_relay_by_sender(mut self, relay: Option<Recipient<RelayBySender>>) -> Self {
+        self.relay_by_sender = relay;
+        self
     }
 
     /// Changes the index, and then removes the dropped transactions from the queue and replies to waiting clients.

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use actix::{AsyncContext, Context, Handler, Message, Recipient, ResponseFuture};
-use baton_messages::relay::{AdmitPosts, PostResults, RelayPosts, RelayedPost, Repeats};
+use baton_messages::relay::{AdmitPosts, PostResults, RelayBySender, RelayPosts, RelayedPost, Repeats, Sender};
 use baton_messages::sequencer::{FindTxs, Posted, Receipt, SubmitError};
 use baton_messages::types::{Height, Tx};
 use futures::{StreamExt, stream};
@@ -54,6 +54,7 @@ impl Intake {
         self,
         txs: Vec<Arc<PendingTx>>,
         relay: Recipient<RelayPosts>,
+        by_sender: Option<Recipient<RelayBySender>>,
         leads: bool,
     ) -> Vec<Result<(), Refusal>> {
         let mempool = self.mempool.clone();
@@ -65,12 +66,19 @@ impl Intake {
         let open =
             txs.iter().zip(&mut results).filter(|(_, result)| matches!(result, Err(Refusal::Unavailable(_))));
         let post =
-            |tx: &PendingTx| RelayedPost { txs: vec![tx.raw.clone()], since: None, repeats: Repeats::Refuse };
-        let (posts, open): (Vec<_>, Vec<_>) = open.map(|(tx, result)| (post(tx), result)).unzip();
-        if posts.is_empty() {
+            |tx: &Arc<PendingTx>| RelayedPost { txs: vec![tx.raw.clone()], since: None, repeats: Repeats::Refuse };
+        let (unsent, open): (Vec<&Arc<PendingTx>>, Vec<_>) = open.unzip();
+        if unsent.is_empty() {
             return results;
         }
-        let relayed = relay.send(RelayPosts { posts, is_retry: leads }).await;
+        let posts = RelayPosts { posts: unsent.iter().copied().map(post).collect(), is_retry: leads };
+        let relayed = match by_sender {
+            Some(relay) => {
+                let senders = unsent.iter().map(|tx| Sender(tx.sender.into_array())).collect();
+                relay.send(RelayBySender { posts, senders }).await
+            }
+            None => relay.send(posts).await,
+        };
         let relayed =
             relayed.unwrap_or_else(|error| vec![Err(SubmitError::NotReady(no_reply(error))); open.len()]);
         open.into_iter().zip(relayed).for_each(|(result, relayed)| *result = from_relayed(relayed));
