@@ -9,7 +9,7 @@ use std::time::Duration;
 use baton_evm_engine::rules::tx::Refusal;
 use baton_ports::gathering::{ENOUGH_TXS, Gathering};
 use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 /// Maximum time for which a group waits for further submissions.
 const MAX_WAIT: Duration = Duration::from_millis(20);
@@ -32,6 +32,8 @@ struct State<T> {
     gather_within: Duration,
     /// Number of groups that are being stored.
     in_flight: usize,
+    /// The time until which the open group waits for the previous one.
+    previous_due: Option<Instant>,
     /// The condition that closes the open group, derived from the last stored one.
     gathering: Option<Gathering>,
     txs: Vec<T>,
@@ -41,7 +43,8 @@ struct State<T> {
 
 impl<T> State<T> {
     const fn is_complete(&self) -> bool {
-        let is_next = self.in_flight == 0 || self.gather_within.is_zero() || self.txs.len() >= ENOUGH_TXS;
+        let awaits_previous = self.in_flight > 0 && self.previous_due.is_some();
+        let is_next = !awaits_previous || self.gather_within.is_zero() || self.txs.len() >= ENOUGH_TXS;
         (self.expected == 0 && is_next) || self.txs.len() >= FULL_TXS
     }
 
@@ -66,6 +69,7 @@ impl<T> Grouping<T> {
             expected: 0,
             gather_within: Duration::ZERO,
             in_flight: 0,
+            previous_due: None,
             gathering: None,
             txs: Vec::new(),
             replies: Vec::new(),
@@ -115,7 +119,14 @@ impl<T: Send + Sync + 'static> Grouping<T> {
 
     async fn store_when_complete<F: Future<Output = Results>>(self, store: impl FnOnce(Vec<T>) -> F) {
         // After the timeout, the remaining submissions form the next group.
-        let _ = timeout(MAX_WAIT, self.0.subscribe().wait_for(State::is_complete)).await;
+        let deadline = Instant::now() + MAX_WAIT;
+        // With a distant leader, some group is always in flight. So that wait counts from the previous group's start.
+        let previous_due = self.0.borrow().previous_due.unwrap_or(deadline);
+        let is_late = timeout_at(previous_due, self.0.subscribe().wait_for(State::is_complete)).await.is_err();
+        if is_late {
+            self.update(|state| state.previous_due = None);
+            let _ = timeout_at(deadline, self.0.subscribe().wait_for(State::is_complete)).await;
+        }
         let until = self.0.borrow().gathering.map(|gathering| gathering.until);
         if let Some(until) = until.filter(|until| *until > Instant::now()) {
             let _ = timeout_at(until, self.0.subscribe().wait_for(State::is_gathered)).await;
@@ -123,6 +134,7 @@ impl<T: Send + Sync + 'static> Grouping<T> {
         let (mut txs, mut replies) = (Vec::new(), Vec::new());
         self.update(|state| {
             (state.in_flight, state.gathering) = (state.in_flight + 1, None);
+            state.previous_due = Some(Instant::now() + MAX_WAIT);
             (txs, replies) = (std::mem::take(&mut state.txs), std::mem::take(&mut state.replies));
         });
         let count = txs.len();
@@ -142,7 +154,7 @@ impl<T: Send + Sync + 'static> Grouping<T> {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
-    use tokio::time::{Instant, sleep};
+    use tokio::time::{Instant, sleep, timeout};
 
     use super::*;
 
@@ -222,11 +234,15 @@ mod tests {
         let grouping = Grouping::new();
         grouping.gather_within(MS * 6);
         timeout(MS, grouping.submit(vec![1], |_| std::future::pending())).await.unwrap_err();
-        for (txs, wait) in [(1, MAX_WAIT), (ENOUGH_TXS, Duration::ZERO)] {
+        for (txs, wait) in [(1, MAX_WAIT - MS), (ENOUGH_TXS, Duration::ZERO), (1, MAX_WAIT)] {
             let began = Instant::now();
             assert_eq!(grouping.submit(vec![0; txs], store).await.len(), txs);
             assert_eq!(began.elapsed(), wait);
         }
+        sleep(MAX_WAIT).await;
+        let began = Instant::now();
+        assert_eq!(grouping.submit(vec![0], store).await.len(), 1);
+        assert_eq!(began.elapsed(), Duration::ZERO, "the previous group is old enough");
     }
 
     #[tokio::test(start_paused = true)]
