@@ -10,6 +10,7 @@ mod fates;
 mod files;
 pub(crate) mod plain;
 mod pools;
+mod wallets;
 mod work;
 
 use std::cell::RefCell;
@@ -34,6 +35,8 @@ use futures::FutureExt;
 
 #[doc(hidden)]
 pub use self::pools::pass;
+#[doc(hidden)]
+pub use self::wallets::WalletPools;
 use crate::app::{Sender, SimApp, SimPools};
 use crate::history::{Form, History, Limits, add_late_full_node};
 

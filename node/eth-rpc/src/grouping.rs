@@ -122,7 +122,8 @@ impl<T: Send + Sync + 'static> Grouping<T> {
         let deadline = Instant::now() + MAX_WAIT;
         // With a distant leader, some group is always in flight. So that wait counts from the previous group's start.
         let previous_due = self.0.borrow().previous_due.unwrap_or(deadline);
-        let is_late = timeout_at(previous_due, self.0.subscribe().wait_for(State::is_complete)).await.is_err();
+        let is_late =
+            timeout_at(previous_due, self.0.subscribe().wait_for(State::is_complete)).await.is_err();
         if is_late {
             self.update(|state| state.previous_due = None);
             let _ = timeout_at(deadline, self.0.subscribe().wait_for(State::is_complete)).await;

@@ -19,6 +19,7 @@ mod da_network;
 mod da_nodes;
 mod da_timeouts;
 mod damage;
+mod distance;
 mod failover;
 mod floods;
 mod floor;

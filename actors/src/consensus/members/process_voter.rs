@@ -159,7 +159,11 @@ impl ProcessVoter {
 
     /// Encodes as many entries as the entry limit and the frame size allow, and returns the encoded request.
     /// If some entries did not fit, also returns the last entry that did.
-    fn fitting(&self, mut append: Append, batch_limit: usize) -> Result<(Bytes, Option<wire::Record>), CallError> {
+    fn fitting(
+        &self,
+        mut append: Append,
+        batch_limit: usize,
+    ) -> Result<(Bytes, Option<wire::Record>), CallError> {
         let Some(cluster) = self.calls.store.cluster() else {
             return Err(CallError::Unreachable("this node belongs to no cluster yet".to_owned()));
         };

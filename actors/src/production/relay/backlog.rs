@@ -61,7 +61,8 @@ impl Backlog {
 
     /// Returns posts of a batch to their places.
     pub(super) fn put_back(&mut self, posts: Vec<Waiting>) {
-        let is_ahead = posts.last().zip(self.posts.front()).is_none_or(|(last, next)| last.number < next.number);
+        let is_ahead =
+            posts.last().zip(self.posts.front()).is_none_or(|(last, next)| last.number < next.number);
         for waiting in posts.into_iter().rev() {
             self.bytes += bytes_of(&waiting.post);
             self.posts.push_front(waiting);

@@ -124,7 +124,11 @@ impl Relay {
                 Ok(None) if stays_local => this.begin_local(posts, ctx),
                 Ok(None) => {
                     this.backlog.put_back(posts);
-                    this.retry(Vec::new(), "earlier transactions have not reached the leader".to_owned(), ctx);
+                    this.retry(
+                        Vec::new(),
+                        "earlier transactions have not reached the leader".to_owned(),
+                        ctx,
+                    );
                 }
                 // An attempt that begins just before the deadline says less than the failures before it.
                 Err(_) if deadline - now < this.config.within / 2 => {

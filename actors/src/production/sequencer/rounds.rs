@@ -166,7 +166,8 @@ mod tests {
     /// Proposes entries that cover one, two and three submissions.
     fn three_rounds() -> (Rounds, [u64; 3]) {
         let mut rounds = Rounds::default();
-        let ids = [1, 2, 3].map(|covered| rounds.begin(Plan { covered, next_position: Some(9), ..Plan::default() }));
+        let ids = [1, 2, 3]
+            .map(|covered| rounds.begin(Plan { covered, next_position: Some(9), ..Plan::default() }));
         (rounds, ids)
     }
 

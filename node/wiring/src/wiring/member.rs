@@ -321,9 +321,10 @@ impl Wiring {
     ) -> (Option<PoolPorts>, Addr<Relay>) {
         let (ctx, queue) = (context::<Relay>(), &self.settings.sequencer);
         let relay = (queue.acknowledge == Acknowledge::Quorum).then(|| ctx.address());
-        let pool = self.pool.take().map(|pool| {
-            pool.start_before(builder.threads, sequencer, events, relay.as_ref(), port(raft))
-        });
+        let pool = self
+            .pool
+            .take()
+            .map(|pool| pool.start_before(builder.threads, sequencer, events, relay.as_ref(), port(raft)));
         let links = relay::Links {
             send: port(raft),
             pool: pool.as_ref().map(|pool| pool.admit.clone()),

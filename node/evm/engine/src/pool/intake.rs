@@ -273,7 +273,9 @@ impl Handler<Submit> for Mempool {
         }
         let (intake, txs) = (self.intake(ctx), txs.into_iter().map(Arc::new).collect());
         match self.queue.as_ref().and_then(|queue| queue.relay.clone()) {
-            Some(relay) => Box::pin(intake.submit_to_leader(txs, relay, self.relay_by_sender.clone(), self.leads)),
+            Some(relay) => {
+                Box::pin(intake.submit_to_leader(txs, relay, self.relay_by_sender.clone(), self.leads))
+            }
             None => Box::pin(intake.submit(txs, origin, |stage| stage == Stage::Storing)),
         }
     }

@@ -6,7 +6,9 @@
 use std::sync::Arc;
 
 use actix::{AsyncContext, Context, Handler, Message, Recipient, ResponseFuture};
-use baton_messages::relay::{AdmitPosts, PostResults, RelayBySender, RelayPosts, RelayedPost, Repeats, Sender};
+use baton_messages::relay::{
+    AdmitPosts, PostResults, RelayBySender, RelayPosts, RelayedPost, Repeats, Sender,
+};
 use baton_messages::sequencer::{FindTxs, Posted, Receipt, SubmitError};
 use baton_messages::types::{Height, Tx};
 use futures::{StreamExt, stream};
@@ -65,8 +67,11 @@ impl Intake {
         };
         let open =
             txs.iter().zip(&mut results).filter(|(_, result)| matches!(result, Err(Refusal::Unavailable(_))));
-        let post =
-            |tx: &Arc<PendingTx>| RelayedPost { txs: vec![tx.raw.clone()], since: None, repeats: Repeats::Refuse };
+        let post = |tx: &Arc<PendingTx>| RelayedPost {
+            txs: vec![tx.raw.clone()],
+            since: None,
+            repeats: Repeats::Refuse,
+        };
         let (unsent, open): (Vec<&Arc<PendingTx>>, Vec<_>) = open.unzip();
         if unsent.is_empty() {
             return results;
