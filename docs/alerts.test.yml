@@ -272,6 +272,21 @@ tests:
       - expr: *firing
         eval_time: 18m
         exp_samples: []
+  - name: only lasting write stalls alert
+    interval: 1m
+    input_series:
+      - { series: 'evnode_storage_write_stall_seconds_total{chain_id="c", instance="a"}', values: 0+6x20 120x10 }
+      - { series: 'evnode_storage_write_stall_seconds_total{chain_id="c", instance="b"}', values: 0x5 60x25 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 9m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 18m
+        exp_samples: [{ labels: '{alertname="BatonWritesStall"}', value: 1 }]
+      - expr: *firing
+        eval_time: 28m
+        exp_samples: []
   - name: only a refusal without a failover pages
     interval: 1m
     input_series:

@@ -272,6 +272,13 @@ groups:
         annotations:
           runbook: "docs/operate/failures.md#a-disk-hangs-or-fails"
           summary: "{{ $labels.instance }}: a disk sync takes more than 100 ms"
+      - alert: BatonWritesStall
+        expr: rate(evnode_storage_write_stall_seconds_total[5m]) > 0.05
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/failures.md#writes-stall"
+          summary: "{{ $labels.instance }}: writes to the store wait for compaction more than 5 % of the time"
       - alert: BatonElectionsInVain
         expr: evnode_raft_election_timeout_factor > 1
         for: 15m
