@@ -588,6 +588,10 @@ impl Syncer {
             self.position = None;
         }
         self.has_error = true;
+        // The syncer's timers outlast the store of a node that stops.
+        if matches!(error, Error::Store(error) if error.is_closed()) {
+            return;
+        }
         let trouble = Some(error.to_string());
         self.links.trouble.do_send(ExecutionTrouble { height, trouble, integrity });
     }

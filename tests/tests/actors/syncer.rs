@@ -98,6 +98,20 @@ fn the_syncer_replays_missing_blocks_and_reports_its_progress() {
 }
 
 #[test]
+fn a_closed_store_is_not_reported_as_a_failure() {
+    sim_run(1, || async {
+        let mut rig = Rig::new(5);
+        rig.stage.store.close();
+        // A reopened store has no blocks in its cache.
+        rig.stage.store = rig.stage.machine.open();
+        rig.stage.store.close();
+        let _syncer = rig.start();
+        pass(1_000).await;
+        assert_eq!((rig.executed.count(), rig.trouble.take()), (0, vec![]));
+    });
+}
+
+#[test]
 fn an_engine_ahead_rolls_back_only_to_a_known_committed_tip() {
     sim_run(1, || async {
         let rig = Rig::new(5);
