@@ -5,11 +5,13 @@
 
 #[cfg(test)]
 mod tests;
+mod transfers;
 mod view;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::view::RetentionView;
+pub use self::transfers::Transfers;
+pub use self::view::{ImportPhase, ImportView, ImportWatch, RetentionView};
 use crate::types::Height;
 
 /// The party that needs old data.
@@ -41,6 +43,8 @@ pub enum Holder {
     Floor,
     /// The Raft log refers to the blocks.
     Log,
+    /// Another node is fetching a snapshot, and then executes the blocks above it.
+    Transfer,
 }
 
 impl Holder {
@@ -58,6 +62,7 @@ impl Holder {
         Self::ForcedCheck,
         Self::Floor,
         Self::Log,
+        Self::Transfer,
     ];
 
     /// Returns the name in status output and metrics.
@@ -76,6 +81,7 @@ impl Holder {
             Self::ForcedCheck => "forced_check",
             Self::Floor => "floor",
             Self::Log => "log",
+            Self::Transfer => "transfer",
         }
     }
 
@@ -164,6 +170,8 @@ pub struct Facts {
     pub queue_checked: Option<Height>,
     /// The newest complete snapshot. Zero while a member waits for one.
     pub snapshot: Option<Height>,
+    /// The lowest snapshot that [`Transfers`] holds.
+    pub transfer: Option<Height>,
     /// The highest block that the archive has released.
     pub archived: Option<Height>,
     /// On a witness, the result of [`executed_after_any_loss`].
@@ -198,7 +206,7 @@ impl Facts {
         window_below(last, self.keep_blocks)
     }
 
-    fn blocks(&self) -> [(Holder, Option<Height>); 12] {
+    fn blocks(&self) -> [(Holder, Option<Height>); 13] {
         let retention = match self.role {
             Role::Light => Height(0),
             // Members of earlier releases record no floor. A witness that keeps its blocks then closes a gap itself.
@@ -225,6 +233,7 @@ impl Facts {
             (Holder::ForcedCheck, self.unchecked_from),
             (Holder::Floor, self.waits_for_floor().then_some(self.floor)),
             (Holder::Log, self.logged_from),
+            (Holder::Transfer, self.transfer.filter(|_| !self.is_disk_short)),
         ]
     }
 

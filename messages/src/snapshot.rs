@@ -4,6 +4,7 @@
 //! that knows the chain can verify a snapshot. See `docs/adr/0023-state-snapshots.md`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::Message;
 use bytes::Bytes;
@@ -14,6 +15,9 @@ use crate::codec;
 use crate::engine::{EngineError, EnginePosition};
 use crate::history::{HistoryItem, ReadHistory};
 use crate::types::{Hash, Height, StateRoot};
+
+/// Upper bound on the time that an engine needs to import one record, in microseconds.
+const RECORD_ALLOWANCE_MICROS: u64 = 100;
 
 /// The description of a snapshot. Nodes that take a snapshot at the same height produce the same manifest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +43,15 @@ impl Manifest {
     #[must_use]
     pub fn id(&self) -> Hash {
         Hash::of(&codec::encode(self))
+    }
+
+    /// Returns the time that one step of an import may take beyond the usual timeout. An engine may process all
+    /// records in a single step.
+    #[must_use]
+    pub fn import_allowance(&self) -> Duration {
+        // A peer can claim any number of records, but each takes several bytes of a chunk.
+        let most = (self.chunks.len() as u64).saturating_mul(1 << 17);
+        Duration::from_micros(self.records.min(most).saturating_mul(RECORD_ALLOWANCE_MICROS))
     }
 
     /// Returns whether `next` is the child of the snapshot's block and commits to the snapshot's state.
@@ -82,6 +95,21 @@ pub struct FetchChunk {
     pub hash: Hash,
     /// The number of failed attempts so far. Each attempt starts with a different node.
     pub attempt: u32,
+}
+
+impl FetchChunk {
+    /// Creates a request that only renews the sources' hold on a snapshot. No snapshot has its index, so every source
+    /// receives it, and replies that it lacks the chunk. So do versions without holds.
+    #[must_use]
+    pub const fn renewal(height: Height) -> Self {
+        Self { height, index: u32::MAX, hash: Hash([0; 32]), attempt: 0 }
+    }
+
+    /// Returns whether this request is a [`renewal`](Self::renewal).
+    #[must_use]
+    pub const fn is_renewal(&self) -> bool {
+        self.index == u32::MAX
+    }
 }
 
 /// No reachable node has the chunk. Try again, or look for another snapshot.

@@ -13,6 +13,7 @@ mod directory;
 mod memory;
 #[cfg(test)]
 mod tests;
+mod transfers;
 
 use std::io;
 use std::ops::ControlFlow;
@@ -22,7 +23,7 @@ use std::sync::{Arc, PoisonError};
 use baton_messages::chain::{SignedHeader, Signer};
 use baton_messages::codec;
 use baton_messages::engine::EnginePosition;
-use baton_messages::holds;
+use baton_messages::holds::{self, Transfers};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::snapshot::{Manifest, Offer};
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -135,6 +136,7 @@ pub struct Snapshots {
     creation: Arc<Mutex<CreationState>>,
     /// The height of the newest complete snapshot, or zero if there is none.
     newest: Arc<AtomicU64>,
+    transfers: Arc<Mutex<Transfers>>,
 }
 
 impl std::fmt::Debug for Snapshots {
@@ -151,13 +153,23 @@ impl Snapshots {
     ///
     /// Returns an error if the existing snapshots cannot be listed or read.
     pub fn open(files: Arc<dyn SnapshotFiles>, genesis: Hash, keep: usize) -> io::Result<Self> {
-        let newest = Arc::default();
-        let (keep, creation) = (keep.max(1), Arc::default());
-        let snapshots = Self { files, genesis, keep, chunk: CHUNK, is_newest_held: false, creation, newest };
+        let snapshots = Self {
+            files,
+            genesis,
+            keep: keep.max(1),
+            chunk: CHUNK,
+            is_newest_held: false,
+            creation: Arc::default(),
+            newest: Arc::default(),
+            transfers: Arc::default(),
+        };
         for height in snapshots.files.heights()? {
             let is_written = snapshots.files.read(height, MANIFEST)?.is_some();
             match snapshots.files.read(height, NEXT)? {
-                Some(_) => snapshots.newest.store(height.0, Ordering::Relaxed),
+                Some(_) => {
+                    snapshots.newest.store(height.0, Ordering::Relaxed);
+                    snapshots.restore_transfer(height)?;
+                }
                 None if is_written => *snapshots.creation() = CreationState::Written(height),
                 None => {}
             }
@@ -191,7 +203,7 @@ impl Snapshots {
     }
 
     /// Frees disk space by removing the oldest snapshot that is neither pending nor held. Returns its height, or
-    /// `None` if there is no such snapshot.
+    /// `None` if there is no such snapshot. The hold of a transfer does not count.
     ///
     /// # Errors
     ///
@@ -221,6 +233,7 @@ impl Snapshots {
         };
         let _ = self.newest.compare_exchange(height.0, 0, Ordering::Relaxed, Ordering::Relaxed);
         self.files.remove(height)?;
+        self.transfers().forget(height);
         Ok(Some(height))
     }
 
@@ -502,6 +515,7 @@ impl Snapshots {
     ///
     /// Returns an error if the folder cannot be removed.
     pub fn remove(&self, height: Height) -> io::Result<()> {
+        self.transfers().forget(height);
         let mut creation = self.creation();
         if *creation == CreationState::Written(height) {
             *creation = CreationState::Idle;
@@ -509,15 +523,34 @@ impl Snapshots {
         self.files.remove(height)
     }
 
-    /// Removes old and incomplete snapshots. Keeps only the newest `keep` complete snapshots and the pending
-    /// snapshot.
+    /// Removes a partially fetched snapshot. Any other snapshot at that height stays.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the folder cannot be read or removed.
+    pub fn remove_download(&self, height: Height) -> io::Result<()> {
+        // The lock keeps this node from beginning a snapshot in the same folder.
+        let creation = self.creation();
+        if *creation == CreationState::Writing(height) || self.files.read(height, MANIFEST)?.is_some() {
+            return Ok(());
+        }
+        self.files.remove(height)
+    }
+
+    /// Removes old and incomplete snapshots. Keeps the newest `keep` complete snapshots, those that a transfer holds,
+    /// the pending snapshot, and a download above the newest one.
     fn remove_old(&self) -> Result<(), SnapshotError> {
         let mut complete = 0;
         for height in self.files.heights()?.into_iter().rev() {
             let is_complete = self.files.read(height, NEXT)?.is_some();
             complete += usize::from(is_complete);
+            let is_old = if is_complete {
+                complete > self.keep && !self.held_by_transfers().contains(&height)
+            } else {
+                complete > 0
+            };
             // Check `pending` for each folder, because a new snapshot may start during the loop.
-            if Some(height) != self.pending() && (!is_complete || complete > self.keep) {
+            if is_old && Some(height) != self.pending() {
                 self.files.remove(height)?;
             }
         }

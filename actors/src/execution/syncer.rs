@@ -634,7 +634,8 @@ impl Handler<Shutdown> for Syncer {
 
     fn handle(&mut self, _: Shutdown, _: &mut Context<Self>) -> Self::Result {
         let closing = self.closing.get_or_insert_default();
-        if !self.busy {
+        // A download may wait for a slow source, and writes nothing to the store.
+        if !self.busy || self.snapshot.is_downloading() {
             return Box::pin(std::future::ready(()));
         }
         let (ended, end) = oneshot::channel();

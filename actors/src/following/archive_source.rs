@@ -208,6 +208,10 @@ impl Handler<FetchChunk> for ArchiveSource {
     fn handle(&mut self, request: FetchChunk, _: &mut Context<Self>) -> Self::Result {
         let none = NoChunk { height: request.height, index: request.index };
         let link = self.peers.clone().and_then(|peers| peers.snapshots).map(|(_, fetch)| fetch);
+        // The archive has no holds, and would count the chunk as lost.
+        if request.is_renewal() {
+            return Box::pin(ask(link, request, Err(none)));
+        }
         let archived = self.reading.clone().chunk(request).map(move |chunk| chunk.ok_or(none));
         self.either(ask(link, request, Err(none)), archived, none)
     }

@@ -54,6 +54,8 @@ fn pruning_stops_below_the_lowest_hold() {
         ("a queued transaction", Facts { queue_checked: at(400), ..member() }, 400, 400, Queue),
         ("an old snapshot", Facts { snapshot: at(500), ..member() }, 499, 499, Snapshot),
         ("no snapshot", Facts { snapshot: at(0), pruned: Height(90), ..member() }, 90, 90, Snapshot),
+        ("a transfer", Facts { transfer: at(300), ..member() }, 299, 299, Transfer),
+        ("it yields to a full disk", Facts { transfer: at(300), is_disk_short: true, ..member() }, 800, 800, Retention),
         ("the archive lags", Facts { archived: at(64), ..member() }, 64, 64, Archive),
         ("an empty archive", Facts { archived: at(0), ..member() }, 0, 0, Archive),
         ("the log", Facts { logged_from: at(750), ..member() }, 800, 749, Log),
@@ -195,4 +197,12 @@ fn every_long_standstill_is_a_warning_that_fits_a_report() {
         let warnings = view.warnings();
         assert!(warnings.len() == 2 && warnings.iter().all(|text| text.len() < 180), "{warnings:?}");
     }
+}
+
+#[test]
+fn an_import_that_starts_over_is_no_progress() {
+    let mut watch = ImportWatch::default();
+    let view = |steps| ImportView { steps, ..ImportView::default() };
+    let advanced = [0, 3, 3, 8, 1, 8, 9].map(|steps| watch.has_advanced(&view(steps)));
+    assert_eq!(advanced, [false, true, false, true, false, false, true]);
 }

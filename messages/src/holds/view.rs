@@ -1,4 +1,6 @@
-//! The holds as an operator sees them.
+//! The holds and a running snapshot import, as an operator sees them.
+
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +31,69 @@ pub struct RetentionView {
     pub snapshot_age_seconds: Option<u64>,
     /// Time for which a snapshot has been overdue.
     pub snapshots_stalled_seconds: u64,
+    /// The snapshot that this node is importing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub import: Option<ImportView>,
+}
+
+/// The part of a snapshot import that is running.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ImportPhase {
+    /// The chunks are fetched to the disk.
+    #[default]
+    Download,
+    /// The engine reads the chunks.
+    Load,
+    /// The engine computes the state root, and replaces its state.
+    Install,
+}
+
+/// The progress of a snapshot import.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ImportView {
+    /// The snapshot's height.
+    pub height: Height,
+    pub phase: ImportPhase,
+    /// The number of chunks that the phase has completed.
+    pub done: u64,
+    pub chunks: u64,
+    /// The estimated time until the phase ends.
+    pub seconds_left: Option<u64>,
+    /// A number that rises while the import advances. An engine may install a state in one long call, so each second
+    /// of that phase counts, up to the snapshot's [allowance](crate::snapshot::Manifest::import_allowance).
+    pub steps: u64,
+}
+
+impl fmt::Display for ImportView {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { height, done, chunks, .. } = self;
+        match self.phase {
+            ImportPhase::Download => write!(out, "downloading the snapshot of block {height}")?,
+            ImportPhase::Load => write!(out, "loading the snapshot of block {height}")?,
+            ImportPhase::Install => return write!(out, "verifying and installing the snapshot of block {height}"),
+        }
+        write!(out, ": {done} of {chunks} chunks")?;
+        self.seconds_left.map_or(Ok(()), |seconds| write!(out, ", about {seconds} s left"))
+    }
+}
+
+/// Detects the progress of an import, for a command that waits for the node.
+///
+/// An import that starts over counts only beyond its earlier position, so a wait ends despite endless retries.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ImportWatch {
+    highest_steps: u64,
+}
+
+impl ImportWatch {
+    /// Returns whether `view` is ahead of all earlier ones.
+    pub fn has_advanced(&mut self, view: &ImportView) -> bool {
+        let has_advanced = view.steps > self.highest_steps;
+        self.highest_steps = self.highest_steps.max(view.steps);
+        has_advanced
+    }
 }
 
 impl RetentionView {
@@ -64,6 +129,7 @@ const fn remedy(holder: Holder) -> &'static str {
         }
         Holder::Archive => "the archive lacks the next blocks; repair it",
         Holder::Member => "a voter has not executed the next blocks; start it, or replace it",
+        Holder::Transfer => "another node is fetching a snapshot; the hold ends by itself",
         Holder::Retention | Holder::ForcedCheck | Holder::Floor | Holder::Log => "no action is needed",
     }
 }

@@ -1,4 +1,4 @@
-//! Tests snapshots on a disk with little room.
+//! Tests which snapshots stay: on a disk with little room, and during transfers.
 
 use uuid::Uuid;
 
@@ -82,4 +82,58 @@ fn a_full_disk_leaves_the_snapshot_that_pruning_needs() {
         while snapshots.make_room().unwrap().is_some() {}
         assert_eq!(heights(&snapshots), kept);
     }
+}
+
+/// Adds a complete snapshot without chunks.
+fn adopt(snapshots: &Snapshots, height: u64) {
+    let manifest = Manifest {
+        genesis: Hash::default(),
+        height: Height(height),
+        hash: Hash::default(),
+        root: EnginePosition::default().root,
+        chunks: vec![],
+        bytes: 0,
+        records: 0,
+    };
+    snapshots.adopt(&Offer { manifest, next: SignedHeader::default() }).unwrap();
+}
+
+#[test]
+fn a_transfer_holds_its_snapshot_through_a_restart() {
+    let files = Arc::new(MemoryFiles::default());
+    let open = || Snapshots::open(files.clone(), Hash::default(), 1).unwrap();
+    let snapshots = open();
+    adopt(&snapshots, 1);
+    for height in [1, 7] {
+        assert_eq!(snapshots.serve_chunk(Height(height), u32::MAX, Hash::default()).unwrap(), None);
+    }
+    assert_eq!(snapshots.held_by_transfers(), [Height(1)]);
+    adopt(&snapshots, 2);
+    snapshots.serve_chunk(Height(2), 0, Hash::default()).unwrap();
+
+    let snapshots = open();
+    (3..=4).for_each(|height| adopt(&snapshots, height));
+    assert_eq!(heights(&snapshots), [1, 2, 4]);
+    let offers = snapshots.serve_offers(Height(0), 2).unwrap();
+    assert_eq!(offers.iter().map(|offer| offer.manifest.height.0).collect::<Vec<_>>(), [4, 1]);
+    assert_eq!(snapshots.make_room().unwrap(), Some(Height(1)), "a full disk ends the hold");
+    snapshots.serve_chunk(Height(4), 0, Hash::default()).unwrap();
+
+    let second = std::time::Duration::from_secs(1);
+    let ended = snapshots.advance_transfers(second * 60, second);
+    assert_eq!(ended, [Height(2), Height(4)]);
+    snapshots.release(&ended).unwrap();
+    assert_eq!(heights(&snapshots), [4]);
+    assert_eq!(open().held_by_transfers(), []);
+}
+
+#[test]
+fn a_download_stays_until_a_later_snapshot_is_complete() {
+    let snapshots = Snapshots::open(Arc::new(MemoryFiles::default()), Hash::default(), 2).unwrap();
+    snapshots.keep_chunk(Height(5), 0, b"chunk").unwrap();
+    adopt(&snapshots, 4);
+    snapshots.remove_download(Height(4)).unwrap();
+    assert_eq!((heights(&snapshots), snapshots.begun().unwrap()), (vec![4], vec![Height(5)]));
+    adopt(&snapshots, 6);
+    assert_eq!(snapshots.begun().unwrap(), []);
 }

@@ -63,6 +63,7 @@ mod succession;
 mod timing;
 mod tips;
 mod transactions;
+mod transfers;
 mod upstream_bugs;
 mod wire;
 

@@ -110,6 +110,12 @@ impl Importer {
         Ok(Self { staging, manifest, staged, chunks: 0, stage: Stage::Filling, trial: None })
     }
 
+    /// Returns the manifest of the snapshot.
+    #[must_use]
+    pub const fn manifest(&self) -> &Manifest {
+        &self.manifest
+    }
+
     /// Makes [`finish`](Self::finish) refuse a state that fails this trial.
     pub fn require(&mut self, trial: RequireTrial) {
         self.trial = Some(trial);

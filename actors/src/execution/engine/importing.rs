@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
 
 use actix::{Handler, ResponseFuture};
 use baton_messages::engine::{EngineError, EnginePosition};
@@ -23,6 +24,11 @@ impl Importing {
     /// Returns whether the engine's state is partly replaced. Other requests are refused during that time.
     pub(super) fn is_replacing(&self) -> bool {
         self.0.borrow_mut().as_mut().is_some_and(Importer::is_replacing)
+    }
+
+    /// Returns the time that the next step may take beyond the timeout of other calls.
+    pub(super) fn allowance(&self) -> Duration {
+        self.0.borrow().as_ref().map_or(Duration::ZERO, |importer| importer.manifest().import_allowance())
     }
 
     async fn step(

@@ -69,6 +69,8 @@ impl Syncer {
         if self.closing.is_some() {
             return;
         }
+        self.expire_transfers(ctx);
+        self.review_import(ctx);
         self.report_retention();
         self.begin_asking_holders(ctx);
         self.begin_review(ctx);

@@ -1,6 +1,7 @@
 //! Collects the facts from which this node's holds follow. The rules are in [`baton_messages::holds`].
 
 mod report;
+mod transfers;
 
 use std::sync::Arc;
 
@@ -165,6 +166,7 @@ impl Syncer {
             repost_headers,
             queue_checked: queue.map(|queue| queue.needed()).transpose()?.flatten(),
             snapshot,
+            transfer: self.lowest_transfer(),
             archived: self.prune_limit,
             voter_executed: self.cluster_link().map(|_| self.retention.voter_executed),
             is_disk_short: self.retention.setup.has_room.as_ref().is_some_and(|has_room| !has_room()),

@@ -207,19 +207,17 @@ fn bytes_of(answer: &SnapshotAnswer) -> usize {
     }
 }
 
-/// Reads the newest offers. Unreadable snapshots are reported to the peer as missing.
+/// Reads the offers for a peer. Unreadable snapshots are reported to the peer as missing.
 fn read_offers(snapshots: &Snapshots, from: Height) -> SnapshotAnswer {
-    let mut offers = snapshots.offers(from).unwrap_or_else(|error| {
+    SnapshotAnswer::Offers(snapshots.serve_offers(from, MAX_OFFERS).unwrap_or_else(|error| {
         warn!(%error, "cannot read this node's snapshots");
         vec![]
-    });
-    offers.truncate(MAX_OFFERS);
-    SnapshotAnswer::Offers(offers)
+    }))
 }
 
 /// Reads a chunk. An unreadable chunk is reported to the peer as missing.
 fn read_chunk(snapshots: &Snapshots, height: Height, index: u32, hash: Hash) -> SnapshotAnswer {
-    SnapshotAnswer::Chunk(snapshots.chunk(height, index, hash).unwrap_or_else(|error| {
+    SnapshotAnswer::Chunk(snapshots.serve_chunk(height, index, hash).unwrap_or_else(|error| {
         warn!(%error, height = height.0, index, "cannot read a chunk of a snapshot");
         None
     }))

@@ -42,12 +42,10 @@ pub(crate) async fn fetch(shared: &ClusterState, message: FetchChunk) -> Result<
 /// Serves a request for the list of this node's complete snapshots.
 pub(crate) async fn offers(services: &Services, from: Height) -> Result<Vec<Offer>, Denial> {
     let Some(snapshots) = services.snapshots.clone() else { return Ok(vec![]) };
-    let mut offers = services.read_disk(move || snapshots.offers(from)).await?.unwrap_or_else(|error| {
+    Ok(services.read_disk(move || snapshots.serve_offers(from, MAX_OFFERS)).await?.unwrap_or_else(|error| {
         warn!(%error, "cannot read this node's snapshots: offering none");
         vec![]
-    });
-    offers.truncate(MAX_OFFERS);
-    Ok(offers)
+    }))
 }
 
 /// Serves a request for one snapshot chunk.
@@ -58,7 +56,7 @@ pub(crate) async fn chunk(
     hash: Hash,
 ) -> Result<Option<Bytes>, Denial> {
     let Some(snapshots) = services.snapshots.clone() else { return Ok(None) };
-    Ok(services.read_disk(move || snapshots.chunk(height, index, hash)).await?.unwrap_or_else(|error| {
+    Ok(services.read_disk(move || snapshots.serve_chunk(height, index, hash)).await?.unwrap_or_else(|error| {
         warn!(%error, height = height.0, index, "cannot read a chunk of this node's snapshot");
         None
     }))

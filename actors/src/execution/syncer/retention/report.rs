@@ -80,6 +80,7 @@ fn is_overdue(interval: u64, last: Height, final_height: Height) -> bool {
 fn is_pruning_due(holds: &Holds, expects_snapshot: bool) -> bool {
     let is_unusual = |holder: Holder| match holder {
         Holder::Snapshot => !expects_snapshot,
+        Holder::Transfer => false,
         _ => !holder.trails(),
     };
     holds.held_blocks() > 0 && holds.limit().is_some_and(|hold| is_unusual(hold.holder))
@@ -103,6 +104,7 @@ impl Syncer {
         view.limit = holds.limit();
         view.held_blocks = holds.held_blocks();
         view.snapshot = newest;
+        view.import = self.snapshot.view();
         view.snapshot_age_seconds = newest.and_then(|height| self.snapshot_age_seconds(height));
 
         let state = &mut self.retention.report;
@@ -164,6 +166,7 @@ mod tests {
             ("nothing is held", node, false, false),
             ("all blocks stay", Facts { keep_blocks: None, archived: old, ..node }, true, false),
             ("a scheduled snapshot", Facts { snapshot: old, ..node }, true, false),
+            ("a transfer", Facts { transfer: old, ..node }, false, false),
             ("the log", Facts { logged_from: old, ..node }, true, false),
             ("an overdue snapshot", Facts { snapshot: old, ..node }, false, true),
             ("the archive", Facts { archived: old, ..node }, true, true),

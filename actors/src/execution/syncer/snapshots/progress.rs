@@ -1,0 +1,138 @@
+//! Measures the progress of a snapshot import, for the log and the status.
+
+use std::time::Duration;
+
+use baton_messages::holds::{ImportPhase, ImportView};
+use baton_messages::snapshot::Manifest;
+use baton_messages::types::Height;
+use tokio::time::Instant;
+use tracing::info;
+
+/// Interval between progress logs.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The progress of one import. It is readable while a step runs.
+#[derive(Debug)]
+pub(super) struct Tracker {
+    height: Height,
+    chunks: u64,
+    /// The time that the engine may take without a completed step.
+    allowance: Duration,
+    phase: ImportPhase,
+    /// The completed chunks of the phase, or the completed steps of the installation.
+    done: u64,
+    /// The start of the period whose rate the estimate assumes, and the value of `done` then.
+    mark: (Instant, u64),
+    logged: Instant,
+}
+
+impl Tracker {
+    pub(super) fn new(manifest: &Manifest) -> Self {
+        Self {
+            height: manifest.height,
+            chunks: manifest.chunks.len() as u64,
+            allowance: manifest.import_allowance(),
+            phase: ImportPhase::Download,
+            done: 0,
+            mark: (Instant::now(), 0),
+            logged: Instant::now(),
+        }
+    }
+
+    /// Records the position after a step.
+    pub(super) fn record(&mut self, phase: ImportPhase, done: u64) {
+        let is_new_period = phase != self.phase || done < self.done;
+        self.phase = phase;
+        self.done = done;
+        if is_new_period {
+            self.restart_rate();
+        }
+    }
+
+    /// Leaves the work so far out of the rate.
+    pub(super) fn restart_rate(&mut self) {
+        self.mark = (Instant::now(), self.done);
+    }
+
+    pub(super) fn view(&self) -> ImportView {
+        let (since, from) = self.mark;
+        let (done, steps) = match self.phase {
+            ImportPhase::Download => (self.done, self.done),
+            ImportPhase::Load => (self.done, self.chunks + self.done),
+            ImportPhase::Install => {
+                (self.chunks, 2 * self.chunks + self.done + since.elapsed().min(self.allowance).as_secs())
+            }
+        };
+        let mut seconds_left = None;
+        if self.phase != ImportPhase::Install {
+            let millis = since.elapsed().as_millis().saturating_mul(self.chunks.saturating_sub(done).into());
+            let millis = millis.checked_div(done.saturating_sub(from).into());
+            seconds_left = millis.and_then(|millis| u64::try_from(millis.div_ceil(1_000)).ok());
+        }
+        ImportView { height: self.height, phase: self.phase, done, chunks: self.chunks, seconds_left, steps }
+    }
+
+    pub(super) fn log_if_due(&mut self) {
+        if self.logged.elapsed() < LOG_INTERVAL {
+            return;
+        }
+        self.logged = Instant::now();
+        let ImportView { height: Height(height), done, chunks, seconds_left, .. } = self.view();
+        match self.phase {
+            ImportPhase::Download => info!(height, done, chunks, seconds_left, "downloading a snapshot"),
+            ImportPhase::Load => info!(height, done, chunks, seconds_left, "loading a snapshot into the engine"),
+            ImportPhase::Install => {
+                info!(height, seconds = self.mark.0.elapsed().as_secs(), "verifying and installing a snapshot");
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use baton_messages::types::{Hash, StateRoot};
+    use tokio::time::advance;
+
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn tracker() -> Tracker {
+        Tracker::new(&Manifest {
+            genesis: Hash::default(),
+            height: Height(40),
+            hash: Hash::default(),
+            root: StateRoot::default(),
+            chunks: vec![Hash::default(); 100],
+            bytes: 100 << 20,
+            records: 1_000_000,
+        })
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_time_left_follows_the_rate_of_the_phase() {
+        let mut tracker = tracker();
+        tracker.record(ImportPhase::Download, 50);
+        tracker.restart_rate();
+        assert_eq!(tracker.view().seconds_left, None, "chunks from the disk show no rate");
+        advance(SECOND * 20).await;
+        tracker.record(ImportPhase::Download, 60);
+        assert_eq!(tracker.view().seconds_left, Some(80));
+        tracker.record(ImportPhase::Load, 0);
+        advance(SECOND).await;
+        tracker.record(ImportPhase::Load, 25);
+        assert_eq!((tracker.view().seconds_left, tracker.view().steps), (Some(3), 125));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_last_step_is_progress_for_a_bounded_time() {
+        let mut tracker = tracker();
+        tracker.record(ImportPhase::Install, 0);
+        for steps in [260, 300, 300] {
+            advance(SECOND * 60).await;
+            assert_eq!(tracker.view().steps, steps);
+        }
+        tracker.record(ImportPhase::Install, 1);
+        assert_eq!(tracker.view().steps, 301);
+    }
+}
