@@ -315,7 +315,8 @@ impl Engine {
                 Step::Answered(execution) => self.execution = Some(execution),
                 Step::Call(future) => {
                     self.calls += 1;
-                    let allowance = if job.name == IMPORT { self.importing.allowance() } else { Duration::ZERO };
+                    let allowance =
+                        if job.name == IMPORT { self.importing.allowance() } else { Duration::ZERO };
                     let limit = Timer::start(ctx, self.config.call_timeout + allowance, Self::time_out);
                     self.running = Some(Running { name: job.name, abandon: Some(job.abandon), limit });
                     ctx.spawn(future.into_actor(self).map(Self::end_call));

@@ -72,7 +72,9 @@ impl fmt::Display for ImportView {
         match self.phase {
             ImportPhase::Download => write!(out, "downloading the snapshot of block {height}")?,
             ImportPhase::Load => write!(out, "loading the snapshot of block {height}")?,
-            ImportPhase::Install => return write!(out, "verifying and installing the snapshot of block {height}"),
+            ImportPhase::Install => {
+                return write!(out, "verifying and installing the snapshot of block {height}");
+            }
         }
         write!(out, ": {done} of {chunks} chunks")?;
         self.seconds_left.map_or(Ok(()), |seconds| write!(out, ", about {seconds} s left"))

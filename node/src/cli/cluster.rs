@@ -7,12 +7,11 @@ use baton_messages::cluster::PlannedChange;
 use baton_messages::holds::RetentionView;
 use baton_messages::tips::awaits_da;
 use baton_messages::types::{RECORD_NAME, is_record_address};
-use baton_web::admin::retention;
 use baton_web::versions::{self, Versions};
 use clap::{Args, Subcommand};
 use futures::future::join_all;
 use serde::Serialize;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::admin::history::{Histories, last_copy};
 use crate::admin::protocol::{Answer, Change, Command, Kind, Prepared};
@@ -27,9 +26,6 @@ use crate::config::cluster::{is_dialled, is_name};
 use crate::exit::ExitError;
 use crate::logging::{note, print};
 use crate::plan::{self, PlanArgs};
-
-/// Timeout for the part of the status that reports pruning and snapshots.
-const RETENTION_WITHIN: Duration = Duration::from_secs(5);
 
 /// Arguments of `handoff`.
 #[derive(Clone, Debug, Args)]
@@ -437,10 +433,7 @@ async fn histories(node: &RunningNodeArgs) -> Histories {
 
 /// Returns the report of the member `name`, or `None` if another member replies or the node's version has none.
 async fn retention_of(node: &RunningNodeArgs, name: &str) -> Option<RetentionView> {
-    let request = serde_json::json!(retention::Request::Retention(()));
-    let reply =
-        timeout(RETENTION_WITHIN, node.post(retention::PATH, &request, RETENTION_WITHIN)).await.ok()?.ok()?;
-    let report = serde_json::from_slice::<retention::Reply>(&reply).ok()?.ok()?;
+    let report = node.retention().await?;
     (report.node == name).then_some(report.retention)
 }
 

@@ -4,7 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use baton_messages::control::Options;
+use baton_web::admin::retention;
 use clap::Args;
+use tokio::time::timeout;
 
 use crate::admin::client;
 use crate::admin::protocol::{Answer, Command, Kind, Refusal};
@@ -12,6 +14,9 @@ use crate::cli::place::home;
 use crate::cli::remote::{Remote, RemoteArgs};
 use crate::exit::{ExitCode, ExitError};
 use crate::home::Home;
+
+/// Timeout for the part of the status that reports pruning and snapshots.
+const RETENTION_WITHIN: Duration = Duration::from_secs(5);
 
 /// The location of a running node.
 #[derive(Clone, Debug, Default, Args)]
@@ -69,6 +74,14 @@ impl RunningNodeArgs {
                 _ => ExitError::retry_later(error),
             },
         )
+    }
+
+    /// Returns the report on pruning and snapshots, or `None` if the node does not reply or its version has none.
+    pub(super) async fn retention(&self) -> Option<retention::Report> {
+        let request = serde_json::json!(retention::Request::Retention(()));
+        let reply = self.post(retention::PATH, &request, RETENTION_WITHIN);
+        let reply = timeout(RETENTION_WITHIN, reply).await.ok()?.ok()?;
+        serde_json::from_slice::<retention::Reply>(&reply).ok()?.ok()
     }
 
     /// Refuses several URLs, for a command whose node only the operator can choose.

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use baton_messages::holds::ImportWatch;
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
@@ -12,10 +13,13 @@ use crate::admin::status::{Status, behind};
 use crate::cli::members::{self, Member};
 use crate::cli::running::{RunningNodeArgs, reply, unexpected_reply};
 use crate::exit::{ExitCode, ExitError};
-use crate::logging::print;
+use crate::logging::{note, print};
 
 /// Interval between checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Interval between checks of a snapshot import, and between reports of its progress.
+const IMPORT_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Arguments of `cluster wait`.
 #[derive(Clone, Debug, Args)]
@@ -32,7 +36,7 @@ pub struct WaitArgs {
     #[arg(long)]
     pub can_stop: bool,
 
-    /// Give up after this time, with exit code 75; `0s`: check once.
+    /// Give up after this time, with exit code 75; `0s`: check once. The progress of a snapshot import restarts it.
     #[arg(long, value_name = "D", default_value = "2m", value_parser = humantime::parse_duration)]
     pub timeout: Duration,
 
@@ -53,13 +57,20 @@ pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
         args.node.require_one_node()?;
     }
     let members = members::several(&args.node)?;
-    let deadline = Instant::now() + args.timeout;
+    let mut deadline = Instant::now() + args.timeout;
+    let mut imports = match &members {
+        Some(members) => Imports::of(members.iter().map(|member| &member.node)),
+        None => Imports::of([&args.node]),
+    };
     loop {
         let reason = match &members {
             Some(members) => first_obstacle(&args, members).await?,
             None => obstacle(&args).await?,
         };
         let Some(reason) = reason else { break };
+        if (args.caught_up || args.history) && !args.timeout.is_zero() && imports.have_advanced().await {
+            deadline = Instant::now() + args.timeout;
+        }
         if Instant::now() + POLL_INTERVAL > deadline {
             let after = if args.timeout.is_zero() {
                 String::new()
@@ -77,6 +88,40 @@ pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
         (true, true) => print("caught up, and can stop\n"),
         (true, false) => print("caught up\n"),
         (false, _) => print("can stop\n"),
+    }
+}
+
+/// The snapshot imports of the awaited nodes.
+struct Imports<'a> {
+    nodes: Vec<(&'a RunningNodeArgs, ImportWatch)>,
+    polled: Instant,
+    reported: Instant,
+}
+
+impl<'a> Imports<'a> {
+    fn of(nodes: impl IntoIterator<Item = &'a RunningNodeArgs>) -> Self {
+        let nodes = nodes.into_iter().map(|node| (node, ImportWatch::default())).collect();
+        Self { nodes, polled: Instant::now(), reported: Instant::now() }
+    }
+
+    /// Returns whether any import has advanced since the last call, and reports the progress at intervals.
+    async fn have_advanced(&mut self) -> bool {
+        if self.polled.elapsed() < IMPORT_POLL_INTERVAL {
+            return false;
+        }
+        let is_report_due = self.reported.elapsed() >= REPORT_INTERVAL;
+        let mut have_advanced = false;
+        for (node, watch) in &mut self.nodes {
+            let Some(report) = node.retention().await else { continue };
+            let Some(import) = report.retention.import else { continue };
+            have_advanced |= watch.has_advanced(&import);
+            if is_report_due {
+                note(&format!("waiting: {} is {import}", report.node));
+                self.reported = Instant::now();
+            }
+        }
+        self.polled = Instant::now();
+        have_advanced
     }
 }
 

@@ -66,7 +66,10 @@ impl Snapshots {
         if !is_renewed && self.files.read(height, NEXT)?.is_some() {
             let has_begun = self.transfers().begin(height);
             if has_begun {
-                info!(height = height.0, "another node is fetching a snapshot: keeping it and the later blocks");
+                info!(
+                    height = height.0,
+                    "another node is fetching a snapshot: keeping it and the later blocks"
+                );
                 self.mark(height, true);
             }
         }

@@ -81,12 +81,17 @@ fn a_snapshot_outlives_its_retention_during_a_download() {
         let mut cluster = Cluster::start_with(3, seed, plan);
         grow_and_prune(&mut cluster);
         let new = cluster.join();
-        cluster.until("a part of the download", |_| status.borrow().import.is_some_and(|import| import.done == 3));
+        cluster.until("a part of the download", |_| {
+            status.borrow().import.is_some_and(|import| import.done == 3)
+        });
         let import = status.borrow().import.expect("it runs");
         assert!(import.phase == ImportPhase::Download && import.seconds_left > Some(0), "{import:?}");
         let height = import.height;
         assert!(highest_tip(&cluster).0 > height.0 + 100, "five later snapshots were due");
-        assert!((0..3).all(|index| cluster.reader(index).pruned() <= height), "every source keeps the later blocks");
+        assert!(
+            (0..3).all(|index| cluster.reader(index).pruned() <= height),
+            "every source keeps the later blocks"
+        );
 
         let tip = highest_tip(&cluster).0.cast_signed();
         cluster.until("the new member to execute", |cluster| cluster.metrics(new).syncer.height.get() > tip);
@@ -118,7 +123,9 @@ fn source_and_full_node(
 
 fn until_the_full_node_follows(cluster: &mut Cluster) {
     let tip = highest_tip(cluster);
-    cluster.until("the full node to follow", |cluster| cluster.full_node().is_some_and(|node| node.tip().height > tip));
+    cluster.until("the full node to follow", |cluster| {
+        cluster.full_node().is_some_and(|node| node.tip().height > tip)
+    });
     assert_eq!(cluster.full_node().expect("it runs").metrics.syncer.snapshot.taken.get(), 1);
 }
 
@@ -134,7 +141,8 @@ fn a_download_continues_after_a_restart_of_its_source() {
         let served = Arc::new(Served::default());
         let link = served.clone();
         let mut cluster = source_and_full_node(seed, move |request, answer| {
-            if let (SnapshotRequest::Chunk { index, .. }, SnapshotAnswer::Chunk(Some(_))) = (request, &answer) {
+            if let (SnapshotRequest::Chunk { index, .. }, SnapshotAnswer::Chunk(Some(_))) = (request, &answer)
+            {
                 if index >= 4 && !link.has_restarted.load(Relaxed) {
                     return Some(SnapshotAnswer::Busy);
                 }
@@ -152,7 +160,11 @@ fn a_download_continues_after_a_restart_of_its_source() {
         cluster.restart(0);
         cluster.wait_for_leader();
         until_the_full_node_follows(&mut cluster);
-        assert_eq!(served.count.load(Relaxed), served.last_index.load(Relaxed) + 1, "each chunk is sent once");
+        assert_eq!(
+            served.count.load(Relaxed),
+            served.last_index.load(Relaxed) + 1,
+            "each chunk is sent once"
+        );
     });
 }
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use baton_actors::signing::signer::files;
 use baton_actors::support::progress::Progress;
+use baton_messages::holds::{ImportView, ImportWatch};
 use baton_messages::types::{Hash, Height};
 use baton_runtime::backup::{DRILL_MARK, failed};
 use clap::Args;
@@ -54,7 +55,7 @@ pub struct DrillArgs {
     #[arg(value_name = "SCRATCH")]
     scratch: PathBuf,
 
-    /// Fail after this time without a new block, which includes the download of a snapshot.
+    /// Fail after this time without a new block, or without progress in the import of a snapshot.
     #[arg(long, value_name = "D", default_value = "10m", value_parser = crate::config::value::parse_duration)]
     timeout: Duration,
 
@@ -238,6 +239,11 @@ pub(crate) async fn status(rpc: &str) -> Result<Value, ExitError> {
     Ok(status)
 }
 
+/// Returns the running snapshot import in a node's status.
+pub(crate) fn import_in(status: &Value) -> Option<ImportView> {
+    ImportView::deserialize(status.get("retention")?.get("import")?).ok()
+}
+
 /// Returns a node's header at `height`, or its newest for zero.
 async fn header(rpc: &str, height: u64) -> Result<Header, ExitError> {
     find_header(rpc, height).await?.ok_or_else(|| {
@@ -335,12 +341,17 @@ impl ScratchNode {
     async fn reach(&mut self, goal: Height, watch: &Stopwatch, patience: Duration) -> Result<(), ExitError> {
         let (mut executed, mut advanced, mut reported) = (0, Instant::now(), Instant::now());
         let mut progress = Progress::begin(Height(0));
+        let mut imports = ImportWatch::default();
         while executed < goal.0 {
             sleep(POLL_INTERVAL).await;
             watch.save()?;
-            let now = status(&self.rpc).await.ok().and_then(|status| status["follow"]["executed"].as_u64());
-            if let Some(now) = now.filter(|now| *now > executed) {
+            let status = status(&self.rpc).await.unwrap_or_default();
+            if let Some(now) = status["follow"]["executed"].as_u64().filter(|now| *now > executed) {
                 (executed, advanced) = (now, Instant::now());
+            }
+            let import = import_in(&status);
+            if import.is_some_and(|import| imports.has_advanced(&import)) {
+                advanced = Instant::now();
             }
             if advanced.elapsed() > patience || !matches!(self.child.try_wait(), Ok(None)) {
                 return Err(ExitError::integrity(failure(
@@ -351,7 +362,10 @@ impl ScratchNode {
             if reported.elapsed() > REPORT_INTERVAL {
                 let left = progress.seconds_left(Height(executed), goal.0.saturating_sub(executed));
                 let left = left.map(|seconds| format!(", about {seconds} s left")).unwrap_or_default();
-                note(&format!("executed block {executed} of {goal}{left}"));
+                match import {
+                    Some(import) => note(&import.to_string()),
+                    None => note(&format!("executed block {executed} of {goal}{left}")),
+                }
                 // Only the last interval counts, because a snapshot skips blocks.
                 progress = Progress::begin(Height(executed));
                 reported = Instant::now();

@@ -41,7 +41,7 @@ impl AdminService {
     }
 }
 
-/// Formats the lines `blocks` and `snapshot` of the status.
+/// Formats the lines `blocks`, `snapshot` and `import` of the status.
 #[must_use]
 pub fn lines(view: &RetentionView) -> String {
     let floor = view.floor.map(|floor| format!(", floor {floor}")).unwrap_or_default();
@@ -55,7 +55,8 @@ pub fn lines(view: &RetentionView) -> String {
         (Some(height), None) => format!("block {height}"),
         (Some(height), Some(age)) => format!("block {height}, {} h {} min old", age / 3600, age / 60 % 60),
     };
-    format!("blocks   from {}{floor}, {limit}\nsnapshot {snapshot}\n", view.first_block)
+    let import = view.import.map(|import| format!("import   {import}\n")).unwrap_or_default();
+    format!("blocks   from {}{floor}, {limit}\nsnapshot {snapshot}\n{import}", view.first_block)
 }
 
 #[cfg(test)]
@@ -85,5 +86,14 @@ mod tests {
             lines(&reply.unwrap().retention),
             "blocks   from 500, floor 480, 301 more held by archive\nsnapshot block 950, 1 h 2 min old\n"
         );
+    }
+
+    #[test]
+    fn the_status_shows_a_running_import() {
+        let import = json!({ "height": 950, "phase": "download", "done": 3, "chunks": 12, "seconds_left": 18, "steps": 3 });
+        let view: RetentionView = serde_json::from_value(json!({ "import": import })).unwrap();
+        assert_eq!(json!(view)["import"], import);
+        let line = "import   downloading the snapshot of block 950: 3 of 12 chunks, about 18 s left\n";
+        assert!(lines(&view).ends_with(line), "{}", lines(&view));
     }
 }

@@ -56,8 +56,10 @@ pub(crate) async fn chunk(
     hash: Hash,
 ) -> Result<Option<Bytes>, Denial> {
     let Some(snapshots) = services.snapshots.clone() else { return Ok(None) };
-    Ok(services.read_disk(move || snapshots.serve_chunk(height, index, hash)).await?.unwrap_or_else(|error| {
-        warn!(%error, height = height.0, index, "cannot read a chunk of this node's snapshot");
-        None
-    }))
+    Ok(services.read_disk(move || snapshots.serve_chunk(height, index, hash)).await?.unwrap_or_else(
+        |error| {
+            warn!(%error, height = height.0, index, "cannot read a chunk of this node's snapshot");
+            None
+        },
+    ))
 }

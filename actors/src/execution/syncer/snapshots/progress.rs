@@ -80,9 +80,15 @@ impl Tracker {
         let ImportView { height: Height(height), done, chunks, seconds_left, .. } = self.view();
         match self.phase {
             ImportPhase::Download => info!(height, done, chunks, seconds_left, "downloading a snapshot"),
-            ImportPhase::Load => info!(height, done, chunks, seconds_left, "loading a snapshot into the engine"),
+            ImportPhase::Load => {
+                info!(height, done, chunks, seconds_left, "loading a snapshot into the engine")
+            }
             ImportPhase::Install => {
-                info!(height, seconds = self.mark.0.elapsed().as_secs(), "verifying and installing a snapshot");
+                info!(
+                    height,
+                    seconds = self.mark.0.elapsed().as_secs(),
+                    "verifying and installing a snapshot"
+                );
             }
         }
     }

@@ -8,7 +8,9 @@ use actix::{MailboxError, Recipient};
 use baton_messages::chain::Header;
 use baton_messages::engine::EnginePosition;
 use baton_messages::holds::ImportPhase;
-use baton_messages::snapshot::{FetchChunk, ImportError, ImportState, Manifest, NoChunk, Offer, RequireTrial};
+use baton_messages::snapshot::{
+    FetchChunk, ImportError, ImportState, Manifest, NoChunk, Offer, RequireTrial,
+};
 use baton_messages::types::{Hash, Height};
 use baton_ports::transport::progress::LONGEST_TRANSFER;
 use baton_storage::snapshots::SnapshotError;

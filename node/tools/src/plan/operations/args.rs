@@ -90,7 +90,7 @@ pub struct Common {
     /// The program for the hosts [default: the `baton` in PATH].
     #[arg(long, value_name = "FILE")]
     pub(super) program: Option<PathBuf>,
-    /// End with exit code 75 if one wait takes longer.
+    /// End with exit code 75 if one wait takes longer. The progress of a snapshot import restarts the wait.
     #[arg(long, value_name = "D", default_value = "1h", value_parser = parse_duration)]
     pub(super) timeout: Duration,
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::Stdio;
 
+use baton_messages::holds::ImportView;
 use baton_runtime::backup::failed;
 
 use super::reach::{execute, explained_output, later, output};
@@ -181,7 +182,7 @@ impl Run<'_> {
             let verdict = if seats::relies_on_stolen(&members, &self.plan.stolen, host) {
                 Err(ExitError::usage(format!("the chain stops without {host}: add a host to the plan")))
             } else {
-                self.wait(host, "--can-stop")
+                self.wait(host, "--can-stop", "5s")
             };
             verdict.map_err(|error| {
                 ExitError::new(error.code, format!("{error} (--allow-downtime restarts it regardless)"))
@@ -189,8 +190,16 @@ impl Run<'_> {
         })
     }
 
-    fn wait(&self, host: &str, condition: &str) -> Result<(), ExitError> {
-        self.baton(host, &["cluster", "wait", condition, "--timeout", "5s"]).map(drop)
+    fn wait(&self, host: &str, condition: &str, timeout: &str) -> Result<(), ExitError> {
+        self.baton(host, &["cluster", "wait", condition, "--timeout", timeout]).map(drop)
+    }
+
+    /// Returns the snapshot import that runs on a host.
+    fn import_on(&self, host: &str) -> Option<ImportView> {
+        if self.node(host).host.role == Role::Full {
+            return drill::import_in(&self.public_status(host)?);
+        }
+        drill::import_in(&self.query::<serde_json::Value>(host, "cluster").ok()?)
     }
 
     /// Returns a node's `/status`, unless this machine cannot reach its RPC port.
@@ -218,10 +227,12 @@ impl Run<'_> {
     }
 
     fn await_node(&self, host: &str, condition: &str) -> Result<(), ExitError> {
-        self.patiently(|| {
+        let import = || self.import_on(host);
+        self.patiently_during(import, || {
             self.check_alive(host)?;
             if self.node(host).host.role != Role::Full {
-                return self.wait(host, condition);
+                // With a longer timeout, the command would last for a whole import, and show no progress.
+                return self.wait(host, condition, "0s");
             }
             match self.public_status(host) {
                 Some(status) if status["follow"]["evidence"].as_u64() > Some(0) => self.report_fork(host),

@@ -3,6 +3,7 @@
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
+use baton_messages::holds::{ImportView, ImportWatch};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
@@ -124,17 +125,30 @@ impl Run<'_> {
 
     /// Repeats an attempt while it fails with exit code 75, up to the timeout.
     pub(super) fn patiently<T>(&self, attempt: impl Fn() -> Result<T, ExitError>) -> Result<T, ExitError> {
-        let (began, mut reported) = (Instant::now(), (Instant::now(), String::new()));
+        self.patiently_during(|| None, attempt)
+    }
+
+    /// Like [`patiently`](Self::patiently), but the timeout counts from the last progress of a snapshot `import`.
+    pub(super) fn patiently_during<T>(
+        &self,
+        import: impl Fn() -> Option<ImportView>,
+        attempt: impl Fn() -> Result<T, ExitError>,
+    ) -> Result<T, ExitError> {
+        let (mut began, mut reported) = (Instant::now(), (Instant::now(), String::new()));
+        let mut imports = ImportWatch::default();
         loop {
-            let reason = match attempt() {
-                Err(error)
-                    if error.code == ExitCode::RetryLater
-                        && began.elapsed() < self.operation.common().timeout =>
-                {
-                    error.message
-                }
+            let error = match attempt() {
+                Err(error) if error.code == ExitCode::RetryLater => error,
                 result => return result,
             };
+            let import = import();
+            if import.is_some_and(|import| imports.has_advanced(&import)) {
+                began = Instant::now();
+            }
+            if began.elapsed() >= self.operation.common().timeout {
+                return Err(error);
+            }
+            let reason = import.map_or(error.message, |import| import.to_string());
             if reported.0.elapsed() >= REPORT_INTERVAL && reported.1 != reason {
                 note(&format!("  waiting: {reason}"));
                 reported = (Instant::now(), reason);
