@@ -20,8 +20,8 @@ use crate::{Api, to_json, txpool};
 impl Api {
     /// Handles `ots_getTransactionBySenderAndNonce`. A nonce that an authorisation or a creation used has none.
     pub(crate) fn hash_by_nonce(&self, sender: Address, nonce: u64) -> Result<Option<B256>, RpcError> {
-        let allocated = self.shared.chain.genesis().alloc.get(&sender).and_then(|account| account.nonce);
-        if !(allocated.unwrap_or(0)..self.account_after(sender, None)?.nonce).contains(&nonce) {
+        let allocated = self.shared.chain.first_nonce(sender);
+        if !(allocated..self.account_after(sender, None)?.nonce).contains(&nonce) {
             return Ok(None);
         }
         let Some(block) = self.first_block_with(sender, |account| account.nonce > nonce)? else {
@@ -49,10 +49,10 @@ impl Api {
 
     /// Handles `ots_getContractCreator`. Accounts of the genesis and delegations of EIP-7702 have no creator.
     pub(crate) fn contract_creator(&self, contract: Address) -> Result<Option<Creation>, RpcError> {
-        let allocated =
-            self.shared.chain.genesis().alloc.get(&contract).and_then(|account| account.code.as_ref());
         let code = self.code(contract, None)?;
-        if code.is_empty() || code.starts_with(&EIP7702_DELEGATION_DESIGNATOR) || allocated == Some(&code) {
+        let is_allocated =
+            self.shared.chain.first_code_hash(contract) == Some(alloy_primitives::keccak256(&code));
+        if code.is_empty() || code.starts_with(&EIP7702_DELEGATION_DESIGNATOR) || is_allocated {
             return Ok(None);
         }
         if let Some(block) =

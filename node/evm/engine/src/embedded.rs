@@ -9,6 +9,7 @@
 
 mod agreement;
 mod building;
+mod genesis;
 mod handle;
 pub(crate) mod history;
 mod precheck;
@@ -21,7 +22,6 @@ mod working;
 use std::sync::Arc;
 
 use alloy_primitives::B256;
-use alloy_trie::EMPTY_ROOT_HASH;
 use async_trait::async_trait;
 use baton_messages::chain::Block;
 use baton_messages::engine::{
@@ -44,7 +44,7 @@ use self::history::StoredHistory;
 pub use self::precheck::precheck;
 pub use self::repair::WrongRules;
 use self::snapshot::Import;
-use crate::execution::build::{Builder, store_block};
+use crate::execution::build::store_block;
 use crate::execution::fill::Policy;
 use crate::execution::filter::Filter;
 use crate::execution::pace::Pace;
@@ -177,7 +177,7 @@ impl Evm {
             }
             shared.set_head(&at.block);
         }
-        let importing = Import::default();
+        let importing = Import::new(1);
         Ok(Self {
             backend,
             config,
@@ -296,23 +296,6 @@ impl Evm {
             Some(reason) => TxResult::Skipped(reason.to_string()),
         });
         Ok(Executed { height, hash, root, results: Arc::new(results.collect()) })
-    }
-
-    /// Writes the genesis state and block 0, and returns the state root.
-    fn begin(&mut self, chain_id: String) -> Result<B256, EngineError> {
-        let chain = Arc::clone(&self.shared.chain);
-        let (mut batch, mut state) = (Batch::default(), State::new(EMPTY_ROOT_HASH));
-        let backend = self.backend.as_ref();
-        let mut builder = Builder { chain: &chain, backend, state: &mut state, batch: &mut batch };
-        let record = builder.genesis()?;
-        let root = record.header.state_root;
-        let rules = chain.rules_of(&record.header);
-        let head = Head { chain_id, genesis: chain.fingerprint(), rules, number: 0, finalized: 0, oldest: 0 };
-        self.at =
-            Some(LoadedState { head: head.clone(), block: record, state, checkpoints: Default::default() });
-        self.needs_reload = true;
-        self.commit(batch, head, None)?;
-        Ok(root)
     }
 
     /// Reverts the last executed block, as a step of a rollback to block `target`.

@@ -6,6 +6,7 @@
 //! When a block overwrites a value, the old value is saved under the block's number. The saved values form
 //! the undo log, which is used for rollbacks and historical queries.
 
+pub(crate) mod bulk;
 pub mod checkpoints;
 pub mod database;
 mod earned;
@@ -252,7 +253,7 @@ impl State {
         now: Option<Account>,
         change: &AccountChange,
     ) -> Result<(), StoreError> {
-        // Only rollbacks and imports take this path, and they gain nothing from cached values.
+        // Only rollbacks take this path, and they gain nothing from cached values.
         self.values.clear();
         let nodes = StoredNodes { backend, owner: None };
         match self.write(backend, batch, address, now, change)? {

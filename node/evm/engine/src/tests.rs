@@ -34,6 +34,7 @@ mod checkpoints;
 mod ethereum;
 mod extensions;
 mod history;
+mod large_genesis;
 mod repair;
 
 const CHAIN: u64 = 1234;

@@ -1,6 +1,8 @@
 //! Answers requests for a running node's profile.
 
-use std::sync::Arc;
+mod copy;
+
+use std::sync::{Arc, OnceLock};
 
 use baton_actors::signing::signer::files::read_public;
 use baton_messages::genesis::Genesis;
@@ -9,6 +11,7 @@ use baton_storage::{Snapshots, Store};
 use baton_transport::inquiry::{MAX_REPLY_BYTES, Responder};
 use bytes::Bytes;
 
+use self::copy::FileCopy;
 use super::keys::{self, Values};
 use super::{
     FileDigest, History, MAX_FILE_BYTES, Profile, Reply, ReplyWithNetwork, Request, Role, Standing,
@@ -30,7 +33,9 @@ pub(crate) struct Publisher {
     rules: Rules,
     digest: Option<FileDigest>,
     /// The engine's file as of the node's start, or the reason why it is not sent.
-    file: Result<Bytes, String>,
+    file: Result<FileCopy, String>,
+    /// The whole file, once an archiver has requested it. It does so with every upload.
+    archived_file: OnceLock<Bytes>,
     store: Store,
     snapshots: Option<Snapshots>,
 }
@@ -52,7 +57,7 @@ impl Publisher {
             file = if kind.has_secret(&bytes) {
                 Err(format!("{} contains a private key, so it is not sent", kind.name()))
             } else {
-                Ok(bytes.into())
+                Ok(FileCopy::new(bytes, config.files.data()))
             };
         }
         let role = Role::of(config);
@@ -67,6 +72,7 @@ impl Publisher {
             rules,
             digest,
             file,
+            archived_file: OnceLock::new(),
             store: store.clone(),
             snapshots,
         }))
@@ -98,7 +104,12 @@ impl Publisher {
 
     /// Returns the profile, and the engine's file unless it has a secret.
     pub(crate) fn for_archive(&self) -> Result<(String, Option<Bytes>), String> {
-        Ok((self.profile()?, self.file.clone().ok()))
+        let profile = self.profile()?;
+        if let (Ok(file), None) = (&self.file, self.archived_file.get()) {
+            let bytes = file.read(0, usize::MAX)?;
+            self.archived_file.get_or_init(|| bytes);
+        }
+        Ok((profile, self.archived_file.get().cloned()))
     }
 
     fn respond(&self, request: &[u8]) -> Result<Bytes, String> {
@@ -119,9 +130,8 @@ impl Publisher {
                 Ok(serde_json::to_vec(&reply).expect("a reply is valid JSON").into())
             }
             Request::File { offset } => {
-                let file = self.file.clone()?;
-                let from = usize::try_from(offset).unwrap_or(usize::MAX).min(file.len());
-                Ok(file.slice(from..file.len().min(from + MAX_REPLY_BYTES)))
+                let file = self.file.as_ref().map_err(String::clone)?;
+                file.read(usize::try_from(offset).unwrap_or(usize::MAX), MAX_REPLY_BYTES)
             }
         }
     }

@@ -44,22 +44,8 @@ impl Builder<'_> {
         for (hash, code) in codes {
             self.batch.put(Family::KvState, Key::Code(hash).bytes(), code);
         }
-        let header = self.chain.first_header(root);
-        let record = BlockRecord {
-            hash: header.hash_slow(),
-            chain_hash: B256::ZERO,
-            included: vec![],
-            txs: vec![],
-            senders: vec![],
-            size: first_size(&header),
-            header,
-        };
-        self.batch.put(
-            Family::KvState,
-            Key::Receipts(0).bytes(),
-            tables::encode(&Vec::<ReceiptRecord>::new()),
-        );
-        store_block(self.batch, &record);
+        let record = first_block(self.chain, root);
+        store_first_block(self.batch, &record);
         Ok(record)
     }
 
@@ -125,6 +111,26 @@ pub(crate) fn store_block(batch: &mut Batch, record: &BlockRecord) {
     let by_hash = Bytes::copy_from_slice(&number.to_be_bytes());
     batch.put(Family::KvState, Key::Number(record.hash).bytes(), by_hash);
     batch.put(Family::KvState, Key::Block(number).bytes(), tables::encode(record));
+}
+
+/// Returns the record of block 0 with the given state root.
+pub(crate) fn first_block(chain: &Chain, state_root: B256) -> BlockRecord {
+    let header = chain.first_header(state_root);
+    BlockRecord {
+        hash: header.hash_slow(),
+        chain_hash: B256::ZERO,
+        included: vec![],
+        txs: vec![],
+        senders: vec![],
+        size: first_size(&header),
+        header,
+    }
+}
+
+/// Adds block 0 and its empty list of receipts to `batch`.
+pub(crate) fn store_first_block(batch: &mut Batch, record: &BlockRecord) {
+    batch.put(Family::KvState, Key::Receipts(0).bytes(), tables::encode(&Vec::<ReceiptRecord>::new()));
+    store_block(batch, record);
 }
 
 /// Returns the RLP size of a block without transactions.

@@ -1,5 +1,6 @@
 //! The chain specification from an Ethereum genesis file: fork schedule, limits and initial state.
 
+mod allocation;
 mod batches;
 mod checks;
 mod extended;
@@ -84,6 +85,8 @@ pub struct Chain {
     blobs: BlobScheduleBlobParams,
     extensions: Option<Arc<Extensions>>,
     switches: Switches,
+    /// Set if `genesis` no longer has all accounts.
+    released: Option<Arc<allocation::Released>>,
 }
 
 impl Chain {
@@ -143,7 +146,14 @@ impl Chain {
             );
         }
         let blobs = config.blob_schedule_blob_params();
-        Ok(Self { fingerprint: fingerprint::of(&genesis), blobs, genesis, extensions, switches })
+        Ok(Self {
+            fingerprint: fingerprint::of(&genesis),
+            blobs,
+            genesis,
+            extensions,
+            switches,
+            released: None,
+        })
     }
 
     /// Returns the hash of the genesis without its config. A different fingerprint means a different chain.

@@ -1,6 +1,6 @@
 //! The Ethereum genesis as the file that new nodes receive with the chain's profile.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use baton_actors::world::Clock;
 use baton_evm_engine::Chain;
@@ -37,7 +37,11 @@ impl ChainFile for EthereumGenesis {
 
     /// A file that cannot be read is no difference: opening the engine reports the reason.
     fn difference(&self, own: &[u8], chain: &[u8]) -> Option<String> {
-        let read = |bytes| Some(Reading::for_existing_chain(std::str::from_utf8(bytes).ok()?).ok()?.chain);
+        // The comparison needs no accounts, so only one file's are in memory at a time.
+        let read = |bytes| {
+            let reading = Reading::for_existing_chain(std::str::from_utf8(bytes).ok()?).ok()?;
+            Some(reading.chain.release_accounts(Path::new("")))
+        };
         difference(&read(own)?, &read(chain)?, SystemClock(0).now().0 / 1_000_000_000)
     }
 }

@@ -35,7 +35,8 @@ pub(super) fn path(files: &Home, settings: &Settings) -> PathBuf {
     }
 }
 
-/// Reads the genesis file for the chain in `store`, and logs the result.
+/// Reads the genesis file for the chain in `store`, and logs the result. The chain does not keep a large
+/// genesis in memory.
 pub(super) fn load(path: &Path, store: &dyn Backend) -> Result<Chain, ExitError> {
     let reader = if has_chain(store)? { Reading::for_existing_chain } else { Reading::for_empty_store };
     let Reading { chain, warnings } = read_with(path, reader)?;
@@ -43,7 +44,7 @@ pub(super) fn load(path: &Path, store: &dyn Backend) -> Result<Chain, ExitError>
     for warning in warnings {
         warn!(path = %path.display(), warning, "check the Ethereum genesis");
     }
-    Ok(chain)
+    Ok(chain.release_accounts(path))
 }
 
 /// Reads the genesis file without the checks for an empty store, which [`load`] applies.

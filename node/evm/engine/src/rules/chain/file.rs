@@ -194,14 +194,19 @@ pub(super) fn accounts_in(
     entries: &Object<'_>,
     ignored: &mut Vec<String>,
 ) -> Result<BTreeMap<Address, GenesisAccount>, GenesisError> {
-    let mut accounts = BTreeMap::new();
+    // Insertions leave a third of a map unused, whereas `append` fills its nodes.
+    let (mut accounts, mut recent) = (BTreeMap::new(), BTreeMap::new());
     for (key, field) in entries.fields() {
         let address = json::fixed(key).map(Address);
         let address = address.ok_or_else(|| field.invalid("an address has 40 hex digits"))?;
-        if accounts.insert(address, account(&field, ignored)?).is_some() {
+        if recent.insert(address, account(&field, ignored)?).is_some() || accounts.contains_key(&address) {
             ignored.push(format!("an earlier entry for alloc.{key}"));
         }
+        if recent.len() > accounts.len() / 8 {
+            accounts.append(&mut recent);
+        }
     }
+    accounts.append(&mut recent);
     Ok(accounts)
 }
 

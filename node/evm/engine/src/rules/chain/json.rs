@@ -4,6 +4,7 @@
 //! any letter case, whereas the legacy reader ignores a name in another case. [`Object::exact`] detects the
 //! files in which that matters.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use alloy_primitives::{B256, FixedBytes, U256, hex};
@@ -112,11 +113,11 @@ impl<'a> Field<'a> {
 /// A JSON object. Reading a field removes it, so the fields that remain are unknown.
 pub(super) struct Object<'a> {
     path: String,
-    entries: Vec<(String, &'a RawValue)>,
+    entries: Vec<(Cow<'a, str>, &'a RawValue)>,
 }
 
 impl<'a> Object<'a> {
-    const fn new(path: String, entries: Vec<(String, &'a RawValue)>) -> Self {
+    const fn new(path: String, entries: Vec<(Cow<'a, str>, &'a RawValue)>) -> Self {
         Self { path, entries }
     }
 
@@ -131,7 +132,7 @@ impl<'a> Object<'a> {
 
     /// Returns the remaining fields with their names, in the order of the file.
     pub(super) fn fields(&self) -> impl Iterator<Item = (&str, Field<'a>)> {
-        self.entries.iter().map(|(key, raw)| (key.as_str(), self.field(key, raw)))
+        self.entries.iter().map(|(key, raw)| (&**key, self.field(key, raw)))
     }
 
     /// Appends the paths of the fields that were not read to `ignored`.
@@ -142,16 +143,16 @@ impl<'a> Object<'a> {
     /// Removes and returns the fields called `name`, in any letter case.
     fn take(&mut self, name: &str) -> Vec<(String, Field<'a>)> {
         let taken: Vec<_> = self.entries.extract_if(.., |(key, _)| key.eq_ignore_ascii_case(name)).collect();
-        let with_path = |(key, raw): (String, &'a RawValue)| {
+        let with_path = |(key, raw): (Cow<'a, str>, &'a RawValue)| {
             let field = self.field(&key, raw);
-            (key, field)
+            (key.into_owned(), field)
         };
         taken.into_iter().map(with_path).collect()
     }
 
     /// Removes and returns the field with exactly this name. For fields that geth does not know.
     pub(super) fn remove(&mut self, name: &str) -> Result<Option<Field<'a>>, GenesisError> {
-        let taken: Vec<_> = self.entries.extract_if(.., |(key, _)| key == name).collect();
+        let taken: Vec<_> = self.entries.extract_if(.., |(key, _)| &**key == name).collect();
         match taken[..] {
             [] => Ok(None),
             [(_, raw)] => Ok(Some(self.field(name, raw))),
@@ -218,7 +219,11 @@ impl<'a> Object<'a> {
 }
 
 /// The entries of a JSON object in their order, including duplicates.
-struct Entries<'a>(Vec<(String, &'a RawValue)>);
+struct Entries<'a>(Vec<(Cow<'a, str>, &'a RawValue)>);
+
+/// A key, which borrows from the file unless it has escapes. `alloc` may have millions.
+#[derive(serde::Deserialize)]
+struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
 
 impl<'de> Deserialize<'de> for Entries<'de> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -234,8 +239,8 @@ impl<'de> Visitor<'de> for Entries<'de> {
     }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
-        while let Some(entry) = map.next_entry()? {
-            self.0.push(entry);
+        while let Some((Name(key), raw)) = map.next_entry::<Name<'de>, &'de RawValue>()? {
+            self.0.push((key, raw));
         }
         Ok(self)
     }
