@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::hosts::{Host, Network};
+use crate::porcupine;
 
 pub const CHAIN_ID: u64 = 726_001;
 pub const ACCOUNTS: usize = 2;
@@ -27,7 +28,7 @@ pub const FORCER: usize = ACCOUNTS;
 /// The account that sends only large transactions.
 pub const FILLER: usize = FORCER + 1;
 /// Maximum pause before a client's next request.
-const MAX_PAUSE_MS: u64 = 1_200;
+const MAX_PAUSE_MS: u64 = 2_000;
 /// Covers Ethereum's price of a zero byte, and the gas floors that the steps set.
 const GAS_PER_BYTE: u64 = 30;
 
@@ -108,8 +109,11 @@ impl Clients {
     pub fn start(&mut self) {
         for account in 0..ACCOUNTS {
             self.tasks.spawn(Arc::clone(&self.shared).send(account));
-            self.tasks.spawn(Arc::clone(&self.shared).read(account));
-            self.tasks.spawn(Arc::clone(&self.shared).read_by_number(account));
+            // Only Porcupine judges the reads.
+            if porcupine::program().is_some() {
+                self.tasks.spawn(Arc::clone(&self.shared).read(account));
+                self.tasks.spawn(Arc::clone(&self.shared).read_by_number(account));
+            }
         }
     }
 

@@ -4,11 +4,13 @@ use serde_json::{Value, json};
 
 use crate::shell::Shell;
 
-const VARIABLE: &str = "BATON_PORCUPINE";
+pub fn program() -> Option<String> {
+    std::env::var("BATON_PORCUPINE").ok()
+}
 
 /// Returns the verdict, which is an error unless the history is linearizable.
 pub async fn judge(sh: &Shell, history: &[Value]) -> Result<String, String> {
-    let Ok(program) = std::env::var(VARIABLE) else { return Ok("without Porcupine".to_owned()) };
+    let Some(program) = program() else { return Ok("without Porcupine".to_owned()) };
     sh.write("history.jsonl", &history.iter().map(Value::to_string).collect::<Vec<_>>().join("\n"));
     let output = sh.attempt(&format!("'{program}' history.jsonl history.html")).await;
     if output.code == Some(0) { Ok(output.stdout) } else { Err(output.text) }
@@ -16,7 +18,7 @@ pub async fn judge(sh: &Shell, history: &[Value]) -> Result<String, String> {
 
 #[tokio::test]
 async fn porcupine_judges_the_clients_record() {
-    if std::env::var_os(VARIABLE).is_none() {
+    if program().is_none() {
         let reason = "BATON_PORCUPINE is not set: scripts/porcupine.sh needs Go";
         return sim::skip("porcupine_judges_the_clients_record", "porcupine", reason);
     }

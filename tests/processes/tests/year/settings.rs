@@ -10,14 +10,14 @@ use crate::script::Feature;
 use crate::text;
 use crate::year::Year;
 
-pub const BLOCK_TIME: Duration = Duration::from_millis(250);
+pub const BLOCK_TIME: Duration = Duration::from_millis(500);
 pub const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 pub const FORCED_NAMESPACE: &str = "year-forced";
 pub const FORCED_EPOCH_DA_BLOCKS: u64 = 20;
 pub const FIRST_VAULT_KEY: &str = "first";
 /// The first `node.keep_blocks` of a chain that prunes.
-pub const KEEP_BLOCKS: u64 = 20;
-pub const SNAPSHOT_INTERVAL_BLOCKS: u64 = 20;
+pub const KEEP_BLOCKS: u64 = 10;
+pub const SNAPSHOT_INTERVAL_BLOCKS: u64 = 10;
 /// The directory of the archive.
 pub const ARCHIVE: &str = "archive";
 /// The directory of the members' Celestia accounts, also without a plan.
@@ -104,7 +104,7 @@ impl Year {
         let mut settings = words(&format!(
             "engine.kind=evm node.block_time={BLOCK_TIME:?} da.block_time={DA_BLOCK_TIME:?} \
              da.batching_strategy=time da.batch_max_delay={:?} da.mempool_ttl=1",
-            2 * DA_BLOCK_TIME
+            4 * DA_BLOCK_TIME
         ));
         settings.extend([self.da_settings(), self.retention_settings(), self.archive_settings()].concat());
         if self.script.has(Feature::Pruning) {
