@@ -172,7 +172,7 @@ async fn rehearse(
     }
     let newest = header(rpc, 0).await?;
     check_branch(&source.settings, rpc, newest.height).await?;
-    let expected = header(rpc, head.last.0.min(newest.height)).await?;
+    let mut expected = header(rpc, head.last.0.min(newest.height)).await?;
     let lag = Duration::from_nanos(newest.time.saturating_sub(expected.time));
     let interval = given.value(table::ARCHIVE_INTERVAL).max(given.value(table::ARCHIVE_IDLE_INTERVAL));
     if lag > MAX_LAG + interval && newest.height > expected.height + 1 {
@@ -182,7 +182,7 @@ async fn rehearse(
         )));
     }
     let head = archived::distrust(head, &mut profile, source.genesis()?)?;
-    let (last, is_own) = (head.last, |key: Hash| newest.proposer_address == key.0);
+    let (mut last, is_own) = (head.last, |key: Hash| newest.proposer_address == key.0);
     // The comparison with the live header detects a replaced snapshot, so a drill needs no pin.
     let (first, _) = archived::choose_start(&archive, head, &profile, &given, &mut flags, is_own).await?;
     if first <= profile.genesis.initial_height {
@@ -191,6 +191,12 @@ async fn rehearse(
     note(&format!("executing the archive's blocks {first} to {last}"));
     let mut node = ScratchNode::start(&args.scratch, source, flags)?;
     node.reach(last, &watch, args.timeout).await?;
+    if find_header(&node.rpc, expected.height).await?.is_none() {
+        // The archive has got a later snapshot meanwhile, and the node has skipped that block with it.
+        last = archive.head().await.map_err(baton_runtime::archive::failed)?.last;
+        expected = header(rpc, last.0.min(header(rpc, 0).await?.height)).await?;
+        node.reach(last, &watch, args.timeout).await?;
+    }
     let (height, root) = (expected.height, hex::encode(&expected.app_hash));
     if header(&node.rpc, height).await? != expected {
         return Err(ExitError::integrity(format!("the archive's block {height} is not the live chain's")));
