@@ -156,6 +156,11 @@ impl Site<'_> {
             network.await_quiet();
             return network;
         }
+        self.start_each(&|_| flags.to_owned())
+    }
+
+    /// Like `start` for Baton, with the flags of each node by its number.
+    pub fn start_each(&self, flags: &dyn Fn(usize) -> String) -> Network {
         let mut network = self.start_baton(flags, &[]);
         network.await_ready();
         network
@@ -173,13 +178,14 @@ impl Site<'_> {
             "{reads} --node.lazy_mode --node.lazy_block_interval 24h --eth.log_blocks {}",
             self.options.blocks
         );
-        self.start_baton(&flags, &["--error-rate", "1"])
+        self.start_baton(&|_| flags.clone(), &["--error-rate", "1"])
     }
 
-    fn start_baton(&self, flags: &str, da_flags: &[&str]) -> Network {
+    fn start_baton(&self, flags: &dyn Fn(usize) -> String, da_flags: &[&str]) -> Network {
         let da = self.free_address();
         let server = Process::da(self.directory, &da, DA_BLOCK_TIME, da_flags);
-        let start = |node| {
+        let start = |node: usize| {
+            let flags = flags(node);
             let (eth, rpc) = (self.free_address(), self.free_address());
             let process = self.spawn(&format!(
                 "start --home ./node{node} --signer.passphrase_file ./passphrase --da.address http://{da} \

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use baton_benches::place;
 use serde_json::json;
 
+use crate::client;
 use crate::counts::Counts;
 use crate::genesis::Genesis;
 use crate::load;
@@ -28,22 +29,28 @@ struct Case {
     name: &'static str,
     /// The member that the wallets use. The first one is the leader.
     member: usize,
-    /// Whether a wallet pauses for up to a round trip after each reply. Wallets without pauses fall into step.
-    has_pauses: bool,
+    /// Whether all members are apart. Otherwise only the wallets' member is distant.
+    are_all_apart: bool,
 }
 
 const CASES: [Case; 3] = [
-    Case { name: "follower", member: 1, has_pauses: false },
-    Case { name: "follower, with pauses", member: 1, has_pauses: true },
-    Case { name: "leader, with pauses", member: 0, has_pauses: true },
+    Case { name: "one distant follower", member: 1, are_all_apart: false },
+    Case { name: "all apart, follower", member: 1, are_all_apart: true },
+    Case { name: "all apart, leader", member: 0, are_all_apart: true },
 ];
+
+/// The relay through which one member dials another.
+struct Link {
+    from: String,
+    to: String,
+    relay: Relay,
+}
 
 struct Wallets {
     /// The wallets' indices among the senders. They have sent nothing yet.
     senders: Range<usize>,
     /// The node of all wallets, or `None` to spread them.
     node: Option<usize>,
-    max_pause: Duration,
     time: Duration,
 }
 
@@ -80,8 +87,6 @@ impl Wallets {
         while start.elapsed() < self.time {
             let nonce = millis.len();
             sender.sign_up_to(genesis, nonce + 1, make);
-            let random = txs::recipient(index, nonce).as_slice()[0];
-            sleep(self.max_pause * u32::from(random) / 256);
             let since = Instant::now();
             refusals += load::deliver(&mut rpc, &sender, vec![nonce]);
             millis.push(since.elapsed().as_secs_f64() * 1e3);
@@ -97,7 +102,7 @@ impl Wallets {
 
 pub fn print_loopback(options: &Options, genesis: &Genesis) {
     let (count, time) = (options.connections, options.time_with_da);
-    let wallets = Wallets { senders: 0..count, node: None, max_pause: Duration::ZERO, time };
+    let wallets = Wallets { senders: 0..count, node: None, time };
     let mut table = Table::default();
     for system in (0..options.rounds).flat_map(|_| &options.systems) {
         let network = Network::temporary(options, system, genesis, BLOCKS_OF_100_MS);
@@ -125,7 +130,7 @@ pub fn print_distance(options: &Options, genesis: &Genesis) {
         for system in systems.filter(|system| system.kind != Kind::One) {
             measure_distance(options, system, genesis, *round_trip_millis, &mut table);
         }
-        let title = format!("{DISTANT_WALLETS} wallets, and members {round_trip_millis} ms apart");
+        let title = format!("{DISTANT_WALLETS} wallets, and a round trip of {round_trip_millis} ms");
         table.with_ratios(&options.comparisons()).print(&title);
     }
 }
@@ -137,6 +142,18 @@ fn timing_flags(round_trip_millis: u64) -> String {
     format!("--raft.heartbeat_timeout {}ms --node.block_time {block_time}ms", 5 * heartbeat_interval)
 }
 
+/// Starts a relay from each member to each other one. The leader is not known before the start.
+fn link_members(site: &Site<'_>, addresses: &[String]) -> Vec<Link> {
+    let mut links = vec![];
+    for (to, address) in addresses.iter().enumerate() {
+        for from in (0..addresses.len()).filter(|from| *from != to) {
+            let relay = Relay::start(site.free_address(), address.clone());
+            links.push(Link { from: format!("node{from}"), to: format!("node{to}"), relay });
+        }
+    }
+    links
+}
+
 fn measure_distance(
     options: &Options,
     system: &System,
@@ -144,22 +161,26 @@ fn measure_distance(
     round_trip_millis: u64,
     table: &mut Table,
 ) {
-    let (directory, round_trip) = (place::directory(), Duration::from_millis(round_trip_millis));
+    let directory = place::directory();
     let site = Site { options, system, directory: directory.path() };
-    let members = site.init(&genesis.file(), &timing_flags(round_trip_millis));
-    let relays: Vec<Relay> =
-        members.into_iter().map(|member| Relay::start(site.free_address(), member, round_trip)).collect();
-    let dial: Vec<String> =
-        relays.iter().enumerate().map(|(node, relay)| format!("node{node}@{}", relay.address)).collect();
-    let network = site.start(&format!("--raft.dial {}", dial.join(",")));
+    let addresses = site.init(&genesis.file(), &timing_flags(round_trip_millis));
+    let links = link_members(&site, &addresses);
+    let network = site.start_each(&|node| {
+        let own = links.iter().filter(|link| link.from == format!("node{node}"));
+        let dial: Vec<String> = own.map(|link| format!("{}@{}", link.to, link.relay.address)).collect();
+        format!("--raft.dial {}", dial.join(","))
+    });
     let column = system.name.as_str();
-    for (number, Case { name, member, has_pauses }) in CASES.into_iter().enumerate() {
-        let wallets = Wallets {
-            senders: number * DISTANT_WALLETS..(number + 1) * DISTANT_WALLETS,
-            node: Some(member),
-            max_pause: if has_pauses { round_trip } else { Duration::ZERO },
-            time: options.time,
-        };
+    for (number, Case { name, member, are_all_apart }) in CASES.into_iter().enumerate() {
+        let rpc = network.nodes[member].rpc.as_ref().expect("Baton has an RPC address");
+        let status = client::json(rpc, "/raft/node");
+        let id = status["node_id"].as_str().expect("a member has a name");
+        for link in &links {
+            let is_distant = are_all_apart || link.from == id || link.to == id;
+            link.relay.set_round_trip_millis(if is_distant { round_trip_millis } else { 0 });
+        }
+        let senders = number * DISTANT_WALLETS..(number + 1) * DISTANT_WALLETS;
+        let wallets = Wallets { senders, node: Some(member), time: options.time };
         let Acknowledgements { millis, refusals } = wallets.run(&network, genesis);
         for (label, share) in [("p50", 0.5), ("p90", 0.9)] {
             let round_trips = quantile(millis.iter().copied(), share) / round_trip_millis as f64;
@@ -167,6 +188,6 @@ fn measure_distance(
         }
         table.add(&format!("{name}: refusals"), column, refusals as f64);
     }
-    let slowest = relays.iter().map(Relay::round_trip_millis).fold(0.0, f64::max);
+    let slowest = links.iter().map(|link| link.relay.round_trip_millis()).fold(0.0, f64::max);
     table.add("mean round trip of the slowest relay, ms", column, slowest);
 }
