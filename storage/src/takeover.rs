@@ -19,6 +19,7 @@ use crate::chain;
 use crate::head::Head;
 use crate::jobs::Kind;
 use crate::raft_types::{Membership, StoredMembership, log_id};
+use crate::reader::Reader;
 use crate::records::{LogIdRecord, MembershipRecord, VoteRecord, meta, number_key};
 use crate::writer::{Writer, put_command_version, put_pause};
 
@@ -128,6 +129,7 @@ impl Writer {
         Continuation { forced, pause, clears_queue, refetches_from }: Continuation,
     ) -> Result<Batch, TakeOverError> {
         let inner = &*self.inner;
+        let last_da_height = Reader::new(self.inner.clone()).last_da_height()?;
         let _lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let here = inner.chain.read().unwrap_or_else(PoisonError::into_inner).clone();
         {
@@ -171,6 +173,8 @@ impl Writer {
         let mut applied = here.applied;
         applied.log = Some(LogIdRecord::from(first));
         applied.forced = forced.unwrap_or(applied.forced);
+        // The recorded maximum may be a former network's, and the new log does not tell its members of the move.
+        applied.da.da_height = last_da_height;
         // Forced transactions may be overdue, so the first block cannot wait for an activation. This version also
         // allows a pause.
         let command_version = if forced.is_some() || pause.is_some() {

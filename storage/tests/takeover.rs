@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use baton_messages::chain::{Block, SignedHeader};
-use baton_messages::command::{Command, Verdict};
+use baton_messages::command::{Command, Lane, Submitted, Verdict};
 use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, MemberId, Term};
 use baton_storage::backend::StoreError;
 use baton_storage::memory::{Disk, Effect, EffectOutcome, Keep};
@@ -188,4 +188,25 @@ async fn skipped_blocks_become_a_gap_that_the_backfill_closes() {
     let fetched = [3, 2].map(|index| Backfill { block: chain[index].clone(), signature: None, da: None });
     store.filler().backfill(&fetched).await.unwrap();
     assert_eq!(store.reader().first_height_with_body(), Height(3));
+}
+
+#[tokio::test]
+async fn a_new_member_gets_no_da_height_of_a_former_network() {
+    let (disk, store, chain) = followed(5, true).await;
+    let post = |from, to, da_height| {
+        let (from, to, da_height) = (Height(from), Height(to), DaHeight(da_height));
+        let posted = Command::Submitted(Submitted { lane: Lane::Header, from, to, da_height });
+        store.writer(no_notify()).follow(&[posted], &record(5)).unwrap();
+    };
+    post(1, 3, 400);
+    store.allow_da_move("second").await.unwrap();
+    post(4, 5, 30);
+    take_over(&store, &chain[4]).await.unwrap();
+    disk.crash(Keep::None);
+    let head = reopen(&disk).writer(no_notify()).current_head().unwrap().expect("a takeover writes one");
+
+    let other = Disk::new();
+    let joins = Store::create_in_memory(&other, options(Completion::Inline), Uuid::from_u128(9)).unwrap();
+    joins.writer(no_notify()).install_head(head).await.unwrap();
+    assert_eq!(joins.reader().last_da_height(), Ok(DaHeight(30)));
 }

@@ -133,6 +133,8 @@ impl Rehearsal<'_> {
         continuation.clears_queue = true;
         let (member, writer) =
             (Member { storage: NEW_STORAGE, ..Member::default() }, store.writer(Box::new(|_| {})));
+        let mut da = state.da;
+        da.da_height = store.reader().last_da_height().expect("it is readable");
         let taken = now(writer.take_over_with(height, hash, member, NEW_CLUSTER, GUARD_TERM, continuation));
         assert_eq!(taken, Ok(()), "P13: a restored store does not take over");
 
@@ -140,7 +142,7 @@ impl Rehearsal<'_> {
         let new = store.reader().replicated();
         assert_eq!(
             (new.tip, new.da, new.forced, new.pause),
-            (state.tip, state.da, state.forced, state.pause),
+            (state.tip, da, state.forced, state.pause),
             "P13: a takeover continues from another state"
         );
         let is_ready = store.reader().is_only_member()
