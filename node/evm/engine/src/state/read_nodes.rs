@@ -5,15 +5,15 @@
 
 use std::sync::PoisonError;
 
+use alloy_primitives::Address;
 use alloy_primitives::map::HashMap;
-use alloy_primitives::{Address, B256};
 use alloy_trie::Nibbles;
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_storage::{Backend, Family, StoreError};
 use bytes::Bytes;
 
 use super::tables;
-use super::trie::{Nodes, verify};
+use super::trie::Nodes;
 
 /// Maximum number of nodes that are kept. They take at most 24 MiB.
 const MAX_NODES: usize = 1 << 15;
@@ -65,15 +65,6 @@ impl Nodes for Recorder<'_> {
         let node = self.backend.get(Family::KvTree, &key)?;
         self.read.keep(node.clone().map(|node| (key, node)));
         Ok(node)
-    }
-
-    fn verified_nodes(&self, wanted: &[(Nibbles, B256)]) -> Result<Vec<Bytes>, StoreError> {
-        let keys: Vec<Bytes> = wanted.iter().map(|(path, _)| tables::node_key(self.owner, path)).collect();
-        let found = wanted.iter().zip(self.backend.get_many(Family::KvTree, &keys)?);
-        let nodes = found.map(|((path, hash), node)| verify(path, *hash, node));
-        let nodes = nodes.collect::<Result<Vec<Bytes>, StoreError>>()?;
-        self.read.keep(keys.into_iter().zip(nodes.iter().cloned()));
-        Ok(nodes)
     }
 }
 

@@ -10,7 +10,6 @@ use alloy_trie::{EMPTY_ROOT_HASH, Nibbles, TrieMask};
 use baton_storage::StoreError;
 use bytes::Bytes;
 
-mod preload;
 mod range;
 #[cfg(test)]
 mod tests;
@@ -31,23 +30,9 @@ pub trait Nodes {
     ///
     /// Returns an error if the store cannot be read, or does not have that node.
     fn verified_node(&self, path: &Nibbles, hash: B256) -> Result<Bytes, StoreError> {
-        verify(path, hash, self.node(path)?)
+        let bytes = self.node(path)?.ok_or_else(|| damaged(path, &"missing"))?;
+        if keccak256(&bytes) == hash { Ok(bytes) } else { Err(damaged(path, &format!("it is not {hash}"))) }
     }
-
-    /// Like `verified_node` for several nodes, which are returned in the same order.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the store cannot be read, or lacks one of the nodes.
-    fn verified_nodes(&self, wanted: &[(Nibbles, B256)]) -> Result<Vec<Bytes>, StoreError> {
-        wanted.iter().map(|(path, hash)| self.verified_node(path, *hash)).collect()
-    }
-}
-
-/// Returns the node that was found at `path`, if it has the expected hash.
-pub(super) fn verify(path: &Nibbles, hash: B256, found: Option<Bytes>) -> Result<Bytes, StoreError> {
-    let bytes = found.ok_or_else(|| damaged(path, &"missing"))?;
-    if keccak256(&bytes) == hash { Ok(bytes) } else { Err(damaged(path, &format!("it is not {hash}"))) }
 }
 
 /// Updates to the stored nodes. Apply the removals before the writes.

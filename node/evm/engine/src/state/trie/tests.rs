@@ -1,7 +1,6 @@
 //! Tests the trie's roots, proofs, stored nodes and memory use.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use alloy_trie::HashBuilder;
 use alloy_trie::proof::verify_proof;
@@ -25,28 +24,6 @@ impl Disk {
         let mut nodes = self.0.lock().unwrap();
         changes.removed.iter().for_each(|path| drop(nodes.remove(path)));
         nodes.extend(changes.written.into_iter().map(|(path, node)| (path, Bytes::from(node))));
-    }
-}
-
-/// A node store that counts the requests, and the nodes in them.
-#[derive(Default)]
-struct Counted {
-    disk: Disk,
-    requests: AtomicUsize,
-    nodes: AtomicUsize,
-}
-
-impl Nodes for Counted {
-    fn node(&self, path: &Nibbles) -> Result<Option<Bytes>, StoreError> {
-        self.requests.fetch_add(1, Ordering::Relaxed);
-        self.nodes.fetch_add(1, Ordering::Relaxed);
-        self.disk.node(path)
-    }
-
-    fn verified_nodes(&self, wanted: &[(Nibbles, B256)]) -> Result<Vec<Bytes>, StoreError> {
-        self.requests.fetch_add(1, Ordering::Relaxed);
-        self.nodes.fetch_add(wanted.len(), Ordering::Relaxed);
-        self.disk.verified_nodes(wanted)
     }
 }
 
@@ -121,35 +98,6 @@ proptest! {
         all.store(anew.commit().1);
         prop_assert_eq!(&*disk.0.lock().unwrap(), &*all.0.lock().unwrap());
     }
-
-    #[test]
-    fn an_update_reads_and_stores_the_same_nodes_as_single_changes(
-        blocks in prop::collection::vec(
-            prop::collection::vec((any::<u16>(), prop::option::weighted(0.7, 1..80usize)), 1..40), 1..8
-        ),
-    ) {
-        let (together, singly, mut root) = (Counted::default(), Counted::default(), EMPTY_ROOT_HASH);
-        for block in blocks {
-            let value = |(choice, length): (u16, Option<usize>)| (key(choice), length.map(|length| vec![7; length]));
-            let values: BTreeMap<B256, Option<Vec<u8>>> = block.into_iter().map(value).collect();
-            let mut trie = Trie::new(root);
-            for (key, _) in values.iter().filter(|(_, value)| value.is_none()) {
-                trie.remove(&singly, *key).unwrap();
-            }
-            for (key, value) in &values {
-                if let Some(value) = value {
-                    trie.set(&singly, *key, value.clone()).unwrap();
-                }
-            }
-            let expected = trie.commit();
-            let updated = Trie::new(root).update(&together, values.into_iter().collect(), 1).unwrap();
-            prop_assert_eq!(&updated, &expected);
-            prop_assert_eq!(together.nodes.load(Ordering::Relaxed), singly.nodes.load(Ordering::Relaxed));
-            root = updated.0;
-            together.disk.store(updated.1);
-            singly.disk.store(expected.1);
-        }
-    }
 }
 
 #[test]
@@ -164,20 +112,6 @@ fn a_damaged_trie_node_is_reported_as_corruption() {
     disk.0.lock().unwrap().insert(Nibbles::default(), Bytes::from_static(b"\x80"));
     let error = Trie::new(root).set(&disk, key(1), vec![1]).unwrap_err();
     assert!(matches!(error, StoreError::Corrupt(_)), "{error}");
-}
-
-#[test]
-fn an_update_needs_one_request_per_level() {
-    let values = |count: u32, value: u8| {
-        (0..count).map(|key| (keccak256(key.to_be_bytes()), Some(vec![value]))).collect::<Vec<_>>()
-    };
-    let stored = Counted::default();
-    let (root, changes) = Trie::new(EMPTY_ROOT_HASH).update(&stored, values(2_000, 1), 1).unwrap();
-    let levels = 1 + changes.written.iter().map(|(path, _)| path.len()).max().unwrap();
-    stored.disk.store(changes);
-    Trie::new(root).update(&stored, values(100, 2), 1).unwrap();
-    assert!(stored.nodes.into_inner() > 200);
-    assert!(stored.requests.into_inner() <= levels);
 }
 
 fn in_memory(link: &Link) -> usize {

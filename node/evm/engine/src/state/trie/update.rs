@@ -4,46 +4,24 @@ use alloy_primitives::B256;
 use alloy_trie::Nibbles;
 use baton_storage::StoreError;
 
-use super::preload::{Leaf, preload};
 use super::{Changes, Link, Node, Nodes, Trie, commit, set};
 use crate::workers;
 
 /// Minimum number of leaves that are worth a thread.
 const MIN_LEAVES_PER_THREAD: usize = 128;
 
-/// Number of leaves whose nodes are loaded together. A level of them fits into the processor's cache.
-const LEAVES_PER_STEP: usize = 128;
-
-/// Sets the values of `leaves`, whose keys ascend and begin with `path`.
-fn set_all(
-    link: &mut Link,
-    nodes: &dyn Nodes,
-    path: &Nibbles,
-    leaves: &mut [Leaf],
-) -> Result<(), StoreError> {
-    for step in leaves.chunks_mut(LEAVES_PER_STEP) {
-        if step.len() > 1 {
-            preload(link, nodes, path, step)?;
-        }
-        for (key, value) in step {
-            set(link, nodes, path, &key.slice(path.len()..), std::mem::take(value))?;
-        }
-    }
-    Ok(())
-}
-
 /// A child of the root, with its new leaves.
 struct Subtree<'a> {
     path: Nibbles,
     link: &'a mut Option<Link>,
-    leaves: Vec<Leaf>,
+    leaves: Vec<(B256, Vec<u8>)>,
 }
 
 impl Subtree<'_> {
     fn update(&mut self, nodes: &dyn Nodes, changes: &mut Changes) -> Result<(), StoreError> {
-        if !self.leaves.is_empty() {
+        for (key, value) in self.leaves.drain(..) {
             let link = self.link.get_or_insert_with(|| Link::changed(Node::Empty));
-            set_all(link, nodes, &self.path, &mut self.leaves)?;
+            set(link, nodes, &self.path, &Nibbles::unpack(key).slice(1..), value)?;
         }
         if let Some(link) = self.link {
             commit(link, changes, &self.path);
@@ -74,17 +52,15 @@ impl Trie {
         }
         // Neighbouring keys share nodes in the processor's and the store's caches.
         leaves.sort_unstable_by_key(|(key, _)| *key);
-        let mut leaves: Vec<Leaf> =
-            leaves.into_iter().map(|(key, value)| (Nibbles::unpack(key), value)).collect();
         let threads = threads.min(leaves.len() / MIN_LEAVES_PER_THREAD);
         let (2.., Node::Branch(children)) = (threads, self.root.load(nodes, &Nibbles::default())?) else {
-            set_all(&mut self.root, nodes, &Nibbles::default(), &mut leaves)?;
+            leaves.into_iter().try_for_each(|(key, value)| self.set(nodes, key, value))?;
             return Ok(self.commit());
         };
         let subtree =
             |(nibble, link)| Subtree { path: Nibbles::from_nibbles([nibble]), link, leaves: Vec::new() };
         let mut subtrees: Vec<Subtree<'_>> = (0..16u8).zip(children.iter_mut()).map(subtree).collect();
-        leaves.into_iter().for_each(|leaf| subtrees[usize::from(leaf.0.get_unchecked(0))].leaves.push(leaf));
+        leaves.into_iter().for_each(|leaf| subtrees[usize::from(leaf.0[0] >> 4)].leaves.push(leaf));
         let parts = workers::each(subtrees.chunks_mut(16usize.div_ceil(threads)), |subtrees| {
             let mut changes = Changes::default();
             subtrees.iter_mut().try_for_each(|subtree| subtree.update(nodes, &mut changes)).map(|()| changes)
