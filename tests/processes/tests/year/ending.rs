@@ -1,5 +1,8 @@
 //! The checks at the end of a year: the chain can still grow, and can still be restored.
 
+use rustix::process::Signal;
+use sim::process::PATIENCE;
+
 use crate::hosts::{Host, Role};
 use crate::install::PASSPHRASE;
 use crate::script::Feature;
@@ -52,6 +55,25 @@ impl Year {
                 .await;
             drill += &format!(" {planned}");
         }
-        self.insist(&drill).await;
+        self.drill_beside_new_snapshot(&drill).await;
+    }
+
+    /// Suspends a drill that has chosen its snapshot, until the archive has a later one than its last block.
+    async fn drill_beside_new_snapshot(&self, line: &str) {
+        let mut drill = self.sh.spawn("drill", line);
+        let output = || self.sh.read("drill.log");
+        self.until("the drill to begin", async || output().contains("executing the archive's blocks")).await;
+        drill.signal(Signal::STOP);
+        let last = self.archive_head()["last"].as_u64();
+        if self.script.has(Feature::Pruning) {
+            let has_later = async || {
+                let head = self.archive_head();
+                head["snapshots"].as_array().into_iter().flatten().any(|listed| listed["height"].as_u64() > last)
+            };
+            self.until("a later snapshot in the archive", has_later).await;
+        }
+        drill.signal(Signal::CONT);
+        let status = drill.ended(PATIENCE).await;
+        assert!(status.is_some_and(|status| status.success()), "the drill ended with {status:?}: {}", output());
     }
 }

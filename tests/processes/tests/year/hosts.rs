@@ -136,6 +136,7 @@ impl Year {
         }
         let process = Process { child: self.sh.spawn(&host.to_string(), &line), may_exit };
         assert!(self.processes.borrow_mut().insert(host, process).is_none(), "{host} runs already");
+        self.transfer_holds.borrow_mut().retain(|(holder, _), _| *holder != host);
         if host.role == Role::Member {
             self.clients.route_to(host);
         }

@@ -1,7 +1,7 @@
 //! Checks that blocks, finality, snapshots and pruning advance on every node, without a warning.
 
 use std::fs;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
@@ -18,6 +18,8 @@ const PRUNING_SLACK_BLOCKS: u64 = 4;
 const PRUNING_SLACK_HEADERS: u64 = 64;
 /// A full node that checks forced inclusion keeps the blocks of five epochs, and of the current one.
 const CHECKED_DA_BLOCKS: u64 = 6 * FORCED_EPOCH_DA_BLOCKS;
+/// A short transfer holds blocks for at most two minutes, which begin again when the source restarts.
+const MAX_TRANSFER_HOLD: Duration = Duration::from_secs(180);
 
 /// The fields of `/status` in which a node reports trouble.
 const TROUBLES: &[&str] = &[
@@ -53,6 +55,12 @@ pub fn first_block(status: &Value) -> Option<u64> {
         Some(line) if line["witness"] == true => line["first_body"].as_u64(),
         _ => status["history"]["first"].as_u64(),
     }
+}
+
+/// Returns the snapshot's height if another node's download limits pruning.
+fn transfer_hold(status: &Value) -> Option<u64> {
+    let limit = &status["retention"]["limit"];
+    limit["from"].as_u64().filter(|_| limit["holder"] == "transfer")
 }
 
 fn is_warning(line: &str) -> bool {
@@ -113,9 +121,11 @@ impl Year {
             if self.prunes(host) {
                 let due = self.due_for_pruning(host, height, sealed, da_height);
                 let has_pruned = |status: &Value| {
+                    let due = due.min(transfer_hold(status).unwrap_or(u64::MAX));
                     first_block(status).is_some_and(|first| first + PRUNING_SLACK_BLOCKS > due)
                 };
-                self.expect(host, "prune", has_pruned).await;
+                let status = self.expect(host, "prune", has_pruned).await;
+                self.check_transfer_hold(host, &status);
             }
         }
         if self.script.checks_logs {
@@ -125,6 +135,23 @@ impl Year {
         }
         let da_height = self.da.height().await;
         self.final_heights.push((da_height, height));
+    }
+
+    /// Reports a transfer's hold that has outlasted its bound on a running node.
+    fn check_transfer_hold(&self, host: Host, status: &Value) {
+        let Some(from) = transfer_hold(status) else { return };
+        self.sh.note(&format!("# a transfer holds the blocks of {host} from {from} on"));
+        let since = *self.transfer_holds.borrow_mut().entry((host, from)).or_insert_with(Instant::now);
+        if since.elapsed() > MAX_TRANSFER_HOLD {
+            self.report(format!("P15: {host} still keeps the blocks from {from} on for a transfer"));
+        }
+    }
+
+    /// Waits until no member keeps blocks for a transfer. A restart would prolong that hold.
+    pub async fn until_transfers_end(&self) {
+        for host in self.members() {
+            self.expect(host, "end the hold of a transfer", |status| transfer_hold(status).is_none()).await;
+        }
     }
 
     /// Returns the height up to which nothing holds a node's blocks.

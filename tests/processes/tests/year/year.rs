@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{self, AssertUnwindSafe};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use rand::SeedableRng;
@@ -74,6 +74,8 @@ pub struct Year {
     pub ledger: Ledger,
     /// The DA height and the final height of each check since the last move.
     pub final_heights: Vec<(u64, u64)>,
+    /// The first observation of each transfer's hold since its host's start, by the held height.
+    pub transfer_holds: RefCell<BTreeMap<(Host, u64), Instant>>,
     /// The faults since the last verdict.
     faults: RefCell<Vec<String>>,
 }
@@ -180,6 +182,7 @@ impl Year {
             headers: Headers::default(),
             ledger: Ledger::default(),
             final_heights: vec![],
+            transfer_holds: RefCell::default(),
             faults: RefCell::default(),
         }
     }
@@ -190,6 +193,7 @@ impl Year {
         self.install_new_chain().await;
         self.until_healthy().await;
         self.check_blocks(self.check().await).await;
+        self.until_transfers_end().await;
         for &(step, slip) in &course {
             self.step += 1;
             self.sh.note(&format!("# step {}: {}", self.step, step.name));
