@@ -68,12 +68,20 @@ impl Year {
         if self.script.has(Feature::Pruning) {
             let has_later = async || {
                 let head = self.archive_head();
-                head["snapshots"].as_array().into_iter().flatten().any(|listed| listed["height"].as_u64() > last)
+                head["snapshots"]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .any(|listed| listed["height"].as_u64() > last)
             };
             self.until("a later snapshot in the archive", has_later).await;
         }
         drill.signal(Signal::CONT);
         let status = drill.ended(PATIENCE).await;
-        assert!(status.is_some_and(|status| status.success()), "the drill ended with {status:?}: {}", output());
+        assert!(
+            status.is_some_and(|status| status.success()),
+            "the drill ended with {status:?}: {}",
+            output()
+        );
     }
 }
