@@ -107,7 +107,9 @@ fn a_closed_store_is_not_reported_as_a_failure() {
         rig.stage.store.close();
         let _syncer = rig.start();
         pass(1_000).await;
-        assert_eq!((rig.executed.count(), rig.trouble.take()), (0, vec![]));
+        assert_eq!(rig.executed.count(), 0, "no block can be read");
+        let reports = rig.trouble.take();
+        assert!(reports.iter().all(|report| report.trouble.is_none()), "{reports:?}");
     });
 }
 

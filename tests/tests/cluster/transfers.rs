@@ -115,6 +115,12 @@ fn source_and_full_node(
     let net = P2pNet::new(seed);
     let mut cluster = Cluster::start_with(1, seed, ClusterPlan { p2p: Some(net.clone()), ..plan() });
     grow_and_prune(&mut cluster);
+    // A running member serves the pruned blocks of so short a chain from its cache.
+    let tip = highest_tip(&cluster);
+    cluster.kill(0);
+    cluster.restart(0);
+    cluster.wait_for_leader();
+    until_all(&mut cluster, "further pruning", |reader| reader.pruned() > tip);
     net.meddle(&name(0), meddle);
     cluster.add_full(Sources { peers: true, da: false }, false);
     cluster.start_full();
