@@ -5,6 +5,7 @@
 //! See `docs/adr/0027-shared-queue.md`.
 
 use std::fmt;
+use std::time::Duration;
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
@@ -56,6 +57,14 @@ pub struct ProposeQueue {
     pub checked: Height,
     pub entry: QueueEntry,
 }
+
+/// Propose no change of the shared queue to a distant quorum for this time. Zero ends the hold.
+///
+/// Sent by the leader's supervisor to the sequencer during a hand-off. The target needs the whole log, which it never
+/// has while entries overlap.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct HoldQueue(pub Duration);
 
 /// The treatment of a transaction that is already pending or mined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -255,6 +255,7 @@ impl Supervisor {
             replay_window,
             collect_da_readings,
             collect_da_trials,
+            hold_queue,
             verifies_tip,
         } = setup;
         let mut plan = Plan::new();
@@ -274,7 +275,7 @@ impl Supervisor {
             doubt: TipDoubted::default(),
             role: role::RoleState::new(config.times),
             producers: producers::Producers::new(producers),
-            hand_offs: leading::HandOffs::default(),
+            hand_offs: leading::HandOffs::new(hold_queue),
             step_down: step_down::StepDown::new(config.disk_limit, config.times),
             shutdown: shutdown::ShutdownState::default(),
             roster: roster::RosterState::default(),

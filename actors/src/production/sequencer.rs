@@ -158,6 +158,8 @@ pub struct Sequencer {
     rounds: rounds::Rounds,
     /// The timer that lets the next queue entry follow those in flight.
     next_round: Option<Timer>,
+    /// The timer that ends a hand-off's hold on queue entries.
+    hold: Option<Timer>,
     /// The wait before the next queue entry, and the timer that ends it.
     gathering: Option<(Gathering, Timer)>,
     gather_within: Duration,
@@ -232,6 +234,7 @@ impl Sequencer {
             shared_added: 0,
             rounds: rounds::Rounds::default(),
             next_round: None,
+            hold: None,
             gathering: None,
             gather_within: Duration::ZERO,
             proposed: None,

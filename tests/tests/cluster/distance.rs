@@ -9,13 +9,13 @@ use std::time::Duration;
 use alloy_primitives::{Address, U256};
 use baton_actors::leadership::supervisor::peers::Times;
 use baton_evm_engine::dev::Key;
-use baton_messages::cluster::{Pause, Resume};
+use baton_messages::cluster::{HandOff, Pause, Resume};
 use baton_messages::types::{Hash, Height, Tx};
 use baton_wiring::wiring::Wiring;
 use futures::future::join_all;
 use sim::evm::{EvmChain, WalletPools};
 use sim::history::Tuning;
-use sim::{ChainApp, Cluster, ClusterPlan, Weather, address, cluster_run};
+use sim::{ChainApp, Cluster, ClusterPlan, Weather, address, cluster_run, name};
 use tokio::time::{Instant, sleep};
 
 const WALLETS: u64 = 8;
@@ -246,7 +246,7 @@ fn a_senders_order_survives_loss_and_reordering() {
 }
 
 #[test]
-fn a_senders_order_survives_a_change_of_leader() {
+fn a_senders_order_survives_a_hand_off_under_load() {
     for seed in seeds() {
         cluster_run(seed, |seed| {
             let mut site = Site::start(seed, with_round_trip(80), 25);
@@ -254,7 +254,12 @@ fn a_senders_order_survives_a_change_of_leader() {
             site.cluster.net().set_weather(Weather { late: 0, ..storm(0) });
             let replies = site.send_without_waiting();
             site.cluster.pass(ms(2_500 + seed * 37));
-            site.cluster.transfer(site.leader, (site.leader + 2) % 3).expect("the other follower takes over");
+            let hand_off = HandOff { to: Some(name((site.leader + 2) % 3)), reason: "scripted".to_owned() };
+            let handed_off = site
+                .cluster
+                .ask(site.leader, |node| async move { node.ports().hand_off.send(hand_off).await });
+            handed_off.expect("it runs").expect("the supervisor replies").expect("the target takes over");
+            assert!(replies.borrow().is_none(), "the hand-off does not wait for the wallets to stop");
             site.cluster.until("all replies", |_| replies.borrow().is_some());
             let acknowledged = replies.take().expect("all have a reply");
             assert_eq!(acknowledged.len(), 200, "seed {seed}");

@@ -176,6 +176,11 @@ impl HandOffMachine {
         }
     }
 
+    /// Returns whether the hand-off waits for the target to store the whole log.
+    pub(super) fn is_matching(&self) -> bool {
+        self.step == Step::Matching
+    }
+
     /// Returns whether the transfer was requested. From then on, only Raft's reply can end the hand-off.
     #[must_use]
     pub fn is_transferring(&self) -> bool {

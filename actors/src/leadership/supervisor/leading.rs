@@ -1,7 +1,12 @@
 //! Carries out hand-offs. Their state machine is in [`handoff`](super::handoff).
 
-use actix::{ActorFutureExt, AsyncContext, Context, Handler, MailboxError, ResponseFuture, WrapFuture};
+use std::time::Duration;
+
+use actix::{
+    ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, ResponseFuture, WrapFuture,
+};
 use baton_messages::cluster::{HandOff, HandOffError, HandedOff, TransferError, TransferLeadership};
+use baton_messages::relay::HoldQueue;
 use baton_messages::supervisor::{HoldSubmissions, StopProducing};
 use baton_messages::types::{MemberId, Term};
 use tokio::sync::oneshot;
@@ -27,6 +32,9 @@ pub(super) struct HandOffs {
     awaits_submitter: bool,
     /// Keeps the DA submitter from announcing others.
     submitter_hold: Option<Box<dyn std::fmt::Debug + Send>>,
+    hold_queue: Option<Recipient<HoldQueue>>,
+    /// Whether the active hand-off has sent `HoldQueue`.
+    holds_queue: bool,
 }
 
 /// Progress of the last block before a hand-off.
@@ -44,6 +52,22 @@ enum LastBlock {
 }
 
 impl HandOffs {
+    pub(super) fn new(hold_queue: Option<Recipient<HoldQueue>>) -> Self {
+        Self { hold_queue, ..Self::default() }
+    }
+
+    /// Holds the queue's entries for at most `limit` once the target must match the log, and until the hand-off ends.
+    fn review_queue_hold(&mut self, limit: Duration) {
+        let holds = self.current.as_ref().is_some_and(|hand_off| self.holds_queue || hand_off.is_matching());
+        if holds == self.holds_queue {
+            return;
+        }
+        self.holds_queue = holds;
+        if let Some(sequencer) = &self.hold_queue {
+            sequencer.do_send(HoldQueue(if holds { limit } else { Duration::ZERO }));
+        }
+    }
+
     pub(super) fn is_active(&self) -> bool {
         self.current.is_some()
     }
@@ -156,6 +180,7 @@ impl Supervisor {
                 Action::End(end) => self.end_hand_off(end, ctx),
             }
         }
+        self.hand_offs.review_queue_hold(self.config.times.election_max * 2);
     }
 
     /// Requests that the producers finish their current block, and stops them once all have replied or timed

@@ -7,6 +7,7 @@ use baton_messages::cluster::CommandAudited;
 use baton_messages::control::Principal;
 use baton_messages::da::{CollectDaReadings, CollectDaTrials};
 use baton_messages::pace::SurveyStepTimes;
+use baton_messages::relay::HoldQueue;
 use baton_messages::repair::RepairMembers;
 use baton_storage::{QueueStore, Store};
 
@@ -38,6 +39,8 @@ pub struct Setup {
     pub collect_da_readings: Option<Recipient<CollectDaReadings>>,
     /// Finds a member that can post, if DA refuses the leader.
     pub collect_da_trials: Option<Recipient<CollectDaTrials>>,
+    /// Stops the log from growing by queue entries during a hand-off.
+    pub hold_queue: Option<Recipient<HoldQueue>>,
     /// Whether a grant waits for the tip verifier's first verdict.
     pub verifies_tip: bool,
 }
@@ -68,6 +71,7 @@ impl Setup {
             replay_window: None,
             collect_da_readings: None,
             collect_da_trials: None,
+            hold_queue: None,
             verifies_tip: false,
         }
     }

@@ -9,11 +9,11 @@
 
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, WrapFuture};
 use baton_messages::command::{QueueEntry, SHARED_VERSION};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::ProposeError;
-use baton_messages::relay::{Acknowledge, Acknowledging, ProposeQueue};
+use baton_messages::relay::{Acknowledge, Acknowledging, HoldQueue, ProposeQueue};
 use baton_messages::sequencer::{QueueChanged, SubmitError, TxsProposed};
 use baton_messages::types::{Hash, Tx};
 use baton_ports::gathering::Gathering;
@@ -94,6 +94,9 @@ impl Sequencer {
                 return self.fail_incoming(self.incoming.len(), &error);
             }
         };
+        if self.hold.is_some() {
+            return;
+        }
         if self.reader.command_version() < SHARED_VERSION {
             return self.fail_incoming(self.incoming.len(), &not_ready("the shared queue is not active yet"));
         }
@@ -128,7 +131,7 @@ impl Sequencer {
     /// Proposes the submissions that have arrived since the entries in flight, if it is their turn.
     pub(super) fn begin_successor(&mut self, ctx: &mut Context<Self>) {
         let Some((turn, added_before)) = self.rounds.successor() else { return };
-        if self.incoming.len() <= self.rounds.covered() {
+        if self.hold.is_some() || self.incoming.len() <= self.rounds.covered() {
             return;
         }
         match turn {
@@ -287,6 +290,23 @@ impl Sequencer {
                 self.fail_incoming(self.incoming.len(), &not_ready(&reason));
                 self.review_leaving();
             }
+        }
+    }
+}
+
+impl Handler<HoldQueue> for Sequencer {
+    type Result = ();
+
+    fn handle(&mut self, HoldQueue(time): HoldQueue, ctx: &mut Context<Self>) {
+        if let Some(timer) = self.hold.take() {
+            timer.cancel(ctx);
+            self.begin_append(ctx);
+        }
+        if !time.is_zero() && self.rounds.is_distant() {
+            self.hold = Some(Timer::start(ctx, time, |this: &mut Self, ctx| {
+                this.hold = None;
+                this.begin_append(ctx);
+            }));
         }
     }
 }

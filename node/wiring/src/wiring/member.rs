@@ -152,6 +152,7 @@ impl Wiring {
         let mut supervisor = self.supervisor_setup(&actors, &producers, make_producers);
         supervisor.repair_audit = verifier.as_ref().and_then(|(setup, _)| setup.audit.clone());
         supervisor.verifies_tip = verifier.is_some() && reads_da;
+        supervisor.hold_queue = runs_sequencer.then(|| sequencer_ctx.address().recipient());
         let supervisor = supervisor_ctx.run(supervisor);
         let objects = archiver.as_ref().map(|setup| setup.archive.clone());
         let archive =
