@@ -115,6 +115,8 @@ pub(super) fn family_options(family: Family, cache: &Cache) -> Options {
             // are nine tenths of all, would only fill the cache.
             options.set_optimize_filters_for_hits(family == Family::KvTree);
         }
+        // Checkpoints are keyed like trie nodes, so each flushed table overlaps the whole level below it.
+        Family::KvUndo => options.set_write_buffer_size(Budget::of_process().write_buffer_bytes / 6),
         _ => {}
     }
     options
