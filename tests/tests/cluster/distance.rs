@@ -251,7 +251,8 @@ fn a_senders_order_survives_a_hand_off_under_load() {
         cluster_run(seed, |seed| {
             let mut site = Site::start(seed, with_round_trip(80), 25);
             site.pause();
-            site.cluster.net().set_weather(Weather { late: 0, ..storm(0) });
+            // A duplicate that overtakes its original makes the leader reply `already known`.
+            site.cluster.net().set_weather(Weather { late: 0, twice: 0, ..storm(0) });
             let replies = site.send_without_waiting();
             site.cluster.pass(ms(2_500 + seed * 37));
             let hand_off = HandOff { to: Some(name((site.leader + 2) % 3)), reason: "scripted".to_owned() };

@@ -132,13 +132,14 @@ fn until_the_full_node_follows(cluster: &mut Cluster) {
     cluster.until("the full node to follow", |cluster| {
         cluster.full_node().is_some_and(|node| node.tip().height > tip)
     });
-    assert_eq!(cluster.full_node().expect("it runs").metrics.syncer.snapshot.taken.get(), 1);
 }
 
 #[test]
 fn a_download_continues_after_a_restart_of_its_source() {
     #[derive(Default)]
     struct Served {
+        /// The height of the first snapshot. So small a state is imported again instead of the blocks of the outage.
+        height: AtomicU64,
         count: AtomicU32,
         last_index: AtomicU32,
         has_restarted: AtomicBool,
@@ -147,8 +148,11 @@ fn a_download_continues_after_a_restart_of_its_source() {
         let served = Arc::new(Served::default());
         let link = served.clone();
         let mut cluster = source_and_full_node(seed, move |request, answer| {
-            if let (SnapshotRequest::Chunk { index, .. }, SnapshotAnswer::Chunk(Some(_))) = (request, &answer)
-            {
+            let SnapshotRequest::Chunk { height, index, .. } = request else { return Some(answer) };
+            if link.height.load(Relaxed) == 0 {
+                link.height.store(height.0, Relaxed);
+            }
+            if height.0 == link.height.load(Relaxed) && matches!(answer, SnapshotAnswer::Chunk(Some(_))) {
                 if index >= 4 && !link.has_restarted.load(Relaxed) {
                     return Some(SnapshotAnswer::Busy);
                 }
@@ -165,7 +169,9 @@ fn a_download_continues_after_a_restart_of_its_source() {
         served.has_restarted.store(true, Relaxed);
         cluster.restart(0);
         cluster.wait_for_leader();
+        assert!(cluster.reader(0).pruned().0 <= served.height.load(Relaxed), "the later blocks are held");
         until_the_full_node_follows(&mut cluster);
+        assert!(served.count.load(Relaxed) > 4, "the download of the first snapshot continues");
         assert_eq!(
             served.count.load(Relaxed),
             served.last_index.load(Relaxed) + 1,
@@ -188,7 +194,9 @@ fn a_node_leaves_a_snapshot_that_is_offered_but_withheld() {
             Some(if is_withheld { SnapshotAnswer::Chunk(None) } else { answer })
         });
         until_the_full_node_follows(&mut cluster);
-        let pruned = cluster.full_node().expect("it runs").reader().pruned();
+        let node = cluster.full_node().expect("it runs");
+        assert_eq!(node.metrics.syncer.snapshot.taken.get(), 1);
+        let pruned = node.reader().pruned();
         assert!((1..pruned.0).contains(&withheld.load(Relaxed)), "it began at {pruned}");
     });
 }
