@@ -60,7 +60,8 @@ fn l1_a_node_that_has_only_voted_does_not_form_its_own_cluster() {
 /// Seed 10972: a stalled leader stopped its heartbeats to trigger an election. But only this leader had the
 /// final entry of a membership change. Without that entry, the other members could not elect a successor.
 ///
-/// Shortened histories do not reproduce the bug, so this test runs the full history.
+/// Shortened histories do not reproduce the bug, so this test runs the full history. It also ends with two checks of a
+/// resume at once, which must not cancel each other's reads of DA on a follower.
 #[test]
 fn l1_a_leader_resumes_heartbeats_if_no_successor_is_elected() {
     nothing_breaks(&History::of(10972));

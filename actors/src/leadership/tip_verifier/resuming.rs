@@ -4,6 +4,8 @@
 //! request, whose reply is then `InProgress`, and its repetition gets the result. Each member reads its own DA node
 //! for the check. If the chain needs DA and no DA node is current, the leader repeats the check until one is.
 
+use std::collections::VecDeque;
+
 use actix::{
     ActorFutureExt, AsyncContext, Context, Handler, MessageResult, ResponseActFuture, SpawnHandle, WrapFuture,
 };
@@ -25,6 +27,9 @@ use super::verdict::{Doubt, Finding, PATIENCE};
 use super::{GUIDE, TipVerifier, is_recent};
 use crate::world::World;
 
+/// Maximum number of checks for which a follower keeps its read.
+const MAX_FRESH_READS: usize = 8;
+
 /// This node's part in the checks.
 #[derive(Debug, Default)]
 pub(super) struct State {
@@ -33,7 +38,8 @@ pub(super) struct State {
     checks: u64,
     /// Whether a [`FinishResume`] is in flight.
     is_finishing: bool,
-    for_leader: Option<FreshRead>,
+    /// The reads for the latest checks, oldest first. A former leader's check can run beside the present one's.
+    for_leaders: VecDeque<FreshRead>,
 }
 
 /// A follower's read of DA for one check of the leader.
@@ -182,11 +188,14 @@ impl Handler<GetFreshEvidence> for TipVerifier {
         ctx: &mut Context<Self>,
     ) -> Self::Result {
         let Some(sources) = self.links.sources.clone() else { return MessageResult(DaEvidence::default()) };
-        if let Some(read) = &self.resuming.for_leader {
-            if read.check == check {
-                return MessageResult(read.evidence.clone());
-            }
-            ctx.cancel_future(read.task);
+        let reads = &mut self.resuming.for_leaders;
+        if let Some(read) = reads.iter().find(|read| read.check == check) {
+            return MessageResult(read.evidence.clone());
+        }
+        if reads.len() >= MAX_FRESH_READS
+            && let Some(oldest) = reads.pop_front()
+        {
+            ctx.cancel_future(oldest.task);
         }
         let cursor = self.inquiry.cursor.clone().unwrap_or_else(|| sources.first_cursor());
         // The routine search has read past this header.
@@ -199,8 +208,8 @@ impl Handler<GetFreshEvidence> for TipVerifier {
             evidence.header = gravest.map(|seen| (*seen.signed).clone()).or(evidence.header);
             evidence
         };
-        let task = ctx.spawn(read.into_actor(self).map(|evidence, this, _| {
-            if let Some(read) = &mut this.resuming.for_leader {
+        let task = ctx.spawn(read.into_actor(self).map(move |evidence, this, _| {
+            if let Some(read) = this.resuming.for_leaders.iter_mut().find(|read| read.check == check) {
                 read.evidence = evidence;
                 // As on the leader, a recent start's check stands in for a head that does not fit the clock.
                 read.evidence.is_highest |= is_recent(this.verified_at);
@@ -208,7 +217,7 @@ impl Handler<GetFreshEvidence> for TipVerifier {
         }));
         let mut evidence = DaEvidence::default();
         evidence.is_pending = true;
-        self.resuming.for_leader = Some(FreshRead { check, task, evidence: evidence.clone() });
+        self.resuming.for_leaders.push_back(FreshRead { check, task, evidence: evidence.clone() });
         MessageResult(evidence)
     }
 }
