@@ -40,7 +40,7 @@ const GAS_PER_SLOT: u64 = 22_300;
 const GROWTH_SLOTS: u64 = 200_000;
 /// A block stays below half of this limit, so the base fee does not rise.
 const GAS_LIMIT: u64 = 10_000_000_000;
-const UPDATE_BLOCKS: u64 = 60;
+const UPDATE_BLOCKS: u64 = 240;
 const UPDATES_PER_BLOCK: u64 = 1_000;
 
 /// Few empty blocks, no automatic snapshots, and no limits for a transaction. A snapshot is complete once its block
