@@ -173,7 +173,7 @@ impl Writer {
         let mut applied = here.applied;
         applied.log = Some(LogIdRecord::from(first));
         applied.forced = forced.unwrap_or(applied.forced);
-        // The recorded maximum may be a former network's, and the new log does not tell its members of the move.
+        // The recorded maximum may be a former network's, and the new log has no record of the move.
         applied.da.da_height = last_da_height;
         // Forced transactions may be overdue, so the first block cannot wait for an activation. This version also
         // allows a pause.

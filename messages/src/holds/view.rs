@@ -61,8 +61,8 @@ pub struct ImportView {
     pub chunks: u64,
     /// The estimated time until the phase ends.
     pub seconds_left: Option<u64>,
-    /// A number that rises while the import advances. An engine may install a state in one long call, so each second
-    /// of that phase counts, up to the snapshot's [allowance](crate::snapshot::Manifest::import_allowance).
+    /// A progress counter. The installation may be one long call of the engine, so it adds one step per second, up to
+    /// the snapshot's [allowance](crate::snapshot::Manifest::import_allowance).
     pub steps: u64,
 }
 

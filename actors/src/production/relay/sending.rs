@@ -130,7 +130,7 @@ impl Relay {
                         ctx,
                     );
                 }
-                // An attempt that begins just before the deadline says less than the failures before it.
+                // This attempt had little time, so the previous failure is the more useful reason.
                 Err(_) if deadline - now < this.config.within / 2 => {
                     this.retry(posts, this.last_failure.clone(), ctx)
                 }

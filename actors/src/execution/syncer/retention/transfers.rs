@@ -1,4 +1,4 @@
-//! Ends the holds of snapshot transfers whose receivers send no more requests.
+//! Expires the holds of idle snapshot transfers.
 
 use std::time::Duration;
 

@@ -180,7 +180,7 @@ impl Loader {
         for built in workers::each(parts, build_part) {
             self.accept(store, built?)?;
         }
-        // The nodes above several parts lie within the key ranges of their tables, so they are written singly.
+        // A table of the nodes above the parts would overlap the parts' tables, so those nodes go into a batch.
         let is_last = self.merge.is_empty();
         let mut built = Built::of(&std::mem::take(&mut self.carried), Open { left: false, right: !is_last });
         write_batch(store, Family::KvTree, &built.take_table())?;

@@ -65,7 +65,7 @@ pub struct Trees<'a> {
     state_root: B256,
     /// The block whose tries `base` holds.
     base_number: u64,
-    /// The changes that have been read, by the blocks between which they lie.
+    /// Cache of state changes, by block range.
     changes: RefCell<BTreeMap<(u64, u64), Rc<Changes>>>,
     cache: Option<&'a TrieCache>,
 }

@@ -81,7 +81,7 @@ pub(super) struct Built {
     nodes: Option<Vec<(Bytes, Vec<u8>)>>,
     /// The roots of the complete tries, by owner.
     pub(super) roots: Vec<(Option<Address>, B256)>,
-    /// The items that stand for the rest, in order.
+    /// The leaves and subtrees of incomplete tries, in order.
     pub(super) unfinished: Vec<Item>,
 }
 
