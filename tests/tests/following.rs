@@ -22,7 +22,7 @@ use sim::{
 
 /// Returns the machine of a node that has produced `blocks` blocks and posted them to DA. Every third block
 /// has a transaction.
-fn produced(seed: u64, blocks: u64) -> Machine {
+pub(crate) fn produced(seed: u64, blocks: u64) -> Machine {
     let machine = Machine::new(seed);
     let made = machine.clone();
     sim_run(seed, move || async move {

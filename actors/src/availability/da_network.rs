@@ -4,6 +4,7 @@
 //! finality, forced inclusion and the tip verifier therefore need no check of their own.
 
 use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -34,10 +35,12 @@ const RECORD_POLL_INTERVAL: Duration = Duration::from_millis(50);
 const REPLY_WITHIN: Duration = Duration::from_secs(60);
 /// A read of the last final header that shows nothing is repeated after this multiple of its duration.
 const UNREADABLE_BACKOFF: u32 = 5;
+/// Number of read headers that a node without a record remembers.
+const MAX_READ_HEADERS: usize = 4_096;
 
 /// Whether a network has the last final header, or `None` if that cannot be known.
 type Holds = Result<Option<bool>, DaError>;
-/// A network's id, and the DA height and hash of the last final header.
+/// A network's id, and the DA height and hash of a header.
 type Subject = (Option<String>, DaHeight, Hash);
 /// A read of the last final header. It yields its result, and the time until which that is reused.
 type Lookup = Shared<LocalBoxFuture<'static, (Holds, Instant)>>;
@@ -182,6 +185,8 @@ pub struct Gate {
     member: Option<Links>,
     replied_at: Cell<Option<Instant>>,
     lookup: RefCell<Option<(Subject, Lookup)>>,
+    /// The last headers that were read without a record. The one that becomes final needs no second read.
+    read_headers: RefCell<VecDeque<Subject>>,
 }
 
 impl Gate {
@@ -200,6 +205,7 @@ impl Gate {
             member,
             replied_at: Cell::default(),
             lookup: RefCell::default(),
+            read_headers: RefCell::default(),
         })
     }
 
@@ -212,14 +218,34 @@ impl Gate {
         let layer = self.layer.clone();
         let headers = self.headers;
         let began = Instant::now();
+        // The network may have lost its blocks since, which does not make it another network.
+        let was_read = self.read_headers.borrow().contains(&subject);
         let read = async move {
-            let holds = has_header(&*layer, headers, place, header).await;
+            let holds =
+                if was_read { Ok(Some(true)) } else { has_header(&*layer, headers, place, header).await };
             let backoff = if holds == Ok(None) { UNREADABLE_BACKOFF } else { 0 };
             (holds, Instant::now() + began.elapsed() * backoff)
         };
         let lookup = kept.map_or_else(|| read.boxed_local().shared(), |(_, lookup)| lookup);
         self.lookup.replace(Some((subject, lookup.clone())));
         async move { lookup.await.0 }
+    }
+
+    /// Remembers the headers of a DA block, until the network is recorded.
+    fn remember_headers(&self, place: DaHeight, blobs: &[Blob]) {
+        let Some(id) = self.layer.network() else { return };
+        if !matches!(self.store.reader().da_network(), Ok(None)) {
+            self.read_headers.take();
+            return;
+        }
+        let mut read_headers = self.read_headers.borrow_mut();
+        let blobs = blobs.iter().filter(|blob| blob.namespace == self.headers);
+        for header in blobs.filter_map(|blob| decode_header(&blob.data)) {
+            if read_headers.len() == MAX_READ_HEADERS {
+                read_headers.pop_front();
+            }
+            read_headers.push_back((Some(id.clone()), place, header.hash()));
+        }
     }
 
     /// Fails on another network. Returns whether this member still waits for the first record.
@@ -331,7 +357,9 @@ impl DaLayer for Gate {
         {
             sleep(RECORD_POLL_INTERVAL * 5).await;
         }
-        self.pass(self.layer.get_all(height, namespaces)).await
+        let blobs = self.pass(self.layer.get_all(height, namespaces)).await?;
+        self.remember_headers(height, &blobs);
+        Ok(blobs)
     }
 
     async fn get(&self, at: DaHeight, namespace: Namespace, blob: Hash) -> Result<Option<Blob>, DaError> {

@@ -1,6 +1,6 @@
 //! A member uses only the DA network that holds the chain.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -11,8 +11,10 @@ use baton_messages::control::KeyEntry;
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
 use baton_messages::da_network::DA_NETWORK_KEY;
 use baton_messages::types::{DaHeight, Hash, Height};
+use baton_storage::Reader;
+use baton_wiring::following::OnOmission;
 use futures::executor::block_on;
-use sim::{Cluster, ClusterPlan, FakeDa, Ledger, cluster_run};
+use sim::{Cluster, ClusterPlan, FakeDa, FollowPlan, FollowingNode, Ledger, Power, cluster_run, sim_run};
 
 use super::highest_tip;
 
@@ -33,6 +35,8 @@ struct Networks {
     forced_reads: Cell<u64>,
     /// A DA block whose reads take `HANG`, and whether they then fail.
     hanging: Cell<Option<(DaHeight, bool)>>,
+    /// A store whose first final block puts every DA node on the second network.
+    switches_with: OnceCell<Reader>,
 }
 
 struct DaNode {
@@ -44,7 +48,9 @@ struct DaNode {
 
 impl DaNode {
     fn side(&self) -> usize {
-        usize::from(self.networks.on_second[self.index].get())
+        let store = self.networks.switches_with.get();
+        let has_switched = store.is_some_and(|store| store.da_progress().included > Height(0));
+        usize::from(has_switched || self.networks.on_second[self.index].get())
     }
 }
 
@@ -438,5 +444,31 @@ fn a_lower_network_confirms_the_tip_during_the_repost() {
         cluster.restart(0);
         cluster.reach(tip.0 + 3);
         assert_eq!(networks.second.header(Height(40)), None, "the repost is not complete");
+    });
+}
+
+/// The server is reset before the request that would record the network, and keeps its id.
+#[test]
+fn a_reset_at_the_first_final_block_stops_no_full_node() {
+    let machine = crate::following::produced(2, 12);
+    let goal = machine.open().reader().da_progress().included;
+    let plan = FollowPlan::on(machine.another(1), Power::default());
+    sim_run(3, move || async move {
+        let networks = Rc::new(Networks { ids: Cell::new(Some(["private"; 2])), ..Networks::default() });
+        (0..300).for_each(|_| networks.second.make_block());
+        for namespace in ["headers", "data"].map(Namespace::of) {
+            let blobs = machine.ledger.places_of(namespace).into_iter();
+            networks.second.append(blobs.map(|(data, _)| Blob { namespace, data }).collect());
+        }
+        let node = FollowingNode::start_with(&plan, OnOmission::Stop, |following| {
+            let second: Rc<dyn DaLayer> =
+                Rc::new(FakeDa::new(networks.second.clone(), Power::default(), SECOND / 100));
+            let layers = [following.parts.da.take().expect("it reads DA"), second];
+            networks.switches_with.get_or_init(|| following.parts.store.reader());
+            following.parts.da = Some(Rc::new(DaNode { networks, index: 0, layers, id: Cell::default() }));
+        });
+        let node = node.await.expect("the power stays on");
+        assert!(node.until("the record", |node| node.reader().da_network().unwrap().is_some()).await);
+        assert!(node.reach(goal).await);
     });
 }
