@@ -10,7 +10,7 @@ mod view;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::transfers::Transfers;
+pub use self::transfers::{Receiver, Transfers};
 pub use self::view::{ImportPhase, ImportView, ImportWatch, RetentionView};
 use crate::types::Height;
 

@@ -1,8 +1,9 @@
 //! The snapshots that other nodes are downloading or importing from this one.
 //!
 //! A request for a chunk begins or renews a hold. The hold ends after a time without requests, or at `MAX_AGE`.
+//! Anyone can be a peer, so members have holds and a limit of their own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::types::Height;
@@ -13,8 +14,15 @@ const MAX_AGE: Duration = Duration::from_secs(12 * 3_600);
 const MAX_LEASE: Duration = Duration::from_secs(600);
 /// Number of minimum leases in which a receiver must reconnect after a restart of this node.
 const RESTART_LEASES: u32 = 4;
-/// Maximum number of snapshots that transfers hold.
+/// Maximum number of snapshots that one kind of receiver holds.
 const MAX_HELD: usize = 4;
+
+/// The kind of node that requests a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Receiver {
+    Member,
+    Peer,
+}
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Transfer {
@@ -39,56 +47,62 @@ impl Transfer {
     }
 }
 
-/// The transfers of a node's snapshots, by the snapshot's height.
+/// The transfers of a node's snapshots, by the snapshot's height and the kind of receiver.
 #[derive(Clone, Debug, Default)]
-pub struct Transfers(BTreeMap<Height, Transfer>);
+pub struct Transfers(BTreeMap<(Height, Receiver), Transfer>);
 
 impl Transfers {
-    /// Renews a transfer. Returns `false` if the snapshot has none.
-    pub fn renew(&mut self, height: Height) -> bool {
-        let Some(transfer) = self.0.get_mut(&height) else { return false };
+    /// Renews a transfer. Returns `false` if there is none.
+    pub fn renew(&mut self, height: Height, receiver: Receiver) -> bool {
+        let Some(transfer) = self.0.get_mut(&(height, receiver)) else { return false };
         transfer.idle = Duration::ZERO;
         transfer.is_restored = false;
         true
     }
 
-    /// Begins a hold. Returns `false` if the snapshot has a transfer already, or if too many are held.
-    pub fn begin(&mut self, height: Height) -> bool {
-        if self.0.contains_key(&height) || self.held().count() >= MAX_HELD {
+    /// Begins a hold. Returns `false` if the transfer exists already, or if this kind of receiver holds too many.
+    pub fn begin(&mut self, height: Height, receiver: Receiver) -> bool {
+        self.insert(height, receiver, Transfer::default())
+    }
+
+    /// Continues a hold from before this node's start. Its receiver is unknown, so it takes any free place.
+    pub fn restore(&mut self, height: Height) {
+        let transfer = Transfer { is_restored: true, ..Transfer::default() };
+        if !self.insert(height, Receiver::Peer, transfer) {
+            self.insert(height, Receiver::Member, transfer);
+        }
+    }
+
+    fn insert(&mut self, height: Height, receiver: Receiver, transfer: Transfer) -> bool {
+        let held = self.0.iter().filter(|((_, holder), other)| *holder == receiver && other.is_held());
+        if self.0.contains_key(&(height, receiver)) || held.count() >= MAX_HELD {
             return false;
         }
-        self.0.insert(height, Transfer::default());
+        self.0.insert((height, receiver), transfer);
         true
     }
 
-    /// Continues a hold from before this node's start.
-    pub fn restore(&mut self, height: Height) {
-        if self.begin(height) {
-            self.0.insert(height, Transfer { is_restored: true, ..Transfer::default() });
-        }
-    }
-
-    /// Drops the transfer of a removed snapshot.
+    /// Drops the transfers of a removed snapshot.
     pub fn forget(&mut self, height: Height) {
-        self.0.remove(&height);
+        self.0.retain(|(snapshot, _), _| *snapshot != height);
     }
 
-    /// Returns the held snapshots in ascending order.
-    pub fn held(&self) -> impl Iterator<Item = Height> + '_ {
-        self.0.iter().filter(|(_, transfer)| transfer.is_held()).map(|(height, _)| *height)
+    /// Returns the held snapshots.
+    #[must_use]
+    pub fn held(&self) -> BTreeSet<Height> {
+        self.0.iter().filter(|(_, transfer)| transfer.is_held()).map(|((height, _), _)| *height).collect()
     }
 
-    /// Advances the time of all transfers, and returns the snapshots whose hold has ended.
+    /// Advances the time of all transfers, and returns the snapshots whose last hold has ended.
     pub fn advance(&mut self, time: Duration, min_lease: Duration) -> Vec<Height> {
-        let mut ended: Vec<Height> = self.held().collect();
+        let before = self.held();
         // A transfer beyond its maximum age stays listed, so that its requests begin no further hold.
         self.0.retain(|_, transfer| {
             transfer.age += time;
             transfer.idle += time;
             transfer.idle <= transfer.lease(min_lease)
         });
-        ended.retain(|height| !self.0.get(height).is_some_and(Transfer::is_held));
-        ended
+        before.difference(&self.held()).copied().collect()
     }
 }
 
@@ -105,7 +119,7 @@ mod tests {
         let mut seconds = 1;
         while transfers.advance(SECOND, MIN_LEASE).is_empty() {
             if seconds <= renewed {
-                transfers.renew(HEIGHT);
+                transfers.renew(HEIGHT, Receiver::Peer);
             }
             seconds += 1;
         }
@@ -116,9 +130,9 @@ mod tests {
     fn a_longer_transfer_survives_a_longer_pause() {
         for (renewed, pause) in [(0, 30), (10, 30), (100, 100), (5_000, 600)] {
             let mut transfers = Transfers::default();
-            assert!(transfers.begin(HEIGHT));
+            assert!(transfers.begin(HEIGHT, Receiver::Peer));
             assert_eq!(lifetime(&mut transfers, renewed), renewed + pause + 1);
-            assert!(!transfers.renew(HEIGHT));
+            assert!(!transfers.renew(HEIGHT, Receiver::Peer));
         }
     }
 
@@ -132,17 +146,37 @@ mod tests {
     #[test]
     fn no_requests_extend_a_hold_beyond_its_maximum_age() {
         let mut transfers = Transfers::default();
-        transfers.begin(HEIGHT);
+        transfers.begin(HEIGHT, Receiver::Peer);
         assert_eq!(lifetime(&mut transfers, u64::MAX), MAX_AGE.as_secs());
-        assert!(transfers.renew(HEIGHT) && !transfers.begin(HEIGHT));
-        assert_eq!(transfers.held().count(), 0);
+        assert!(transfers.renew(HEIGHT, Receiver::Peer) && !transfers.begin(HEIGHT, Receiver::Peer));
+        assert!(transfers.held().is_empty());
     }
 
     #[test]
     fn the_number_of_held_snapshots_is_bounded() {
         let mut transfers = Transfers::default();
-        assert_eq!((1..10).filter(|height| transfers.begin(Height(*height))).count(), MAX_HELD);
+        let begun = (1..10).filter(|height| transfers.begin(Height(*height), Receiver::Peer));
+        assert_eq!(begun.count(), MAX_HELD);
         transfers.forget(Height(1));
-        assert!(transfers.begin(HEIGHT));
+        assert!(transfers.begin(HEIGHT, Receiver::Peer));
+    }
+
+    #[test]
+    fn peers_neither_occupy_nor_renew_the_holds_of_members() {
+        let mut transfers = Transfers::default();
+        for height in 1..10 {
+            transfers.begin(Height(height), Receiver::Peer);
+        }
+        assert!(transfers.begin(HEIGHT, Receiver::Member));
+        assert!(!transfers.renew(HEIGHT, Receiver::Peer));
+        assert_eq!(transfers.held().len(), MAX_HELD + 1);
+    }
+
+    #[test]
+    fn a_snapshot_stays_held_until_its_last_transfer_ends() {
+        let mut transfers = Transfers::default();
+        transfers.begin(HEIGHT, Receiver::Member);
+        transfers.begin(HEIGHT, Receiver::Peer);
+        assert_eq!(lifetime(&mut transfers, 100), 201);
     }
 }

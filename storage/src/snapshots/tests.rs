@@ -105,11 +105,14 @@ fn a_transfer_holds_its_snapshot_through_a_restart() {
     let snapshots = open();
     adopt(&snapshots, 1);
     for height in [1, 7] {
-        assert_eq!(snapshots.serve_chunk(Height(height), u32::MAX, Hash::default()).unwrap(), None);
+        assert_eq!(
+            snapshots.serve_chunk(holds::Receiver::Peer, Height(height), u32::MAX, Hash::default()).unwrap(),
+            None
+        );
     }
     assert_eq!(snapshots.held_by_transfers(), [Height(1)]);
     adopt(&snapshots, 2);
-    snapshots.serve_chunk(Height(2), 0, Hash::default()).unwrap();
+    snapshots.serve_chunk(holds::Receiver::Peer, Height(2), 0, Hash::default()).unwrap();
 
     let snapshots = open();
     (3..=4).for_each(|height| adopt(&snapshots, height));
@@ -117,7 +120,7 @@ fn a_transfer_holds_its_snapshot_through_a_restart() {
     let offers = snapshots.serve_offers(Height(0), 2).unwrap();
     assert_eq!(offers.iter().map(|offer| offer.manifest.height.0).collect::<Vec<_>>(), [4, 1]);
     assert_eq!(snapshots.make_room().unwrap(), Some(Height(1)), "a full disk ends the hold");
-    snapshots.serve_chunk(Height(4), 0, Hash::default()).unwrap();
+    snapshots.serve_chunk(holds::Receiver::Peer, Height(4), 0, Hash::default()).unwrap();
 
     let second = std::time::Duration::from_secs(1);
     let ended = snapshots.advance_transfers(second * 60, second);

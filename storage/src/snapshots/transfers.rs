@@ -6,7 +6,7 @@ use std::io;
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use baton_messages::holds::Transfers;
+use baton_messages::holds::{Receiver, Transfers};
 use baton_messages::snapshot::Offer;
 use baton_messages::sync::MutexGuard;
 use baton_messages::types::{Hash, Height};
@@ -61,13 +61,20 @@ impl Snapshots {
     /// # Errors
     ///
     /// Returns an error if a file cannot be read.
-    pub fn serve_chunk(&self, height: Height, index: u32, hash: Hash) -> io::Result<Option<Bytes>> {
-        let is_renewed = self.transfers().renew(height);
+    pub fn serve_chunk(
+        &self,
+        receiver: Receiver,
+        height: Height,
+        index: u32,
+        hash: Hash,
+    ) -> io::Result<Option<Bytes>> {
+        let is_renewed = self.transfers().renew(height, receiver);
         if !is_renewed && self.files.read(height, NEXT)?.is_some() {
-            let has_begun = self.transfers().begin(height);
+            let has_begun = self.transfers().begin(height, receiver);
             if has_begun {
                 info!(
                     height = height.0,
+                    ?receiver,
                     "another node is fetching a snapshot: keeping it and the later blocks"
                 );
                 self.mark(height, true);
@@ -79,7 +86,7 @@ impl Snapshots {
     /// Returns the snapshots that transfers hold, in ascending order.
     #[must_use]
     pub fn held_by_transfers(&self) -> Vec<Height> {
-        self.transfers().held().collect()
+        self.transfers().held().into_iter().collect()
     }
 
     /// Advances the time of all transfers. Returns the snapshots whose hold has ended, for

@@ -19,6 +19,7 @@ use actix::{
 };
 use baton_messages::genesis::Genesis;
 use baton_messages::history::{HistoryItem, ReadHistory};
+use baton_messages::holds::Receiver;
 use baton_messages::p2p::{Offence, PeerId, ReportPeer};
 use baton_messages::snapshot::{
     FetchChunk, FindSnapshots, MAX_SNAPSHOT_ANSWER, NoChunk, Offer, SnapshotAnswer, SnapshotRefused,
@@ -217,10 +218,12 @@ fn read_offers(snapshots: &Snapshots, from: Height) -> SnapshotAnswer {
 
 /// Reads a chunk. An unreadable chunk is reported to the peer as missing.
 fn read_chunk(snapshots: &Snapshots, height: Height, index: u32, hash: Hash) -> SnapshotAnswer {
-    SnapshotAnswer::Chunk(snapshots.serve_chunk(height, index, hash).unwrap_or_else(|error| {
-        warn!(%error, height = height.0, index, "cannot read a chunk of a snapshot");
-        None
-    }))
+    SnapshotAnswer::Chunk(snapshots.serve_chunk(Receiver::Peer, height, index, hash).unwrap_or_else(
+        |error| {
+            warn!(%error, height = height.0, index, "cannot read a chunk of a snapshot");
+            None
+        },
+    ))
 }
 
 /// Replaces a reply that exceeds the protocol's size limit.

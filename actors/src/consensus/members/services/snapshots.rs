@@ -2,6 +2,7 @@
 //!
 //! A member whose version does not support these requests denies them, and is treated as having no snapshots.
 
+use baton_messages::holds::Receiver;
 use baton_messages::snapshot::{FetchChunk, NoChunk, Offer};
 use baton_messages::types::{Hash, Height};
 use bytes::Bytes;
@@ -56,10 +57,11 @@ pub(crate) async fn chunk(
     hash: Hash,
 ) -> Result<Option<Bytes>, Denial> {
     let Some(snapshots) = services.snapshots.clone() else { return Ok(None) };
-    Ok(services.read_disk(move || snapshots.serve_chunk(height, index, hash)).await?.unwrap_or_else(
-        |error| {
+    Ok(services
+        .read_disk(move || snapshots.serve_chunk(Receiver::Member, height, index, hash))
+        .await?
+        .unwrap_or_else(|error| {
             warn!(%error, height = height.0, index, "cannot read a chunk of this node's snapshot");
             None
-        },
-    ))
+        }))
 }
