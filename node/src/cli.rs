@@ -168,7 +168,7 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
             args.home = args.home.or(before);
             run_client(chain_tool::run(&args))
         }
-        Command::Cluster(args) => run_client(cluster::cluster(args.command.with_home(before))),
+        Command::Cluster(args) => run_cluster(args.command.with_home(before), matches),
         Command::Da(DaArgs { command: Some(DaCommand::Repost { blocks, mut node }), .. }) => {
             node.home = node.home.or(before);
             run_client(da::repost(blocks, node))
@@ -294,6 +294,13 @@ fn log_from_env() -> Result<(), ExitError> {
     let about_logs = env.0.into_iter().filter(|(name, _)| name.starts_with("BATON_LOG_")).collect();
     let settings = Settings::gather(None, &Flags::default(), &Env(about_logs))?;
     logging::start(&settings.log())
+}
+
+fn run_cluster(command: ClusterCommand, matches: &clap::ArgMatches) -> Result<(), ExitError> {
+    match command {
+        ClusterCommand::Wait(args) => run_client(wait::wait_from(wait::TimeoutStart::of(matches), args)),
+        command => run_client(cluster::cluster(command)),
+    }
 }
 
 fn serve_da(args: DaArgs, matches: &clap::ArgMatches) -> Result<(), ExitError> {

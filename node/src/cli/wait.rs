@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use baton_messages::holds::ImportWatch;
-use clap::Args;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args};
 use tokio::time::{Instant, sleep};
 
 use crate::admin::history::describe;
@@ -36,13 +37,33 @@ pub struct WaitArgs {
     #[arg(long)]
     pub can_stop: bool,
 
-    /// Give up after this time, with exit code 75; `0s`: check once. The progress of a snapshot import restarts it.
+    /// Give up after this time, with exit code 75; `0s`: check once. Without this flag, the progress of a snapshot
+    /// import restarts the wait.
     #[arg(long, value_name = "D", default_value = "2m", value_parser = humantime::parse_duration)]
     pub timeout: Duration,
 
     /// The running node.
     #[command(flatten)]
     pub node: RunningNodeArgs,
+}
+
+/// The moment from which the timeout counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TimeoutStart {
+    Command,
+    LastProgress,
+}
+
+impl TimeoutStart {
+    /// A given `--timeout` is a fixed limit. Only the default one makes way for a snapshot import.
+    pub(super) fn of(matches: &ArgMatches) -> Self {
+        let flags =
+            matches.subcommand_matches("cluster").and_then(|cluster| cluster.subcommand_matches("wait"));
+        match flags.and_then(|flags| flags.value_source("timeout")) {
+            Some(ValueSource::DefaultValue) => Self::LastProgress,
+            _ => Self::Command,
+        }
+    }
 }
 
 /// Waits until all requested conditions hold.
@@ -52,6 +73,11 @@ pub struct WaitArgs {
 /// If the timeout expires, returns an error with exit code 75 that names the unmet condition. Returns an
 /// error immediately if the user is not authorised, or if the node's version does not support the command.
 pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
+    wait_from(TimeoutStart::Command, args).await
+}
+
+/// Like [`wait`], with a choice of the timeout's start.
+pub(super) async fn wait_from(start: TimeoutStart, args: WaitArgs) -> Result<(), ExitError> {
     // Whether a node can stop is a question about the one that the operator is going to stop.
     if args.can_stop {
         args.node.require_one_node()?;
@@ -68,7 +94,8 @@ pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
             None => obstacle(&args).await?,
         };
         let Some(reason) = reason else { break };
-        if (args.caught_up || args.history) && !args.timeout.is_zero() && imports.have_advanced().await {
+        let follows_imports = (args.caught_up || args.history) && !args.timeout.is_zero();
+        if follows_imports && imports.have_advanced().await && start == TimeoutStart::LastProgress {
             deadline = Instant::now() + args.timeout;
         }
         if Instant::now() + POLL_INTERVAL > deadline {
@@ -170,5 +197,18 @@ async fn check(args: &WaitArgs, command: Command) -> Result<Option<String>, Exit
         Ok(other) => Err(unexpected_reply(&other)),
         Err(error) if error.code == ExitCode::RetryLater => Ok(Some(error.message)),
         Err(error) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_given_timeout_is_a_fixed_limit() {
+        let start =
+            |line: &str| TimeoutStart::of(&crate::cli::help::command().get_matches_from(line.split(' ')));
+        assert_eq!(start("baton cluster wait --caught-up"), TimeoutStart::LastProgress);
+        assert_eq!(start("baton cluster wait --caught-up --timeout 2m"), TimeoutStart::Command);
     }
 }

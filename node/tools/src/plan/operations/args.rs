@@ -15,6 +15,8 @@ use crate::plan::{PlanArgs, chain, names_in};
 
 /// The block time up to which an operation begins even with a shorter timeout.
 const USUAL_BLOCK_TIME: Duration = Duration::from_secs(60);
+/// The limit of one wait, without `--timeout`.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Carry a plan out on its hosts, over SSH. The scripts in the plan's directory call these commands.
 #[derive(Clone, Debug, Subcommand)]
@@ -90,9 +92,21 @@ pub struct Common {
     /// The program for the hosts [default: the `baton` in PATH].
     #[arg(long, value_name = "FILE")]
     pub(super) program: Option<PathBuf>,
-    /// End with exit code 75 if one wait takes longer. The progress of a snapshot import restarts the wait.
-    #[arg(long, value_name = "D", default_value = "1h", value_parser = parse_duration)]
-    pub(super) timeout: Duration,
+    /// End with exit code 75 if one wait takes longer [default: 1h, restarted by the progress of a snapshot import].
+    #[arg(long, value_name = "D", value_parser = parse_duration)]
+    timeout: Option<Duration>,
+}
+
+impl Common {
+    /// Returns the limit of one wait.
+    pub(super) fn timeout(&self) -> Duration {
+        self.timeout.unwrap_or(DEFAULT_TIMEOUT)
+    }
+
+    /// Returns whether the progress of a snapshot import restarts a wait. A given `--timeout` is a fixed limit.
+    pub(super) const fn waits_for_imports(&self) -> bool {
+        self.timeout.is_none()
+    }
 }
 
 /// Arguments of `cluster run rotate`.
@@ -184,7 +198,7 @@ impl Operation {
             .chain([&plan.settings])
             .any(|it| it.non_empty(table::ARCHIVE_URL).is_some());
         let block_time = plan.settings.value(table::NODE_BLOCK_TIME);
-        if block_time > common.timeout.max(USUAL_BLOCK_TIME) && !matches!(self, Self::Drill { .. }) {
+        if block_time > common.timeout().max(USUAL_BLOCK_TIME) && !matches!(self, Self::Drill { .. }) {
             return refuse(&format!(
                 "node.block_time is {}, so no block is due within --timeout: `m` means minutes, and `ms` milliseconds. \
                  If the value is right, raise --timeout",

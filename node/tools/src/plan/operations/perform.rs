@@ -231,7 +231,7 @@ impl Run<'_> {
         self.patiently_during(import, || {
             self.check_alive(host)?;
             if self.node(host).host.role != Role::Full {
-                // With a longer timeout, the command would last for a whole import, and show no progress.
+                // This loop reports the progress, and applies the timeout.
                 return self.wait(host, condition, "0s");
             }
             match self.public_status(host) {
@@ -389,7 +389,7 @@ impl Run<'_> {
     }
 
     fn drill(&self, host: &str, scratch: &str, flags: &Flags) -> Result<(), ExitError> {
-        let timeout = show_duration(self.operation.common().timeout);
+        let timeout = show_duration(self.operation.common().timeout());
         // These two settings select the snapshot, and the drill's host may have others than the restoring member.
         let mut flags = flags.clone();
         for name in [table::ARCHIVE_URL.name, table::NODE_KEEP_BLOCKS.name] {

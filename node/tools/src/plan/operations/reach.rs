@@ -128,7 +128,7 @@ impl Run<'_> {
         self.patiently_during(|| None, attempt)
     }
 
-    /// Like [`patiently`](Self::patiently), but the timeout counts from the last progress of a snapshot `import`.
+    /// Like [`patiently`](Self::patiently), but the default timeout counts from the last progress of a snapshot `import`.
     pub(super) fn patiently_during<T>(
         &self,
         import: impl Fn() -> Option<ImportView>,
@@ -136,16 +136,17 @@ impl Run<'_> {
     ) -> Result<T, ExitError> {
         let (mut began, mut reported) = (Instant::now(), (Instant::now(), String::new()));
         let mut imports = ImportWatch::default();
+        let common = self.operation.common();
         loop {
             let error = match attempt() {
                 Err(error) if error.code == ExitCode::RetryLater => error,
                 result => return result,
             };
             let import = import();
-            if import.is_some_and(|import| imports.has_advanced(&import)) {
+            if common.waits_for_imports() && import.is_some_and(|import| imports.has_advanced(&import)) {
                 began = Instant::now();
             }
-            if began.elapsed() >= self.operation.common().timeout {
+            if began.elapsed() >= common.timeout() {
                 return Err(error);
             }
             let reason = import.map_or(error.message, |import| import.to_string());
