@@ -6,6 +6,7 @@ mod bucket;
 mod ethereum;
 mod files;
 mod moved;
+mod pruned;
 mod queue;
 mod sources;
 mod takeover;
