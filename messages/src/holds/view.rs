@@ -34,6 +34,9 @@ pub struct RetentionView {
     /// The snapshot that this node is importing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub import: Option<ImportView>,
+    /// The reason why this node cannot catch up from any source, with its remedy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing: Option<String>,
 }
 
 /// The part of a snapshot import that is running.

@@ -42,6 +42,7 @@ use super::Syncer;
 use super::follow::Following;
 use crate::support::blocking::blocking;
 use crate::support::log_throttle::LogThrottle;
+use crate::support::planner::Missing;
 use crate::support::snapshot_plan::SnapshotPlan;
 
 /// Thresholds and timeouts for snapshot imports.
@@ -138,6 +139,8 @@ pub(super) struct State {
     next_search: Option<Instant>,
     /// Number of searches that found no snapshot.
     empty_searches: u32,
+    /// The result of the last search if it found no way, with the engine's height at that time.
+    missing: Option<(Height, Missing)>,
     /// IDs of rejected snapshots.
     refused: BTreeSet<Hash>,
     meter: Meter,
@@ -232,6 +235,13 @@ impl Syncer {
         Some(Step { source, reader, search, download, writer, require_trial, patience })
     }
 
+    /// Returns what the last search lacked, unless the engine has advanced since.
+    pub(super) fn missing_source(&self) -> Option<Missing> {
+        let (searched_at, missing) = self.snapshot.missing?;
+        let (height, _) = self.position.as_ref()?;
+        (*height == searched_at).then_some(missing)
+    }
+
     /// Processes the outcome of a step. Returns the engine's new position when the import is complete.
     pub(super) fn end_snapshot_step(
         &mut self,
@@ -241,6 +251,7 @@ impl Syncer {
         let Some(source) = &self.links.snapshots else { return None };
         let config = source.config;
         let now = Instant::now();
+        self.snapshot.missing = None;
         match outcome {
             StepOutcome::NoOffer => self.snapshot.back_off(config.look_every),
             StepOutcome::Untrusted(key) => {
@@ -258,6 +269,7 @@ impl Syncer {
                 if self.snapshot.throttle.should_log("missing") {
                     warn!("cannot catch up: {missing}");
                 }
+                self.snapshot.missing = self.position.as_ref().map(|(height, _)| (*height, missing));
                 self.snapshot.back_off(config.look_every);
             }
             StepOutcome::InProgress(download) => {

@@ -1,4 +1,5 @@
-//! Reports near deadlines, and a running member's verdict on whether it could take over.
+//! Reports near deadlines, a running member's verdict on whether it could take over, and a running full node's
+//! readiness.
 //!
 //! These findings are only warnings, because `install.sh` must be able to install the repair.
 
@@ -6,13 +7,16 @@ use baton_messages::reason::{Kind, Reason, Scope};
 use baton_runtime::deadlines::sources;
 use baton_web::deadlines::Deadlines;
 use futures::future::join_all;
+use serde_json::Value;
 
-use super::clock;
 use super::finding::Finding;
+use super::{clock, ports};
 use crate::admin::client;
 use crate::admin::protocol::{Answer, Command};
 use crate::admin::status::{Status, behind};
-use crate::config::Config;
+use crate::advice::Edition;
+use crate::backup::drill;
+use crate::config::{Config, table};
 
 const DEADLINE: &str = "deadline";
 const REASONS: &str = "see docs/reference/reasons.md";
@@ -56,8 +60,30 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
             near = running;
         }
     }
+    if !config.settings.value(table::NODE_AGGREGATOR)
+        && ports::is_running(config)
+        && let Ok(status) = drill::status(&config.rpc.address).await
+    {
+        findings.push(readiness(&status));
+    }
     findings.extend(near.iter().map(|text| Finding::warning(DEADLINE, text, REMEDY)));
     findings
+}
+
+/// Judges the status of a running full or light node.
+fn readiness(status: &Value) -> Finding {
+    const CHECK: &str = "readiness";
+    if let Some(missing) = status["retention"]["missing"].as_str() {
+        return Finding::warning(CHECK, "the running node cannot catch up", missing);
+    }
+    if status["ready"] == true {
+        return Finding::ok(CHECK, "the running node is ready");
+    }
+    let reasons: Vec<&str> =
+        status["reasons"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    // A healthy node is not ready while it catches up, which earlier releases accepted.
+    let found = format!("the running node is not ready: {}", reasons.join("; "));
+    Finding::advice(Edition::Fourth, CHECK, found, "see docs/operate/full-node.md")
 }
 
 /// Returns the reason why the reporting member could not take over. A leader that has lost its quorum has still

@@ -41,7 +41,7 @@ impl AdminService {
     }
 }
 
-/// Formats the lines `blocks`, `snapshot` and `import` of the status.
+/// Formats the lines `blocks`, `snapshot`, `import` and `missing` of the status.
 #[must_use]
 pub fn lines(view: &RetentionView) -> String {
     let floor = view.floor.map(|floor| format!(", floor {floor}")).unwrap_or_default();
@@ -56,7 +56,8 @@ pub fn lines(view: &RetentionView) -> String {
         (Some(height), Some(age)) => format!("block {height}, {} h {} min old", age / 3600, age / 60 % 60),
     };
     let import = view.import.map(|import| format!("import   {import}\n")).unwrap_or_default();
-    format!("blocks   from {}{floor}, {limit}\nsnapshot {snapshot}\n{import}", view.first_block)
+    let missing = view.missing.as_ref().map(|missing| format!("missing  {missing}\n")).unwrap_or_default();
+    format!("blocks   from {}{floor}, {limit}\nsnapshot {snapshot}\n{import}{missing}", view.first_block)
 }
 
 #[cfg(test)]

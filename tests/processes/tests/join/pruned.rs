@@ -45,6 +45,40 @@ async fn a_node_joins_a_pruned_chain_or_is_told_why_not() {
     logs(&homes, 1, "the cluster has pruned the remaining old blocks").await;
 }
 
+#[tokio::test]
+async fn status_and_doctor_name_the_block_that_no_source_has() {
+    const CAUSE: &str = "a snapshot would discard this node's blocks";
+    let homes = Homes::new();
+    homes.init(0, &format!("{FOUNDER} {PRUNING} {}", homes.member(0))).await;
+    let founder = homes.start(0, "");
+    homes.until(0, "a block", || async { homes.tip(0).await > 0 }).await;
+    homes.init(1, &homes.follower()).await;
+    let follower = homes.start(1, "");
+    homes.follows(1).await;
+    follower.terminate().await;
+    // The header of an empty block would suffice.
+    fs::write(homes.path("txs"), hex::encode("k=v")).unwrap();
+    assert_eq!(homes.run("queue import txs --home n0").await.0, 0);
+    let goal = homes.tip(0).await + 20;
+    let has_pruned =
+        || async { homes.json(0, "/status").await["retention"]["first_block"].as_u64() > Some(goal) };
+    homes.until(0, "pruning", has_pruned).await;
+    // The cache of recent blocks outlasts the pruning, but not a restart.
+    founder.terminate().await;
+    let _founder = homes.start(0, "");
+
+    let follower = homes.start(1, "--node.keep_blocks 0 --snapshot.join_blocks 2");
+    let missing = || async { homes.json(1, "/status").await["retention"]["missing"].clone() };
+    homes.until(1, CAUSE, || async { missing().await.to_string().contains(CAUSE) }).await;
+    let (_, report, _) = homes.run("doctor --home n1").await;
+    assert!(report.contains(CAUSE), "{report}");
+
+    follower.terminate().await;
+    let _follower = homes.start(1, "");
+    homes.follows(1).await;
+    assert_eq!(missing().await, json!(null));
+}
+
 fn engine_flags(geth: &Geth, genesis_hash: &str) -> String {
     format!(
         "--engine.kind engine-api --evm.dialect testing --evm.genesis-hash {genesis_hash} --evm.fee-recipient {FEES} \

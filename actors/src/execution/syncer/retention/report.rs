@@ -105,6 +105,7 @@ impl Syncer {
         view.held_blocks = holds.held_blocks();
         view.snapshot = newest;
         view.import = self.snapshot.view();
+        view.missing = self.missing_source().map(|missing| missing.to_string());
         view.snapshot_age_seconds = newest.and_then(|height| self.snapshot_age_seconds(height));
 
         let state = &mut self.retention.report;
