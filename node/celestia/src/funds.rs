@@ -69,7 +69,8 @@ pub async fn account(
         // A gateway may use the same code, but only the SDK names the account.
         Err(status) if status.code() == Code::NotFound && status.message().contains(&address.to_string()) => {
             return Err(DaError::Rejected(format!(
-                "account {address} not found: send it TIA, or give it a fee grant"
+                "account {address} not found: give it a fee grant if da.submit_options names a granter, and otherwise \
+                 send it TIA"
             )));
         }
         Err(status) => return Err(node.error(&status)),

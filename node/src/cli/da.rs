@@ -110,6 +110,13 @@ fn move_store(yes: bool, place: &StoppedNode, store: &Store) -> Result<(), ExitE
     let on = network.or(chosen).map(|seen| format!(" on the DA network {:?}", seen.id)).unwrap_or_default();
     let target = format!("{}{on}", describe_namespaces(&to));
     warn_of_missing_keys(place, &reader)?;
+    if reader.follow().is_some() && !finds_nothing {
+        note(&format!(
+            "This node has the blocks up to {}. If it lags, let it first catch up with its former settings: blocks that the \
+             members have pruned are not posted again.",
+            reader.tip().height
+        ));
+    }
     if !yes {
         note(&format!(
             "The chain will continue in {target}. Change the settings and run this command on every member and every full node. The \

@@ -105,6 +105,10 @@ fn compare(config: &Config, genesis: &Genesis, peer: &str, fetched: &Fetched) ->
     let found = format!("{peer}: {}", differences.join("; "));
     match fetched.standing {
         Standing::New => Finding::warning(CHECK, found, "both nodes are new: correct the one that is wrong"),
-        Standing::Founder | Standing::Established => Finding::failure(CHECK, found, "set the chain's values"),
+        Standing::Founder | Standing::Established => Finding::failure(
+            CHECK,
+            found,
+            "set the chain's values; if the chain has moved on DA, then run `baton da move`",
+        ),
     }
 }
