@@ -14,8 +14,17 @@ use crate::shell::Output;
 use crate::year::Year;
 
 /// Refusals with code 64 that end by themselves. On a busy machine, any member can lag or miss heartbeats.
-const TRANSIENT: &[&str] =
-    &["cannot take over", "wait until", "does not reply", "reply now", "in a moment", "needs it for"];
+///
+/// A member learns of new funds only with its next periodic check.
+const TRANSIENT: &[&str] = &[
+    "cannot take over",
+    "wait until",
+    "does not reply",
+    "reply now",
+    "in a moment",
+    "needs it for",
+    "cannot pay a fee",
+];
 /// A phrase that every refusal contains.
 const ANY_REFUSAL: &[&str] = &[""];
 /// Time within which a new full node that has the blocks finalizes them, unless it needs `baton da move`.

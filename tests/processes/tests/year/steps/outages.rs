@@ -51,7 +51,12 @@ pub async fn da_away(year: &mut Year) {
     year.sh.note("# DA is away");
     year.da.disconnect().await;
     outlast_retention(year, tip(year).await, false).await;
-    expect_report(year, &year.members(), "DA's absence", |status| status["da"]["trouble"].is_string()).await;
+    // A transaction in flight fails only at its timeout. Until then, the pause for forced transactions names the cause.
+    let cannot_reach = |status: &Value| {
+        status["da"]["trouble"].is_string()
+            || status["reasons"].to_string().contains("the DA layer is not available")
+    };
+    expect_report(year, &year.members(), "DA's absence", cannot_reach).await;
     let cannot_read = |status: &Value| status["follow"]["da_trouble"].is_string();
     expect_report(year, &[year.full()], "DA's absence", cannot_read).await;
     finish(year, Outage::Da).await;
