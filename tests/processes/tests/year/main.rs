@@ -56,7 +56,6 @@ fn patience() -> Duration {
 }
 
 #[test]
-#[ignore = "has yet to run to its end"]
 fn a_short_year_keeps_every_promise() {
     let script = format!("{}: move-network restore-from-archive", pairs::DEPLOYMENT);
     batch::run(&[Script::parse(1, &script).beside_other_tests()]);
