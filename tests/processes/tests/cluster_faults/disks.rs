@@ -121,7 +121,8 @@ async fn a_copied_disk_is_refused_while_the_chain_continues() {
     fs::write(&config, lines.join("\n")).expect("it can be written");
     members.start(copied, &[]);
     let height = members.height().await;
-    members.reach(height + 5).await;
+    // Both disks are at the same start, so the members keep the one that connects first.
+    members.reach_everywhere(height + 5).await;
     let name = members.name(copied).to_owned();
     members.set_flags(3, &["--evnode.raft.node_id", &name]);
     members.start(3, &[]);
