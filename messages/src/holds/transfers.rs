@@ -52,7 +52,7 @@ impl Transfer {
 pub struct Transfers(BTreeMap<(Height, Receiver), Transfer>);
 
 impl Transfers {
-    /// Renews a transfer. Returns `false` if there is none.
+    /// Renews a transfer. Returns `false` if the transfer does not exist.
     pub fn renew(&mut self, height: Height, receiver: Receiver) -> bool {
         let Some(transfer) = self.0.get_mut(&(height, receiver)) else { return false };
         transfer.idle = Duration::ZERO;
