@@ -306,9 +306,7 @@ impl DaSubmitter {
             (self.limit.is_some() && lane == Lane::Data && waiting.blobs > 0).then_some(Reason::Backlog);
         let Some(reason) = self.config.batching.verdict(&waiting).or(limited) else { return Ok(false) };
         debug!(%lane, reason = reason.name(), ?waiting, "a batch is due");
-        if reason != Reason::Immediate {
-            self.metrics.batches.get_or_create(&BatchLabel { reason: reason.name() }).inc();
-        }
+        self.metrics.batches.get_or_create(&BatchLabel { reason: reason.name() }).inc();
         self.lane(lane).batch_due = true;
         Ok(true)
     }

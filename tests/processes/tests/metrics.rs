@@ -85,6 +85,8 @@ async fn scraped_metrics_are_valid_complete_and_plausible() {
     assert!((value("process_open_fds") - footprint.files as f64).abs() < 64.0);
     assert!(value("process_cpu_seconds_total") > 0.0 && value("process_threads") >= 2.0);
     assert!(value("evnode_sequencer_blocks_produced_total") <= site.height().await as f64);
+    let triggers = scrape.labels("evnode_sequencer_da_submitter_batches_total", "reason");
+    assert!(triggers.contains(&"immediate"), "{triggers:?}");
     assert!(value("evnode_node_da_included_height") <= value("evnode_node_tip_height"));
     assert!(value("evnode_queue_accepted_total") > 50.0 && value("evnode_storage_fsyncs_total") > 10.0);
     assert_eq!(node.terminate().await, Some(0));
