@@ -235,16 +235,15 @@ fn a_full_node_takes_only_snapshots_of_the_trusted_key() {
     }
 }
 
-#[test]
-fn a_full_node_with_stored_blocks_does_not_skip_to_a_snapshot() {
-    cluster_run(49, |seed| {
+/// Lets a full node follow a new chain, and checks that it has every block after an `outage`.
+fn keeps_its_blocks_after(sources: Sources, outage: fn(&mut Cluster, &P2pNet)) {
+    cluster_run(49, move |seed| {
         let net = P2pNet::new(seed);
-        let mut cluster = Cluster::start_with(3, seed, ClusterPlan { p2p: Some(net), ..plan() });
-        cluster.add_full(Sources { peers: true, da: true }, false);
+        let mut cluster = Cluster::start_with(3, seed, ClusterPlan { p2p: Some(net.clone()), ..plan() });
+        cluster.add_full(sources, false);
         cluster.start_full();
         cluster.until("some history", |cluster| cluster.full_is_level(Height(60)));
-        cluster.crash_full(baton_storage::memory::Keep::All);
-        grow(&mut cluster, 160);
+        outage(&mut cluster, &net);
         let height = highest_tip(&cluster);
         cluster.start_full();
         cluster.until("the full node to follow", |cluster| cluster.full_is_level(height));
@@ -252,6 +251,31 @@ fn a_full_node_with_stored_blocks_does_not_skip_to_a_snapshot() {
         assert_eq!((taken_by_full(&cluster).0, reader.pruned()), (0, Height(0)));
         assert!(matches!(reader.block(Height(50)), Ok(Some(_))), "no block was removed");
         cluster.come_to_rest();
+    });
+}
+
+#[test]
+fn a_full_node_with_stored_blocks_does_not_skip_to_a_snapshot() {
+    keeps_its_blocks_after(Sources { peers: true, da: true }, |cluster, _| {
+        cluster.crash_full(baton_storage::memory::Keep::All);
+        grow(cluster, 160);
+    });
+}
+
+#[test]
+fn a_power_cut_does_not_make_a_full_node_new() {
+    keeps_its_blocks_after(Sources { peers: true, da: false }, |cluster, _| {
+        cluster.crash_full(baton_storage::memory::Keep::None);
+        grow(cluster, 160);
+    });
+}
+
+#[test]
+fn a_full_node_on_the_live_chain_is_no_longer_new() {
+    keeps_its_blocks_after(Sources { peers: true, da: false }, |cluster, net| {
+        net.set_away("full", true);
+        grow(cluster, 160);
+        net.set_away("full", false);
     });
 }
 

@@ -12,11 +12,13 @@
 //! - `offers` and `gossip` receive pieces, and `validation` checks them.
 //! - `candidates` buffers them. `standby` buffers those that cannot be authenticated yet.
 //! - `storing` stores blocks. On a light node, `headers` stores headers instead.
+//! - `flushing` syncs the store at intervals.
 //! - `runs` and `runner` store and execute many blocks in one step.
 //! - `cursor` tracks the DA height from which a restarted node reads again. This is needed because a restart
 //!   loses the buffer.
 //! - `inclusion` tracks the stored blocks that are on DA, and `forced` checks them for forced transactions.
 //! - `missing` reads DA again for a piece that a wrongly empty reply has hidden.
+//! - `stranding` detects that no source has the next block of a node that takes no snapshots.
 //! - `gap` continues finality above the blocks that DA has pruned.
 //! - `proposer` follows rotations of the proposer's key.
 //! - `forks` handles conflicting headers, and `skipped` those below a snapshot.
@@ -28,6 +30,7 @@ mod base_link;
 pub mod candidates;
 pub mod catch_up;
 mod cursor;
+mod flushing;
 pub mod forced;
 pub mod forks;
 mod gap;
@@ -47,6 +50,7 @@ mod runs;
 mod skipped;
 mod standby;
 mod storing;
+mod stranding;
 mod validation;
 mod window;
 
@@ -194,6 +198,8 @@ pub struct Following {
     /// `None` unless this is a restored sequencer, or its drill.
     base_link: Option<base_link::BaseLink>,
     is_filling_window: bool,
+    flushing: flushing::State,
+    stranding: stranding::State,
     /// The wall time of the start.
     started_at: Timestamp,
 }
@@ -269,6 +275,8 @@ impl Following {
             has_archive: false,
             base_link: None,
             is_filling_window: false,
+            flushing: flushing::State::default(),
+            stranding: stranding::State::default(),
         })
     }
 
@@ -311,6 +319,12 @@ impl Following {
 
     pub(super) const fn has_archive(&self) -> bool {
         self.has_archive
+    }
+
+    /// Returns whether the node has a block that was made after its start.
+    pub(super) fn has_reached_live_chain(&self) -> bool {
+        let tip = self.tip();
+        tip.height >= self.store.reader().initial_height() && tip.time > self.started_at
     }
 
     /// Returns whether DA cannot supply the next block: the node reads none, the block may be pruned there, or the read

@@ -235,11 +235,13 @@ impl Syncer {
         Some(Step { source, reader, search, download, writer, require_trial, patience })
     }
 
-    /// Returns what the last search lacked, unless the engine has advanced since.
+    /// Returns what the node lacks to catch up, if no source has it.
     pub(super) fn missing_source(&self) -> Option<Missing> {
-        let (searched_at, missing) = self.snapshot.missing?;
         let (height, _) = self.position.as_ref()?;
-        (*height == searched_at).then_some(missing)
+        match self.snapshot.missing {
+            Some((searched_at, missing)) if searched_at == *height => Some(missing),
+            Some(_) | None => self.follow.as_ref()?.denied_block().map(Missing::Block),
+        }
     }
 
     /// Processes the outcome of a step. Returns the engine's new position when the import is complete.

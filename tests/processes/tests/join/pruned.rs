@@ -47,7 +47,6 @@ async fn a_node_joins_a_pruned_chain_or_is_told_why_not() {
 
 #[tokio::test]
 async fn status_and_doctor_name_the_block_that_no_source_has() {
-    const CAUSE: &str = "a snapshot would discard this node's blocks";
     let homes = Homes::new();
     homes.init(0, &format!("{FOUNDER} {PRUNING} {}", homes.member(0))).await;
     let founder = homes.start(0, "");
@@ -67,13 +66,17 @@ async fn status_and_doctor_name_the_block_that_no_source_has() {
     founder.terminate().await;
     let _founder = homes.start(0, "");
 
-    let follower = homes.start(1, "--node.keep_blocks 0 --snapshot.join_blocks 2");
     let missing = || async { homes.json(1, "/status").await["retention"]["missing"].clone() };
-    homes.until(1, CAUSE, || async { missing().await.to_string().contains(CAUSE) }).await;
-    let (_, report, _) = homes.run("doctor --home n1").await;
-    assert!(report.contains(CAUSE), "{report}");
+    for (join_blocks, cause) in
+        [(2, "a snapshot would discard this node's blocks"), (0, "which this node must store")]
+    {
+        let follower = homes.start(1, &format!("--node.keep_blocks 0 --snapshot.join_blocks {join_blocks}"));
+        homes.until(1, cause, || async { missing().await.to_string().contains(cause) }).await;
+        let (_, report, _) = homes.run("doctor --home n1").await;
+        assert!(report.contains(cause), "{report}");
+        follower.terminate().await;
+    }
 
-    follower.terminate().await;
     let _follower = homes.start(1, "");
     homes.follows(1).await;
     assert_eq!(missing().await, json!(null));

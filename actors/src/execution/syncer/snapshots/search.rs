@@ -18,8 +18,8 @@ use super::super::{Syncer, rules};
 use crate::support::blocking::blocking;
 use crate::support::planner::{self, Costs, History, Missing, Node, Offers, Role, Snapshot, Source, Way};
 
-/// Period after startup in which newly synced blocks do not count as history. A new node may read some blocks from DA
-/// before it finds a peer that offers a snapshot.
+/// Period after startup in which newly synced blocks do not count as history, unless they reach the live chain. A new
+/// node may read some blocks from DA before it finds a peer that offers a snapshot.
 const NEW_NODE_PERIOD: Duration = Duration::from_secs(60);
 /// Time over which the rate of execution is measured.
 const RATE_WINDOW: Duration = Duration::from_secs(10);
@@ -31,6 +31,8 @@ const STALL_TIME: Duration = Duration::from_secs(2);
 pub(super) struct Meter {
     /// The time of the first measurement, and the tip at that time.
     began: Option<(Instant, Height)>,
+    /// Whether a full node has stored a block that was made after its start. Its clients then rely on its blocks.
+    is_live: bool,
     /// Whether the engine has had a state to lose: at the start, near the tip, or after an import.
     has_state: bool,
     /// The start of the current `RATE_WINDOW`.
@@ -44,7 +46,7 @@ impl Meter {
     /// Returns the height up to which the stored blocks count as history.
     fn history(&mut self, tip: Height) -> Height {
         let (_, began) = *self.began.get_or_insert((Instant::now(), tip));
-        if self.has_just_started() { began } else { tip }
+        if self.has_just_started() && !self.is_live { began } else { tip }
     }
 
     fn has_just_started(&self) -> bool {
@@ -126,6 +128,7 @@ impl Syncer {
         let min_gain = source.config.min_gain;
         let meter = &mut self.snapshot.meter;
         meter.has_state |= meter.began.is_none() && at > before_first;
+        meter.is_live |= self.follow.as_ref().is_some_and(Following::has_reached_live_chain);
         let history = meter.history(own_tip);
         // A header of any key starts a search on a new node, which can then report an untrusted offer. A search delays
         // execution, so strangers cannot start one later.
