@@ -621,9 +621,11 @@ impl DaSubmitter {
         let max_backoff = self.config.da_block_time;
         if is_da_error {
             self.report_failure(lane, error, *sent);
-            let posted_to = posted_height(&self.reader, lane);
-            let block_time = self.config.da_block_time;
-            self.lane(lane).loss_monitor.on_outage(posted_to, block_time);
+            // An idle lane does not notice the outage, and its next blob would hide a loss.
+            for (watched, state) in &mut self.lanes {
+                let posted_to = posted_height(&self.reader, *watched);
+                state.loss_monitor.on_outage(posted_to, self.config.da_block_time);
+            }
         }
         if self.lane(lane).terms.is_settled {
             self.count_expiry(lane);
