@@ -51,7 +51,8 @@ use crate::{
 /// and the remedy.
 #[must_use]
 pub fn main() -> ExitCode {
-    let matches = help::command().try_get_matches_from(std::env::args_os().map(expand_tilde));
+    let words: Vec<OsString> = std::env::args_os().map(expand_tilde).collect();
+    let matches = help::parse(&words);
     let ended = matches.and_then(|matches| match roster::args(&matches) {
         Some(args) => Ok(run_client(roster::run(args))),
         None => operations::run(&matches)

@@ -1,8 +1,9 @@
 //! Shapes `--help`: commands by task, and for each its own flags and an example. Only `start` lists the settings.
 
+use std::ffi::OsString;
 use std::fmt::Write;
 
-use clap::{Command, CommandFactory};
+use clap::{ArgMatches, Command, CommandFactory};
 
 use super::args::Cli;
 use crate::config::table;
@@ -22,9 +23,23 @@ const EXAMPLES: &str = include_str!("examples.txt");
 
 const SETTINGS: &str = "\n\nEvery setting is also a flag of this command: see `baton start --help`.";
 
-pub(super) fn command() -> Command {
+/// Parses a command line. Shaping visits every setting of every command, so it is left to a line that prints help or an
+/// error.
+///
+/// # Errors
+///
+/// Returns the usage error, or the requested help.
+pub(super) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
+    unshaped().try_get_matches_from(words).or_else(|_| command().try_get_matches_from(words))
+}
+
+fn unshaped() -> Command {
     let command = super::bundle::add_to(super::da_account::add_to(Cli::command()));
-    let command = super::operations::add_to(super::prove::add_to(super::roster::add_to(command)));
+    super::operations::add_to(super::prove::add_to(super::roster::add_to(command)))
+}
+
+pub(super) fn command() -> Command {
+    let command = unshaped();
     let mut template = "{about}\n\nUsage: {usage}\n".to_owned();
     for (task, names) in TASKS {
         let _ = writeln!(template, "\n{task} commands:");

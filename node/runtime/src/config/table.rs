@@ -5,6 +5,9 @@
 //! derived from this table. Code reads a setting through its typed key:
 //! `settings.value(table::NODE_BLOCK_TIME)`.
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 use baton_messages::codec::MAX_BLOCK_BYTES;
 
 use crate::config::key::{Key, TypedKey};
@@ -514,7 +517,9 @@ settings! {
 /// Returns the key with this name.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static Key> {
-    KEYS.iter().find(|key| key.name == name)
+    static BY_NAME: LazyLock<BTreeMap<&str, &Key>> =
+        LazyLock::new(|| KEYS.iter().map(|key| (key.name, key)).collect());
+    BY_NAME.get(name).copied()
 }
 
 /// Returns whether `path` is a section, that is, the parent path of at least one key.
