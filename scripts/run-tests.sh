@@ -15,6 +15,9 @@ work=$1 tier=$2
 shift 2
 arguments=("$@")
 
+# No test reaches a public host, and each HTTP client would parse all of the system's root certificates.
+no_roots=(-u SSL_CERT_DIR SSL_CERT_FILE=/dev/null)
+
 # Prints the name, the package directory and the path of each test binary, separated by tabs.
 binaries() {
     grep '"test":true},"features"' "$work/build.json" | grep -vE '"kind":\["(bench|example)"\]' |
@@ -47,7 +50,7 @@ run() { # lane, niceness, grep options...
         for index in "${!selection[@]}"; do
             read -r -a options <<<"${selection[index]}"
             # The harness of a stable compiler reports times only with RUSTC_BOOTSTRAP.
-            logged "${binary##*/}-$1-$index" "$name" env -C "$directory" RUSTC_BOOTSTRAP=1 nice -n "$2" \
+            logged "${binary##*/}-$1-$index" "$name" env -C "$directory" "${no_roots[@]}" RUSTC_BOOTSTRAP=1 nice -n "$2" \
                 "$binary" -Z unstable-options --report-time "${options[@]}" "${extra[@]}" "${arguments[@]}"
         done
     done < <(binaries)

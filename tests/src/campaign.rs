@@ -408,21 +408,4 @@ mod tests {
         let damaged = Campaign::take_up(&path, "v1", Form::USUAL, 0..60).expect_err("no campaign");
         assert!(matches!(damaged, CampaignError::Format(..)));
     }
-
-    #[test]
-    fn every_seed_is_run_once_whatever_the_number_of_threads() {
-        let mut campaign = Campaign::new("v1", Form::USUAL, 0..3);
-        let mut chunks_done = 0;
-        let ended = campaign.run(
-            2,
-            |_, _| {},
-            |_| {
-                chunks_done += 1;
-                Ok::<(), ()>(())
-            },
-        );
-        assert_eq!((ended, chunks_done, campaign.tally.seeds), (Ok(()), 1, 3));
-        assert!(campaign.is_done() && campaign.tally.virtual_ms > 3 * 20_000);
-        assert!(campaign.to_string().contains("3 of 3"), "{campaign}");
-    }
 }

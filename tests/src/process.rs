@@ -7,6 +7,8 @@
 
 use std::time::Duration;
 
+use tokio::time::{Instant, sleep};
+
 mod browser;
 mod child;
 mod counter;
@@ -86,6 +88,15 @@ pub const TIMES: [&str; 10] = [
 /// Timeout for events that must happen. It is generous enough for slow machines, and only failing tests wait
 /// this long.
 pub const PATIENCE: Duration = Duration::from_secs(180);
+
+/// Sleeps between two polls of a wait that may last [`PATIENCE`] and ends at `deadline`.
+///
+/// The pause is a tenth of the wait so far, within bounds, because each poll takes CPU time from the nodes.
+#[doc(hidden)]
+pub async fn poll_pause(deadline: Instant) {
+    let waited = PATIENCE.saturating_sub(deadline.saturating_duration_since(Instant::now()));
+    sleep((waited / 10).clamp(Duration::from_millis(10), Duration::from_millis(100))).await;
+}
 
 /// Environment variables with long Raft timeouts, which prevent spurious elections on a busy machine.
 pub const CALM: [(&str, &str); 3] = [

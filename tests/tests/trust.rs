@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
-use sim::history::History;
+use sim::campaign::Campaign;
+use sim::history::{Form, History};
 
 /// Returns the digest of each run of the seeds `0..count`. Runs two histories at a time.
 #[allow(clippy::disallowed_methods)] // Two histories run at once, each in its own thread.
@@ -36,6 +37,23 @@ fn twenty_seeds_reproduce_their_histories_in_any_process() {
         .map(|(seed, trace)| (seed.parse().expect("a seed"), trace.to_owned()))
         .collect();
     assert_eq!(there, here);
+}
+
+#[test]
+fn every_seed_is_run_once_whatever_the_number_of_threads() {
+    let mut campaign = Campaign::new("v1", Form::USUAL, 0..3);
+    let mut chunks_done = 0;
+    let ended = campaign.run(
+        2,
+        |_, _| {},
+        |_| {
+            chunks_done += 1;
+            Ok::<(), ()>(())
+        },
+    );
+    assert_eq!((ended, chunks_done, campaign.tally.seeds), (Ok(()), 1, 3));
+    assert!(campaign.is_done() && campaign.tally.virtual_ms > 3 * 20_000);
+    assert!(campaign.to_string().contains("3 of 3"), "{campaign}");
 }
 
 #[cfg(feature = "mutations")]

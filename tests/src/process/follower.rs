@@ -15,13 +15,13 @@ use baton_storage::Store;
 use baton_transport::p2p::node_key;
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use super::PATIENCE;
 use super::child::{Child, baton, free_ports};
 use super::da_scan::NAMESPACES;
 use super::footprint::Footprint;
 use super::scrape::Scrape;
+use super::{PATIENCE, poll_pause};
 
 /// A full or light node: its home directory and, while it runs, its process.
 #[derive(Debug)]
@@ -266,7 +266,7 @@ impl Follower {
         let deadline = Instant::now() + PATIENCE;
         while !holds().await {
             assert!(Instant::now() < deadline, "waited {PATIENCE:?} for {what}:\n{}", self.tail());
-            sleep(Duration::from_millis(20)).await;
+            poll_pause(deadline).await;
         }
     }
 

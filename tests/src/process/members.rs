@@ -16,15 +16,15 @@ use baton_messages::genesis::Genesis;
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
-use super::PATIENCE;
 use super::child::{Child, baton, free_ports, init_env};
 use super::da_network::DaNetwork;
 use super::da_scan::{self, NAMESPACES};
 use super::link::{Link, Weather};
 use super::namespaces::Namespaces;
 use super::verify::{Found, check_guard, verify_all};
+use super::{PATIENCE, poll_pause};
 use crate::client::Oracle;
 
 /// Number of ports per member: RPC, key-value app and cluster transport.
@@ -628,7 +628,7 @@ impl Members {
                 return leader;
             }
             assert!(Instant::now() < deadline, "nobody leads for {PATIENCE:?}:\n{}", self.tails());
-            sleep(Duration::from_millis(10)).await;
+            poll_pause(deadline).await;
         }
     }
 
@@ -672,7 +672,7 @@ impl Members {
         let deadline = Instant::now() + PATIENCE;
         while !holds().await {
             assert!(Instant::now() < deadline, "waited {PATIENCE:?} for {what}:\n{}", self.tails());
-            sleep(Duration::from_millis(20)).await;
+            poll_pause(deadline).await;
         }
     }
 

@@ -12,12 +12,12 @@ use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use super::PATIENCE;
 use super::child::{Child, baton, free_ports, init_env};
 use super::da_scan::{self, NAMESPACES};
 use super::scrape::Scrape;
+use super::{PATIENCE, poll_pause};
 use crate::client::Oracle;
 
 /// A single-node test setup: the home directory, a DA server with its own storage, and the clients' records.
@@ -355,7 +355,7 @@ impl Site {
         let deadline = Instant::now() + PATIENCE;
         while !holds().await {
             assert!(Instant::now() < deadline, "waited {PATIENCE:?} for {what}:\n{}", self.tail());
-            sleep(Duration::from_millis(10)).await;
+            poll_pause(deadline).await;
         }
     }
 

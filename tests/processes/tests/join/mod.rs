@@ -9,15 +9,14 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Stdio;
-use std::time::Duration;
 
 use baton::config::{Env, Flags, Settings, config_file};
 use baton::home::Home;
 use serde_json::Value;
-use sim::process::{Child, PATIENCE, baton, free_ports, last_line};
+use sim::process::{Child, PATIENCE, baton, free_ports, last_line, poll_pause};
 use tempfile::TempDir;
 use tokio::process::Command;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 /// Number of nodes that a test may have, and of ports for each.
 const NODES: u16 = 8;
@@ -162,7 +161,7 @@ impl Homes {
             let log = || fs::read_to_string(self.log(node)).unwrap_or_default();
             let has_failed = last_line(&self.log(node)).starts_with("baton: ");
             assert!(Instant::now() < deadline && !has_failed, "n{node} waits for {what}:\n{}", log());
-            sleep(Duration::from_millis(20)).await;
+            poll_pause(deadline).await;
         }
     }
 
