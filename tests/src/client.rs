@@ -98,6 +98,8 @@ struct Attempt {
     /// forced copy even if an earlier block has the posted copy. The transaction may therefore be in two
     /// blocks.
     also_forced: bool,
+    /// The number of calls of [`Oracle::attempt`].
+    submissions: u64,
 }
 
 impl Attempt {
@@ -136,6 +138,7 @@ impl Records {
             expires_on: BTreeSet::new(),
             repeated: false,
             also_forced: false,
+            submissions: 0,
         };
         self.attempts.entry(tx.hash()).or_insert_with(fresh)
     }
@@ -152,7 +155,13 @@ impl Oracle {
 
     /// Records that a client is about to submit `tx`.
     pub fn attempt(&self, tx: &Tx) {
-        self.lock().attempt(tx);
+        self.lock().attempt(tx).submissions += 1;
+    }
+
+    /// Returns how often clients have submitted `tx`.
+    #[cfg(feature = "evm")]
+    pub(crate) fn submissions(&self, tx: &Tx) -> u64 {
+        self.lock().attempt(tx).submissions
     }
 
     /// Records an acknowledgement from node 0.

@@ -180,6 +180,15 @@ impl Ledger {
         self.lock().tail = DaHead { height, time };
     }
 
+    /// Empties the blocks above `height`. The checks still know their blobs.
+    pub(crate) fn lose_blobs_above(&self, height: DaHeight) {
+        for (block, number) in self.lock().blocks.iter_mut().zip(1..) {
+            if DaHeight(number) > height {
+                block.clear();
+            }
+        }
+    }
+
     /// Sets the heights for which a read succeeds, but wrongly finds no blobs.
     pub fn set_hidden(&self, heights: impl IntoIterator<Item = DaHeight>) {
         self.lock().hidden = heights.into_iter().collect();

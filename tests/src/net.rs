@@ -124,6 +124,7 @@ struct Inner {
     /// suffices.
     trace: DefaultHasher,
     traced: u64,
+    duplicates: u64,
     runs: u64,
 }
 
@@ -157,6 +158,7 @@ impl Net {
             refused: BTreeMap::new(),
             trace: DefaultHasher::new(),
             traced: 0,
+            duplicates: 0,
             runs: 0,
         };
         Self { inner: Arc::new(Mutex::new(inner)), released: Arc::default(), wires: Arc::default() }
@@ -169,6 +171,12 @@ impl Net {
     /// Changes the network conditions.
     pub fn set_weather(&self, weather: Weather) {
         self.lock().weather = weather;
+    }
+
+    /// Returns the number of requests that the network has duplicated.
+    #[cfg(feature = "evm")]
+    pub(crate) fn duplicates(&self) -> u64 {
+        self.lock().duplicates
     }
 
     /// Adds `more` to the regular latency of each later message from or to `address`.
@@ -535,6 +543,7 @@ impl Endpoint {
                     {
                         let copy = Envelope { due: Instant::now() + delay, ..envelope.clone() };
                         inner.send(&self.address, &to.address, (copy, None));
+                        inner.duplicates += 1;
                     }
                     let sent = inner.send(&self.address, &to.address, (envelope, Some(reply)));
                     (!sent).then_some(delay)

@@ -1,9 +1,12 @@
 //! The kinds of history that are programs instead of lists of deeds. Each has its own faults and its own oracle.
 
 #[cfg(feature = "evm")]
+mod busy;
+#[cfg(feature = "evm")]
 #[doc(hidden)]
 pub mod flood;
 mod floor;
+mod forgetful;
 #[cfg(feature = "evm")]
 #[doc(hidden)]
 pub mod lasting;
@@ -59,6 +62,11 @@ pub enum Theme {
     Floor,
     /// Submissions to DA are lost, evicted, refused or slow, while the lead changes.
     Posting,
+    /// DA loses recent blobs, and prunes old ones while a full node is away.
+    Forgetful,
+    /// Reads and posts overlap on links with a latency, while the leader and its links fail.
+    #[cfg(feature = "evm")]
+    Busy,
 }
 
 impl Theme {
@@ -77,6 +85,9 @@ impl Theme {
         #[cfg(feature = "evm")]
         Self::Lasting,
         Self::Floor,
+        Self::Forgetful,
+        #[cfg(feature = "evm")]
+        Self::Busy,
     ];
 
     /// Returns the CPU time of one history in the test build, in milliseconds, as `sim run --kind` prints it. A table
@@ -90,6 +101,9 @@ impl Theme {
             Self::Overload => 800,
             Self::Archive => 1_000,
             Self::Floor => 4_000,
+            Self::Forgetful => 1_000,
+            #[cfg(feature = "evm")]
+            Self::Busy => 3_000,
             #[cfg(feature = "evm")]
             Self::Flood => 6_000,
             #[cfg(feature = "evm")]
@@ -143,6 +157,9 @@ impl Theme {
             Self::Overload => sick::play_overload(seed, faults),
             Self::Archive => archive::play(seed, faults),
             Self::Floor => floor::play(seed, faults),
+            Self::Forgetful => forgetful::play(seed, faults),
+            #[cfg(feature = "evm")]
+            Self::Busy => busy::play(seed, faults),
             #[cfg(feature = "evm")]
             Self::Flood => flood::play(seed, faults),
             #[cfg(feature = "evm")]

@@ -73,6 +73,16 @@ fn the_floor_strands_no_member_and_keeps_rising() {
 }
 
 #[test]
+fn finality_survives_lost_and_pruned_blobs() {
+    run(Theme::Forgetful);
+}
+
+#[test]
+fn overlapping_requests_keep_their_promises() {
+    run(Theme::Busy);
+}
+
+#[test]
 fn a_seed_repeats_its_run() {
     for theme in [Theme::Da, Theme::Lasting] {
         for seed in 0..3 {

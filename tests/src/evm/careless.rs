@@ -11,6 +11,7 @@ use alloy_primitives::{Address, TxKind, U256};
 use baton_evm_engine::rules::admission;
 use baton_evm_engine::rules::ev_tx::{Call, EvTx, SignedEvTx};
 use baton_evm_engine::rules::fees::{Change, PRECOMPILE};
+use baton_evm_engine::rules::tx::Refusal;
 use baton_messages::sequencer::{PostTxs, Receipt};
 use baton_messages::types::{Height, Tx};
 
@@ -273,6 +274,8 @@ pub(super) fn send(cluster: &mut Cluster, node: usize, boot: Boot, txs: Vec<Tx>,
     let (oracle, power) = (cluster.machine(node).oracle, cluster.host(node).power());
     txs.iter().for_each(|tx| oracle.attempt(tx));
     let owed = cluster.host(node).owed();
+    let net = cluster.net().clone();
+    let duplicates = net.duplicates();
     drop(cluster.begin(node, move |member| async move {
         let voucher = Voucher::new(node, owed, member.reader());
         let acks: Vec<Option<Ack>> = if since.is_some() {
@@ -287,6 +290,16 @@ pub(super) fn send(cluster: &mut Cluster, node: usize, boot: Boot, txs: Vec<Tx>,
         } else {
             let read = |tx| admission::read(&boot.shared.senders, tx).expect("it is well-formed");
             let results = boot.pool().submit(txs.iter().map(read).collect()).await;
+            // A real connection duplicates no request.
+            if net.duplicates() == duplicates && !power.is_off() {
+                for (tx, result) in txs.iter().zip(&results) {
+                    assert!(
+                        !matches!(result, Err(Refusal::Known)) || oracle.submissions(tx) > 1,
+                        "P3: n{node} refused the only submission of {} as already known",
+                        tx.hash()
+                    );
+                }
+            }
             results.into_iter().map(|result| result.is_ok().then_some(Ack::Accepted)).collect()
         };
         for (tx, ack) in txs.iter().zip(acks) {

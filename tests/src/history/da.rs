@@ -55,6 +55,10 @@ pub(crate) fn play(seed: u64, faults: &mut Faults) {
         if faults.inject_optional(Duration::ZERO, "stale witness", "n2") {
             plan.witness = Some(2);
         }
+        // Such a majority cannot know that it is stale, and forks.
+        if !history.waits && !seed.is_multiple_of(2) {
+            history.members.iter_mut().for_each(|member| member.da = DaState::Away);
+        }
     }
     for (place, member) in history.members.iter_mut().enumerate() {
         if rng.percent(20) {
@@ -92,6 +96,11 @@ pub(crate) fn play(seed: u64, faults: &mut Faults) {
         Plot::Running if faults.inject_optional(at, "stolen key", "a second header on DA") => run.steal_key(),
         Plot::PausedCopy if faults.inject_optional(at, "DA returns to a copy", "on all members") => {
             run.show_copy_da()
+        }
+        Plot::StaleMajority
+            if run.has_forked() && faults.inject(at, "forked members meet", "the intact one starts") =>
+        {
+            run.meet_after_fork(faults.inject_optional(at, "DA shows the fork", "before the members meet"));
         }
         _ => {}
     }

@@ -60,6 +60,20 @@ impl Faults {
         let is_disabled = |seed| Hash::of(format!("{seed} {name}").as_bytes()).0[0].is_multiple_of(3);
         !self.seed.is_some_and(is_disabled) && self.inject(at, name, detail)
     }
+
+    /// Takes over the result of a history of deeds, which has counted the deeds that took effect.
+    ///
+    /// # Panics
+    ///
+    /// Panics if that history has broken a promise.
+    #[cfg(feature = "evm")]
+    pub(crate) fn adopt(&mut self, outcome: super::Outcome) {
+        self.coverage = outcome.coverage;
+        ENDED_AT.set(outcome.virtual_time);
+        if let Some(broken) = outcome.broken {
+            panic!("{}", broken.text);
+        }
+    }
 }
 
 /// The result of a themed history.

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::cluster::ENDED_AT;
 use crate::evm::{self, EvmChain};
 use crate::history::Tuning;
 use crate::history::faults::Faults;
@@ -22,10 +21,5 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
         executor.lazy_interval = interval;
         executor.block_time = interval / 4;
     });
-    // The run has counted the deeds that took effect.
-    faults.coverage = outcome.coverage;
-    ENDED_AT.set(outcome.virtual_time);
-    if let Some(broken) = outcome.broken {
-        panic!("{}", broken.text);
-    }
+    faults.adopt(outcome);
 }

@@ -63,6 +63,15 @@ fn check_reply(index: usize, disk: &Disk, class: Class, request: &[u8], reply: &
             );
             None
         }
+        Ok(Answer::ReadIndex(report)) => {
+            // An earlier leader may have committed, and shown, entries above an older commit.
+            let is_current = report.commit.as_ref().is_none_or(|commit| commit.id.term == report.vote.term);
+            assert!(
+                is_current,
+                "P12: n{index} served a read index before its term's first commit: {report:?}"
+            );
+            replies::of_answer(&Answer::ReadIndex(report))
+        }
         answer => replies::of_answer(&answer.ok()?),
     }
 }

@@ -276,6 +276,37 @@ impl<'a> Run<'a> {
         self.sim.finalize();
     }
 
+    /// Returns whether the running members have signed a height again, which nothing could have shown them.
+    pub(super) const fn has_forked(&self) -> bool {
+        self.has_forked
+    }
+
+    /// Starts the intact member beside a stale majority that has forked. All members must stop (P13).
+    ///
+    /// With `is_warned`, the majority has found the first chain on DA before. DA stays halted, because its checks refuse
+    /// a second header.
+    pub(super) fn meet_after_fork(&mut self, is_warned: bool) {
+        if is_warned {
+            self.repair_da_nodes();
+        }
+        for _ in 0..WATCH_BLOCKS {
+            self.sim.run_halted();
+        }
+        let stopped: Vec<usize> =
+            (0..self.history.voters).filter(|index| !self.machines.contains(index)).collect();
+        for index in stopped {
+            self.sim.cluster.restart(index);
+        }
+        for _ in 0..WATCH_BLOCKS {
+            self.sim.run_halted();
+        }
+        let cluster = &self.sim.cluster;
+        for index in cluster.up().filter(|index| !cluster.host(*index).is_witness()) {
+            let has_stopped = !cluster.node(index).alarms().is_empty();
+            assert!(has_stopped, "P13: n{index} continues beside another chain; {}", cluster.describe());
+        }
+    }
+
     /// Repairs the DA nodes of a paused copy, whose resume may be waiting for them.
     pub(super) fn show_copy_da(&mut self) {
         self.repair_da_nodes();

@@ -1,0 +1,51 @@
+//! Short histories of deeds in which requests overlap: many reads and posts by quorum, on links with a latency.
+//!
+//! Every deed strikes the leader or one of its links, so it meets requests in flight.
+
+use std::time::Duration;
+
+use crate::evm::EvmChain;
+use crate::history::faults::Faults;
+use crate::history::{Deed, History, Left, SeededRng, Tuning, What, Who};
+
+const FIRST_DEED_MS: u64 = 2_000;
+const SPAN_MS: u64 = 8_000;
+
+pub(super) fn play(seed: u64, faults: &mut Faults) {
+    let mut rng = SeededRng::new(seed ^ 0x6275_7379);
+    let mut history = History { span_ms: SPAN_MS, ..History::calm(seed) };
+    let shape = &mut history.shape;
+    shape.weather.min_ms = rng.pick(&[2, 10]);
+    shape.weather.max_ms = 20;
+    shape.fsync_ms = 3;
+    shape.clients = 4;
+    shape.client_ms = 40;
+    shape.read_ms = 20;
+    shape.tuning.quorum_nodes = Tuning::ALL_NODES;
+    // A follower then catches up by appends, and not by a snapshot.
+    shape.snapshot_after = 1_000;
+    shape.keep_entries = 1_000;
+
+    let mut at_ms = FIRST_DEED_MS;
+    while at_ms < SPAN_MS {
+        let what = draw_deed(&mut rng);
+        if faults.inject(Duration::from_millis(at_ms), "deed", format!("{what:?}")) {
+            history.deeds.push(Deed { at_ms, what });
+        }
+        at_ms += rng.between(400, 1_200);
+    }
+    let outcome = if seed.is_multiple_of(3) { history.run_app(EvmChain) } else { history.run() };
+    faults.adopt(outcome);
+}
+
+fn draw_deed(rng: &mut SeededRng) -> What {
+    let follower = Who::Follower(rng.index(2));
+    let for_ms = rng.pick(&[300, 800, 2_500]);
+    match rng.below(5) {
+        0 => What::Partition { away: vec![Who::Leader], for_ms },
+        1 => What::CutOneWay { from: Who::Leader, to: follower, for_ms },
+        2 => What::Hold { from: follower, to: Who::Leader, for_ms },
+        3 => What::Transfer { to: follower },
+        _ => What::Crash { node: Who::Leader, left: Left::Nothing, down_ms: for_ms },
+    }
+}
