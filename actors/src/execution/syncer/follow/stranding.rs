@@ -29,7 +29,7 @@ struct Wait {
 }
 
 impl Following {
-    /// Returns the next block if every source has reported that it lacks it.
+    /// Returns the next block if the last check found no source for it.
     pub(in crate::execution::syncer) fn denied_block(&self) -> Option<Height> {
         let wait = self.stranding.wait.as_ref()?;
         (wait.is_denied && wait.height == self.next_height()).then_some(wait.height)
@@ -44,7 +44,7 @@ impl Following {
 }
 
 impl Syncer {
-    /// Asks the peers and the archive for an overdue block that DA cannot supply.
+    /// Checks whether the peers or the archive have an overdue block that DA cannot supply.
     pub(super) fn begin_stranding_check(&mut self, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         let Some(proofs) = &self.proofs else { return };
