@@ -18,7 +18,7 @@
 //!   loses the buffer.
 //! - `inclusion` tracks the stored blocks that are on DA, and `forced` checks them for forced transactions.
 //! - `missing` reads DA again for a piece that a wrongly empty reply has hidden.
-//! - `stranding` detects that no source has the next block of a node that takes no snapshots.
+//! - `stranding` detects that no source has the next block.
 //! - `gap` continues finality above the blocks that DA has pruned.
 //! - `proposer` follows rotations of the proposer's key.
 //! - `forks` handles conflicting headers, and `skipped` those below a snapshot.

@@ -139,7 +139,7 @@ pub(super) struct State {
     next_search: Option<Instant>,
     /// Number of searches that found no snapshot.
     empty_searches: u32,
-    /// The result of the last search if it found no way, with the engine's height at that time.
+    /// What no source had at the last search or check, with the engine's height at that time.
     missing: Option<(Height, Missing)>,
     /// IDs of rejected snapshots.
     refused: BTreeSet<Hash>,
@@ -238,10 +238,16 @@ impl Syncer {
     /// Returns what the node lacks to catch up, if no source has it.
     pub(super) fn missing_source(&self) -> Option<Missing> {
         let (height, _) = self.position.as_ref()?;
-        match self.snapshot.missing {
-            Some((searched_at, missing)) if searched_at == *height => Some(missing),
-            Some(_) | None => self.follow.as_ref()?.denied_block().map(Missing::Block),
+        let (reported_at, missing) = self.snapshot.missing?;
+        (reported_at == *height).then_some(missing)
+    }
+
+    /// Shows in the log and in the status what the node lacks, until its engine advances or a search finds a way.
+    pub(super) fn report_missing(&mut self, missing: Missing) {
+        if self.snapshot.throttle.should_log("missing") {
+            warn!("cannot catch up: {missing}");
         }
+        self.snapshot.missing = self.position.as_ref().map(|(height, _)| (*height, missing));
     }
 
     /// Processes the outcome of a step. Returns the engine's new position when the import is complete.
@@ -265,13 +271,13 @@ impl Syncer {
                          snapshot.trusted_proposer"
                     );
                 }
+                if let Some(block) = self.follow.as_ref().and_then(Following::denied_block) {
+                    self.report_missing(Missing::Untrusted(block));
+                }
                 self.snapshot.back_off(config.look_every);
             }
             StepOutcome::Missing(missing) => {
-                if self.snapshot.throttle.should_log("missing") {
-                    warn!("cannot catch up: {missing}");
-                }
-                self.snapshot.missing = self.position.as_ref().map(|(height, _)| (*height, missing));
+                self.report_missing(missing);
                 self.snapshot.back_off(config.look_every);
             }
             StepOutcome::InProgress(download) => {

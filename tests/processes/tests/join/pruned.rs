@@ -75,6 +75,8 @@ async fn status_and_doctor_name_the_block_that_no_source_has() {
         let (_, report, _) = homes.run("doctor --home n1").await;
         assert!(report.contains(cause), "{report}");
         follower.terminate().await;
+        let log = fs::read_to_string(homes.log(1)).unwrap();
+        assert!(log.lines().any(|line| line.contains("cannot catch up") && line.contains(cause)), "{log}");
     }
 
     let _follower = homes.start(1, "");

@@ -28,6 +28,7 @@ const TROUBLES: &[&str] = &[
     "/da/trouble",
     "/follow/da_trouble",
     "/history/trouble",
+    "/retention/missing",
     "/cluster/archive/trouble",
     "/cluster/archive/lost",
 ];

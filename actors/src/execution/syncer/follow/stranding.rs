@@ -1,6 +1,6 @@
-//! Detects that no source has the next block of a full node that takes no snapshots, for the status (P15).
+//! Detects that no source has a full node's next block (P15). The check runs beside the execution, and never delays it.
 //!
-//! A node that takes snapshots learns this from its search for one.
+//! A stranded node searches for a snapshot if it may take one, and otherwise reports the block.
 
 use std::time::Duration;
 
@@ -10,9 +10,10 @@ use tokio::time::Instant;
 
 use super::super::Syncer;
 use super::Following;
+use crate::support::planner::Missing;
 
 /// Time without the next block before each request for it.
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct State {
@@ -28,6 +29,27 @@ struct Wait {
     is_denied: bool,
 }
 
+impl State {
+    /// Records the block for which the node waits, and returns it if a check is due.
+    fn due_check(&mut self, overdue: Option<Height>) -> Option<Height> {
+        self.wait.take_if(|wait| Some(wait.height) != overdue);
+        let (height, now) = (overdue?, Instant::now());
+        let wait =
+            self.wait.get_or_insert(Wait { height, next_check: now + CHECK_INTERVAL, is_denied: false });
+        (now >= wait.next_check && !self.is_asking).then_some(height)
+    }
+
+    fn end_check(&mut self, height: Height, is_denied: bool) {
+        self.is_asking = false;
+        if let Some(wait) = &mut self.wait
+            && wait.height == height
+        {
+            wait.is_denied = is_denied;
+            wait.next_check = Instant::now() + CHECK_INTERVAL;
+        }
+    }
+}
+
 impl Following {
     /// Returns the next block if the last check found no source for it.
     pub(in crate::execution::syncer) fn denied_block(&self) -> Option<Height> {
@@ -35,11 +57,14 @@ impl Following {
         (wait.is_denied && wait.height == self.next_height()).then_some(wait.height)
     }
 
-    /// Returns the next block if the chain has passed it, and the buffer lacks a part of it.
+    /// Returns the next block if the chain has passed it.
+    ///
+    /// Below a rotation, only headers of another key show that. Anyone can sign those, so they do not count on the live
+    /// chain.
     fn overdue_block(&self) -> Option<Height> {
         let next = self.next_height();
-        let is_incomplete = !self.candidates.has_header(next) || self.candidates.lacks_data(next);
-        (is_incomplete && self.highest_trusted() > next).then_some(next)
+        let is_claimed = self.highest_claimed() > next && !self.has_reached_live_chain();
+        (self.highest_trusted() > next || is_claimed).then_some(next)
     }
 }
 
@@ -48,37 +73,48 @@ impl Syncer {
     pub(super) fn begin_stranding_check(&mut self, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         let Some(proofs) = &self.proofs else { return };
-        let takes_snapshots = self.links.snapshots.is_some() && follow.may_skip_blocks(false);
-        let overdue =
-            if takes_snapshots || self.snapshot.view().is_some() { None } else { follow.overdue_block() };
-        follow.stranding.wait.take_if(|wait| Some(wait.height) != overdue);
-        let Some(height) = overdue else { return };
-
-        let may_ask = follow.da_lacks_next_block() && !follow.stranding.is_asking;
-        let now = Instant::now();
-        let next_check = now + CHECK_INTERVAL;
-        let wait = follow.stranding.wait.get_or_insert(Wait { height, next_check, is_denied: false });
-        if !may_ask || now < wait.next_check {
+        let overdue = follow.overdue_block().filter(|_| self.snapshot.view().is_none());
+        let Some(height) = follow.stranding.due_check(overdue) else { return };
+        if !follow.da_lacks_next_block() {
             return;
         }
-        wait.next_check = next_check;
         follow.stranding.is_asking = true;
         let proofs = proofs.clone();
         let is_denied = async move { proofs.denies(height).await };
         ctx.spawn(
             is_denied
                 .into_actor(self)
-                .map(move |is_denied, this, _| this.end_stranding_check(height, is_denied)),
+                .map(move |is_denied, this, ctx| this.end_stranding_check(height, is_denied, ctx)),
         );
     }
 
-    fn end_stranding_check(&mut self, height: Height, is_denied: bool) {
+    fn end_stranding_check(&mut self, height: Height, is_denied: bool, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
-        follow.stranding.is_asking = false;
-        if let Some(wait) = &mut follow.stranding.wait
-            && wait.height == height
-        {
-            wait.is_denied = is_denied;
+        follow.stranding.end_check(height, is_denied);
+        let Some(block) = follow.denied_block() else { return };
+        // A node that has the whole block waits for something else, such as a forced transaction.
+        let lacks_block = !follow.candidates.has_header(block) || follow.candidates.lacks_data(block);
+        if lacks_block && !self.may_take_snapshot() {
+            self.report_missing(Missing::Block(block));
         }
+        self.resume(ctx);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_check_is_due_only_after_a_wait_at_one_height() {
+        let mut state = State::default();
+        for (overdue, is_due) in [(None, false), (Some(5), false), (Some(5), true), (Some(6), false)] {
+            assert_eq!(state.due_check(overdue.map(Height)).is_some(), is_due, "{overdue:?}");
+            tokio::time::advance(CHECK_INTERVAL).await;
+        }
+        state.end_check(Height(5), true);
+        assert_eq!(state.due_check(Some(Height(6))), Some(Height(6)), "the reply was for another block");
+        state.end_check(Height(6), true);
+        assert_eq!(state.due_check(Some(Height(6))), None);
     }
 }

@@ -1,6 +1,6 @@
 //! Reports the holds, the newest snapshot and any standstill, for the status and the metrics.
 
-use baton_messages::holds::{self, Holder, Holds, RetentionView};
+use baton_messages::holds::{self, Hold, Holder, Holds, RetentionView};
 use baton_messages::types::{Height, Timestamp};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
@@ -8,6 +8,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
 
 use super::super::Syncer;
+use crate::retention::archive::MAX_RUN_BLOCKS;
 
 /// Label for a holder.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -77,13 +78,15 @@ fn is_overdue(interval: u64, last: Height, final_height: Height) -> bool {
 }
 
 /// Returns whether blocks beyond the retention wait for something that may need an operator.
-fn is_pruning_due(holds: &Holds, expects_snapshot: bool) -> bool {
-    let is_unusual = |holder: Holder| match holder {
+fn is_pruning_due(holds: &Holds, tip: Height, expects_snapshot: bool) -> bool {
+    let is_unusual = |hold: Hold| match hold.holder {
+        // The archive releases a run only once it is complete.
+        Holder::Archive => tip.0.saturating_sub(hold.from.0) > MAX_RUN_BLOCKS,
         Holder::Snapshot => !expects_snapshot,
         Holder::Transfer => false,
-        _ => !holder.trails(),
+        other => !other.trails(),
     };
-    holds.held_blocks() > 0 && holds.limit().is_some_and(|hold| is_unusual(hold.holder))
+    holds.held_blocks() > 0 && holds.limit().is_some_and(is_unusual)
 }
 
 impl Syncer {
@@ -113,8 +116,8 @@ impl Syncer {
         let last = newest.unwrap_or(first_final);
         let is_late = strands_members || is_overdue(interval, last, final_height);
         view.snapshots_stalled_seconds = state.snapshots.seconds(last, is_late);
-        view.pruning_stalled_seconds =
-            state.pruning.seconds(pruned, is_pruning_due(&holds, interval > 0 && !is_late));
+        let is_due = is_pruning_due(&holds, self.reader.tip().height, interval > 0 && !is_late);
+        view.pruning_stalled_seconds = state.pruning.seconds(pruned, is_due);
 
         self.retention.setup.metrics.show(&view);
         self.retention.setup.feed.send_replace(view);
@@ -169,10 +172,11 @@ mod tests {
             ("a scheduled snapshot", Facts { snapshot: old, ..node }, true, false),
             ("a transfer", Facts { transfer: old, ..node }, false, false),
             ("the log", Facts { logged_from: old, ..node }, true, false),
+            ("the archive's open run", Facts { archived: Some(Height(767)), ..node }, true, false),
             ("an overdue snapshot", Facts { snapshot: old, ..node }, false, true),
             ("the archive", Facts { archived: old, ..node }, true, true),
         ] {
-            assert_eq!(is_pruning_due(&Holds::of(&facts), expects_snapshot), is_due, "{case}");
+            assert_eq!(is_pruning_due(&Holds::of(&facts), tip, expects_snapshot), is_due, "{case}");
         }
     }
 }

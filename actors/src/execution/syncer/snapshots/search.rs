@@ -23,8 +23,6 @@ use crate::support::planner::{self, Costs, History, Missing, Node, Offers, Role,
 const NEW_NODE_PERIOD: Duration = Duration::from_secs(60);
 /// Time over which the rate of execution is measured.
 const RATE_WINDOW: Duration = Duration::from_secs(10);
-/// Time without a new block after which a full node that is behind checks whether any source has the next one.
-const STALL_TIME: Duration = Duration::from_secs(2);
 
 /// The measurements of a catch-up.
 #[derive(Debug, Default)]
@@ -37,16 +35,16 @@ pub(super) struct Meter {
     has_state: bool,
     /// The start of the current `RATE_WINDOW`.
     window: Option<(Instant, Height)>,
-    /// The engine's height, and the time since which it has waited there.
-    waiting: Option<(Instant, Height)>,
     costs: Costs,
 }
 
 impl Meter {
     /// Returns the height up to which the stored blocks count as history.
-    fn history(&mut self, tip: Height) -> Height {
-        let (_, began) = *self.began.get_or_insert((Instant::now(), tip));
-        if self.has_just_started() && !self.is_live { began } else { tip }
+    fn history(&self, tip: Height) -> Height {
+        match self.began {
+            Some((_, began)) if self.has_just_started() && !self.is_live => began,
+            Some(_) | None => tip,
+        }
     }
 
     fn has_just_started(&self) -> bool {
@@ -66,12 +64,6 @@ impl Meter {
             self.costs.block = since.elapsed().checked_div(blocks).unwrap_or(self.costs.block);
             self.window = Some((Instant::now(), at));
         }
-    }
-
-    /// Returns whether the engine has been behind at this height for `STALL_TIME`.
-    fn is_stalled(&mut self, at: Height, is_behind: bool) -> bool {
-        self.waiting.take_if(|(_, height)| !is_behind || *height != at);
-        is_behind && self.waiting.get_or_insert((Instant::now(), at)).0.elapsed() >= STALL_TIME
     }
 
     /// Records a complete import.
@@ -107,8 +99,8 @@ pub(super) struct Search {
     members_lack_blocks: bool,
     /// Whether the blocks in the store's gaps can be fetched.
     can_fill_gaps: bool,
-    /// Whether a full node has stalled, and DA cannot supply its next block.
-    depends_on_peers: bool,
+    /// Whether no source had a full node's next block at the last check.
+    is_stranded: bool,
     reader: Reader,
     refused: BTreeSet<Hash>,
     /// The clock that an offer's header must not be far ahead of. A full node would refuse the snapshot's block
@@ -129,11 +121,17 @@ impl Syncer {
         let meter = &mut self.snapshot.meter;
         meter.has_state |= meter.began.is_none() && at > before_first;
         meter.is_live |= self.follow.as_ref().is_some_and(Following::has_reached_live_chain);
+        meter.began.get_or_insert((Instant::now(), own_tip));
         let history = meter.history(own_tip);
-        // A header of any key starts a search on a new node, which can then report an untrusted offer. A search delays
-        // execution, so strangers cannot start one later.
+        let is_stranded = self
+            .follow
+            .as_ref()
+            .is_some_and(|follow| follow.denied_block().is_some() && follow.da_lacks_next_block());
+        let is_below_rotation = is_stranded && tip <= self.reader.next_height();
+        // A header of any key starts a search on a new or stranded node, which can then report an untrusted offer. A
+        // search delays execution, so strangers cannot start one otherwise.
         let goal = match &self.follow {
-            Some(follow) if own_tip == Height(0) || meter.has_just_started() => {
+            Some(follow) if own_tip == Height(0) || meter.has_just_started() || is_below_rotation => {
                 tip.max(follow.highest_claimed())
             }
             Some(_) | None => tip,
@@ -141,11 +139,9 @@ impl Syncer {
         let behind = goal.0.saturating_sub(at.0);
         meter.has_state |= behind == 0 && at > before_first && !meter.has_just_started();
         meter.measure_rate(at, behind > min_gain && self.reader.complete_from() <= at.next());
-        let is_stalled = meter.is_stalled(at, behind > 1);
         let costs = meter.has_state.then_some(meter.costs);
 
-        let depends_on_peers = is_stalled && self.follow.as_ref().is_some_and(Following::da_lacks_next_block);
-        let is_stuck = depends_on_peers || self.backfill.lacks_source() || self.reader.pruned() > at;
+        let is_stuck = is_stranded || self.backfill.lacks_source() || self.reader.pruned() > at;
         let is_due = (is_stuck && behind > 1) || behind > min_gain;
         if !is_due || self.snapshot.next_search.is_some_and(|next| next > Instant::now()) {
             return None;
@@ -178,13 +174,22 @@ impl Syncer {
             reserve: self.reserve.as_ref().map(|links| (reserve, links.find.clone())),
             members_lack_blocks: self.backfill.members_have_failed(),
             can_fill_gaps: !self.backfill.lacks_source(),
-            depends_on_peers,
+            is_stranded,
             reader: self.reader.clone(),
             refused: self.snapshot.refused.clone(),
             now: self.follow.as_ref().map_or(Timestamp(u64::MAX), Following::wall),
             trusted: self.follow.as_ref().and_then(Following::snapshot_key),
             proofs: self.proofs.clone(),
         })
+    }
+
+    /// Returns whether a full node's settings and its check of forced inclusion allow a search.
+    pub(in crate::execution::syncer) fn may_take_snapshot(&self) -> bool {
+        let Some((source, follow)) = self.links.snapshots.as_ref().zip(self.follow.as_ref()) else {
+            return false;
+        };
+        let history = self.snapshot.meter.history(self.reader.tip().height);
+        follow.may_skip_blocks(history.0 < source.config.min_gain)
     }
 
     /// Returns the lowest stored block that the node's settings keep once the chain has reached `goal`.
@@ -254,8 +259,9 @@ impl Search {
             }
             return offers;
         }
+        // A peer that has connected since that check may offer the block as well as a snapshot.
         let is_denied = match &self.proofs {
-            Some(proofs) if self.depends_on_peers => proofs.denies(self.reader.next_height()).await,
+            Some(proofs) if self.is_stranded => proofs.denies(self.reader.next_height()).await,
             Some(_) | None => false,
         };
         let next = self.reader.tip().height.max(self.node.executed).next();
@@ -370,7 +376,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn blocks_synced_in_the_first_minute_do_not_count_as_history() {
         assert_eq!(Meter::default().history(Height(5_000)), Height(5_000), "those from before do");
-        let mut meter = Meter::default();
+        let meter = Meter { began: Some((Instant::now(), Height(0))), ..Meter::default() };
         assert_eq!(meter.history(Height(0)), Height(0));
         advance(NEW_NODE_PERIOD / 2).await;
         assert_eq!(meter.history(Height(5_000)), Height(0));
@@ -385,17 +391,6 @@ mod tests {
             meter.measure_rate(Height(at), true);
             assert_eq!(meter.costs.block, Duration::from_millis(milliseconds), "{at}");
             advance(RATE_WINDOW).await;
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_node_stalls_only_while_it_is_behind_at_one_height() {
-        let mut meter = Meter::default();
-        for (at, is_behind, expected) in
-            [(5, false, false), (5, true, false), (5, true, true), (6, true, false)]
-        {
-            assert_eq!(meter.is_stalled(Height(at), is_behind), expected, "{at}, {is_behind}");
-            advance(STALL_TIME).await;
         }
     }
 }
