@@ -5,7 +5,7 @@ use baton_messages::cluster::MemberSettings;
 use crate::config::scope::{Binding, Role};
 use crate::config::{Settings, table};
 
-/// Returns this node's values of the shared settings, and its version.
+/// Returns this node's values of the shared settings, whether it has an archive, and its version.
 ///
 /// Members of earlier versions omit some of them, which does not count as a difference.
 pub(super) fn settings(settings: &Settings, witness: bool) -> MemberSettings {
@@ -17,7 +17,10 @@ pub(super) fn settings(settings: &Settings, witness: bool) -> MemberSettings {
         // The settings of `kv` affect the hash and the reaper with any engine.
         .filter(|key| key.applies_to(role, &engine) || key.applies_to(role, "kv"))
         .map(|key| (key.name.to_owned(), settings.get(key.name).shown()));
-    shown.chain([(baton_web::versions::KEY.to_owned(), crate::version())]).collect()
+    // A new member inherits the retention, but not the archive. Members may reach one archive by different URLs.
+    let has_archive = if settings.value(table::ARCHIVE_URL).is_empty() { "unset" } else { "set" };
+    let archive = (!witness).then(|| (table::ARCHIVE_URL.name.to_owned(), has_archive.to_owned()));
+    shown.chain(archive).chain([(baton_web::versions::KEY.to_owned(), crate::version())]).collect()
 }
 
 #[cfg(test)]
@@ -37,6 +40,21 @@ mod tests {
         assert_eq!(member["version"], crate::version());
         let witness = settings(&all, true);
         assert!(witness.contains_key("raft.heartbeat_timeout") && !witness.contains_key("da.namespace"));
+    }
+
+    #[test]
+    fn a_member_without_the_archive_differs() {
+        let node = |name: &str, url: &str| {
+            let flags = Flags([("archive.url", url.to_owned())].into());
+            let all = Settings::gather(None, &flags, &Env::default()).unwrap();
+            (name.to_owned(), settings(&all, name == "witness"))
+        };
+        let mut all = BTreeMap::from([node("n1", "/mnt/a"), node("n2", "/srv/a"), node("witness", "")]);
+        assert_eq!(differences(&all), []);
+        all.extend([node("new", "")]);
+        let found = differences(&all);
+        assert_eq!(found[0].key, "archive.url");
+        assert_eq!(found[0].values["unset"], ["new"]);
     }
 
     #[test]
