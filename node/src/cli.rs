@@ -33,7 +33,7 @@ use std::io;
 pub use baton_core::place;
 use baton_core::signer_service::{self, args::SignerArgs};
 use baton_core::{start, this_thread};
-use clap::{CommandFactory, FromArgMatches};
+use clap::FromArgMatches;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cli::args::{Cli, Command, DaArgs, KeysCommand, NodeArgs, StoreCommand};
@@ -236,9 +236,7 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
         }
         Command::Completions { shell } => {
             let mut script = vec![];
-            let command = prove::add_to(roster::add_to(da_account::add_to(Cli::command())));
-            let mut command = bundle::add_to(operations::add_to(command));
-            clap_complete::generate(shell, &mut command, "baton", &mut script);
+            clap_complete::generate(shell, &mut help::unshaped(), "baton", &mut script);
             print(&String::from_utf8_lossy(&script))
         }
     }
@@ -370,7 +368,7 @@ fn block_on(work: impl Future<Output = Result<(), ExitError>>) -> Result<(), Exi
 mod tests {
     use baton_actors::signing::signer::guard::Refusal;
     use baton_messages::types::Height;
-    use clap::Parser;
+    use clap::{CommandFactory, Parser};
 
     use super::*;
 

@@ -58,8 +58,15 @@ fn every_seed_is_run_once_whatever_the_number_of_threads() {
 
 #[cfg(feature = "mutations")]
 #[test]
+#[allow(clippy::disallowed_methods)] // A bug is planted in one thread, so two can be sought at once.
 fn each_short_history_finds_its_bug() {
-    let all = baton_messages::mutation::Mutation::ALL.iter();
-    let lost: Vec<_> = all.filter(|mutation| sim::mutants::found_by_short(**mutation).is_none()).collect();
+    let lost_from = |first: usize| -> Vec<_> {
+        let half = baton_messages::mutation::Mutation::ALL.iter().skip(first).step_by(2);
+        half.filter(|mutation| sim::mutants::found_by_short(**mutation).is_none()).collect()
+    };
+    let lost = std::thread::scope(|scope| {
+        let even = scope.spawn(|| lost_from(0));
+        [lost_from(1), even.join().expect("a history never panics")].concat()
+    });
     assert!(lost.is_empty(), "planted and not found: {lost:?}");
 }

@@ -33,7 +33,7 @@ pub(super) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
     unshaped().try_get_matches_from(words).or_else(|_| command().try_get_matches_from(words))
 }
 
-fn unshaped() -> Command {
+pub(super) fn unshaped() -> Command {
     let command = super::bundle::add_to(super::da_account::add_to(Cli::command()));
     super::operations::add_to(super::prove::add_to(super::roster::add_to(command)))
 }

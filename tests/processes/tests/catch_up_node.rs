@@ -14,7 +14,7 @@ use baton_messages::types::{Hash, Height, Term};
 use baton_storage::Store;
 use serde_json::json;
 use sim::Machine;
-use sim::process::{Follower, Site, hashes, is_logged, last_line};
+use sim::process::{Follower, Site, baton, hashes, is_logged, last_line};
 use tokio::time::sleep;
 
 const FAST: [&str; 4] = ["--evnode.node.block_time", "100ms", "--evnode.da.block_time", "1s"];
@@ -95,18 +95,15 @@ async fn a_sequencer_that_lost_only_its_store_signs_in_later_terms() {
     full.start();
     full.execute(10).await;
     let peers = ("BATON_P2P_PEERS", full.peer_address());
-    loop {
-        site.drain().await;
-        full.execute(site.height().await).await;
-        assert_eq!(node.terminate().await, Some(0));
-        let executed = full.status().await["follow"]["executed"].as_u64();
-        if executed >= Some(store_height(&site)) {
-            break;
-        }
-        // The full node lacks the last block. Restart the sequencer so that it publishes the block.
-        node = site.start(std::slice::from_ref(&peers));
-        site.until("production", || async { site.unready().await.is_empty() }).await;
-    }
+    // The guard refuses a chain that lacks the last signed block. The pause is lost with the store.
+    let pause =
+        tokio::process::Command::new(baton()).args(["pause", "--home"]).arg(site.home.root()).output();
+    let pause = pause.await.expect("the program runs");
+    assert!(pause.status.success(), "{pause:?}");
+    let last = site.height().await;
+    full.execute(last).await;
+    assert_eq!(node.terminate().await, Some(0));
+    assert_eq!(store_height(&site), last);
     site.lose_store().await;
     let env = [("BATON_NODE_CATCHUP_TIMEOUT", "10s".to_owned()), peers];
     let node = site.start(&env);

@@ -1,6 +1,8 @@
 //! Exposes every setting as a command-line flag, such as `--node.block_time`, with the aliases
 //! `--evnode.node.block_time` and the older `--rollkit.node.block_time`.
 
+use std::sync::LazyLock;
+
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
 use crate::config::key::Key;
@@ -21,9 +23,12 @@ const SHORT: [(&str, &str); 8] = [
     (table::EVM_FEE_RECIPIENT.name, "evm.fee-recipient"),
 ];
 
+/// The flags are built once, because dozens of commands have them.
+static FLAGS: LazyLock<Vec<Arg>> = LazyLock::new(|| KEYS.iter().map(arg).collect());
+
 impl Args for Flags {
     fn augment_args(command: Command) -> Command {
-        KEYS.iter().fold(command, |command, key| command.arg(arg(key)))
+        command.args(FLAGS.iter())
     }
 
     fn augment_args_for_update(command: Command) -> Command {

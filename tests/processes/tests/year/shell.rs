@@ -67,10 +67,12 @@ impl Shell {
     }
 
     /// Returns the arguments of `env` that run `line` without the user's settings and credentials.
-    fn arguments(&self, line: &str) -> [String; 9] {
+    fn arguments(&self, line: &str) -> [String; 10] {
         let root = self.root.display().to_string();
         let path = format!("PATH={root}/bin:{}", std::env::var("PATH").unwrap_or_default());
-        ["-i", "-C", &root, &path, &format!("HOME={root}"), "RUST_BACKTRACE=1", "sh", "-c", line]
+        // Each HTTP client would parse all of the system's root certificates.
+        let no_roots = "SSL_CERT_FILE=/dev/null";
+        ["-i", "-C", &root, &path, &format!("HOME={root}"), no_roots, "RUST_BACKTRACE=1", "sh", "-c", line]
             .map(str::to_owned)
     }
 
