@@ -205,6 +205,10 @@ impl FollowingNode {
         }
     }
 
+    pub(crate) const fn store(&self) -> &Store {
+        &self.store
+    }
+
     /// Returns a reader for the node's chain.
     #[must_use]
     pub fn reader(&self) -> Reader {

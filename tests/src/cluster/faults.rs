@@ -11,7 +11,7 @@ use baton_actors::signing::signer::slot::ChainId;
 use baton_messages::cluster::DiskSpace;
 use baton_messages::reason::Kind;
 use baton_messages::supervisor::{DiskHealthChanged, LOW_DISK_MARKER, Shutdown};
-use baton_messages::types::{Height, MemberId, Term};
+use baton_messages::types::{Hash, Height, MemberId, Term};
 use baton_storage::memory::Disk;
 use baton_storage::raft_types::StoredMembership;
 
@@ -129,6 +129,11 @@ impl Cluster {
     /// Records the place of each transaction at its commit, for a chain whose nodes prune. Call it before any block.
     pub(crate) fn record_places(&mut self) {
         self.checks.places = Some(BTreeMap::new());
+    }
+
+    /// Returns whether a transaction is in a block that was applied after [`Self::record_places`].
+    pub(crate) fn has_place(&self, hash: &Hash) -> bool {
+        self.checks.places.as_ref().is_some_and(|places| places.contains_key(hash))
     }
 
     /// Checks that each acknowledged transaction is in the chain once (P3). The queues must be empty.

@@ -1,11 +1,13 @@
 //! Histories of a pruning cluster whose key rotates: outages, new members, other retentions, moves on DA, an earlier
-//! release, and a restore. Most seeds add some `roles`: a witness, an archive, full nodes and a second DA network.
+//! release, and a restore. Most seeds add some `roles`: a witness, an archive, full nodes, a second DA network,
+//! forced inclusion and the EVM.
 //!
 //! - **Always.** The floor passes only final blocks. Headers go only below it, and only with `node.prune_headers`.
 //! - **After each step (L1).** Every member can lead, waits for no block, and reports no problem. With roles, nothing
 //!   is lost (`losses`).
 //! - **In the end.** Every member prunes again, and has the last header of each retired key (P13).
 
+mod clients;
 mod losses;
 mod networks;
 mod roles;
@@ -24,15 +26,18 @@ use baton_wiring::wiring::Wiring;
 use futures::executor::block_on;
 use uuid::Uuid;
 
+use self::clients::Clients;
 use self::losses::Baseline;
 use self::networks::Networks;
 use self::roles::{PRUNER, Roles};
 use crate::cluster::{member, name};
+use crate::evm::EvmChain;
 use crate::history::SeededRng;
 use crate::history::faults::{Faults, variant_name};
-use crate::{Bucket, Cluster, ClusterPlan, KeyPlan, Machine, P2pNet, Rotation};
+use crate::{Bucket, ChainApp, Cluster, ClusterPlan, KeyPlan, Machine, P2pNet, Rotation};
 
 const WITHIN: Duration = Duration::from_secs(90);
+const FORCED_EPOCH_DA_BLOCKS: u64 = 20;
 /// The retentions that members get. The last two exceed every history.
 const RETENTIONS: [Option<u64>; 4] = [Some(24), Some(60), Some(100_000), None];
 
@@ -63,7 +68,7 @@ enum Step {
 
 pub(super) fn play(seed: u64, faults: &mut Faults) {
     let mut roles_rng = SeededRng::new(seed ^ 0x0072_6f6c_6573);
-    let roles = Roles::draw(&mut roles_rng);
+    let roles = Roles::draw(seed, &mut roles_rng);
     let mut history = Driver::start(seed, roles);
     history.require_pruning();
     history.require_no_loss();
@@ -89,12 +94,17 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
         let victim = history.rng.pick(&victims);
         let detail = format!("{step:?}, n{victim}, {roles:?}");
         if faults.inject(history.cluster.elapsed(), &variant_name(&step), detail) {
+            // The chain stops reading a network that it leaves.
+            if !matches!(step, Step::NetworkMove) {
+                history.force();
+            }
             history = history.take(step, victim);
             history.require_eligibility();
             history.require_no_loss();
             history.require_health();
         }
     }
+    history.force();
     history.finish();
     history.require_no_loss();
     history.require_health();
@@ -114,6 +124,7 @@ struct Driver {
     /// The machines of the full nodes, by node index.
     full_nodes: BTreeMap<usize, Machine>,
     baseline: Baseline,
+    clients: Clients,
 }
 
 impl Driver {
@@ -136,6 +147,8 @@ impl Driver {
         let plan = ClusterPlan {
             witness: roles.has_witness.then_some(2),
             p2p: roles.has_full_nodes.then(|| P2pNet::new(seed)),
+            forced_epoch: roles.has_inbox.then_some(FORCED_EPOCH_DA_BLOCKS),
+            app: if roles.is_ethereum { ChainApp::new(EvmChain) } else { ChainApp::default() },
             snapshots_every: Some(20),
             replay_window: 10,
             snapshot_after: 20,
@@ -160,6 +173,7 @@ impl Driver {
             bucket: None,
             full_nodes: BTreeMap::new(),
             baseline: Baseline::default(),
+            clients: Clients::default(),
         };
         if !roles.is_basic() {
             driver.add_roles();
@@ -299,7 +313,7 @@ impl Driver {
     fn pass(&mut self, seconds: u64) {
         for _ in 0..seconds * 2 {
             if let Some(leader) = self.cluster.leader().filter(|leader| !is_witness(&self.cluster, *leader)) {
-                self.cluster.submit(leader, &format!("key={:?}", self.cluster.elapsed()));
+                self.send(leader);
             }
             self.cluster.advance(Duration::from_millis(500));
             self.check_keeper();

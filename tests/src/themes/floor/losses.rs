@@ -1,12 +1,12 @@
-//! The checks after each step that ask what was lost: transactions, blocks, progress or fees.
+//! The checks after each step that ask what was lost: transactions, blocks, receipts, progress or fees.
 
 use std::collections::BTreeMap;
 
 use baton_messages::cluster::Condition;
 use baton_messages::reason::{Ends, Kind};
 use baton_messages::types::Height;
-use baton_storage::Reader;
 use baton_storage::snapshots::SnapshotFiles;
+use baton_storage::{Reader, Store};
 
 use super::roles::{KEEPER, PRUNER, PRUNER_BLOCKS};
 use super::{Driver, WITHIN, describe};
@@ -56,7 +56,8 @@ impl Driver {
             assert!(self.cluster.elapsed() < deadline, "{problem}");
             self.pass(1);
         }
-        for (index, reader, _) in self.stores() {
+        for (index, store, _) in self.stores() {
+            let reader = store.reader();
             let first = reader.first_height_with_body();
             for height in (first.0..=reader.tip().height.0).map(Height) {
                 assert!(
@@ -65,7 +66,8 @@ impl Driver {
                     describe(&reader)
                 );
             }
-            self.baseline.served_from.insert(index, first);
+            self.check_receipts(index, &store);
+            self.baseline.served_from.insert(index, self.first_served(&store));
         }
         self.baseline.keep_blocks = *self.keep.borrow();
         self.check_fees();
@@ -107,31 +109,32 @@ impl Driver {
     }
 
     /// Returns the running nodes that execute blocks.
-    fn stores(&self) -> Vec<(usize, Reader, Machine)> {
+    fn stores(&self) -> Vec<(usize, Store, Machine)> {
         let mut stores = vec![];
         for index in self.engines() {
-            stores.push((index, self.cluster.reader(index), self.cluster.machine(index)));
+            stores.push((index, self.cluster.node(index).store().clone(), self.cluster.machine(index)));
         }
         for (index, machine) in &self.full_nodes {
             let node = self.cluster.follower(*index).expect("full nodes run between two steps");
-            stores.push((*index, node.reader(), machine.clone()));
+            stores.push((*index, node.store().clone(), machine.clone()));
         }
         stores
     }
 
-    /// Describes the first node or archive that has not passed `goal`, or lacks a block that it should have.
+    /// Describes an omitted forced transaction, or the first node or archive that has not passed `goal` or lacks a block.
     fn shortfall(&self, goal: Height) -> Option<String> {
-        for (index, reader, machine) in self.stores() {
+        if let Some(hash) = self.omitted() {
+            return Some(format!("E7: the forced transaction {hash} is in no block"));
+        }
+        for (index, store, machine) in self.stores() {
+            let reader = store.reader();
             let snapshots = machine.snapshots.heights().expect("memory can be read");
             let problem = if reader.da_progress().included <= goal {
                 "L1: finality has stopped"
             } else if snapshots.into_iter().all(|height| height <= goal) {
                 "L1: snapshots have stopped"
-            } else if self
-                .owed_from(index, &reader)
-                .is_some_and(|owed| reader.first_height_with_body() > owed)
-            {
-                "P15: blocks within the retention are lost"
+            } else if self.owed_from(index, &reader).is_some_and(|owed| self.first_served(&store) > owed) {
+                "P15: blocks or receipts within the retention are lost"
             } else {
                 continue;
             };

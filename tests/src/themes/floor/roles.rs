@@ -14,9 +14,9 @@ use futures::executor::block_on;
 
 use super::networks::SECOND_ID;
 use super::{Driver, Step};
-use crate::Bucket;
 use crate::cluster::FULL;
 use crate::history::SeededRng;
+use crate::{Bucket, Ledger};
 
 /// The node indices of the full node that keeps everything, and of the one that prunes.
 pub(super) const KEEPER: usize = FULL + 1;
@@ -33,10 +33,13 @@ pub(super) struct Roles {
     pub(super) has_archive: bool,
     pub(super) has_full_nodes: bool,
     pub(super) has_second_network: bool,
+    /// Whether the chain has forced inclusion.
+    pub(super) has_inbox: bool,
+    pub(super) is_ethereum: bool,
 }
 
 impl Roles {
-    pub(super) fn draw(rng: &mut SeededRng) -> Self {
+    pub(super) fn draw(seed: u64, rng: &mut SeededRng) -> Self {
         if rng.percent(20) {
             return Self::default();
         }
@@ -45,6 +48,9 @@ impl Roles {
             has_archive: rng.percent(60),
             has_full_nodes: rng.percent(60),
             has_second_network: rng.percent(60),
+            // Further draws would change the steps of the seeds in `tests/seeds.txt`.
+            has_inbox: seed % 4 == 1,
+            is_ethereum: seed % 9 == 3,
         }
     }
 
@@ -119,9 +125,12 @@ impl Driver {
         self.start_full_nodes();
     }
 
+    pub(super) fn present_ledger(&self) -> Ledger {
+        if self.networks.is_moved() { self.networks.second.clone() } else { self.cluster.ledger() }
+    }
+
     pub(super) fn interrupt_da(&mut self) {
-        let ledger =
-            if self.networks.is_moved() { self.networks.second.clone() } else { self.cluster.ledger() };
+        let ledger = self.present_ledger();
         ledger.set_away(true);
         self.pass(OUTAGE_SECONDS);
         ledger.set_away(false);
