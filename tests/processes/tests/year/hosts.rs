@@ -144,6 +144,9 @@ impl Year {
 
     /// Stops a node as systemd does.
     pub async fn stop(&self, host: Host) {
+        // A process that has only just been spawned handles no signal yet.
+        let has_started = async || self.network.get(host, "health/live").await;
+        assert!(self.poll(patience(), &has_started).await.is_some(), "P8: {host} does not reply");
         self.sh.note(&format!("# stop {host}"));
         let process = self.processes.borrow_mut().remove(&host).expect("the node runs");
         assert_eq!(process.child.terminate().await, Some(0), "{host} stops: {}", self.log_tail(host));
