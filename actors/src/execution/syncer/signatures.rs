@@ -70,10 +70,11 @@ fn signer_of(source: &Source, reader: &Reader, header: &Header) -> Option<Signer
 /// Returns whether `signature` is the proposer's signature of `header`. A witness knows only the proposer's
 /// address and cannot verify signatures, so it accepts any signature.
 ///
-/// Other members reject the signatures of a key that they have not learnt yet. The repair fetches them later.
+/// So does a new member for a key that it has not learnt yet. The sender is a member, or the archive's reader, which has
+/// verified the signature. Once the block is pruned and the key retired, nobody could supply it again.
 pub(super) fn is_valid(source: &Source, reader: &Reader, header: &Header, signature: &Bytes) -> bool {
     source.signer.pub_key.is_empty()
-        || signer_of(source, reader, header).is_some_and(|signer| {
+        || signer_of(source, reader, header).is_none_or(|signer| {
             SignedHeader { header: header.clone(), signature: signature.clone(), signer }
                 .verify_signature()
                 .is_ok()
