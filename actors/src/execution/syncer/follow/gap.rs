@@ -62,6 +62,12 @@ impl Following {
         Self { gap_subscriber: Some(subscriber), ..self }
     }
 
+    /// Opens the gap of a former network or namespace, as `baton da move` would.
+    pub(super) fn presume_move(&mut self) {
+        info!("DA shows only later blocks: presuming that the chain has moved here");
+        self.open_gap(DaHead { height: DaHeight(1), time: self.world.wall() });
+    }
+
     fn open_gap(&mut self, DaHead { height: tail, time }: DaHead) {
         // A new node's cursor may still be a height of the former network.
         let cursor = if tail == DaHeight(1) { tail } else { self.record.cursor };

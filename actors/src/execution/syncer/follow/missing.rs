@@ -37,6 +37,10 @@ impl Following {
         };
         self.search.record_progress(progress, position);
         let missing = self.first_missing(position);
+        if missing.is_some_and(|missing| self.shows_move(missing)) {
+            self.presume_move();
+            return None;
+        }
         let Reread { from, attempt } = self.search.poll(missing, position)?;
         let Missing { height, lane, .. } = missing?;
         if attempt < WARN_FROM_ATTEMPT {
@@ -51,6 +55,20 @@ impl Following {
             );
         }
         Some(from)
+    }
+
+    /// Returns whether a restored sequencer has the chain's first block, and DA shows only later ones.
+    ///
+    /// No record of the move has survived. The node would pay for the whole chain again, and could never pass the blocks
+    /// of a retired key.
+    fn shows_move(&self, missing: Missing) -> bool {
+        let is_first = missing.height == self.store.reader().initial_height() && missing.lane == Lane::Header;
+        let is_restore = self.base_link.is_some();
+        is_restore
+            && self.gap.is_none()
+            && is_first
+            && missing.is_proven
+            && missing.height <= self.tip().height
     }
 
     /// Returns the first piece that finality or the next block lacks, if the heights below `position` should have it.
