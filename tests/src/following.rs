@@ -141,7 +141,11 @@ impl FollowingNode {
     }
 
     /// Like [`Self::start_with`]. With `restore`, the node is a restored sequencer before its takeover.
-    pub(crate) async fn start_restoring(
+    ///
+    /// # Panics
+    ///
+    /// Panics if the store belongs to a producing node.
+    pub async fn start_restoring(
         plan: &FollowPlan,
         on_omission: OnOmission,
         restore: Option<Restore>,

@@ -6,15 +6,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use baton_actors::execution::syncer::Restore;
 use baton_actors::signing::signer::MemoryGuard;
 use baton_actors::signing::signer::audit::Event;
 use baton_actors::signing::signer::guard::{Guard, GuardStore};
 use baton_actors::signing::signer::slot::ChainId;
 use baton_actors::world::World;
 use baton_messages::follow::{Candidate, Offer, Origin, Piece};
-use baton_messages::types::{Hash, Height, Member, Term};
+use baton_messages::types::{DaHeight, Hash, Height, Member, Term};
 use baton_wiring::catch_up::plan::{Plan as Rules, Wait};
 use baton_wiring::catch_up::{CatchUp, Links};
+use baton_wiring::following::OnOmission;
 use sim::{
     FollowPlan, FollowingNode, Machine, Neighbours, Node, Plan, Power, SimClock, check_chain, sim_run,
 };
@@ -120,6 +122,28 @@ fn a_restored_sequencer_continues_after_the_last_known_block() {
         assert_eq!(ours.hash(height).expect("readable"), Some(hash), "P7: one chain is on DA");
     }
     assert!(restored.ledger.headers().contains_key(&last.0.next()), "and goes on there");
+}
+
+#[test]
+fn a_restore_after_a_move_owes_da_no_earlier_block() {
+    let old = produced(72, 30);
+    old.ledger.set_hidden((1..=old.ledger.header_places()[&Height(10)].0).map(DaHeight));
+    let machine = old.another(1);
+    sim_run(1, move || async move {
+        let source = old.open().reader();
+        let plan = FollowPlan {
+            peers: Some(Neighbours::of(source.clone(), old.signer(), None).start_here()),
+            clock_offset: 60_000_000_000,
+            ..FollowPlan::on(machine.clone(), Power::default())
+        };
+        let restore = Restore { replay_window: 10, executed_blocks: None, trusts_peers: false };
+        let node = FollowingNode::start_restoring(&plan, OnOmission::Stop, Some(restore), |_| {}).await;
+        let node = node.expect("on");
+        timeout(Duration::from_secs(120), catch_up(&node, &machine).done()).await.expect("the peer has all");
+        let included = node.reader().da_progress().included;
+        assert!(included >= source.da_progress().included, "only {included} blocks are final");
+        assert!(included <= old.ledger.tip(), "P7: the last blocks are still to be posted");
+    });
 }
 
 /// Asserts that the catch-up does not finish within a virtual hour, and returns its reasons for waiting.

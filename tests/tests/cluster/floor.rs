@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use baton_actors::consensus::raft::Bootstrap;
 use baton_messages::cluster::MemberChange;
 use baton_messages::command::{COMMAND_VERSION, Command, SHARED_VERSION};
 use baton_messages::control::KeyEntry;
@@ -13,7 +14,7 @@ use baton_messages::types::Height;
 use baton_storage::memory::Keep;
 use baton_storage::{Namespaces, Reader, Snapshots};
 use futures::executor::block_on;
-use sim::{Cluster, ClusterPlan, KeyPlan, P2pNet, Rotation, cluster_run, name};
+use sim::{Cluster, ClusterPlan, KeyPlan, P2pNet, Rotation, address, cluster_run, name};
 
 use super::highest_tip;
 
@@ -72,6 +73,30 @@ fn a_raised_retention_strands_no_new_member() {
         // Newer idempotency keys may displace the record.
         cluster.record(new, Command::Key(KeyEntry::Release(FLOOR_KEY))).expect("it leads");
         until_all(&mut cluster, "a new record", |reader| reader.floor() > Height(30));
+    });
+}
+
+#[test]
+fn a_new_member_keeps_the_signatures_of_a_key_that_it_never_had() {
+    cluster_run(1, |seed| {
+        let rotations = vec![Rotation { from: 5, key: 1 }, Rotation { from: 10, key: 2 }];
+        let keys = KeyPlan { rotations, ..KeyPlan::default() };
+        let mut cluster = Cluster::start_with(3, seed, ClusterPlan { keys, keep_blocks: None, ..plan() });
+        cluster.reach(60);
+        let new = cluster.add_machine(Bootstrap::Join((0..3).map(address).collect()));
+        cluster.machine(new).key_service.hold_only(&[2]);
+        cluster.restart(new);
+        cluster.until("the backfill", |cluster| {
+            cluster.heights()[new] > Height(0) && cluster.reader(new).gaps().is_empty()
+        });
+        // A later repair would come too late for blocks that are due for pruning.
+        for height in (1..10).map(Height) {
+            assert_eq!(
+                cluster.reader(new).signature(height),
+                cluster.reader(0).signature(height),
+                "{height}"
+            );
+        }
     });
 }
 
