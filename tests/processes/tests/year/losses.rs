@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::clients::{self, FORCER, Nonces};
 use crate::hosts::{Host, Role};
-use crate::progress::first_block;
+use crate::progress::{first_block, transfer_hold};
 use crate::script::Feature;
 use crate::settings::ARCHIVE;
 use crate::year::Year;
@@ -37,6 +37,8 @@ impl Block {
 pub struct Served {
     pub first: u64,
     pub last: u64,
+    /// The height from which a transfer has held the blocks.
+    pub held_from: Option<u64>,
 }
 
 #[derive(Default)]
@@ -86,7 +88,7 @@ impl Year {
         let status = self.expect(host, "fetch the blocks that it should keep", is_complete).await;
         let claimed = first_block(&status).expect("the history is complete").max(1);
         let before = self.ledger.served.borrow().get(&host).copied();
-        let before = before.unwrap_or(Served { first: claimed, last: 0 });
+        let before = before.unwrap_or(Served { first: claimed, last: 0, held_from: None });
         let kept_from = |tip: u64| keep_blocks.map_or(1, |blocks| tip.saturating_sub(blocks) + 1);
         let first = claimed.min(before.first).max(kept_from(height));
         let is_sampled = |number: &u64| {
@@ -101,7 +103,8 @@ impl Year {
         if let Some((lowest, highest)) = missing.first().zip(missing.last()) {
             self.fail(host, &format!("serve its blocks and receipts from {lowest} to {highest}")).await;
         }
-        self.ledger.served.borrow_mut().insert(host, Served { first: claimed, last: height });
+        let served = Served { first: claimed, last: height, held_from: transfer_hold(&status) };
+        self.ledger.served.borrow_mut().insert(host, served);
     }
 
     /// Compares blocks and their receipts with the ledger. Returns the heights at which the node lacks either.

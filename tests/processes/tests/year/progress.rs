@@ -59,7 +59,7 @@ pub fn first_block(status: &Value) -> Option<u64> {
 }
 
 /// Returns the snapshot's height if another node's download limits pruning.
-fn transfer_hold(status: &Value) -> Option<u64> {
+pub fn transfer_hold(status: &Value) -> Option<u64> {
     let limit = &status["retention"]["limit"];
     limit["from"].as_u64().filter(|_| limit["holder"] == "transfer")
 }
@@ -175,8 +175,13 @@ impl Year {
             return;
         }
         let served = self.ledger.served.borrow().clone();
+        // A member's held blocks keep the floor down, and all members keep the headers from the floor on.
+        let voters = served.iter().filter(|(host, _)| host.role != Role::Full);
+        let held_floor = voters.filter_map(|(_, before)| before.held_from).min();
         for (host, before) in served.into_iter().filter(|(host, _)| self.prunes(*host)) {
+            let held_from = if host.role == Role::Full { before.held_from } else { held_floor };
             let due = before.first.min(before.last.saturating_sub(KEPT_HEADERS));
+            let due = due.min(held_from.unwrap_or(u64::MAX));
             let oldest = async || self.network.first_header(host).await;
             let first = self.wait_for(&format!("the oldest header of {host}"), oldest).await;
             if first + PRUNING_SLACK_HEADERS < due {
