@@ -21,7 +21,7 @@ use baton_messages::cluster::MemberChange;
 use baton_messages::command::{COMMAND_VERSION, Command, SHARED_VERSION};
 use baton_messages::types::{Height, Term};
 use baton_storage::memory::Keep;
-use baton_storage::{Namespaces, Reader};
+use baton_storage::{Continuation, Namespaces, Reader};
 use baton_wiring::wiring::Wiring;
 use futures::executor::block_on;
 use uuid::Uuid;
@@ -293,11 +293,13 @@ impl Driver {
         machine.disk = old.disk.copy();
         machine.guard.replace(old.guard.slots());
         let store = machine.open();
-        let tip = store.reader().tip();
+        let (tip, mut continuation) = (store.reader().tip(), Continuation::default());
+        continuation.forced = self.roles.has_inbox.then_some(store.reader().forced());
         block_on(store.leave_cluster(machine.storage, machine.keys.proposer_at(tip.height), vec![]))
             .expect("a backup");
         let writer = machine.open().writer(Box::new(|_| {}));
-        block_on(writer.take_over(tip.height, tip.hash, member(0, &machine), Uuid::from_u128(7), term))
+        let (founder, cluster_id) = (member(0, &machine), Uuid::from_u128(7));
+        block_on(writer.take_over_with(tip.height, tip.hash, founder, cluster_id, term, continuation))
             .expect("a restore");
         drop(writer);
 
