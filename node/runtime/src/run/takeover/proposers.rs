@@ -1,6 +1,6 @@
 //! Finds the public keys that have signed the blocks below a restore's snapshot.
 //!
-//! A member discards a fetched signature of an unknown key, and cannot make that of a retired key again.
+//! A member serves a header only with its public key, which a fetched block does not bring.
 
 use baton_actors::retention::archive::Error;
 use baton_messages::chain::Signer;
