@@ -393,7 +393,7 @@ pub fn against_removal(
         .find(|hold| hold.from <= last_copy)
 }
 
-/// Returns the snapshot to remove for space, among the `stored` ones in ascending order.
+/// Returns the snapshot to remove for space, among the `stored` ones, of which the least needed is first.
 ///
 /// The `newest` complete one goes last, and never while it `is_held`: new nodes may have no other way to the chain.
 #[must_use]

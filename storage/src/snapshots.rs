@@ -14,6 +14,7 @@ mod memory;
 #[cfg(test)]
 mod tests;
 mod transfers;
+mod uploads;
 
 use std::io;
 use std::ops::ControlFlow;
@@ -33,6 +34,7 @@ use tracing::info;
 
 pub use directory::{Directory, Folder};
 pub use memory::MemoryFiles;
+pub use uploads::UploadHold;
 
 use crate::backend::{Backend, StoreError};
 use crate::jobs::Completion;
@@ -137,6 +139,8 @@ pub struct Snapshots {
     /// The height of the newest complete snapshot, or zero if there is none.
     newest: Arc<AtomicU64>,
     transfers: Arc<Mutex<Transfers>>,
+    /// The snapshot of each running upload.
+    uploads: Arc<Mutex<Vec<Height>>>,
 }
 
 impl std::fmt::Debug for Snapshots {
@@ -162,6 +166,7 @@ impl Snapshots {
             creation: Arc::default(),
             newest: Arc::default(),
             transfers: Arc::default(),
+            uploads: Arc::default(),
         };
         for height in snapshots.files.heights()? {
             let is_written = snapshots.files.read(height, MANIFEST)?.is_some();
@@ -203,7 +208,7 @@ impl Snapshots {
     }
 
     /// Frees disk space by removing the oldest snapshot that is neither pending nor held. Returns its height, or
-    /// `None` if there is no such snapshot. The hold of a transfer does not count.
+    /// `None` if there is no such snapshot. A transfer or an upload only lets other snapshots go first.
     ///
     /// # Errors
     ///
@@ -228,6 +233,7 @@ impl Snapshots {
         let mut stored = self.files.heights()?;
         let pending = self.pending();
         stored.retain(|height| Some(*height) != pending);
+        stored.sort_by_cached_key(|height| self.is_being_copied(*height));
         let Some(height) = holds::expendable_snapshot(&stored, self.newest(), is_newest_held) else {
             return Ok(None);
         };
@@ -537,7 +543,12 @@ impl Snapshots {
         self.files.remove(height)
     }
 
-    /// Removes old and incomplete snapshots. Keeps the newest `keep` complete snapshots, those that a transfer holds,
+    /// Returns whether a transfer or an upload holds a snapshot.
+    fn is_being_copied(&self, height: Height) -> bool {
+        self.held_by_transfers().contains(&height) || self.uploads().contains(&height)
+    }
+
+    /// Removes old and incomplete snapshots. Keeps the newest `keep` complete snapshots, those that are being copied,
     /// the pending snapshot, and a download above the newest one.
     fn remove_old(&self) -> Result<(), SnapshotError> {
         let mut complete = 0;
@@ -545,7 +556,7 @@ impl Snapshots {
             let is_complete = self.files.read(height, NEXT)?.is_some();
             complete += usize::from(is_complete);
             let is_old = if is_complete {
-                complete > self.keep && !self.held_by_transfers().contains(&height)
+                complete > self.keep && !self.is_being_copied(height)
             } else {
                 complete > 0
             };

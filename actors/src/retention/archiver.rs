@@ -121,7 +121,7 @@ enum Error {
     Store(#[from] StoreError),
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    #[error("the snapshot at height {0} was removed during its upload: raise snapshot.keep")]
+    #[error("the snapshot at height {0} is damaged, or was removed for space during its upload")]
     SnapshotGone(Height),
     #[error("cannot archive the chain's profile: {0}")]
     Profile(String),

@@ -131,6 +131,30 @@ fn a_transfer_holds_its_snapshot_through_a_restart() {
 }
 
 #[test]
+fn a_snapshot_stays_until_its_last_upload_ends() {
+    let snapshots = Snapshots::open(Arc::new(MemoryFiles::default()), Hash::default(), 1).unwrap();
+    adopt(&snapshots, 1);
+    let upload = snapshots.hold_for_upload(Height(1));
+    drop(snapshots.hold_for_upload(Height(1)));
+    (2..=3).for_each(|height| adopt(&snapshots, height));
+    assert_eq!(heights(&snapshots), [1, 3]);
+    assert_eq!(snapshots.held_by_transfers(), [], "an upload holds no blocks");
+    drop(upload);
+    adopt(&snapshots, 4);
+    assert_eq!(heights(&snapshots), [4]);
+}
+
+#[test]
+fn a_full_disk_first_takes_the_snapshots_that_nobody_copies() {
+    let snapshots = Snapshots::open(Arc::new(MemoryFiles::default()), Hash::default(), 4).unwrap();
+    (1..=4).for_each(|height| adopt(&snapshots, height));
+    let _upload = snapshots.hold_for_upload(Height(1));
+    snapshots.serve_chunk(holds::Receiver::Peer, Height(2), 0, Hash::default()).unwrap();
+    let removed: Vec<_> = std::iter::from_fn(|| snapshots.make_room().unwrap()).collect();
+    assert_eq!(removed, [3, 1, 2, 4].map(Height));
+}
+
+#[test]
 fn a_download_stays_until_a_later_snapshot_is_complete() {
     let snapshots = Snapshots::open(Arc::new(MemoryFiles::default()), Hash::default(), 2).unwrap();
     snapshots.keep_chunk(Height(5), 0, b"chunk").unwrap();

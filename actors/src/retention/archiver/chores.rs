@@ -75,6 +75,7 @@ impl Task {
     ) -> Result<(), Error> {
         let archive = &self.setup.archive;
         let height = manifest.height;
+        let _hold = snapshots.hold_for_upload(height);
         let chunks = futures::stream::iter((0..).zip(manifest.chunks.iter().copied())).map(Ok);
         let upload = async |(index, hash)| {
             let chunk = snapshots.chunk(height, index, hash).map_err(SnapshotError::from)?;
