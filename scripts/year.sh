@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs years of operation (docs/internals/testing.md). Installs or builds each needed program whose variable is unset.
+# Runs years of operation (docs/internals/year.md). Installs or builds each needed program whose variable is unset.
 #
 #     scripts/year.sh                                    BATON_SEEDS years (30) from BATON_SEED (a random one)
 #     scripts/year.sh features                           years that together have every pair of feature and step
@@ -15,10 +15,13 @@ set -euo pipefail
 for variable in BATON_BIN BATON_OLD BATON_RESULTS; do
     [ -z "${!variable:-}" ] || export "$variable=$(realpath -m "${!variable}")"
 done
+for variable in BATON_BIN BATON_OLD; do
+    [ -z "${!variable:-}" ] || [ -x "${!variable}" ] || die "$variable names ${!variable}, which is not a program"
+done
 cd "$root"
 
 last_release=45e7e7f1
-usage="usage: $0 [features | pairs [--again|--failed] [STEP…] | known [STEP…]]"
+usage="usage: $0 [features | pairs [--again|--failed] [STEP|FIRST:SECOND]… | known [STEP…]]"
 mode=${1:-seeds}
 shift || true
 case $mode in

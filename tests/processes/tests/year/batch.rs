@@ -94,7 +94,7 @@ pub fn run_one(script: &Script, judge: &dyn Fn(&Verdict)) -> Option<Vec<String>>
         let shown = if outcome.is_some() { 0 } else { SHOWN_COMMANDS.min(lines.len()) };
         println!(
             "{}\nseed {seed} FAILED after {seconds} s:\n{}\nkept {}\n\
-             repeat it: BATON_SEED={seed} BATON_SEEDS=1 BATON_YEAR='{script}' scripts/year.sh",
+             repeat it, with the same other variables: BATON_SEED={seed} BATON_SEEDS=1 BATON_YEAR='{script}' scripts/year.sh",
             lines[lines.len() - shown..].join("\n"),
             faults.join("\n"),
             kept.display()

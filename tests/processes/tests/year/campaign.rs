@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use crate::pairs::{self, DEPLOYMENT, PAIRS_PER_SEQUENCE, Pair};
 use crate::script::Script;
 use crate::year::Verdict;
-use crate::{batch, known, number, text};
+use crate::{batch, known, number, steps, text};
 
 const PASSED: &str = "passed";
 const FAILED: &str = "FAILED";
@@ -132,7 +132,11 @@ fn lock(board: &Mutex<Board>) -> MutexGuard<'_, Board> {
 fn select(words: &str) -> BTreeSet<Pair> {
     let mut pairs = pairs::all();
     for word in words.split_whitespace() {
-        assert!(pairs.iter().any(|pair| pair.matches(word)), "{word} selects no pair");
+        assert!(
+            pairs.iter().any(|pair| pair.matches(word)),
+            "{word} selects no pair. Only an outage can be lasting, and the paired steps are: {}",
+            steps::names(|step| step.is_paired)
+        );
     }
     pairs.retain(|pair| words.trim().is_empty() || words.split_whitespace().any(|word| pair.matches(word)));
     pairs

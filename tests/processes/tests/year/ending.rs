@@ -31,7 +31,8 @@ impl Year {
     }
 
     async fn start_stranger(&self) {
-        let mut settings = [self.host_settings(STRANGER), self.archive_settings()].concat();
+        let mut settings =
+            [self.host_settings(STRANGER), self.archive_settings(), self.trusted_proposer()].concat();
         settings.push(format!("da.address=http://{}", self.da.address));
         settings.push(format!("snapshot.join_blocks={KEEP_BLOCKS}"));
         let peers = self.peers_flag(&[self.members(), self.present_full_nodes()].concat()).await;
@@ -78,10 +79,8 @@ impl Year {
         }
         drill.signal(Signal::CONT);
         let status = drill.ended(PATIENCE).await;
-        assert!(
-            status.is_some_and(|status| status.success()),
-            "the drill ended with {status:?}: {}",
-            output()
-        );
+        let (code, output) = (status.and_then(|status| status.code()), output());
+        let last_line = output.lines().last().unwrap_or_default();
+        assert!(code == Some(0), "the ending's drill ended with {code:?}: {last_line}\n{output}");
     }
 }

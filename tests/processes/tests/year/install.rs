@@ -11,7 +11,7 @@ use crate::hosts::{Host, Port, Role};
 use crate::progress::first_block;
 use crate::script::{Feature, name};
 use crate::settings::{
-    ACCOUNTS_DIRECTORY, ARCHIVE, FIRST_VAULT_KEY, FORCED_EPOCH_DA_BLOCKS, data_namespace, flags,
+    ACCOUNTS_DIRECTORY, ARCHIVE, EXECUTE_ALL, FIRST_VAULT_KEY, FORCED_EPOCH_DA_BLOCKS, data_namespace, flags,
     header_namespace, words,
 };
 use crate::year::Year;
@@ -54,6 +54,10 @@ impl Year {
                 settings.extend(words(tls));
                 settings.push(self.control_address(host));
             }
+        }
+        // Once the keeper has the history, only its retention protects that from a snapshot.
+        if host == Host::KEEPER && !self.ledger.served.borrow().contains_key(&host) {
+            settings.push(EXECUTE_ALL.to_owned());
         }
         format!("{} {}", if needs_passphrase { PASSPHRASE } else { "" }, flags(&settings))
     }

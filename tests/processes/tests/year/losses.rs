@@ -80,7 +80,7 @@ impl Year {
     }
 
     async fn check_blocks_of(&self, host: Host, height: u64, keep_blocks: Option<u64>) {
-        let must_have_all = host.role == Role::Full && keep_blocks.is_none();
+        let must_have_all = host.role == Role::Full && keep_blocks.is_none() && !self.is_explorer(host);
         let is_complete = |status: &Value| {
             let wanted = if must_have_all { Some(1) } else { status["history"]["wanted"].as_u64() };
             first_block(status).is_some_and(|first| Some(first) <= wanted)

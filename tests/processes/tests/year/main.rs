@@ -43,7 +43,8 @@ fn text(variable: &str) -> Option<String> {
 }
 
 fn number(variable: &str) -> Option<u64> {
-    text(variable).map(|text| text.parse().expect("a number"))
+    let text = text(variable)?;
+    Some(text.parse().unwrap_or_else(|_| panic!("{variable} must be a number, not `{text}`")))
 }
 
 fn first_seed() -> u64 {

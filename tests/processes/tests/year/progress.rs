@@ -97,7 +97,7 @@ impl Year {
     /// Returns whether a host removes old blocks.
     pub fn prunes(&self, host: Host) -> bool {
         let feature = if host.role == Role::Witness { Feature::Headers } else { Feature::Pruning };
-        self.script.has(feature) && host != Host::KEEPER
+        self.script.has(feature) && host != Host::KEEPER && !self.is_explorer(host)
     }
 
     /// Watches the healthy nodes until each has finalized a new block, has a newer snapshot, and has pruned what is due.

@@ -153,11 +153,11 @@ impl Script {
         let shape = named(SHAPES, words.next().expect("a shape"));
         let step = |word: &str| {
             let (name, slip) = word.split_once('+').map_or((word, None), |(name, slip)| (name, Some(slip)));
-            let step = steps::ALL.iter().find(|step| step.name == name && step.shapes.contains(&shape));
-            (
-                step.unwrap_or_else(|| panic!("{shape:?} has no step {name}")),
-                slip.map(|slip| named(SLIPS, slip)),
-            )
+            let Some(step) = steps::ALL.iter().find(|step| step.name == name) else {
+                panic!("{name} is none of the steps: {}", steps::names(|_| true));
+            };
+            assert!(step.shapes.contains(&shape), "{name} needs one of the shapes {:?}", step.shapes);
+            (step, slip.map(|slip| named(SLIPS, slip)))
         };
         let features = words.map(|word| named(FEATURES, word)).collect();
         let steps = steps.split_whitespace().map(step).collect();

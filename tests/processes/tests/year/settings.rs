@@ -7,6 +7,7 @@ use serde_json::json;
 use crate::da::{DA_BLOCK_TIME, TREASURY};
 use crate::hosts::{Host, Port, Role};
 use crate::script::Feature;
+use crate::steps::UPGRADE;
 use crate::text;
 use crate::year::Year;
 
@@ -18,6 +19,10 @@ pub const FIRST_VAULT_KEY: &str = "first";
 /// The first `node.keep_blocks` of a chain that prunes.
 pub const KEEP_BLOCKS: u64 = 10;
 pub const SNAPSHOT_INTERVAL_BLOCKS: u64 = 10;
+/// The settings with which a node removes no block.
+pub const KEEP_ALL: &str = "node.keep_blocks=0 node.prune_headers=false";
+/// The setting with which a node executes every block instead of taking a snapshot.
+pub const EXECUTE_ALL: &str = "snapshot.join_blocks=0";
 /// The directory of the archive.
 pub const ARCHIVE: &str = "archive";
 /// The directory of the members' Celestia accounts, also without a plan.
@@ -94,9 +99,14 @@ impl Year {
         ))
     }
 
-    /// Returns the settings of a node that fetches and keeps every block.
-    pub fn keeper_settings() -> Settings {
-        words("node.keep_blocks=0 node.prune_headers=false snapshot.join_blocks=0")
+    /// Returns whether a full node joins by a snapshot, and then keeps every block. Every second added one does.
+    ///
+    /// After an outage it needs the archive. The last release drops its history.
+    pub fn is_explorer(&self, host: Host) -> bool {
+        let is_possible = self.script.has(Feature::Pruning)
+            && self.script.has(Feature::Archive)
+            && !self.script.has_step(UPGRADE);
+        is_possible && host.number > Host::FULL.number && host.number % 2 == 1
     }
 
     pub fn shared_settings(&self) -> Settings {
@@ -160,9 +170,11 @@ impl Year {
             p2p.port()
         ));
         settings.extend((host.role != Role::Witness).then(|| format!("eth.address={eth}")));
-        if host == Host::KEEPER {
-            settings.extend(Self::keeper_settings());
-        } else if host.role == Role::Full {
+        if host == Host::KEEPER || self.is_explorer(host) {
+            settings.extend(words(KEEP_ALL));
+        }
+        // A plan sets it by itself, except that of the last release.
+        if host.role == Role::Full && (self.is_single() || self.is_on_last_release) {
             settings.extend(self.trusted_proposer());
         }
         settings

@@ -130,6 +130,11 @@ impl Step {
     }
 }
 
+/// Lists the selected steps for a message.
+pub fn names(is_selected: impl Fn(&Step) -> bool) -> String {
+    ALL.iter().filter(|step| is_selected(step)).map(|step| step.name).collect::<Vec<_>>().join(" ")
+}
+
 const fn procedure(name: &'static str, shapes: &'static [Shape], run: Run) -> Step {
     Step { name, kind: Kind::Procedure, shapes, needs: &[], is_paired: false, prepare: None, run }
 }

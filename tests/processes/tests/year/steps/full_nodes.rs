@@ -3,7 +3,7 @@
 use crate::hosts::{Host, Role};
 use crate::year::Year;
 
-/// Adds a full node, and then gives up the earlier ones that prune, so that the deployment stays small.
+/// Adds a full node, and then gives up the earlier ones but the keeper, so that the deployment stays small.
 pub async fn add(year: &mut Year) {
     let mut earlier = year.present_full_nodes();
     earlier.retain(|host| *host != Host::KEEPER);

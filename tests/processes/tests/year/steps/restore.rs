@@ -9,7 +9,7 @@ use crate::hosts::{Host, POLL_INTERVAL};
 use crate::install::{CHAIN, ETH_GENESIS, PASSPHRASE};
 use crate::outage::Outage;
 use crate::script::Feature;
-use crate::settings::{ARCHIVE, flags};
+use crate::settings::{ARCHIVE, EXECUTE_ALL, KEEP_ALL, flags, words};
 use crate::year::Year;
 
 pub async fn from_backup(year: &mut Year) {
@@ -111,7 +111,8 @@ async fn rebuild_from_full_node(year: &mut Year) {
     if year.script.has(Feature::Archive) && !year.is_single() {
         // The node does without the archive. It keeps every block until the plan gives it the archive again.
         own.push("archive.url=".to_owned());
-        own.extend(Year::keeper_settings());
+        own.extend(words(KEEP_ALL));
+        own.push(EXECUTE_ALL.to_owned());
     }
     let (init, peers) = (year.init(host), year.peers_flag(&year.present_full_nodes()).await);
     let line = format!("{init} --genesis {CHAIN}/genesis.json --signer-from {CHAIN} {} {peers}", flags(&own));
