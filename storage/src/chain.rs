@@ -291,19 +291,28 @@ pub(crate) fn wanted_hash(backend: &dyn Backend, height: Height) -> Result<Hash,
     Ok(Hash(hash))
 }
 
+/// Returns the Raft snapshot that was built or installed last.
+pub(crate) fn current_head(backend: &dyn Backend) -> Result<Option<Head>, StoreError> {
+    let Some(bytes) = backend.get(Family::Meta, meta::SNAPSHOT)? else { return Ok(None) };
+    Head::decode(&bytes).map(Some).map_err(|error| StoreError::Corrupt(format!("snapshot: {error}")))
+}
+
 /// Returns the positions (height, hash, time, term) of the last `WINDOW` blocks, in ascending order. If a
-/// block's header is not stored, its position is taken from `snapshot`.
+/// block's header is not stored, its position is taken from `snapshot`. A block that `snapshot` omits stays out.
 pub(crate) fn window(
     backend: &dyn Backend,
     tip: Tip,
     snapshot: Option<Head>,
 ) -> Result<Vec<Tip>, StoreError> {
-    let known = snapshot.into_iter().flat_map(|head| head.window);
+    let known = snapshot.iter().flat_map(|head| head.window.iter().copied());
     let mut places: BTreeMap<Height, Tip> = known.map(|place| (place.height, place)).collect();
     let all = (Bound::Unbounded, Bound::Unbounded);
     let newest = usize::try_from(WINDOW).unwrap_or(usize::MAX);
     for (key, value) in backend.scan(Family::Headers, all, Direction::Reverse, newest)? {
         let height = Height(key_number("header", &key)?);
+        if snapshot.as_ref().is_some_and(|head| head.omits(height)) {
+            continue;
+        }
         let record: HeaderRecord = decode("header", &value)?;
         // Read the position from the index, because a header does not contain its term. The index has the
         // correct term even for a backfilled block. The Raft snapshot provided that block's position, and

@@ -190,6 +190,14 @@ impl Head {
         Self { replay_horizon: other.replay_horizon, ..self.clone() } == *other
     }
 
+    /// Returns whether the head covers a block without having its position.
+    ///
+    /// A restore from a state snapshot lacks older blocks, which reach each member at another time. They never enter
+    /// the verdict window (P5).
+    pub(crate) fn omits(&self, height: Height) -> bool {
+        height <= self.tip.height && self.window.binary_search_by_key(&height, |place| place.height).is_err()
+    }
+
     pub(crate) fn applied(&self) -> Applied {
         let forced =
             if planted(Mutation::ForcedLeftBehind) { ForcedPosition::default() } else { self.forced };

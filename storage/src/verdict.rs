@@ -16,7 +16,7 @@ use baton_messages::types::{Hash, Height, Term, Tip};
 ///
 /// Inside the window, a repeated block is recognised as already committed, and a signature's header hash is
 /// checked. Snapshots include the positions (height, hash, time, term) of these blocks, so every member knows
-/// them.
+/// them. Blocks that a restore lacked at its takeover count as below the window.
 pub const WINDOW: u64 = 256;
 
 /// Exclusive upper bound of block timestamps. ev-node reads them as signed 64-bit integers, so larger values

@@ -426,12 +426,7 @@ impl Writer {
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn current_head(&self) -> Result<Option<Head>, StoreError> {
-        let read = |bytes: Bytes| {
-            Head::decode(&bytes).map_err(|error| StoreError::Corrupt(format!("snapshot: {error}")))
-        };
-        let found = self.inner.backend.get(Family::Meta, meta::SNAPSHOT);
-        let found = found.and_then(|found| found.map(read).transpose());
-        found.inspect_err(|error| self.inner.jobs.report(error))
+        chain::current_head(&*self.inner.backend).inspect_err(|error| self.inner.jobs.report(error))
     }
 
     /// Replaces the applied state with a snapshot. The change is durable on return.
@@ -895,7 +890,8 @@ impl Draft<'_> {
 
     fn block(&mut self, term: Term, entry: &BlockEntry) -> Result<Verdict, StoreError> {
         let is_new = entry.block.height() > self.applied.tip.height;
-        let existing = if is_new { None } else { self.existing(entry.block.hash())? };
+        let is_unknown = is_new || self.is_omitted(entry.block.height())?;
+        let existing = if is_unknown { None } else { self.existing(entry.block.hash())? };
         let decide = if self.equal_times { verdict::followed } else { verdict::block };
         let decision = decide(&self.inner.genesis, &self.applied.tip, existing, term, entry);
         let decision = if self.command_version >= FORCED_VERSION {
@@ -932,9 +928,13 @@ impl Draft<'_> {
     }
 
     fn signature(&mut self, signature: &HeaderSignature) -> Result<Verdict, StoreError> {
-        let existing = self.existing(signature.hash)?;
-        let verdict = verdict::signature(&self.applied.tip, existing, signature);
         let height = signature.height;
+        let existing = self.existing(signature.hash)?.filter(|place| place.height == height);
+        let verdict = match verdict::signature(&self.applied.tip, existing, signature) {
+            // An omitted block counts as below the window.
+            Verdict::Refused(..) if self.is_omitted(height)? => Verdict::Recorded,
+            verdict => verdict,
+        };
         if verdict == Verdict::Recorded
             && (existing.is_some() || self.may_match_header(height, signature.hash)?)
         {
@@ -951,6 +951,12 @@ impl Draft<'_> {
         }
         let record = chain::header(&*self.inner.backend, height)?;
         Ok(record.is_none_or(|record| record.hash == hash))
+    }
+
+    /// Returns whether the chain has a block at this height whose position the Raft snapshot omits.
+    fn is_omitted(&self, height: Height) -> Result<bool, StoreError> {
+        let head = chain::current_head(&*self.inner.backend)?;
+        Ok(height >= self.inner.genesis.initial_height && head.is_some_and(|head| head.omits(height)))
     }
 
     /// Returns the position of the committed block with this hash, if the block is inside the verdict window.

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use baton_messages::chain::{Block, SignedHeader};
-use baton_messages::command::{Command, Lane, Submitted, Verdict};
+use baton_messages::command::{Command, HeaderSignature, Lane, Submitted, Verdict};
 use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, MemberId, Term};
 use baton_storage::backend::StoreError;
 use baton_storage::memory::{Disk, Effect, EffectOutcome, Keep};
 use baton_storage::raft_types::log_id;
-use baton_storage::{Backfill, Completion, Evidence, FollowRecord, Store, TakeOverError};
+use baton_storage::{Backfill, Base, Completion, Evidence, FollowRecord, Store, TakeOverError};
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftStateMachine};
 use uuid::Uuid;
 
@@ -188,6 +188,44 @@ async fn skipped_blocks_become_a_gap_that_the_backfill_closes() {
     let fetched = [3, 2].map(|index| Backfill { block: chain[index].clone(), signature: None, da: None });
     store.filler().backfill(&fetched).await.unwrap();
     assert_eq!(store.reader().first_height_with_body(), Height(3));
+}
+
+#[tokio::test]
+async fn blocks_that_return_after_a_takeover_change_no_verdict() {
+    let (disk, store, _) = followed(2, true).await;
+    let (chain, writer) = (blocks(6), store.writer(no_notify()));
+    let last = &chain[5];
+    writer.expect_base(Base { height: last.height(), hash: last.hash() }).await.unwrap();
+    writer.follow_base(last, signature(last).signature, &record(6)).unwrap();
+    let mut continuation = baton_storage::Continuation::default();
+    continuation.refetches_from = Some(Height(4));
+    writer.take_over_with(Height(6), last.hash(), member(), CLUSTER, Term(0), continuation).await.unwrap();
+    disk.crash(Keep::None);
+    let store = reopen(&disk);
+    let restored = store.writer(no_notify());
+    let other =
+        Store::create_in_memory(&Disk::new(), options(Completion::Inline), Uuid::from_u128(9)).unwrap();
+    let joined = other.writer(no_notify());
+    joined.install_head(restored.current_head().unwrap().unwrap()).await.unwrap();
+    let fetched = [4, 3].map(|index| Backfill { block: chain[index].clone(), signature: None, da: None });
+    store.filler().backfill(&fetched).await.unwrap();
+
+    let mut index = 0;
+    for block in &chain {
+        let misplaced = HeaderSignature { height: Height(4), ..signature(block) };
+        let commands = [
+            Command::Block(block_entry(1, block)),
+            Command::Signature(signature(block)),
+            Command::Signature(misplaced),
+        ];
+        for command in commands {
+            index += 1;
+            let log = [normal(1, index, command)];
+            assert_eq!(restored.commit(&log).unwrap(), joined.commit(&log).unwrap(), "entry {index}");
+        }
+    }
+    assert_eq!(store.reader().signature(Height(4)).unwrap(), Some(signature(&chain[3]).signature));
+    assert!(restored.build_head().unwrap().agrees_with(&joined.build_head().unwrap()));
 }
 
 #[tokio::test]
