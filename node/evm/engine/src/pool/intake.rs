@@ -271,13 +271,26 @@ impl Handler<Submit> for Mempool {
                 txs.len()
             ]));
         }
+        let (pool, hashes) = (self.pool.clone(), txs.iter().map(|tx| tx.hash).collect::<Vec<_>>());
         let (intake, txs) = (self.intake(ctx), txs.into_iter().map(Arc::new).collect());
-        match self.queue.as_ref().and_then(|queue| queue.relay.clone()) {
+        let results: Self::Result = match self.queue.as_ref().and_then(|queue| queue.relay.clone()) {
             Some(relay) => {
                 Box::pin(intake.submit_to_leader(txs, relay, self.relay_by_sender.clone(), self.leads))
             }
             None => Box::pin(intake.submit(txs, origin, |stage| stage == Stage::Storing)),
-        }
+        };
+        Box::pin(async move {
+            let mut results = results.await;
+            // A client takes "already known" for pending. But the same batch may have evicted or replaced it.
+            for (result, hash) in results.iter_mut().zip(&hashes) {
+                if *result == Err(Refusal::Known)
+                    && let Status::Dropped(fate) = pool.status(hash)
+                {
+                    *result = Err(Refusal::Other(fate.to_string()));
+                }
+            }
+            results
+        })
     }
 }
 
