@@ -4,8 +4,8 @@
 #     scripts/run-tests.sh DIRECTORY all|quick [ARGUMENTS OF THE TESTS]
 #
 # DIRECTORY holds cargo's messages, `build.json`, and receives the logs. Tests of processes mostly wait, so many run at
-# once, beside the unit tests. Those in tests/quiet.txt follow one at a time, beside the tests in virtual time, which only
-# compute and yield the processor. Beside all the processes, a history would starve until its timeout.
+# once, beside the unit tests. Those in tests/quiet.txt follow one at a time. The tests in virtual time only compute, so they
+# take the processor time that the others leave. Their scenarios come before the histories, whose timeout is shorter.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -62,25 +62,24 @@ quiet=()
 if is_whole; then mapfile -t quiet < <(grep -vE '^(#|$)' tests/quiet.txt); fi
 
 extra=()
-virtual='simulated|outside_.*'
 processes() {
     local extra=("${quiet[@]/#/--skip=}")
     RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc) < 12 ? 2 * $(nproc) : 12))} run busy 0 -x processes
 }
 units() {
     run units 0 -x year
-    run units 0 -vxE "$virtual|processes|year"
+    run units 0 -vxE 'simulated|processes|year'
 }
 quiet_processes() {
     local extra=("${quiet[@]}")
     if is_whole; then RUST_TEST_THREADS=1 run quiet 0 -x processes; fi
 }
-in_virtual_time() {
-    run virtual 10 -xE "$virtual"
-    if is_whole; then logged doc "doc tests" nice -n 10 scripts/cargo.sh ci test --doc --no-fail-fast; fi
+in_real_time() {
+    processes >&3 | units
+    quiet_processes
+    if is_whole; then logged doc "doc tests" scripts/cargo.sh ci test --doc --no-fail-fast; fi
 }
 
 # A pipeline, unlike a background job, ends with Ctrl-C.
-{ processes >&3 | units; } 3>&1
-{ in_virtual_time >&3 | quiet_processes; } 3>&1
+{ run virtual 10 -x simulated >&3 | in_real_time; } 3>&1
 [ ! -e "$work/failed" ]
