@@ -22,8 +22,8 @@ type Posted = (&'static str, u64);
 pub struct Headers {
     /// The hash of each height, and its first source.
     hashes: RefCell<BTreeMap<u64, (String, String)>>,
-    /// The blobs in the chain's present namespaces on its present network, and their DA heights.
-    posted: RefCell<BTreeMap<Posted, u64>>,
+    /// The blobs in the chain's present namespaces on its present network.
+    posted: RefCell<BTreeSet<Posted>>,
     repeated: RefCell<BTreeSet<Posted>>,
 }
 
@@ -47,26 +47,20 @@ impl Headers {
         header.height.0
     }
 
-    fn count(&self, blob: Posted, da_height: u64) {
-        if self.posted.borrow_mut().insert(blob, da_height).is_some() {
+    fn count(&self, blob: Posted) {
+        if !self.posted.borrow_mut().insert(blob) {
             self.repeated.borrow_mut().insert(blob);
         }
     }
 
     /// Returns whether DA has a block's header, not counting a copy from before an allowed repost.
     pub fn is_posted(&self, height: u64) -> bool {
-        self.posted.borrow().contains_key(&("header", height))
+        self.posted.borrow().contains(&("header", height))
     }
 
-    /// Lets these blocks be posted once more. A repost begins with the whole submission that had the first one.
+    /// Lets these blocks be posted once more.
     pub fn allow_repost(&self, heights: RangeInclusive<u64>) {
-        let mut posted = self.posted.borrow_mut();
-        for lane in ["header", "data"] {
-            let below = (lane, 0)..=(lane, *heights.start());
-            let submission = posted.range(below.clone()).next_back().map(|(_, da_height)| *da_height);
-            posted.retain(|blob, da_height| !below.contains(blob) || Some(*da_height) != submission);
-        }
-        posted.retain(|(_, height), _| !heights.contains(height));
+        self.posted.borrow_mut().retain(|(_, height)| !heights.contains(height));
     }
 }
 
@@ -102,7 +96,7 @@ impl Year {
                 };
                 // Each member copies a header to a former namespace, so those do not count.
                 if da.number == self.da.number && (namespace == headers || namespace == data) {
-                    self.headers.count(posted, da_height);
+                    self.headers.count(posted);
                 }
             }
         }

@@ -66,18 +66,32 @@ async fn move_nodes(year: &mut Year) {
     }
 }
 
-/// Posts the newest final blocks again, which must then be on DA exactly twice.
+/// Posts three final blocks again, which must then be on DA exactly twice.
 pub async fn repost(year: &mut Year) {
-    let last = year.included(year.full()).await;
-    year.scan_da().await;
-    year.headers.allow_repost(last - 2..=last);
+    // A repost begins with the whole submission that had its first block.
+    let first = begin_submission(year).await;
+    let last = first + 2;
     let leader = year.leader().await;
     year.expect(leader, "finalize new blocks", |status| status["da"]["included"].as_u64() >= Some(last))
         .await;
-    year.insist(&format!("baton da repost {}..{last} --forward {}", last - 2, year.at(leader))).await;
+    year.scan_da().await;
+    year.headers.allow_repost(first..=last);
+    year.insist(&format!("baton da repost {first}..{last} --forward {}", year.at(leader))).await;
     let is_posted = async || {
         year.scan_da().await;
-        (last - 2..=last).all(|height| year.headers.is_posted(height))
+        (first..=last).all(|height| year.headers.is_posted(height))
     };
     year.until("the blocks to be on DA again", is_posted).await;
+}
+
+/// Pauses until DA has every block. Returns the next height, which then begins a submission in both lanes.
+async fn begin_submission(year: &Year) -> u64 {
+    let leader = year.leader().await;
+    year.insist(&format!("baton pause --forward {}", year.at(leader))).await;
+    let has_posted_all = |status: &Value| {
+        status["tip"]["height"].is_u64() && status["da"]["included"] == status["tip"]["height"]
+    };
+    let status = year.expect(leader, "post every block", has_posted_all).await;
+    year.insist(&format!("baton resume --forward {}", year.at(leader))).await;
+    status["tip"]["height"].as_u64().expect("a height") + 1
 }
