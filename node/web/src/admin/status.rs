@@ -293,7 +293,7 @@ pub fn leader(status: &NodeStatus) -> Option<LeaderHint> {
 
 /// Maximum lag in blocks at which a member counts as caught up. Some lag is normal, because reports are up to
 /// one heartbeat old.
-const MAX_CAUGHT_UP_LAG: u64 = 2;
+pub(crate) const MAX_CAUGHT_UP_LAG: u64 = 2;
 
 /// The reason why a node has not caught up.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

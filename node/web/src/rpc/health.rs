@@ -22,7 +22,9 @@ use tracing::debug;
 
 pub use self::reason::NO_QUORUM;
 use self::reason::{NotLeading, Unready};
-use crate::admin::status::{leader, lost_quorum, status as cluster_status};
+use crate::admin::status::{
+    MAX_CAUGHT_UP_LAG, leader, lost_quorum, silent_after_ms, status as cluster_status,
+};
 
 /// Timeout for the reply of the status board, the actor that collects the node's status.
 ///
@@ -89,7 +91,7 @@ impl Condition {
 /// - It is in contact with a leader and with a majority of the voters.
 /// - It has no reason with the effect `Serves`. A cause that all members share, such as the
 ///   outage of a signer, must not take them all out of service.
-/// - It has caught up since the last consistent read that timed out.
+/// - It has caught up since the last consistent read that timed out, and is not behind the other members.
 ///
 /// A leader must also be producing. As in ev-node, a leader whose tip is older than `stale_after` counts as
 /// not producing.
@@ -138,6 +140,10 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
     };
     reasons.extend(unfit.iter().filter(counts).cloned().map(Unready::Ineligible));
     if !leads {
+        reasons.extend(behind_members(status, now));
+        if reasons.is_empty() && !is_witness {
+            reasons.extend(behind_store(status, supervisor));
+        }
         return reasons;
     }
     match (&supervisor.pause, supervisor.grant) {
@@ -170,6 +176,28 @@ pub fn not_leading(status: &NodeStatus) -> Option<NotLeading> {
             Some(NotLeading::Idle { term: raft.term, reason })
         }
     }
+}
+
+/// Returns the lag of a member that lacks committed blocks, which its supervisor does not know of.
+///
+/// With fast blocks, a healthy member is often several behind. So a lag counts only if its newest block is old too.
+fn behind_members(status: &NodeStatus, now: Timestamp) -> Option<Unready> {
+    let view = status.cluster.as_ref()?;
+    let limit_ms = silent_after_ms(view);
+    let in_contact = view.members.iter().filter(|member| member.told_ms_ago.is_some_and(|ms| ms <= limit_ms));
+    let highest = in_contact.filter_map(|member| member.condition.as_ref()).map(|report| report.tip).max()?;
+    let tip = status.tip.height;
+    let is_old = status.tip.time.plus(Duration::from_millis(limit_ms)) < now;
+    (is_old && tip.0 + MAX_CAUGHT_UP_LAG < highest.0).then_some(Unready::Behind { tip, highest })
+}
+
+/// Returns the engine's lag. A Raft snapshot raises the store's tip before the supervisor learns of it.
+fn behind_store(status: &NodeStatus, supervisor: &SupervisorView) -> Option<Unready> {
+    let (executed, tip) = (supervisor.executed, status.tip.height);
+    if executed.0 + MAX_CAUGHT_UP_LAG >= tip.0 {
+        return None;
+    }
+    Some(Unready::Ineligible(Kind::Execution.because(format!("executed {executed} of {tip}")).to_string()))
 }
 
 fn stale(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -> Option<Unready> {
@@ -492,6 +520,40 @@ mod tests {
         assert_eq!(with_others(Some(1_001), 1_000), [Unready::QuorumLost(5)], "S21");
         assert_eq!(with_others(None, 1_000), [Unready::QuorumLost(5)]);
         assert_eq!(with_others(Some(2_000), 2_500), [], "long election timeouts");
+    }
+
+    #[test]
+    fn a_member_that_lacks_committed_blocks_is_not_ready() {
+        let voter = |id: u64, tip: u64, told_ms_ago: u64| MemberView {
+            id: MemberId(id),
+            member: member(id).1,
+            voter: true,
+            condition: Some(baton_messages::cluster::Condition { tip: Height(tip), ..Default::default() }),
+            told_ms_ago: Some(told_ms_ago),
+            matched: None,
+        };
+        let beside = |other: MemberView, tip_age_ms: u64| {
+            let members = vec![voter(1, 7, 20), voter(2, 7, 0), other];
+            let status =
+                NodeStatus { cluster: Some(ClusterView { members, ..ClusterView::default() }), ..follower() };
+            unready(&status, NOW.plus(Duration::from_millis(tip_age_ms)), STALE)
+        };
+        let behind = Unready::Behind { tip: Height(7), highest: Height(10) };
+        assert_eq!(beside(voter(3, 10, 20), 1_001), [behind], "P14");
+        assert_eq!(beside(voter(3, 900, 20), 1_000), [], "fast blocks");
+        assert_eq!(beside(voter(3, 9, 20), 60_000), [], "the first blocks after an idle time");
+        assert_eq!(beside(voter(3, 10, 1_001), 60_000), [], "a silent member");
+    }
+
+    #[test]
+    fn a_member_that_has_just_installed_a_snapshot_is_not_ready() {
+        let mut status = follower();
+        status.tip.height = Height(9);
+        assert_eq!(reasons(&status), []);
+        status.tip.height = Height(10);
+        assert_eq!(reasons(&status), [Unready::Ineligible("execution: executed 7 of 10".to_owned())], "P14");
+        status.supervisor.as_mut().unwrap().eligibility.reasons = vec!["witness: no engine".to_owned()];
+        assert_eq!(reasons(&status), []);
     }
 
     #[test]

@@ -58,7 +58,7 @@ pub enum Unready {
     /// The DA layer, which is this node's only source of blocks, cannot be read.
     #[error("the DA layer cannot be read: {0}")]
     Da(String),
-    /// A full or light node is missing too many blocks.
+    /// The node is missing too many blocks.
     #[error("{} blocks behind: {tip} of {highest}", highest.0.saturating_sub(tip.0))]
     Behind {
         /// Height of this node's newest block.
