@@ -40,7 +40,7 @@ fn print_loaded(options: &Options, genesis: &Genesis) {
             Sent::of(&network).since(&before).add_to(&mut table, name, system, 1.0 / run.txs);
         }
     }
-    let title = format!("Bytes between three members per transfer of {size} bytes");
+    let title = format!("Bytes between the members per transfer of {size} bytes");
     table.with_ratios(&options.comparisons()).print(&title);
 }
 
@@ -56,7 +56,7 @@ fn print_idle(options: &Options, genesis: &Genesis) {
             sent.add_to(&mut table, name, system, SECONDS_PER_DAY / since.elapsed().as_secs_f64() / 1e6);
         }
     }
-    table.with_ratios(&options.comparisons()).print("MB between three members per idle day");
+    table.with_ratios(&options.comparisons()).print("MB between the members per idle day");
 }
 
 /// Returns the systems with several members, once per round.

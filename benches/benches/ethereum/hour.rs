@@ -1,4 +1,4 @@
-//! Runs three members at half their capacity, and compares the last sixth of the time with the first.
+//! Runs a cluster at half its capacity, and compares the last sixth of the time with the first.
 
 use std::thread::scope;
 

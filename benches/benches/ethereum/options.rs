@@ -17,9 +17,9 @@ const BASELINE: &str = "baseline ";
 pub enum Kind {
     /// A single Baton node.
     One,
-    /// Three members with quorum acknowledgements.
+    /// A cluster with quorum acknowledgements.
     Quorum,
-    /// Three members with local acknowledgements.
+    /// A cluster with local acknowledgements.
     Local,
     Geth,
 }
@@ -30,6 +30,7 @@ pub struct System {
     /// The entry of `SYSTEMS`: a kind, optionally followed by `@` and the path of a program.
     pub name: String,
     pub kind: Kind,
+    pub nodes: usize,
     pub program: PathBuf,
 }
 
@@ -43,7 +44,7 @@ impl System {
 
     /// Returns a single node of `BATON_BIN`, which prepares the stores.
     pub fn preparer() -> Self {
-        Self { name: "one".to_owned(), kind: Kind::One, program: process::baton() }
+        Self { name: "one".to_owned(), kind: Kind::One, nodes: 1, program: process::baton() }
     }
 }
 
@@ -169,20 +170,31 @@ pub fn choices<T: Copy>(variable: &str, default: &str, known: &[(&str, T)]) -> R
 
 /// Returns the selected systems that can run, and prints the names of the others.
 fn systems() -> Result<Vec<System>, String> {
-    let kinds = [("one", Kind::One), ("quorum", Kind::Quorum), ("local", Kind::Local), ("geth", Kind::Geth)];
+    let kinds = [
+        ("one", (Kind::One, 1)),
+        ("quorum", (Kind::Quorum, 3)),
+        ("five", (Kind::Quorum, 5)),
+        ("seven", (Kind::Quorum, 7)),
+        ("local", (Kind::Local, 3)),
+        ("geth", (Kind::Geth, 1)),
+    ];
     let mut systems = vec![];
     for name in text("SYSTEMS").as_deref().unwrap_or("one quorum local geth").split_whitespace() {
         let (kind, path) = name.split_once('@').map_or((name, None), |(kind, path)| (kind, Some(path)));
-        let kind = choice("SYSTEMS", kind, &kinds)?;
+        let (kind, nodes) = choice("SYSTEMS", kind, &kinds)?;
         let variable = if kind == Kind::Geth { "BATON_GETH" } else { "BATON_BIN" };
         let Some(program) = path.map(str::to_owned).or_else(|| text(variable)) else {
             println!("{name}: skipped, {variable} is not set\n");
             continue;
         };
-        let system = System { name: name.to_owned(), kind, program: program.into() };
+        let system = System { name: name.to_owned(), kind, nodes, program: program.into() };
         let baseline = text("BATON_BASELINE").filter(|_| kind != Kind::Geth && path.is_none());
-        let baseline =
-            baseline.map(|path| System { name: format!("{BASELINE}{name}"), kind, program: path.into() });
+        let baseline = baseline.map(|path| System {
+            name: format!("{BASELINE}{name}"),
+            kind,
+            nodes,
+            program: path.into(),
+        });
         for system in std::iter::once(system).chain(baseline) {
             if kind == Kind::Quorum && !system.has_flag("start", "--sequencer.acknowledge") {
                 println!("{}: skipped, this version lacks sequencer.acknowledge\n", system.name);

@@ -52,10 +52,6 @@ impl Site<'_> {
         format!("/ip4/127.0.0.1/tcp/{}", self.free_port())
     }
 
-    fn nodes(&self) -> usize {
-        if matches!(self.system.kind, Kind::Quorum | Kind::Local) { 3 } else { 1 }
-    }
-
     /// Splits a command line into words, and replaces a leading `./` with the site's directory.
     fn words(&self, line: &str) -> Vec<String> {
         let resolve = |word: &str| match word.strip_prefix("./") {
@@ -83,7 +79,7 @@ impl Site<'_> {
 
     /// Creates the homes of a new chain, and returns the members' Raft addresses. `flags` apply to Baton only.
     pub fn init(&self, genesis: &Value, flags: &str) -> Vec<String> {
-        for node in 0..self.nodes() {
+        for node in 0..self.system.nodes {
             let config = self.home(node).join("config");
             fs::create_dir_all(&config).expect("the directory is writable");
             fs::write(config.join("eth-genesis.json"), genesis.to_string()).expect("the disk has room");
@@ -100,7 +96,7 @@ impl Site<'_> {
             Kind::Local | Kind::One => "",
         };
         process::passphrase(self.directory);
-        let addresses: Vec<String> = (0..self.nodes()).map(|_| self.free_address()).collect();
+        let addresses: Vec<String> = (0..self.system.nodes).map(|_| self.free_address()).collect();
         let peers: Vec<String> =
             addresses.iter().enumerate().map(|(node, address)| format!("node{node}@{address}")).collect();
         for (node, address) in addresses.iter().enumerate() {
@@ -194,7 +190,7 @@ impl Site<'_> {
             ));
             Node { eth, rpc: Some(rpc), process }
         };
-        Network::new((0..self.nodes()).map(start).collect(), Some(server), self.log())
+        Network::new((0..self.system.nodes).map(start).collect(), Some(server), self.log())
     }
 
     pub fn start_geth(&self, flags: &str) -> Network {
