@@ -67,6 +67,7 @@ define_step upgrade 180 'for commit in ${UPGRADE_FROM:-45e7e7f1 3fd3fb4b fef9ebf
 define_step released-guides 90 'BATON_BIN=${BATON_BIN:-$target/ci/baton} scripts/released-guides.sh'
 define_step year 300 'scripts/year.sh features && scripts/year.sh known'
 define_step year-pairs 360 'BATON_RESULTS=$target/year/$(git rev-parse HEAD).txt scripts/year.sh pairs'
+define_step endurance $((2 * ${MINUTES:-60} + 90)) 'BATON_MINUTES=${MINUTES:-60} scripts/year.sh endurance'
 # The four steps after this one test its output.
 define_step packages 240 scripts/packages.sh
 for kind in tarball deb image compose; do define_step "$kind" 30 "tests/packages/$kind.sh"; done

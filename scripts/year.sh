@@ -5,6 +5,7 @@
 #     scripts/year.sh features                           years that together have every pair of feature and step
 #     scripts/year.sh pairs [--again|--failed] [STEP…]   the ordered pairs of steps that have no result yet
 #     scripts/year.sh known [STEP…]                      the known faults, which must still occur
+#     scripts/year.sh endurance                          five members for BATON_MINUTES (60), with a fault in each
 #
 # BATON_BIN names the binary under test, and BATON_OLD that of the last release.
 set -euo pipefail
@@ -21,7 +22,7 @@ done
 cd "$root"
 
 last_release=45e7e7f1
-usage="usage: $0 [features | pairs [--again|--failed] [STEP|FIRST:SECOND]… | known [STEP…]]"
+usage="usage: $0 [features | pairs [--again|--failed] [STEP|FIRST:SECOND]… | known [STEP…] | endurance]"
 mode=${1:-seeds}
 shift || true
 case $mode in
@@ -29,13 +30,25 @@ case $mode in
     features) test=every_feature_meets_every_step ;;
     pairs) test=every_step_works_after_every_other ;;
     known) test=known_faults_keep_failing ;;
+    endurance) test=five_members_endure_a_fault_every_minute ;;
     *) die "$usage" ;;
 esac
 case $mode:${1:-} in
     pairs:--again) export BATON_REPEAT=all && shift ;;
     pairs:--failed) export BATON_REPEAT=failed && shift ;;
-    *:-* | seeds:?* | features:?*) die "$usage" ;;
+    *:-* | seeds:?* | features:?* | endurance:?*) die "$usage" ;;
 esac
+results=$(realpath -m "${CARGO_TARGET_DIR:-target}/year")
+if [ "$mode" = endurance ]; then
+    export BATON_MINUTES=${BATON_MINUTES:-60} BATON_RESULTS=${BATON_RESULTS:-$results/endurance.csv}
+    [[ $BATON_MINUTES =~ ^[1-9][0-9]{0,5}$ ]] || die "BATON_MINUTES must be a whole number from 1 to 999999"
+    # The ending reads the whole chain.
+    BATON_PATIENCE=${BATON_PATIENCE:-$((90 + BATON_MINUTES))}
+    mkdir -p "$(dirname "$BATON_RESULTS")"
+    rm -f "$BATON_RESULTS"
+    # The plot of a failed run helps most.
+    trap '[ ! -s "$BATON_RESULTS" ] || scripts/plot-endurance.py "$BATON_RESULTS" "${BATON_RESULTS%.csv}.svg"' EXIT
+fi
 export BATON_STEPS="$*" BATON_PATIENCE=${BATON_PATIENCE:-90} BATON_STACKS=${BATON_STACKS:-0}
 
 # Some text that has every word of the scripts to run.
@@ -44,6 +57,7 @@ case $mode in
     features) words='upgrade vault record' ;;
     pairs) words="upgrade ${BATON_DEPLOYMENT:-}" ;;
     known) words=$(sed 's/[#|].*//' tests/processes/tests/year/known.txt) ;;
+    endurance) words= ;;
 esac
 if [[ $words == *upgrade* ]]; then
     BATON_OLD=${BATON_OLD:-$(scripts/upgrade.sh "$last_release" --build-only)}
@@ -60,7 +74,7 @@ fi
 if [ "$mode" = pairs ]; then
     # Another binary has results of its own.
     name=pairs${BATON_BIN:+-$(printf '%s' "$BATON_BIN" | cksum | cut -d ' ' -f 1)}.txt
-    BATON_RESULTS=${BATON_RESULTS:-$(realpath -m "${CARGO_TARGET_DIR:-target}/year/$name")}
+    BATON_RESULTS=${BATON_RESULTS:-$results/$name}
     export BATON_RESULTS
     mkdir -p "$(dirname "$BATON_RESULTS")"
 fi

@@ -29,6 +29,9 @@ type account struct{ accepted, mined uint64 }
 func step(state, input, _ any) (bool, any) {
 	now, op := state.(account), input.(operation)
 	switch op.Kind {
+	case "begin":
+		// The history continues an earlier one.
+		return true, account{op.Nonce, 0}
 	case "send":
 		return op.Nonce == now.accepted, account{op.Nonce + 1, now.mined}
 	case "pending":

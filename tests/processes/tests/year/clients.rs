@@ -29,6 +29,7 @@ pub const FORCER: usize = ACCOUNTS;
 pub const FILLER: usize = FORCER + 1;
 /// Maximum pause before a client's next request.
 const MAX_PAUSE_MS: u64 = 2_000;
+const GAS_LIMIT: u64 = 100_000;
 /// Covers Ethereum's price of a zero byte, and the gas floors that the steps set.
 const GAS_PER_BYTE: u64 = 30;
 
@@ -45,16 +46,31 @@ pub fn transfer(account: usize, nonce: u64) -> Bytes {
 
 pub fn transfer_with_data(account: usize, nonce: u64, data_bytes: usize) -> Bytes {
     key(account).raw(TxEip1559 {
+        gas_limit: GAS_LIMIT + GAS_PER_BYTE * data_bytes as u64,
+        input: vec![0; data_bytes].into(),
+        ..unsigned(nonce)
+    })
+}
+
+/// Returns a transfer of one wei.
+pub fn unsigned(nonce: u64) -> TxEip1559 {
+    TxEip1559 {
         chain_id: CHAIN_ID,
         nonce,
-        gas_limit: 100_000 + GAS_PER_BYTE * data_bytes as u64,
-        input: vec![0; data_bytes].into(),
+        gas_limit: GAS_LIMIT,
         max_fee_per_gas: 10_000_000_000,
         max_priority_fee_per_gas: 1_000_000,
         to: TxKind::Call(Address::repeat_byte(1)),
         value: U256::ONE,
         ..TxEip1559::default()
-    })
+    }
+}
+
+/// Sends a transaction, and returns whether it is acknowledged.
+pub async fn submit(eth: &Eth, tx: Bytes) -> bool {
+    let refusal = eth.ask("eth_sendRawTransaction", json!([tx])).await.err();
+    // These refusals report that an earlier attempt has succeeded.
+    refusal.is_none_or(|refusal| ["already known", "nonce too low"].contains(&refusal.kind()))
 }
 
 pub async fn nonce(eth: &Eth, account: usize, tag: &str) -> Option<u64> {
@@ -133,6 +149,18 @@ impl Clients {
         self.start();
     }
 
+    /// Returns the history so far, and continues with a new one.
+    pub async fn take_history(&mut self) -> Vec<Value> {
+        let history = self.finish().await;
+        for (account, nonce) in self.acknowledged().into_iter().enumerate() {
+            self.shared.record(account, "begin", nonce, self.shared.now(), None);
+        }
+        // The next transfers may have been sent already.
+        self.shared.state().sending_since = [Some(self.shared.now()); ACCOUNTS];
+        self.start();
+        history
+    }
+
     pub async fn finish(&mut self) -> Vec<Value> {
         self.stop().await;
         std::mem::take(&mut self.shared.state().history)
@@ -183,9 +211,7 @@ impl Shared {
             let (host, eth) = self.next_member().await;
             let nonce = self.state().acknowledged[account];
             self.state().sending_since[account].get_or_insert(self.now());
-            let refusal = eth.ask("eth_sendRawTransaction", json!([transfer(account, nonce)])).await.err();
-            // These refusals report that an earlier attempt has succeeded.
-            if refusal.is_none_or(|refusal| ["already known", "nonce too low"].contains(&refusal.kind())) {
+            if submit(&eth, transfer(account, nonce)).await {
                 self.end_transfer(account, Some(host));
                 self.state().acknowledged[account] += 1;
             }

@@ -2,13 +2,14 @@
 //!
 //! All headers on DA are read, and only the tips of nodes. A tip's hash covers the chain below it.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use baton_messages::chain::{DaHeaderEnvelope, SignedData};
 use baton_messages::da::Namespace;
+use baton_messages::types::Timestamp;
 use serde_json::json;
 
 use crate::da::Da;
@@ -25,6 +26,10 @@ pub struct Headers {
     /// The blobs in the chain's present namespaces on its present network.
     posted: RefCell<BTreeSet<Posted>>,
     repeated: RefCell<BTreeSet<Posted>>,
+    /// The times in the headers on DA, by height.
+    times: RefCell<BTreeMap<u64, Timestamp>>,
+    /// The height up to which `take_times` has returned them.
+    timed_height: Cell<u64>,
 }
 
 impl Headers {
@@ -44,7 +49,18 @@ impl Headers {
         let header = &envelope.signed.header;
         self.observe(header.height.0, &hex::encode(header.hash().to_bytes()), source);
         self.observe(header.height.0 - 1, &hex::encode(&header.last_header_hash), source);
+        self.times.borrow_mut().insert(header.height.0, header.time);
         header.height.0
+    }
+
+    /// Returns the times of the blocks after those of the last call, as far as DA has shown them without a gap.
+    pub fn take_times(&self) -> Vec<Timestamp> {
+        let mut times = vec![];
+        while let Some(time) = self.times.borrow_mut().remove(&(self.timed_height.get() + 1)) {
+            self.timed_height.set(self.timed_height.get() + 1);
+            times.push(time);
+        }
+        times
     }
 
     fn count(&self, blob: Posted) {

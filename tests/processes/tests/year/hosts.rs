@@ -152,6 +152,10 @@ impl Year {
         assert_eq!(process.child.terminate().await, Some(0), "{host} stops: {}", self.log_tail(host));
     }
 
+    pub fn pid(&self, host: Host) -> u32 {
+        self.processes.borrow()[&host].child.pid()
+    }
+
     pub fn signal(&self, hosts: &[Host], signal: Signal) {
         let processes = self.processes.borrow();
         hosts.iter().filter_map(|host| processes.get(host)).for_each(|process| process.child.signal(signal));

@@ -6,7 +6,8 @@ use std::fs;
 use baton_evm_engine::dev::{FIRST_KEY, Key};
 use serde_json::{Value, json};
 
-use crate::clients::{self, CHAIN_ID, FILLER};
+use crate::clients::{self, CHAIN_ID};
+use crate::endurance::WRITERS;
 use crate::hosts::{Host, Port, Role};
 use crate::progress::first_block;
 use crate::script::{Feature, name};
@@ -189,7 +190,7 @@ impl Year {
              --forced-inclusion-epoch {FORCED_EPOCH_DA_BLOCKS}",
             self.init(first)
         );
-        for address in (0..=FILLER).map(|account| clients::key(account).address()).chain([admin]) {
+        for address in (0..WRITERS.end).map(|account| clients::key(account).address()).chain([admin]) {
             init += &format!(" --fund {address}=1000");
         }
         if self.script.has(Feature::Fees) {

@@ -3,10 +3,11 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
-use alloy_primitives::keccak256;
+use alloy_primitives::{B256, keccak256};
 use serde_json::{Value, json};
 
 use crate::clients::{self, FORCER, Nonces};
+use crate::endurance::FAULTS_PER_HOUR;
 use crate::hosts::{Host, Role};
 use crate::progress::{first_block, transfer_hold};
 use crate::script::Feature;
@@ -15,6 +16,8 @@ use crate::year::Year;
 
 /// A check reads every new block again, and one in this many of the older ones.
 const SAMPLE_INTERVAL_BLOCKS: u64 = 8;
+/// Limits that sample on a long chain.
+const MAX_SAMPLED_BLOCKS: u64 = 256;
 const MAX_BATCH_REQUESTS: usize = 200;
 /// The JSON-RPC error for a block that the node has removed.
 const PRUNED: i64 = 4444;
@@ -22,13 +25,13 @@ const PRUNED: i64 = 4444;
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Block {
     hash: String,
-    txs: Vec<String>,
+    txs: Vec<B256>,
 }
 
 impl Block {
     fn of(reply: &Value) -> Option<Self> {
-        let txs = reply["transactions"].as_array()?.iter().filter_map(Value::as_str).map(str::to_owned);
-        Some(Self { hash: reply["hash"].as_str()?.to_owned(), txs: txs.collect() })
+        let txs = serde_json::from_value(reply["transactions"].clone()).ok()?;
+        Some(Self { hash: reply["hash"].as_str()?.to_owned(), txs })
     }
 }
 
@@ -45,7 +48,7 @@ pub struct Served {
 pub struct Ledger {
     /// The final Ethereum blocks.
     blocks: RefCell<BTreeMap<u64, Block>>,
-    txs: RefCell<BTreeSet<String>>,
+    txs: RefCell<BTreeSet<B256>>,
     /// The number of each account's transfers that were found in `txs`.
     found_transfers: RefCell<BTreeMap<usize, u64>>,
     /// A host's entry ends with its disk.
@@ -62,7 +65,7 @@ impl Ledger {
             return;
         }
         for tx in &block.txs {
-            assert!(self.txs.borrow_mut().insert(tx.clone()), "P3: {tx} is mined again in block {height}");
+            assert!(self.txs.borrow_mut().insert(*tx), "P3: {tx} is mined again in block {height}");
         }
         blocks.insert(height, block.clone());
     }
@@ -91,10 +94,9 @@ impl Year {
         let before = before.unwrap_or(Served { first: claimed, last: 0, held_from: None });
         let kept_from = |tip: u64| keep_blocks.map_or(1, |blocks| tip.saturating_sub(blocks) + 1);
         let first = claimed.min(before.first).max(kept_from(height));
+        let interval = SAMPLE_INTERVAL_BLOCKS.max(height.saturating_sub(first) / MAX_SAMPLED_BLOCKS);
         let is_sampled = |number: &u64| {
-            *number == first
-                || *number > before.last
-                || (*number + self.step as u64).is_multiple_of(SAMPLE_INTERVAL_BLOCKS)
+            *number == first || *number > before.last || (*number + self.step as u64).is_multiple_of(interval)
         };
         let mut missing = self.read_blocks(host, (first..=height).filter(is_sampled).collect()).await;
         // The node has continued to prune during the reads.
@@ -110,7 +112,7 @@ impl Year {
     /// Compares blocks and their receipts with the ledger. Returns the heights at which the node lacks either.
     async fn read_blocks(&self, host: Host, heights: Vec<u64>) -> BTreeSet<u64> {
         let mut missing = BTreeSet::new();
-        let mut txs: Vec<(u64, String, String)> = vec![];
+        let mut txs: Vec<(u64, String, B256)> = vec![];
         let requests: Vec<_> = heights.iter().map(|height| json!([format!("{height:#x}"), false])).collect();
         let replies = self.look_up(host, "eth_getBlockByNumber", &requests).await;
         for (height, reply) in heights.into_iter().zip(replies) {
@@ -119,7 +121,7 @@ impl Year {
                 continue;
             };
             self.ledger.observe(host, height, &block);
-            txs.extend(block.txs.iter().map(|tx| (height, block.hash.clone(), tx.clone())));
+            txs.extend(block.txs.iter().map(|tx| (height, block.hash.clone(), *tx)));
         }
         let requests: Vec<_> = txs.iter().map(|(_, _, tx)| json!([tx])).collect();
         let receipts = self.look_up(host, "eth_getTransactionReceipt", &requests).await;
@@ -155,7 +157,7 @@ impl Year {
         for (account, count) in acknowledged.into_iter().enumerate().chain([(FORCER, self.forced_txs)]) {
             let found = self.ledger.found_transfers.borrow_mut().insert(account, count);
             for nonce in found.unwrap_or(0)..count {
-                let hash = keccak256(clients::transfer(account, nonce)).to_string();
+                let hash = keccak256(clients::transfer(account, nonce));
                 assert!(mined.contains(&hash), "P3: transfer {nonce} of account {account} is in no block");
             }
         }
@@ -177,6 +179,9 @@ impl Year {
             head["first"] == 1 && head["last"].as_u64() >= Some(height)
         };
         self.expect(self.leader().await, "bring all blocks into the archive", is_whole).await;
-        self.insist(&format!("baton backup verify {ARCHIVE}")).await;
+        // The command reads the whole chain, which a run of days cannot afford every minute.
+        if self.step < FAULTS_PER_HOUR || self.step.is_multiple_of(FAULTS_PER_HOUR) {
+            self.insist(&format!("baton backup verify {ARCHIVE}")).await;
+        }
     }
 }

@@ -16,6 +16,7 @@ mod clients;
 mod commands;
 mod da;
 mod ending;
+mod endurance;
 mod headers;
 mod hosts;
 mod install;
@@ -88,6 +89,13 @@ fn every_feature_meets_every_step() {
 #[ignore = "takes hours"]
 fn every_step_works_after_every_other() {
     campaign::run(first_seed());
+}
+
+#[test]
+#[ignore = "takes an hour"]
+fn five_members_endure_a_fault_every_minute() {
+    let minutes = number("BATON_MINUTES").unwrap_or(60);
+    batch::run(&[endurance::script(first_seed(), minutes as usize)]);
 }
 
 /// Runs the listed years that have one of the steps in `BATON_STEPS`, or all.

@@ -27,6 +27,8 @@ async fn porcupine_judges_the_clients_record() {
     for (after_a_transfer, is_linearizable) in [
         ([("latest", 0), ("pending", 1)], true),
         ([("loss", 0), ("send", 0)], true),
+        ([("begin", 7), ("send", 7)], true),
+        ([("begin", 7), ("pending", 6)], false),
         ([("latest", 0), ("pending", 0)], false),
         ([("latest", 1), ("latest", 0)], false),
         ([("latest", 1), ("latest", 2)], false),

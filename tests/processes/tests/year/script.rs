@@ -7,6 +7,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 
+use crate::endurance::FAULTS;
 use crate::steps::{self, Kind, Step};
 
 /// Number of consecutive seeds that together have every step in every shape.
@@ -41,6 +42,8 @@ pub enum Feature {
     Control,
     /// Outages and old disks also outlast the headers that always stay, and a pause outlasts the confirmed tip.
     Long,
+    /// Steady traffic, one step per minute, and a check for growth. No seed draws it.
+    Endurance,
 }
 
 /// A mistake within a procedure, or the neglect of an outage.
@@ -159,13 +162,20 @@ impl Script {
             assert!(step.shapes.contains(&shape), "{name} needs one of the shapes {:?}", step.shapes);
             (step, slip.map(|slip| named(SLIPS, slip)))
         };
-        let features = words.map(|word| named(FEATURES, word)).collect();
+        let all_features = [FEATURES, &[Feature::Endurance]].concat();
+        let features = words.map(|word| named(&all_features, word)).collect();
         let steps = steps.split_whitespace().map(step).collect();
         let script = Self { seed, shape, features, steps, has_ending: true, checks_logs: true };
         assert!(script.has(Feature::Pruning) || !script.has(Feature::Headers), "headers needs pruning");
         for (index, (step, slip)) in script.steps.iter().enumerate() {
             assert!(step.needs.iter().all(|need| script.has(*need)), "{} needs {:?}", step.name, step.needs);
             assert!(*slip != Some(Slip::Lasting) || script.can_last(index), "{} cannot last here", step.name);
+            if script.has(Feature::Endurance) {
+                assert!(
+                    shape == Shape::Five && FAULTS.contains(&step.name),
+                    "endurance needs five, and {FAULTS:?}"
+                );
+            }
         }
         script
     }

@@ -124,6 +124,10 @@ impl Year {
         if self.script.has(Feature::Forced) {
             settings.push(format!("da.forced_inclusion_namespace={FORCED_NAMESPACE}"));
         }
+        if self.script.has(Feature::Endurance) {
+            // A larger cache would look like a leak until it is full.
+            settings.push("node.memory=512MiB".to_owned());
+        }
         settings.extend(words(&text("BATON_SETTINGS").unwrap_or_default()));
         settings
     }

@@ -12,6 +12,8 @@ use sim::process::{Child, PATIENCE};
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use crate::patience;
+
 /// The file with the commands.
 pub const COMMANDS: &str = "commands.log";
 /// The file with the commands and their output.
@@ -110,7 +112,7 @@ impl Shell {
     }
 
     pub async fn attempt(&self, line: &str) -> Output {
-        self.run_for(line, PATIENCE).await
+        self.run_for(line, PATIENCE.max(patience())).await
     }
 
     /// Runs a command that must succeed, and returns its standard output.

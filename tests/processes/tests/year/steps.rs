@@ -73,6 +73,8 @@ pub const ALL: &[Step] = &[
     outage("account-empty", SHAPES, |year| Box::pin(outages::account_empty(year))),
     outage("disk-full", THREE_MEMBERS, |year| Box::pin(outages::disk_full(year))),
     procedure("fail-over", CLUSTERS, |year| Box::pin(machines::fail_over(year))),
+    procedure("lose-two", &[Shape::Five], |year| Box::pin(machines::lose_two(year))),
+    procedure("freeze", THREE_MEMBERS, |year| Box::pin(machines::freeze(year))),
     procedure("power-cut", SHAPES, |year| Box::pin(machines::power_cut(year))),
     procedure("start-from-snapshot", CLUSTERS, |year| Box::pin(machines::replace_from_snapshot(year))),
     procedure("self-repair", CLUSTERS, |year| Box::pin(roster::self_repair(year))),

@@ -10,11 +10,13 @@ use futures::FutureExt;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
+use serde_json::Value;
 use signer_fixtures::Vault;
 use sim::process::{RecordStore, StoreKind, baton};
 
 use crate::clients::Clients;
 use crate::da::Da;
+use crate::endurance::Endurance;
 use crate::headers::Headers;
 use crate::hosts::{Host, Network, Process, Role};
 use crate::losses::Ledger;
@@ -35,6 +37,8 @@ pub struct Year {
     pub full_nodes: Vec<Host>,
     /// The hosts that the plan marks as spares.
     pub spares: Vec<Host>,
+    /// The hosts whose processes must run throughout an endurance run.
+    pub spared: Vec<Host>,
     pub processes: RefCell<BTreeMap<Host, Process>>,
     pub vault: Option<Vault>,
     pub etcd: Option<RecordStore>,
@@ -157,6 +161,7 @@ impl Year {
             voters: roles.iter().zip(1..).map(|(&role, number)| Host { number, role }).collect(),
             full_nodes,
             spares: vec![],
+            spared: vec![],
             processes: RefCell::default(),
             vault: needs_vault.then(|| Vault::start().expect("BATON_VAULT is set")),
             etcd,
@@ -194,6 +199,8 @@ impl Year {
         self.until_healthy().await;
         self.check_blocks(self.check().await).await;
         self.until_transfers_end().await;
+        let mut endurance =
+            if self.script.has(Feature::Endurance) { Some(Endurance::start(self).await) } else { None };
         for &(step, slip) in &course {
             self.step += 1;
             self.sh.note(&format!("# step {}: {}", self.step, step.name));
@@ -217,9 +224,15 @@ impl Year {
             self.repair().await;
             self.update_returned().await;
             self.check_step().await;
+            if let Some(endurance) = &mut endurance {
+                endurance.end_step(self).await;
+            }
             if self.step < course.len() {
                 judge(&self.verdict(false));
             }
+        }
+        if let Some(endurance) = endurance {
+            endurance.finish(self).await;
         }
         if !self.backups.is_empty() {
             self.sh.note("# a backup that verifies must restore");
@@ -229,8 +242,13 @@ impl Year {
         if self.script.has_ending {
             self.check_ending().await;
         }
-        let verdict = porcupine::judge(&self.sh, &self.clients.finish().await).await;
-        (reached, verdict.unwrap_or_else(|error| panic!("P3, P12: {error}")))
+        let history = self.clients.finish().await;
+        (reached, self.check_history(&history).await)
+    }
+
+    /// Returns Porcupine's verdict. Panics unless the clients' history is linearizable.
+    pub async fn check_history(&self, history: &[Value]) -> String {
+        porcupine::judge(&self.sh, history).await.unwrap_or_else(|error| panic!("P3, P12: {error}"))
     }
 
     /// Makes the copy that the step with this number needs, so that another step lies between the copy and its use.
@@ -300,10 +318,11 @@ impl Year {
         *self.voters.choose(&mut self.rng).expect("there are voters")
     }
 
-    /// Chooses one of `hosts`, if possible one whose backup or disk no later step needs.
+    /// Chooses one of `hosts`, if possible one that is not spared, and whose backup or disk no later step needs.
     pub fn any_unreserved(&mut self, hosts: &[Host]) -> Host {
         let backups = self.early_backups.values().map(|backup| backup.host);
-        let reserved: Vec<_> = backups.chain(self.old_disks.values().map(|disk| disk.host)).collect();
+        let disks = self.old_disks.values().map(|disk| disk.host);
+        let reserved: Vec<_> = backups.chain(disks).chain(self.spared.iter().copied()).collect();
         let free: Vec<_> = hosts.iter().copied().filter(|host| !reserved.contains(host)).collect();
         let candidates = if free.is_empty() { hosts } else { &free[..] };
         *candidates.choose(&mut self.rng).expect("there are hosts")

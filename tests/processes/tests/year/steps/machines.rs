@@ -1,15 +1,48 @@
 //! Machines fail, and return or are replaced: `membership.md`.
 
+use rustix::process::Signal;
+
 use crate::hosts::{Host, Role};
 use crate::settings::flags;
 use crate::year::Year;
 
 pub async fn fail_over(year: &mut Year) {
-    let leader = year.leader().await;
-    year.wait(leader, "can-stop").await;
+    let leader = leader_to_kill(year).await;
     year.kill(&[leader]).await;
     year.advance().await;
     year.start(&[leader]);
+}
+
+/// The leader and another of five members fail at once.
+pub async fn lose_two(year: &mut Year) {
+    let leader = leader_to_kill(year).await;
+    let hosts = [leader, year.any_unreserved(&year.voters_except(leader))];
+    year.kill(&hosts).await;
+    year.finalize().await;
+    year.start(&hosts);
+}
+
+/// The leader is suspended with its connections open, until its successor has made a block.
+pub async fn freeze(year: &mut Year) {
+    let leader = year.leader().await;
+    year.wait(leader, "can-stop").await;
+    year.sh.note(&format!("# freeze {leader}"));
+    year.signal(&[leader], Signal::STOP);
+    year.outages.away.borrow_mut().insert(leader);
+    year.advance().await;
+    year.outages.forget(&[leader]);
+    year.signal(&[leader], Signal::CONT);
+}
+
+/// Returns a leader that is not spared, once the cluster can lose it.
+async fn leader_to_kill(year: &mut Year) -> Host {
+    let mut leader = year.leader().await;
+    if year.spared.contains(&leader) {
+        leader = year.any_unreserved(&year.members());
+        year.hand_off(leader).await;
+    }
+    year.wait(leader, "can-stop").await;
+    leader
 }
 
 pub async fn power_cut(year: &mut Year) {

@@ -25,6 +25,7 @@ pub async fn node_away(year: &mut Year) {
     // After a move, the keeper can get its blocks only from the archive.
     let mut full_nodes = year.full_nodes.clone();
     full_nodes.retain(|host| *host != Host::KEEPER || year.script.has(Feature::Archive));
+    full_nodes.retain(|host| !year.spared.contains(host));
     let mut hosts = vec![*full_nodes.choose(&mut year.rng).expect("a full node prunes")];
     if let Some(impaired) = year.outages.impaired_voter() {
         hosts.push(impaired);
