@@ -5,7 +5,7 @@ use std::time::Duration;
 use baton_storage::memory::Keep;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use sim::{Cluster, Cut, HEARTBEAT, Weather, cluster_run, listed_seeds, sample};
+use sim::{Cluster, Cut, HEARTBEAT, Weather, cluster_run, listed_seeds};
 
 fn keep(random: &mut StdRng) -> Keep {
     match random.next_u32() % 4 {
@@ -28,7 +28,7 @@ fn submit_anywhere(cluster: &mut Cluster, random: &mut StdRng, number: usize) {
 /// unsynced writes as a result. In some runs, two nodes fail together.
 #[test]
 fn power_lost_at_any_effect_of_any_member_breaks_no_promise() {
-    listed_seeds("power_lost_at_any_effect_of_any_member_breaks_no_promise", sample(12), |seed| {
+    listed_seeds("power_lost_at_any_effect_of_any_member_breaks_no_promise", 12, |seed| {
         cluster_run(seed, |seed| {
             let mut random = StdRng::seed_from_u64(seed);
             let mut cluster = Cluster::of(3, seed, sim::ClusterPlan::default());
@@ -58,7 +58,7 @@ fn power_lost_at_any_effect_of_any_member_breaks_no_promise() {
 /// growing.
 #[test]
 fn nothing_that_happens_breaks_a_promise() {
-    listed_seeds("nothing_that_happens_breaks_a_promise", sample(10), |seed| {
+    listed_seeds("nothing_that_happens_breaks_a_promise", 10, |seed| {
         cluster_run(seed, |seed| {
             let mut random = StdRng::seed_from_u64(seed);
             let count = if seed % 3 == 2 { 5 } else { 3 };

@@ -11,7 +11,7 @@ use sim::DaState::{
     self, Away, CatchingUp, Current, Foreign, Hangs, LacksBlock, Lagging, Pruned, RateLimited, Slow, Stuck,
 };
 use sim::history::da::{DaHistory, SITUATIONS};
-use sim::{ClusterPlan, DaCluster, cluster_run, listed_seeds, name, sample};
+use sim::{ClusterPlan, DaCluster, cluster_run, listed_seeds, name};
 
 /// The states that show the blocks after the power cut, and those that do not.
 const SEEING: [DaState; 5] = [Current, RateLimited, Pruned, LacksBlock, Slow];
@@ -24,7 +24,7 @@ const HISTORIES: u64 = 30;
 fn random_da_nodes_neither_fork_nor_stop_the_chain() {
     let counts = RefCell::new(BTreeMap::from(SITUATIONS.map(|name| (name.to_owned(), 0))));
     let outcomes = RefCell::new(vec![]);
-    listed_seeds("random_da_nodes_neither_fork_nor_stop_the_chain", sample(HISTORIES), |seed| {
+    listed_seeds("random_da_nodes_neither_fork_nor_stop_the_chain", HISTORIES, |seed| {
         let reached =
             DaHistory::of(seed).run().inspect_err(|broken| eprintln!("BATON_SEED={seed}: {}", broken.text));
         outcomes.borrow_mut().push(reached.is_err().then_some(seed));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use baton_storage::memory::Keep;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use sim::{Cluster, HEARTBEAT, cluster_run, listed_seeds, sample};
+use sim::{Cluster, HEARTBEAT, cluster_run, listed_seeds};
 
 use super::{highest_tip, running_cluster};
 
@@ -33,9 +33,9 @@ fn gaps(seed: u64, kills: usize, keep: Keep) -> Vec<Duration> {
     })
 }
 
-/// Returns the median and the 99th percentile of 30 failover times per seed, in heartbeats.
+/// Returns the median and the 99th percentile of 300 failover times, in heartbeats.
 fn bounds(what: &str, keep: Keep) -> (f64, f64) {
-    let mut all: Vec<f64> = (0..sample(10))
+    let mut all: Vec<f64> = (0..10)
         .flat_map(|seed| gaps(seed, 30, keep))
         .map(|gap| gap.as_secs_f64() / HEARTBEAT.as_secs_f64())
         .collect();
@@ -83,7 +83,7 @@ fn with_broken_lines(seed: u64, count: usize) -> (u64, u64) {
 
 #[test]
 fn one_broken_line_deposes_no_leader() {
-    for seed in 0..sample(20) {
+    for seed in 0..20 {
         let (before, after) = with_broken_lines(seed, 1);
         assert_eq!(before, after, "seed {seed}");
     }
@@ -91,7 +91,7 @@ fn one_broken_line_deposes_no_leader() {
 
 #[test]
 fn resetting_all_leader_connections_costs_at_most_two_terms() {
-    for seed in 0..sample(20) {
+    for seed in 0..20 {
         let (before, after) = with_broken_lines(seed, 2);
         assert!(after <= before + 2, "seed {seed}: from term {before} to {after}");
     }
@@ -102,7 +102,7 @@ fn resetting_all_leader_connections_costs_at_most_two_terms() {
 /// timeout.
 #[test]
 fn misleading_resets_never_fork_or_stop_the_chain() {
-    listed_seeds("misleading_resets_never_fork_or_stop_the_chain", sample(12), |seed| {
+    listed_seeds("misleading_resets_never_fork_or_stop_the_chain", 12, |seed| {
         cluster_run(seed, |seed| {
             let (mut rng, count) = (StdRng::seed_from_u64(seed), if seed % 3 == 0 { 5 } else { 3 });
             let mut cluster = Cluster::start(count, seed);

@@ -12,7 +12,7 @@ use baton_messages::types::{DaHeight, Height, Tx};
 use baton_storage::Reader;
 use baton_storage::memory::Keep;
 use bytes::Bytes;
-use sim::{Cluster, ClusterPlan, Cut, HEARTBEAT, Machine, cluster_run, listed_seeds, sample};
+use sim::{Cluster, ClusterPlan, Cut, HEARTBEAT, Machine, cluster_run, listed_seeds};
 
 /// DA blocks per epoch. The simulated DA layer makes one block per submission, and up to 20 blocks per
 /// second. So an epoch can pass within a second. The nodes poll the DA head five times per second.
@@ -158,7 +158,7 @@ fn forced_txs_that_exceed_one_block_continue_in_the_next_blocks() {
 #[test]
 fn leader_crashes_neither_repeat_nor_skip_forced_transactions() {
     let test = "leader_crashes_neither_repeat_nor_skip_forced_transactions";
-    listed_seeds(test, sample(24), leaders_die);
+    listed_seeds(test, 24, leaders_die);
 }
 
 /// Posts forced transactions while leaders crash and restart.
