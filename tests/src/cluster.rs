@@ -61,7 +61,7 @@ use crate::app::{ChainApp, SimPools};
 use crate::history::Tuning;
 use crate::key::KeyPlan;
 use crate::net::{Net, Weather};
-use crate::node::{Machine, Node, QUEUE_TXS, REPLAY_WINDOW, check_machines};
+use crate::node::{Machine, Node, QUEUE_TXS, REPLAY_WINDOW, StoredChain, check_machines};
 use crate::p2p_net::P2pNet;
 use crate::power::{Cut, Power, Touched};
 use crate::vote_store::FakeVoteStore;
@@ -157,7 +157,7 @@ pub struct ClusterPlan {
     pub partitions_cut_peers: bool,
     /// Number of blocks between two snapshots of the engine state. `None` disables these snapshots.
     pub snapshots_every: Option<u64>,
-    /// Number of recent blocks that each member keeps. `None` keeps all blocks.
+    /// Number of recent blocks that each member keeps. `None` keeps all blocks. Pruning needs `snapshots_every`.
     pub keep_blocks: Option<u64>,
     /// Settings that select rarely used code paths in all members.
     pub tuning: Tuning,
@@ -308,6 +308,9 @@ impl Cluster {
             checks: Checks::default(),
             seed,
         };
+        if cluster.plan.keep_blocks.is_some() {
+            cluster.record_places();
+        }
         let peer = |index| Peer { name: name(index), address: address(index) };
         let peers: Vec<Peer> = (0..count).map(peer).collect();
         let bootstrap = if count == 1 { Bootstrap::Sole } else { Bootstrap::Peers(peers) };
@@ -919,7 +922,11 @@ impl Cluster {
         let machines: Vec<(Machine, bool)> =
             belong.map(|host| (host.machine(), host.uses_machine_guard())).collect();
         let all: Vec<MemoryAudit> = self.hosts.iter().map(|host| host.machine().audit).collect();
-        check_machines(&machines, &all);
+        let observed = match self.plan.keep_blocks {
+            Some(_) => self.checks.observed_chain(),
+            None => StoredChain::default(),
+        };
+        check_machines(&machines, &all, &observed);
         if self.checks.notes.is_on() {
             machines.iter().for_each(|(machine, _)| checks::check_da_heights(machine));
         }

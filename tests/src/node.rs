@@ -749,11 +749,13 @@ pub fn check_chain(machine: &Machine) {
 /// Panics if a promise is broken.
 pub fn check_chains(machines: &[Machine], audits: &[MemoryAudit]) {
     let machines: Vec<_> = machines.iter().map(|machine| (machine.clone(), true)).collect();
-    check_machines(&machines, audits);
+    check_machines(&machines, audits, &StoredChain::default());
 }
 
 /// Like [`check_chains`]. Each machine comes with a flag that is set if its guard is to be checked.
-pub(crate) fn check_machines(machines: &[(Machine, bool)], audits: &[MemoryAudit]) {
+///
+/// `observed` supplies the blocks that the machines have pruned.
+pub(crate) fn check_machines(machines: &[(Machine, bool)], audits: &[MemoryAudit], observed: &StoredChain) {
     let mut signed: BTreeMap<Height, Hash> = BTreeMap::new();
     for line in audits.iter().flat_map(MemoryAudit::lines) {
         if let Event::Signed { height, hash, .. } | Event::SignedAgain { height, hash } = line.event {
@@ -764,7 +766,7 @@ pub(crate) fn check_machines(machines: &[(Machine, bool)], audits: &[MemoryAudit
     let mut chains: Vec<StoredChain> = vec![];
     for (machine, _) in machines {
         machine.disk.set_hook(None);
-        chains.push(check_one(machine));
+        chains.push(check_one(machine).with_older_blocks(observed));
     }
     // The longest chain is complete. The other machines may hold only a part of it.
     let Some(longest) = chains.iter().max_by_key(|stored| stored.hashes.len()) else { return };
@@ -790,9 +792,24 @@ pub(crate) fn check_machines(machines: &[(Machine, bool)], audits: &[MemoryAudit
 }
 
 /// The block hashes and transaction positions in one machine's store.
-struct StoredChain {
-    hashes: BTreeMap<Height, Hash>,
-    places: BTreeMap<Hash, Vec<Place>>,
+#[derive(Default)]
+pub(crate) struct StoredChain {
+    pub(crate) hashes: BTreeMap<Height, Hash>,
+    pub(crate) places: BTreeMap<Hash, Vec<Place>>,
+}
+
+impl StoredChain {
+    /// Adds the blocks of `other` that precede this chain's first one.
+    fn with_older_blocks(mut self, other: &Self) -> Self {
+        let Some(&first) = self.hashes.keys().next() else { return self };
+        self.hashes.extend(other.hashes.range(..first));
+        for (hash, places) in &other.places {
+            for place in places.iter().rev().filter(|place| place.height < first) {
+                self.places.entry(*hash).or_default().insert(0, *place);
+            }
+        }
+        self
+    }
 }
 
 /// Checks one machine's chain and compares it with DA. If the member was restored from a snapshot, the blocks

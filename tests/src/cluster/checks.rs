@@ -38,7 +38,7 @@ use super::host::Host;
 use super::name;
 use crate::da::Posted;
 use crate::history::{EventKind, Situation};
-use crate::node::Machine;
+use crate::node::{Machine, StoredChain};
 
 use followed::{Chain, FullNodeChecks};
 use log::{LogState, Logs};
@@ -140,6 +140,11 @@ const COUNTS: usize = 4;
 const ROLLBACK_CHECK_INTERVAL_MS: u64 = 250;
 
 impl Checks {
+    /// Returns every block that a node has applied, and the recorded places of transactions.
+    pub(super) fn observed_chain(&self) -> StoredChain {
+        StoredChain { hashes: self.committed.clone(), places: self.places.clone().unwrap_or_default() }
+    }
+
     /// Keeps the observations of the chain, and forgets those of the members and their log.
     pub(super) fn after_restore(self) -> Self {
         let Self {
