@@ -32,7 +32,7 @@ const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Init code that returns `CALLDATACOPY(0, 0, CALLDATASIZE) LOG0(0, CALLDATASIZE)`.
 const LOGGER: [u8; 15] = hex!("66 365f5f37365fa0 5f52 6007 6019 f3");
 
-/// What a transaction logs.
+/// The content of a transaction's log.
 #[derive(Clone, Copy, Debug)]
 pub struct Event {
     pub account: usize,
