@@ -21,7 +21,7 @@ pub(crate) enum Edition {
     Second,
     /// The advice of version 0.4.0.
     Third,
-    /// The advice since then.
+    /// The advice of version 0.5.0.
     Fourth,
     /// Advice that no home has yet.
     Next,

@@ -7,10 +7,11 @@ use serde_json::Value;
 use super::{FOUNDER, Homes};
 
 /// The settings of a new sequencer, from each release that has `baton doctor`. These files never change.
-const RELEASES: [&str; 3] = [
+const RELEASES: [&str; 4] = [
     include_str!("releases/0.2.0.yaml"),
     include_str!("releases/0.3.0.yaml"),
     include_str!("releases/0.4.0.yaml"),
+    include_str!("releases/0.5.0.yaml"),
 ];
 
 fn write_settings(homes: &Homes, node: u16, text: &str) {
@@ -45,7 +46,7 @@ async fn a_strict_doctor_passes_the_home_of_each_release() {
         assert!(found.is_empty(), "{settings}{found:#?}");
         // Version 0.4.0 was the first to warn of a setting of another engine.
         let found = objections(&homes, node, "--engine.kv_pool").await;
-        assert_eq!(found.len(), usize::from(node == 2), "{settings}{found:#?}");
+        assert_eq!(found.len(), usize::from(node >= 2), "{settings}{found:#?}");
     }
     // The advice of a home's own release still counts.
     for (node, line, key) in
@@ -56,10 +57,11 @@ async fn a_strict_doctor_passes_the_home_of_each_release() {
         assert!(found.len() == 1 && found[0]["found"] == format!("{key} is not set"), "{found:#?}");
     }
 
-    homes.init(3, &format!("--signer.passphrase_file passphrase {}", homes.da())).await;
-    let settings = fs::read_to_string(homes.home(3).config()).expect("init made one");
-    write_settings(&homes, 3, &settings.replace("detect_silence: true", ""));
-    let found = objections(&homes, 3, "").await;
+    let new = u16::try_from(RELEASES.len()).expect("there are few releases");
+    homes.init(new, &format!("--signer.passphrase_file passphrase {}", homes.da())).await;
+    let settings = fs::read_to_string(homes.home(new).config()).expect("init made one");
+    write_settings(&homes, new, &settings.replace("detect_silence: true", ""));
+    let found = objections(&homes, new, "").await;
     assert!(found.len() == 1 && found[0]["found"] == "raft.detect_silence is not set", "{found:#?}");
 }
 
