@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154  # lib.sh and the blocks share their variables with a scenario
 # Every subcommand and flag in any block still exists. For the blocks in others.txt, this is the only check here.
 set +x
-knows() { [[ $(baton "$@" --help 2>&1) != *@(unexpected argument|unrecognized subcommand)* ]]; }
+knows() { [[ ! $(baton "$@" --help 2>&1) =~ 'unexpected argument'|'unrecognized subcommand' ]]; }
 if knows init --no-such-flag=1 || knows keys no-such-command; then exit 1; fi
 
 # Prints each command with each of its flags.
