@@ -39,6 +39,14 @@ build_baton() {
     step "3 of 3: Baton" cargo build --profile "$profile" --locked --package baton "${@:3}"
 }
 
+# Runs some tests of the test build. Unlike cargo, fails if there is none, as after a rename.
+run_tests() { # cargo's flag for the target, arguments of the tests...
+    local listed
+    listed=$("$root/scripts/cargo.sh" ci test --quiet "$1" -- --list "${@:2}") || return
+    [[ $listed == *': test'* ]] || { say "no test matches: ${*:2}" && return 1; }
+    "$root/scripts/cargo.sh" ci test "$1" -- --nocapture "${@:2}"
+}
+
 # Builds every target, and fails on any warning of the compiler or of clippy, like `-D warnings`.
 deny_warnings() {
     local messages

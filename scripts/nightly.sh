@@ -9,16 +9,30 @@ set -euo pipefail
 . "$root/scripts/steps.sh"
 cd "$root"
 
-for name in MINUTES SEEDS; do
+# The shortest form of each step that still reaches its final checks. A variable that is set keeps its value.
+short_form=(
+    SEEDS=2 MINUTES=3 KILLS=4 UPGRADE_FROM=45e7e7f1
+    BATON_BEHIND=3000 BATON_ELECTIONS=10 BATON_PROOF_CHANGES=2900 BATON_QUIET_SECONDS=20
+    BATON_ABUSE_SECONDS=10 BATON_WORKLOADS=KECCAK SOAK_SECONDS=90
+    FUZZ_SECONDS=5 GENESIS_FUZZ_CASES=20000 RPC_FUZZ_SECONDS=10
+)
+if [ -n "${SHORT:-}" ]; then
+    for assignment in "${short_form[@]}"; do
+        name=${assignment%=*}
+        export "$name=${!name:-${assignment#*=}}"
+    done
+fi
+
+for name in MINUTES SEEDS KILLS; do
     [[ ${!name:-1} =~ ^[1-9][0-9]*$ ]] || die "$name must be a whole number above zero"
 done
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 
 # Runs tests from one of the two test binaries, `simulated` or `processes`.
-run() { scripts/cargo.sh ci build --bin baton && scripts/cargo.sh ci test --test "$1" -- --nocapture "${@:2}"; }
+run() { scripts/cargo.sh ci build --bin baton && run_tests "--test=$1" "${@:2}"; }
 build() { scripts/cargo.sh ci build --bins --tests; }
 beside_geth() { BATON_GETH_SEEDS=$BATON_SEEDS run processes evm_differential::; }
-export -f run build beside_geth find_signers step say
+export -f run run_tests build beside_geth find_signers step say
 export root target
 
 # The limit leaves room for a build, and for a first round that exceeds the budget.
@@ -30,10 +44,10 @@ define_step build 120 build
 define_seeded histories 120 30 1000 'run simulated histories:: --skip themed_histories::'
 define_seeded themes 60 10 200 'run simulated themed_histories::'
 define_seeded seeds 60 10 200 'run simulated --skip histories:: --skip trust::'
-define_step record 60 'scripts/cargo.sh ci test --lib -- --ignored --nocapture record::search::'
-define_step proofs 30 'BATON_PROOF_CHANGES=29000 run simulated proofs::cost::'
+define_step record 60 'run_tests --lib record::search:: --ignored'
+define_step proofs 30 'BATON_PROOF_CHANGES=${BATON_PROOF_CHANGES:-29000} run simulated proofs::cost::'
 define_step mutations 120 'scripts/sim.sh mutations'
-define_step kills 90 'BATON_KILLS=50 BATON_FAILOVERS=50 BATON_BEHIND=50000 \
+define_step kills 90 'BATON_KILLS=${KILLS:-50} BATON_FAILOVERS=${KILLS:-50} BATON_BEHIND=${BATON_BEHIND:-50000} \
     run processes kill:: evm_kill:: cluster_kill:: cluster_long:: follow_p2p::'
 define_step blue-green 30 'run processes control::blue_green:: --ignored'
 define_step elections 60 'run processes elections:: --ignored --test-threads 1'
@@ -58,6 +72,7 @@ define_step production 60 'run processes production:: --ignored'
 define_step lease 90 'stores=${BATON_RECORD_STORES:-$(scripts/record-stores.sh)}
     BATON_RECORD_STORES=$stores BATON_KILLS=${KILLS:-50} run processes two_machines:: --include-ignored --test-threads 1'
 define_step signers 45 'find_signers; run processes signers:: --include-ignored --test-threads 1'
+define_step renewal 45 'find_signers; run processes verdict::renewal:: --ignored'
 # These four take their programs from the environment (docs/internals/interop.md), and name each test that they skip.
 define_step archive 30 'run processes backup::bucket'
 define_step celestia 60 'run processes real_celestia --include-ignored --test-threads 1'
@@ -65,8 +80,9 @@ define_step ev-node 45 'run processes guide::a_chain_moves_from_ev_nodes_cluster
 define_seeded ev-reth 30 3 50 'run processes ev_reth:: --test-threads 1'
 define_step upgrade 180 'for commit in ${UPGRADE_FROM:-45e7e7f1 3fd3fb4b fef9ebf8 80f2df9}; do scripts/upgrade.sh "$commit"; done'
 define_step released-guides 90 'BATON_BIN=${BATON_BIN:-$target/ci/baton} scripts/released-guides.sh'
-define_step year 300 'scripts/year.sh features && scripts/year.sh known'
-define_step year-pairs 360 'BATON_RESULTS=$target/year/$(git rev-parse HEAD).txt scripts/year.sh pairs'
+define_step year 300 'if [ -n "${SEEDS:-}" ]; then BATON_SEEDS=$SEEDS scripts/year.sh; else scripts/year.sh features; fi
+    scripts/year.sh known'
+define_step year-pairs 360 'BATON_RESULTS=$target/year/$(git rev-parse HEAD).txt scripts/year.sh pairs ${SHORT:+rotate-key:recover}'
 define_step endurance $((2 * ${MINUTES:-60} + 90)) 'BATON_MINUTES=${MINUTES:-60} scripts/year.sh endurance'
 # The four steps after this one test its output.
 define_step packages 240 scripts/packages.sh
@@ -76,16 +92,14 @@ define_step chart 150 'export CHART_FROM=${CHART_FROM:-e4200db2}
     BATON_OLD=$old scripts/chart.sh'
 define_step ethereum 90 scripts/ethereum-tests.sh
 define_step fuzz 45 scripts/fuzz.sh
-define_step genesis 45 'BATON_GENESIS_FUZZ_CASES=${GENESIS_FUZZ_CASES:-2000000} \
-    scripts/cargo.sh ci test --lib chain::tests::fuzz -- --nocapture'
-define_step rpc 30 'BATON_RPC_FUZZ_SECONDS=${RPC_FUZZ_SECONDS:-600} \
-    scripts/cargo.sh ci test --lib tests::fuzz::mutated_requests -- --nocapture'
+define_step genesis 45 'BATON_GENESIS_FUZZ_CASES=${GENESIS_FUZZ_CASES:-2000000} run_tests --lib chain::tests::fuzz'
+define_step rpc 30 'BATON_RPC_FUZZ_SECONDS=${RPC_FUZZ_SECONDS:-600} run_tests --lib tests::fuzz::mutated_requests'
 
 # Prints the inputs of a result besides the commit: uncommitted changes, and the steps' variables.
 inputs() {
     git diff --binary HEAD
     git ls-files -z --others --exclude-standard | xargs -0r sha256sum
-    env | sed -nE '/^((BATON|SOAK|PROPTEST)_\w+|\w*FUZZ_\w+|(UPGRADE|CHART)_FROM|SEEDS|MINUTES|KILLS|ARCHS|PROFILE)=/p' | LC_ALL=C sort
+    env | sed -nE '/^((BATON|SOAK|PROPTEST)_\w+|\w*FUZZ_\w+|(UPGRADE|CHART)_FROM|SHORT|SEEDS|MINUTES|KILLS|ARCHS|PROFILE)=/p' | LC_ALL=C sort
 }
 
 scripts/setup.sh

@@ -30,7 +30,7 @@ version=$(git show "$commit:messages/src/command.rs" | sed -n 's/^pub const COMM
 step "this version" scripts/cargo.sh ci build --bins
 export BATON_OLD=$old BATON_OLD_VERSION=$version
 status=0
-trial() { step "$1" scripts/cargo.sh ci test --test processes -- --nocapture --include-ignored "$2" || status=1; }
+trial() { step "$1" run_tests --test=processes --include-ignored "$2" || status=1; }
 trial "the upgrade" an_upgrade_rolls_through_and_back_under_load
 if git cat-file -e "$commit:node/evm" 2>/dev/null; then
     trial "the upgrade of an Ethereum chain" evm_long::upgrade::
