@@ -421,7 +421,7 @@ judge_failures() { # exit code, report
     needed=$(repairs "$2")
     # The nodes that have yet to move differ in their namespaces. The plan keeps all their other fixed values.
     if [ -n "$move" ] && [ -n "$needed" ]; then
-        needed=$(printf '%s\n' "$needed" | grep -vxF "peer: set the chain's values") || return 0
+        needed=$(printf '%s\n' "$needed" | grep -v "^peer: set the chain's values") || return 0
     fi
     if ! can_start_with "$needed"; then
         printf '%s\n' "$2" >&2

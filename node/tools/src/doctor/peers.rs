@@ -15,6 +15,9 @@ use crate::profile::{Role, Standing, judge};
 
 const CHECK: &str = "peer";
 
+/// The start of the remedy for a difference. `install.sh` expects this failure while a cluster moves on DA.
+const SET_THE_VALUES: &str = "set the chain's values";
+
 pub(super) async fn check(config: &Config, genesis: Option<&Genesis>) -> Vec<Finding> {
     let Ok((route, sources)) = Route::of(config) else {
         return vec![Finding::skipped(CHECK, "depends on the failed check: certificate")];
@@ -108,7 +111,18 @@ fn compare(config: &Config, genesis: &Genesis, peer: &str, fetched: &Fetched) ->
         Standing::Founder | Standing::Established => Finding::failure(
             CHECK,
             found,
-            "set the chain's values; if the chain has moved on DA, then run `baton da move`",
+            format!("{SET_THE_VALUES}; if the chain has moved on DA, then run `baton da move`"),
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_installer_recognizes_a_peer_that_has_yet_to_move() {
+        let pattern = format!("\"^{CHECK}: {SET_THE_VALUES}\"");
+        assert!(include_str!("../../../../contrib/install.sh").contains(&pattern));
     }
 }
