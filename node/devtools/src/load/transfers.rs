@@ -29,6 +29,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Maximum wait for pending transfers at the end of a run.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// Maximum wait of a read for a connection. It outlasts the restart of a load balancer.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Pause before a request is repeated.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
 /// Number of consecutive lasting refusals per node after which a transfer is given up. One is not enough, because a
 /// node may not have executed the block that funds the sender yet.
 const MAX_LASTING_REFUSALS: usize = 25;
@@ -128,9 +134,22 @@ impl Chain {
         }
     }
 
+    /// Reads a number from the first node. Repeats the request if the connection is refused or lost.
+    async fn read_number(&self, method: &str, params: Value) -> Result<u64, Error> {
+        let deadline = Instant::now() + RECONNECT_TIMEOUT;
+        loop {
+            match self.call(0, method, params.clone()).await {
+                Ok(answer) => return Ok(number(&answer).unwrap_or_default()),
+                Err(Error::NoAnswer { source, .. }) if source.is_request() && Instant::now() < deadline => {
+                    sleep(RETRY_PAUSE).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
     async fn nonce(&self, address: Address, tag: &str) -> Result<u64, Error> {
-        let answer = self.call(0, "eth_getTransactionCount", json!([address, tag])).await?;
-        Ok(number(&answer).unwrap_or_default())
+        self.read_number("eth_getTransactionCount", json!([address, tag])).await
     }
 
     /// Sends transfers to the node at index `first`. Transfers that fail are sent to the next node, and so
@@ -164,7 +183,7 @@ impl Chain {
                 return answers.into_iter().rev().find_map(Result::err).map_or(Ok(()), Err);
             }
             at += 1;
-            sleep(Duration::from_millis(20)).await;
+            sleep(RETRY_PAUSE).await;
         }
     }
 
@@ -200,7 +219,10 @@ impl Chain {
         begin: Instant,
     ) {
         let each = self.urls.len();
-        let Ok(first) = self.nonce(key.address(), "latest").await else { return };
+        let first = match self.nonce(key.address(), "latest").await {
+            Ok(nonce) => nonce,
+            Err(error) => return eprintln!("account {} sends nothing: {error}", key.address()),
+        };
         for nonce in (first..).step_by(self.batch as usize) {
             let due = begin + pace.due(nonce - first);
             sleep_until(due).await;
@@ -236,7 +258,7 @@ pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
         sent: AtomicU64::new(0),
         stop: AtomicBool::new(false),
     };
-    chain.id = number(&chain.call(0, "eth_chainId", json!([])).await?).unwrap_or_default();
+    chain.id = chain.read_number("eth_chainId", json!([])).await?;
     let funder = match &args.eth_key {
         None => Key::new(FIRST_KEY),
         Some(key) => key.trim().parse().ok().and_then(Key::new),
@@ -257,11 +279,11 @@ pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
         chain.send(0, vec![transfer], Instant::now() + DRAIN_TIMEOUT).await?;
     }
     while chain.nonce(funder.address(), "latest").await? < first + keys.len() as u64 {
-        sleep(Duration::from_millis(20)).await;
+        sleep(RETRY_PAUSE).await;
     }
     chain.sent.store(0, Ordering::Relaxed);
 
-    let head = number(&chain.call(0, "eth_blockNumber", json!([])).await?).unwrap_or_default();
+    let head = chain.read_number("eth_blockNumber", json!([])).await?;
     let watch = tokio::spawn(Arc::clone(&chain).watch(head));
     let (begin, each) = (Instant::now(), args.rate.map(|rate| rate.div_ceil(keys.len() as u64).max(1)));
     let until = begin + args.run_for;
@@ -314,8 +336,8 @@ mod tests {
         args: Args,
     }
 
-    #[tokio::test]
-    async fn a_funder_without_ether_ends_the_run_with_the_refusal() {
+    /// Runs against a node that closes its first connections without a reply, and refuses every transfer.
+    async fn ends_with_the_refusal(lost_connections: usize) {
         let reply = |Json(request): Json<Value>| async move {
             Json(match request["method"].as_str() {
                 Some("eth_sendRawTransaction") => json!({ "error": { "message": "insufficient funds" } }),
@@ -324,13 +346,26 @@ mod tests {
         };
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        tokio::spawn(
-            async move { axum::serve(listener, Router::new().route("/", routing::post(reply))).await },
-        );
+        tokio::spawn(async move {
+            for _ in 0..lost_connections {
+                drop(listener.accept().await);
+            }
+            axum::serve(listener, Router::new().route("/", routing::post(reply))).await
+        });
         let error = run(&Cli::parse_from(["load", "--eth", &url]).args).await.unwrap_err();
         assert!(
             matches!(&error, Error::Refused { reason, .. } if reason.contains("insufficient")),
             "{error}"
         );
+    }
+
+    #[tokio::test]
+    async fn a_funder_without_ether_ends_the_run_with_the_refusal() {
+        ends_with_the_refusal(0).await;
+    }
+
+    #[tokio::test]
+    async fn a_lost_connection_does_not_end_the_run() {
+        ends_with_the_refusal(1).await;
     }
 }
