@@ -8,9 +8,13 @@ mkdir -m 777 "$ARCHIVE"
 if [ -n "${BATON_WEED:-}" ]; then
     echo '{"identities": [{"name": "baton", "credentials": [{"accessKey": "id", "secretKey": "secret"}],
         "actions": ["Read", "Write", "List"]}]}' >"$ARCHIVE/s3.json"
-    "$BATON_WEED" server -ip=10.0.0.100 -master.telemetry=false -master.volumeSizeLimitMB=32 -volume.max=40 \
-        -volume.minFreeSpace=0 -s3 -dir="$ARCHIVE" -s3.config="$ARCHIVE/s3.json" \
-        -filer.localSocket="$ARCHIVE/filer.sock" -s3.localSocket="$ARCHIVE/s3.sock" >"$STAGE/weed.log" 2>&1 &
+    touch "$ARCHIVE/weed"
+    mount --bind "$BATON_WEED" "$ARCHIVE/weed"
+    # Its parts talk through sockets with fixed names in /tmp. In a shared /tmp, the servers of two tests mix their data.
+    # shellcheck disable=SC2016  # the new shell expands it
+    unshare --mount sh -c 'mount --rbind "$ARCHIVE" /tmp && exec /tmp/weed "$@"' - \
+        server -ip=10.0.0.100 -master.telemetry=false -master.volumeSizeLimitMB=32 -volume.max=40 \
+        -volume.minFreeSpace=0 -s3 -dir=/tmp -s3.config=/tmp/s3.json >"$STAGE/weed.log" 2>&1 &
     until_true curl -fs -o /dev/null -X PUT -d made http://10.0.0.100:8888/buckets/chains/made
     until_true curl -s -o /dev/null http://10.0.0.100:8333
     ARCHIVE=s3://chains/my-chain
