@@ -168,12 +168,13 @@ async fn homes(members: usize) -> EthCluster {
     // The clients hold more connections than the usual soft limit allows.
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("a soft limit can be raised");
-    // A member enters its cgroup only after its start.
+    // A member enters its cgroup only after its start. This is each member's own flag, because old releases lack it.
     let memory = format!("--node.memory={}", MEMORY_CAP_MIB << 20);
-    let flags = [memory.as_str(), "--da.block_time=1s", "--da.forced_inclusion_namespace", FORCED_NAMESPACE];
+    let settings = [&SETTINGS[..], &[memory.as_str()]].concat();
+    let flags = ["--da.block_time=1s", "--da.forced_inclusion_namespace", FORCED_NAMESPACE];
     let genesis_flags = vec!["--forced-inclusion-epoch=50".to_owned()];
     let wish = Wish { genesis_flags, ..Wish::of(members, &flags) };
-    EthCluster::new(wish, &EthCluster::genesis(accounts::funded()), &SETTINGS).await
+    EthCluster::new(wish, &EthCluster::genesis(accounts::funded()), &settings).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
