@@ -6,7 +6,8 @@ import {
 import { box, phrase, run, until, webSocket } from "./common.mjs";
 
 await run(async (url) => {
-    const provider = new JsonRpcProvider(url, undefined, { pollingInterval: 200 });
+    // By default ethers reuses a nonce for 250 ms, and a transaction can be mined sooner.
+    const provider = new JsonRpcProvider(url, undefined, { cacheTimeout: -1, pollingInterval: 200 });
     const socket = new WebSocketProvider(webSocket(url));
     const alice = HDNodeWallet.fromPhrase(phrase, "", "m/44'/60'/0'/0/1").connect(provider);
     const bob = Wallet.createRandom();
