@@ -1,7 +1,7 @@
 // The checks of scripts/bridge.sh, in the order in which it runs them. The argument names one check.
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { concat, dataSlice, formatEther, parseEther, toBeHex } from "ethers";
+import { concat, dataSlice, formatEther, parseEther, parseUnits, toBeHex } from "ethers";
 import { audit } from "./audit.mjs";
 import {
     MEMBERS, NODES, ROUTE, account, allPaid, app, baton, countPaid, hub, killLeader, leaderOf, receipt,
@@ -12,6 +12,7 @@ import { precompile } from "./route.mjs";
 // Amounts in the guide.
 const GENESIS_SUPPLY = parseEther("2");
 const BRIDGED_BY_GUIDE = parseEther("60");
+const MIN_BASE_FEE = parseUnits("4.5", "gwei");
 
 const sum = (values) => values.reduce((total, value) => total + BigInt(value), 0n);
 
@@ -113,7 +114,7 @@ const checks = {
         await paidOnce(hub, withdrawals);
 
         const tip = await app.provider.getBlock("latest");
-        assert.equal(tip.baseFeePerGas, 450_000_000n);
+        assert.equal(tip.baseFeePerGas, MIN_BASE_FEE);
         for (const node of NODES) {
             const route = routeAt(node);
             const { provider, router } = route.minting;
