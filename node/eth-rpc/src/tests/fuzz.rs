@@ -160,21 +160,6 @@ fn values() -> Vec<Value> {
     texts.chain(ids).chain(others.as_array().unwrap().iter().cloned()).collect()
 }
 
-/// Returns whether an error is the node's own fault.
-///
-/// As in geth, `eth_simulateV1` also gives that code to the invalid calls that have no code of their own.
-fn is_internal(error: &Value) -> bool {
-    let invalid_calls = [
-        "err: blob ",
-        "err: max fee per blob gas",
-        "err: insufficient gas for floor",
-        "err: nonce has max value",
-        "err: EIP-7702",
-    ];
-    let message = error["message"].as_str().unwrap_or_default();
-    error["code"] == -32603 && !invalid_calls.iter().any(|start| message.starts_with(start))
-}
-
 /// Returns the number of results in a response, or `None` if it is malformed or reports an internal error.
 fn results(response: &[u8], requests: Option<usize>) -> Option<usize> {
     let responses = match serde_json::from_slice(response).ok()? {
@@ -183,7 +168,8 @@ fn results(response: &[u8], requests: Option<usize>) -> Option<usize> {
     };
     let is_valid = |(index, response): (usize, &Value)| {
         let error = &response["error"];
-        let is_error = error["code"].is_i64() && error["message"].is_string() && !is_internal(error);
+        let is_error =
+            error["code"].as_i64().is_some_and(|code| code != -32603) && error["message"].is_string();
         response["jsonrpc"] == "2.0"
             && response.as_object().is_some_and(|fields| fields.len() == 3)
             && response.get("id").is_some_and(|id| requests.is_none() || *id == index)
