@@ -9,7 +9,7 @@ set -euo pipefail
 . "$root/scripts/steps.sh"
 cd "$root"
 
-# The shortest form of each step that still reaches its final checks. A variable that is set keeps its value.
+# The shortest form of each step. A variable that is set keeps its value.
 short_form=(
     SEEDS=2 MINUTES=3 KILLS=4 UPGRADE_FROM=45e7e7f1
     BATON_BEHIND=3000 BATON_ELECTIONS=10 BATON_PROOF_CHANGES=2900 BATON_QUIET_SECONDS=20
@@ -80,7 +80,7 @@ define_step ev-node 45 'run processes guide::a_chain_moves_from_ev_nodes_cluster
 define_seeded ev-reth 30 3 50 'run processes ev_reth:: --test-threads 1'
 define_step upgrade 180 'for commit in ${UPGRADE_FROM:-45e7e7f1 3fd3fb4b fef9ebf8 80f2df9}; do scripts/upgrade.sh "$commit"; done'
 define_step released-guides 90 'BATON_BIN=${BATON_BIN:-$target/ci/baton} scripts/released-guides.sh'
-define_step year 300 'if [ -n "${SEEDS:-}" ]; then BATON_SEEDS=$SEEDS scripts/year.sh; else scripts/year.sh features; fi
+define_step year 300 'if [ -n "${SHORT:-}" ]; then BATON_SEEDS=$SEEDS scripts/year.sh; else scripts/year.sh features; fi
     scripts/year.sh known'
 define_step year-pairs 360 'BATON_RESULTS=$target/year/$(git rev-parse HEAD).txt scripts/year.sh pairs ${SHORT:+rotate-key:recover}'
 define_step endurance $((2 * ${MINUTES:-60} + 90)) 'BATON_MINUTES=${MINUTES:-60} scripts/year.sh endurance'
