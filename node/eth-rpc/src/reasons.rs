@@ -103,10 +103,16 @@ pub(super) fn refused<E: Into<RpcError>>(error: EVMError<E>, tx: &TxEnv, env: &E
     })
 }
 
-/// Returns the `eth_simulateV1` error code for a call that could not be executed.
-pub(super) fn code<E>(error: &EVMError<E>) -> i64 {
-    let EVMError::Transaction(error) = error else { return -32603 };
-    match error {
+/// Returns the error of `eth_simulateV1` for a call that could not be executed.
+///
+/// geth reports an invalid call without a code of its own as an internal error. Here that code means a fault of the node.
+pub(super) fn refused_in_simulation<E: Into<RpcError>>(
+    error: EVMError<E>,
+    tx: &TxEnv,
+    env: &EvmEnv,
+) -> RpcError {
+    let EVMError::Transaction(invalid) = &error else { return refused(error, tx, env) };
+    let code = match invalid {
         InvalidTransaction::NonceTooLow { .. } => -38010,
         InvalidTransaction::NonceTooHigh { .. } => -38011,
         InvalidTransaction::GasPriceLessThanBasefee => -38012,
@@ -115,7 +121,8 @@ pub(super) fn code<E>(error: &EVMError<E>) -> i64 {
             -38014
         }
         InvalidTransaction::CreateInitCodeSizeLimit => -38025,
-        InvalidTransaction::PriorityFeeGreaterThanMaxFee => -32602,
-        _ => -32603,
-    }
+        _ => -32602,
+    };
+    let reason = refused(error, tx, env).message;
+    RpcError::new(code, format!("err: {reason} (supplied gas {})", tx.gas_limit))
 }

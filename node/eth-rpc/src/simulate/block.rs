@@ -40,7 +40,7 @@ use crate::budget::Metered;
 use crate::error::RpcError;
 use crate::faults::Instruction;
 use crate::precompiles::Replaced;
-use crate::reasons::{code, refused};
+use crate::reasons::refused_in_simulation;
 use crate::request::{BLOBS, is_free, runnable};
 use crate::unsigned::{Unsigned, unsigned};
 
@@ -112,11 +112,8 @@ impl Simulation<'_> {
             call.gas = Some(wanted.min(self.gas));
             let tx = transaction(call.clone(), self.chain.id(), &env, self.validates)?;
             executor.evm.cfg_mut().disable_base_fee = !self.validates && is_free(&tx);
-            let refuse = |error: EVMError<EvmDatabaseError<RpcError>>| {
-                let code = code(&error);
-                let reason = refused(error, &tx, &env).message;
-                RpcError::new(code, format!("err: {reason} (supplied gas {})", tx.gas_limit))
-            };
+            let refuse =
+                |error: EVMError<EvmDatabaseError<RpcError>>| refused_in_simulation(error, &tx, &env);
             // Check the nonce before `revm` does. If both the nonce and the fees are wrong, geth reports the
             // nonce, whereas `revm` would report the fees.
             if self.validates && nonce != next {

@@ -1,7 +1,7 @@
 //! Tests the results of calls, simulations and traces, and provides helpers for tests that execute code.
 
 use alloy_consensus::TxEip1559;
-use alloy_primitives::{Address, Bytes, TxKind, U64, U256, hex, keccak256};
+use alloy_primitives::{Address, B256, Bytes, TxKind, U64, U256, hex, keccak256};
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::dev::blocks::{CHAIN_ID, creation};
 use baton_messages::types::{Height, Tx};
@@ -116,6 +116,26 @@ async fn blockhash_of_a_pruned_block_is_an_error() {
     // Returns the hash of block 2.
     let call = json!([{ "input": "0x6002405f5260205ff3" }, "latest", {}, { "number": "0x10" }]);
     assert_eq!(node.reads().answer("eth_call", call).await.unwrap_err().code, 4444);
+    let simulation =
+        json!([{ "blockStateCalls": [{ "calls": [{ "input": "0x6002405f5260205ff3" }] }] }, "0x10"]);
+    assert_eq!(node.reads().answer("eth_simulateV1", simulation).await.unwrap_err().code, 4444);
+}
+
+#[tokio::test]
+async fn an_invalid_simulated_call_is_no_internal_error() {
+    let api = Node::at(0).reads();
+    let unversioned_blob = json!({ "to": TARGET, "blobVersionedHashes": [B256::ZERO] });
+    let below_the_floor =
+        json!({ "to": TARGET, "input": Bytes::from([0xff; 100]), "gas": U64::from(24_000) });
+    for (call, reason) in [
+        (unversioned_blob, "err: blob 0 has invalid hash version"),
+        (below_the_floor, "err: insufficient gas for floor data gas cost"),
+    ] {
+        let request = json!([{ "blockStateCalls": [{ "calls": [call] }] }]);
+        let error = api.answer("eth_simulateV1", request).await.unwrap_err();
+        assert!(error.message.starts_with(reason), "{error}");
+        assert_eq!(error.code, -32602, "{error}");
+    }
 }
 
 #[tokio::test]
