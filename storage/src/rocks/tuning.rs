@@ -73,6 +73,9 @@ pub(super) fn options() -> Options {
     options.set_bytes_per_sync(MIB as u64);
     options.set_keep_log_file_num(4);
     options.set_max_log_file_size(4 * MIB);
+    // The MANIFEST records every flush and compaction, and a start replays it. By default it is rewritten only at 1 GiB.
+    // RocksDB raises this limit for a store with many tables.
+    options.set_max_manifest_file_size(MIB);
     options
 }
 
@@ -151,6 +154,24 @@ mod tests {
         assert!((1..=second.cache_capacity_bytes).contains(&second.cache_bytes));
         rocks.reopen(&|_| Ok(())).unwrap();
         assert!(rocks.usage().cache_hits >= second.cache_hits);
+    }
+
+    #[test]
+    fn the_manifest_does_not_grow_with_the_compactions() {
+        let directory = tempfile::tempdir().unwrap();
+        let rocks = Rocks::open(directory.path()).unwrap();
+        // Each new table adds its first and last key to the MANIFEST.
+        let key = vec![7_u8; 64 << 10];
+        for _ in 0..30 {
+            let mut batch = Batch::default();
+            batch.put(Family::KvState, key.clone(), &b"value"[..]);
+            rocks.write(batch).unwrap();
+            let db = rocks.db().unwrap();
+            db.compact_range_cf(db.cf_handle(Family::KvState.name()).unwrap(), None::<&[u8]>, None::<&[u8]>);
+        }
+        let current = std::fs::read_to_string(directory.path().join("CURRENT")).unwrap();
+        let bytes = directory.path().join(current.trim()).metadata().unwrap().len();
+        assert!(bytes < 3 * MIB as u64, "{bytes}");
     }
 
     #[test]
