@@ -29,6 +29,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Maximum wait for pending transfers at the end of a run.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// Maximum wait until the next transfer that funds an account is mined.
+const FUNDING_TIMEOUT: Duration = Duration::from_secs(120);
+
 /// Maximum wait of a read for a connection. It outlasts the restart of a load balancer.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -97,6 +100,22 @@ fn request(id: usize, method: &str, params: Value) -> Value {
 }
 
 impl Chain {
+    async fn connect(args: &Args) -> Result<Self, Error> {
+        let mut chain = Self {
+            client: http::for_tool(Duration::from_secs(10)).build().map_err(Error::Client)?,
+            urls: args.eth.clone(),
+            id: 0,
+            batch: args.eth_batch,
+            waiting: Mutex::default(),
+            times: Mutex::new(Histogram::new_with_bounds(1, 3_600_000, 3).expect("the bounds are right")),
+            refused: AtomicU64::new(0),
+            sent: AtomicU64::new(0),
+            stop: AtomicBool::new(false),
+        };
+        chain.id = chain.read_number("eth_chainId", json!([])).await?;
+        Ok(chain)
+    }
+
     async fn post(&self, at: usize, request: &Value) -> Result<Value, Error> {
         let url = &self.urls[at % self.urls.len()];
         let failed = |source| Error::NoAnswer { url: url.clone(), setting: "--eth.address", source };
@@ -150,6 +169,29 @@ impl Chain {
 
     async fn nonce(&self, address: Address, tag: &str) -> Result<u64, Error> {
         self.read_number("eth_getTransactionCount", json!([address, tag])).await
+    }
+
+    /// Waits until the funder has `count` mined transactions. Returns an error if none is mined within `timeout`.
+    async fn await_funding(&self, funder: Address, count: u64, timeout: Duration) -> Result<(), Error> {
+        let mut mined = 0;
+        let mut deadline = Instant::now() + timeout;
+        loop {
+            let nonce = self.nonce(funder, "latest").await?;
+            if nonce >= count {
+                return Ok(());
+            }
+            if nonce > mined {
+                mined = nonce;
+                deadline = Instant::now() + timeout;
+            } else if Instant::now() >= deadline {
+                let reason = format!(
+                    "transaction {mined} of the funder {funder} was not mined within {timeout:?}; check that the \
+                     chain produces blocks, and that its base fee is below {MAX_FEE} wei"
+                );
+                return Err(Error::Refused { url: self.urls[0].clone(), reason });
+            }
+            sleep(RETRY_PAUSE).await;
+        }
     }
 
     /// Sends transfers to the node at index `first`. Transfers that fail are sent to the next node, and so
@@ -246,19 +288,7 @@ impl Chain {
 
 /// Sends transfers for the configured duration or until Ctrl-C.
 pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
-    let client = http::for_tool(Duration::from_secs(10)).build().map_err(Error::Client)?;
-    let mut chain = Chain {
-        client,
-        urls: args.eth.clone(),
-        id: 0,
-        batch: args.eth_batch,
-        waiting: Mutex::default(),
-        times: Mutex::new(Histogram::new_with_bounds(1, 3_600_000, 3).expect("the bounds are right")),
-        refused: AtomicU64::new(0),
-        sent: AtomicU64::new(0),
-        stop: AtomicBool::new(false),
-    };
-    chain.id = chain.read_number("eth_chainId", json!([])).await?;
+    let chain = Arc::new(Chain::connect(args).await?);
     let funder = match &args.eth_key {
         None => Key::new(FIRST_KEY),
         Some(key) => key.trim().parse().ok().and_then(Key::new),
@@ -268,7 +298,6 @@ pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
         value: "…".to_owned(),
         reason: "a private key has 32 bytes, in hex".to_owned(),
     })?;
-    let chain = Arc::new(chain);
     let seed = args.seed.unwrap_or_else(rand::random);
     let keys: Vec<Key> =
         (0..u64::from(args.connections)).map(|index| Key::of(seed ^ (index << 32))).collect();
@@ -278,9 +307,7 @@ pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
         let transfer = funder.transfer(chain.id, nonce, key.address(), ether, MAX_FEE);
         chain.send(0, vec![transfer], Instant::now() + DRAIN_TIMEOUT).await?;
     }
-    while chain.nonce(funder.address(), "latest").await? < first + keys.len() as u64 {
-        sleep(RETRY_PAUSE).await;
-    }
+    chain.await_funding(funder.address(), first + keys.len() as u64, FUNDING_TIMEOUT).await?;
     chain.sent.store(0, Ordering::Relaxed);
 
     let head = chain.read_number("eth_blockNumber", json!([])).await?;
@@ -336,8 +363,8 @@ mod tests {
         args: Args,
     }
 
-    /// Runs against a node that closes its first connections without a reply, and refuses every transfer.
-    async fn ends_with_the_refusal(lost_connections: usize) {
+    /// Starts a node that closes its first connections without a reply, and refuses every transfer. Every nonce is 1.
+    async fn start_node(lost_connections: usize) -> Args {
         let reply = |Json(request): Json<Value>| async move {
             Json(match request["method"].as_str() {
                 Some("eth_sendRawTransaction") => json!({ "error": { "message": "insufficient funds" } }),
@@ -352,7 +379,11 @@ mod tests {
             }
             axum::serve(listener, Router::new().route("/", routing::post(reply))).await
         });
-        let error = run(&Cli::parse_from(["load", "--eth", &url]).args).await.unwrap_err();
+        Cli::parse_from(["load", "--eth", &url]).args
+    }
+
+    async fn ends_with_the_refusal(lost_connections: usize) {
+        let error = run(&start_node(lost_connections).await).await.unwrap_err();
         assert!(
             matches!(&error, Error::Refused { reason, .. } if reason.contains("insufficient")),
             "{error}"
@@ -367,5 +398,13 @@ mod tests {
     #[tokio::test]
     async fn a_lost_connection_does_not_end_the_run() {
         ends_with_the_refusal(1).await;
+    }
+
+    #[tokio::test]
+    async fn funding_that_is_never_mined_ends_the_run() {
+        let chain = Chain::connect(&start_node(0).await).await.unwrap();
+        chain.await_funding(Address::ZERO, 1, Duration::ZERO).await.unwrap();
+        let error = chain.await_funding(Address::ZERO, 2, Duration::ZERO).await.unwrap_err();
+        assert!(error.to_string().contains("transaction 1 of the funder"), "{error}");
     }
 }
