@@ -7,8 +7,8 @@ use crate::hosts::{Host, Role};
 use crate::install::PASSPHRASE;
 use crate::script::Feature;
 use crate::settings::{ARCHIVE, KEEP_BLOCKS, flags};
-use crate::steps;
 use crate::year::Year;
+use crate::{patience, steps};
 
 /// A third party's full node, set up from the guide alone.
 const STRANGER: Host = Host { number: 250, role: Role::Full };
@@ -78,7 +78,7 @@ impl Year {
             self.until("a later snapshot in the archive", has_later).await;
         }
         drill.signal(Signal::CONT);
-        let status = drill.ended(PATIENCE).await;
+        let status = drill.ended(PATIENCE.max(patience())).await;
         let (code, output) = (status.and_then(|status| status.code()), output());
         let last_line = output.lines().last().unwrap_or_default();
         assert!(code == Some(0), "the ending's drill ended with {code:?}: {last_line}\n{output}");
