@@ -37,6 +37,11 @@ expect 1 bad 'failed: bad;' good bad
 expect 0 '' passed good cut
 AGAIN=1 expect 0 good passed good
 
+listed=$'kill::once: test\nfollow::twice: test\n\n2 tests, 0 benchmarks'
+expect_tests "$listed" kill:: follow:: --skip slow --test-threads 1 || die "live filters are refused"
+if expect_tests "$listed" kill:: renamed:: 2>/dev/null; then die "a dead filter passes beside a live one"; fi
+if expect_tests '0 tests, 0 benchmarks' --ignored 2>/dev/null; then die "an empty selection passes"; fi
+
 # Once unset, SECONDS is an ordinary variable. Each seed advances it by ten.
 unset SECONDS
 SECONDS=0

@@ -39,11 +39,25 @@ build_baton() {
     step "3 of 3: Baton" cargo build --profile "$profile" --locked --package baton "${@:3}"
 }
 
-# Runs some tests of the test build. Unlike cargo, fails if there is none, as after a rename.
+# Fails unless a list of the test harness has a test, and one for each filter among the harness's arguments.
+expect_tests() { # list, arguments of the tests...
+    local tests argument previous=''
+    tests=$(sed -n 's/: test$//p' <<<"$1")
+    [ -n "$tests" ] || { say "no test matches: ${*:2}" && return 1; }
+    for argument in "${@:2}"; do
+        if [[ $argument != -* && $previous != --skip && $previous != --test-threads && $tests != *"$argument"* ]]; then
+            say "no test matches: $argument"
+            return 1
+        fi
+        previous=$argument
+    done
+}
+
+# Runs some tests of the test build. Unlike cargo, fails if a filter selects none, as after a rename.
 run_tests() { # cargo's flag for the target, arguments of the tests...
     local listed
     listed=$("$root/scripts/cargo.sh" ci test --quiet "$1" -- --list "${@:2}") || return
-    [[ $listed == *': test'* ]] || { say "no test matches: ${*:2}" && return 1; }
+    expect_tests "$listed" "${@:2}" || return
     "$root/scripts/cargo.sh" ci test "$1" -- --nocapture "${@:2}"
 }
 

@@ -32,7 +32,7 @@ target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 run() { scripts/cargo.sh ci build --bin baton && run_tests "--test=$1" "${@:2}"; }
 build() { scripts/cargo.sh ci build --bins --tests; }
 beside_geth() { BATON_GETH_SEEDS=$BATON_SEEDS run processes evm_differential::; }
-export -f run run_tests build beside_geth find_signers step say
+export -f run run_tests expect_tests build beside_geth find_signers step say
 export root target
 
 # The limit leaves room for a build, and for a first round that exceeds the budget.
