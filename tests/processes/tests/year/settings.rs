@@ -125,8 +125,8 @@ impl Year {
             settings.push(format!("da.forced_inclusion_namespace={FORCED_NAMESPACE}"));
         }
         if self.script.has(Feature::Endurance) {
-            // A larger cache would look like a leak until it is full.
-            settings.push("node.memory=512MiB".to_owned());
+            // A larger cache or audit file would look like a leak until it is full.
+            settings.extend(words("node.memory=512MiB audit.max_bytes=65536"));
         }
         settings.extend(words(&text("BATON_SETTINGS").unwrap_or_default()));
         settings

@@ -52,9 +52,12 @@ impl Gauges {
 
     /// Records the intervals of the next blocks, from the times in their headers.
     pub fn record_blocks(&self, times: Vec<Timestamp>) {
-        for time in times.into_iter().filter(|time| *time >= self.began) {
+        for time in times {
             let parent = self.state().last_block.replace(time);
-            if let Some(parent) = parent {
+            // The first fault can delay the run's first block, whose parent is older than the run.
+            if let Some(parent) = parent
+                && time >= self.began
+            {
                 self.write(time, "interval_ms", "chain", time.distance(parent).as_millis() as u64);
             }
         }

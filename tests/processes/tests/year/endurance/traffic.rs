@@ -26,6 +26,9 @@ use crate::year::Year;
 /// The accounts that write. The first one also deploys the contract.
 pub const WRITERS: Range<usize> = FILLER + 1..FILLER + 11;
 const WRITE_INTERVAL: Duration = Duration::from_millis(200);
+/// Size of a transaction's input and of its log. With it, the write-ahead log and the cache of blocks reach their limits
+/// in the first half of an hour, also on a full node. A buffer that fills later would look like a leak.
+const EVENT_BYTES: usize = 1024;
 const READERS: usize = 5;
 const READ_INTERVAL: Duration = Duration::from_millis(100);
 const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,12 +45,14 @@ pub struct Event {
 impl Event {
     pub fn of(log: &Value) -> Self {
         let data = hex::decode(log["data"].as_str().expect("a log has data")).expect("data is hexadecimal");
-        let (account, nonce) = data.split_first().expect("a writer has made the log");
-        Self { account: (*account).into(), nonce: u64::from_be_bytes(nonce.try_into().expect("a nonce")) }
+        let (account, rest) = data.split_first().expect("a writer has made the log");
+        let nonce = rest.first_chunk().expect("a nonce follows the account");
+        Self { account: (*account).into(), nonce: u64::from_be_bytes(*nonce) }
     }
 
     fn transaction(self, contract: Address) -> Bytes {
-        let input = [&[self.account as u8][..], &self.nonce.to_be_bytes()].concat();
+        let mut input = [&[self.account as u8][..], &self.nonce.to_be_bytes()].concat();
+        input.resize(EVENT_BYTES, 0);
         let call =
             TxEip1559 { to: TxKind::Call(contract), input: input.into(), ..clients::unsigned(self.nonce) };
         clients::key(self.account).raw(call)
