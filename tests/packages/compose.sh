@@ -50,7 +50,8 @@ run_health_checks() {
     done
 }
 
-podman load --quiet --input "$(image_of "$host_arch")" >load.log
+# `podman load` would drop the health check.
+podman pull --quiet "docker-archive:$(image_of "$host_arch")" >load.log
 podman system service --time 0 "$DOCKER_HOST" >podman.log 2>&1 &
 run_health_checks >health.log 2>&1 &
 until_true curl -fsS --unix-socket podman.sock http://localhost/_ping

@@ -6,6 +6,7 @@ set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
 need /usr/sbin/runc:runc umoci:umoci skopeo:skopeo
+softhsm=${BATON_SOFTHSM:-$("$root/scripts/signers.sh" softhsm)}
 isolate
 image=$("$root/scripts/packages/image-root.sh" "$work/image" | jq .config)
 mapfile -t health < <(jq -r '.Healthcheck.Test[1:][]' <<<"$image")
@@ -22,7 +23,7 @@ container() { # name, volume, arguments...
 }
 
 grep -q 'BEGIN CERTIFICATE' image/etc/ssl/certs/ca-certificates.crt || die "the image has no CA certificates"
-cp "${BATON_SOFTHSM:-$("$root/scripts/signers.sh" softhsm)}" image/tmp/module.so
+cp "$softhsm" image/tmp/module.so
 chroot image sh -c '/lib/*/ld-linux-*.so.? --list /tmp/module.so' >/dev/null || die "the image cannot load SoftHSM"
 devnet_mines_a_transfer 3 container devnet devnet
 ok "a devnet mines a transfer"
