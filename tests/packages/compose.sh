@@ -20,6 +20,9 @@ for directory in /run /var/lib/containers /dev/shm; do mount -t tmpfs tmpfs $dir
 export CONTAINERS_CONF=$work/containers.conf CONTAINERS_STORAGE_CONF=$work/storage.conf DOCKER_HOST=unix://$work/podman.sock
 export DOCKER_CONFIG=$work/docker PATH=$PATH:/usr/sbin
 unset BATON_IMAGE OWNER
+# `podman pull` fails without this file.
+mkdir docker
+echo "{}" >docker/config.json
 cat >containers.conf <<END
 [containers]
 # Podman's own limits are above those that an unprivileged root may set.
