@@ -26,8 +26,8 @@ use crate::year::Year;
 /// The accounts that write. The first one also deploys the contract.
 pub const WRITERS: Range<usize> = FILLER + 1..FILLER + 11;
 const WRITE_INTERVAL: Duration = Duration::from_millis(200);
-/// Size of a transaction's input and of its log. With it, the write-ahead log and the cache of blocks reach their limits
-/// in the first half of an hour, also on a full node. A buffer that fills later would look like a leak.
+/// Size of a transaction's input and of its log. It is chosen to fill the write-ahead log and the cache of blocks in
+/// the first half of an hour, also on a full node. A buffer that fills later would look like a leak.
 const EVENT_BYTES: usize = 1024;
 const READERS: usize = 5;
 const READ_INTERVAL: Duration = Duration::from_millis(100);
