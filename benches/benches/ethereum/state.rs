@@ -171,6 +171,8 @@ fn measure_import(site: &Site<'_>, table: &mut Table) {
     let bytes = file_bytes(&site.home(0).join("data/snapshots"), "").expect("the snapshot is complete");
     let (column, height) = (site.system.name.as_str(), source.height());
     table.add("snapshot, MB", column, bytes as f64 / 1e6);
+    // A node accepts a snapshot only with two later blocks. Until then it executes blocks, which would count as import.
+    source.await_executed(height + 2);
 
     let peer = format!("{listen_address}/p2p/{}", peer_id(&source));
     let mut node = site.start_full_node(&format!("--p2p.peers {peer} --snapshot.join_blocks 1"));
