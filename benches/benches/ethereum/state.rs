@@ -190,7 +190,6 @@ fn measure_import(site: &Site<'_>, table: &mut Table) {
 
     // A block's hash covers its state root.
     let next = height + 1;
-    source.await_executed(next);
     joined.await_executed(next);
     assert_eq!(joined.client(0).block_hash(next), source.client(0).block_hash(next));
 }
