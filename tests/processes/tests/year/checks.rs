@@ -80,7 +80,10 @@ impl Year {
         let are_mined =
             async || self.nonces(leader, "latest").await.iter().zip(acknowledged).all(|(is, was)| *is > was);
         self.until(&format!("P3: nonces above the acknowledged {acknowledged:?}"), are_mined).await;
-        let height = self.height(leader).await;
+        // The status is cached, so its tip may be older than the nonces.
+        let eth = self.network.eth(leader);
+        let latest = async || eth.ask("eth_blockNumber", json!([])).await.ok().as_ref().map(quantity);
+        let height: u64 = self.wait_for(&format!("the latest block of {leader}"), latest).await;
         let mut hashes = BTreeSet::new();
         for host in self.running().into_iter().filter(|host| host.role != Role::Witness) {
             let eth = self.network.eth(host);

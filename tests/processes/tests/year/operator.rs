@@ -128,12 +128,25 @@ impl Year {
 
     /// Makes `host` the leader, and waits for its first block.
     pub async fn hand_off(&self, host: Host) {
+        self.until_reported(host).await;
         let leads = async || {
             self.insist(&format!("baton handoff --to {host} --forward {}", self.at(host))).await;
             self.advance().await;
             self.leader().await == host
         };
         self.until(&format!("P14: {host} to take over"), leads).await;
+    }
+
+    /// Waits until the leader has a current report of `host`. A member is ready up to a heartbeat before that.
+    async fn until_reported(&self, host: Host) {
+        let height = self.height(host).await;
+        let is_reported = async || {
+            let status = self.network.status(self.leader().await).await;
+            let Some(members) = status["cluster"]["members"].as_array() else { return false };
+            let member = members.iter().find(|member| member["name"] == host.to_string());
+            member.is_some_and(|member| member["executed"].as_u64() >= Some(height))
+        };
+        self.until(&format!("the leader to learn that {host} has executed {height}"), is_reported).await;
     }
 
     /// Stops a voter once the cluster allows it, and checks that the chain continues without it.
