@@ -53,7 +53,9 @@ impl Trial {
             [flags, &["--da.block_time=1s", "--da.forced_inclusion_namespace", FORCED_NAMESPACE]].concat();
         let wish =
             Wish { genesis_flags: vec!["--forced-inclusion-epoch=50".to_owned()], ..Wish::of(3, &flags) };
-        let settings: &[&str] = if is_prague { &["--eth.max_tx_gas=0"] } else { &["--eth.order=tip"] };
+        // A billion gas would exceed both the limit on a transaction's gas and the cap on its tip.
+        let no_limits = ["--eth.max_tx_gas=0", "--eth.max_tx_tip=0"];
+        let settings: &[&str] = if is_prague { &no_limits } else { &["--eth.order=tip"] };
         let cluster = EthCluster::start(wish, &genesis, settings).await;
         let (own, members) = (cluster.full_node_flags().0, &cluster.members);
         let flags: Vec<&str> = own.iter().map(String::as_str).chain(flags).collect();
