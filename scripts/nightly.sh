@@ -11,7 +11,7 @@ cd "$root"
 
 # The shortest form of each step. A variable that is set keeps its value.
 short_form=(
-    SEEDS=2 MINUTES=3 KILLS=4 UPGRADE_FROM=45e7e7f1
+    SEEDS=2 MINUTES=3 KILLS=4 UPGRADE_FROM=45e7e7f1 CHART_FROM=45e7e7f1
     BATON_BEHIND=3000 BATON_ELECTIONS=10 BATON_PROOF_CHANGES=2900 BATON_QUIET_SECONDS=20
     BATON_ABUSE_SECONDS=10 BATON_WORKLOADS=KECCAK SOAK_SECONDS=90
     FUZZ_SECONDS=5 GENESIS_FUZZ_CASES=20000 RPC_FUZZ_SECONDS=10
@@ -46,7 +46,7 @@ define_seeded themes 60 10 200 'run simulated themed_histories::'
 define_seeded seeds 60 10 200 'run simulated --skip histories:: --skip trust::'
 define_step record 60 'run_tests --lib record::search:: --ignored'
 define_step proofs 30 'BATON_PROOF_CHANGES=${BATON_PROOF_CHANGES:-29000} run simulated proofs::cost::'
-define_step mutations 120 'scripts/sim.sh mutations'
+define_step mutations 120 'scripts/sim.sh mutations ${SHORT:+--find-only}'
 define_step kills 90 'BATON_KILLS=${KILLS:-50} BATON_FAILOVERS=${KILLS:-50} BATON_BEHIND=${BATON_BEHIND:-50000} \
     run processes kill:: evm_kill:: cluster_kill:: cluster_long:: follow_p2p::'
 define_step blue-green 30 'run processes control::blue_green:: --ignored'
