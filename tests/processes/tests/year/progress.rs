@@ -53,7 +53,8 @@ pub fn first_block(status: &Value) -> Option<u64> {
     let own =
         cluster["members"].as_array().into_iter().flatten().find(|line| line["id"] == cluster["member_id"]);
     match own {
-        Some(line) if line["witness"] == true => line["first_body"].as_u64(),
+        // A witness has no `history`, and its line's `first_body` counts pruned blocks as stored.
+        Some(line) if line["witness"] == true => status["retention"]["first_block"].as_u64(),
         _ => status["history"]["first"].as_u64(),
     }
 }
@@ -120,7 +121,11 @@ impl Year {
                     .await;
             }
             if self.prunes(host) {
-                let due = self.due_for_pruning(host, height, sealed, da_height);
+                let mut due = self.due_for_pruning(host, height, sealed, da_height);
+                if host.role == Role::Witness {
+                    // A witness keeps the blocks from the floor on.
+                    due = due.min(self.held_floor().await.unwrap_or(u64::MAX));
+                }
                 let has_pruned = |status: &Value| {
                     let due = due.min(transfer_hold(status).unwrap_or(u64::MAX));
                     first_block(status).is_some_and(|first| first + PRUNING_SLACK_BLOCKS > due)
@@ -136,6 +141,15 @@ impl Year {
         }
         let da_height = self.da.height().await;
         self.final_heights.push((da_height, height));
+    }
+
+    /// Returns the lowest height from which a transfer holds a member's blocks, and with them the floor.
+    async fn held_floor(&self) -> Option<u64> {
+        let mut holds = vec![];
+        for host in self.members() {
+            holds.extend(transfer_hold(&self.network.status(host).await));
+        }
+        holds.into_iter().min()
     }
 
     /// Reports a transfer's hold that has outlasted its bound on a running node.
