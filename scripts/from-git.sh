@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Uses the last commit through a git URL, outside the checkout and without its lock file or cargo configuration:
 # installs the binary and runs a devnet, then runs the README's cluster simulation in the crate of docs/extend/actors.md.
+#
+# SHORT=1 installs a debug build, and links the cached RocksDB instead of compiling it for each of the three builds.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -11,10 +13,17 @@ git clone --quiet --bare "$root" "$work/baton"
 url=file://$work/baton
 export CARGO_TARGET_DIR=$work/target
 unset RUSTFLAGS
+profile=release
+if [ -n "${SHORT:-}" ]; then
+    profile=dev
+    export CARGO_PROFILE_DEV_DEBUG=false
+    exports=$("$root/scripts/rocksdb.sh" --quick)
+    eval "$exports"
+fi
 cd "$work"
 
 installed() {
-    cargo install --locked --git "$url" baton --root "$work" || return
+    cargo install --locked --profile "$profile" --git "$url" baton --root "$work" || return
     bin/baton version | grep -F "($(git -C "$root" rev-parse --short=12 HEAD))" || return
     bin/baton devnet --engine evm --nodes 1 --home devnet --sample --for 20s 2>&1 | tee devnet.log
     grep -q 'executed "1 ether' devnet.log
