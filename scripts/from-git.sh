@@ -24,7 +24,7 @@ cd "$work"
 
 installed() {
     cargo install --locked --profile "$profile" --git "$url" baton --root "$work" || return
-    bin/baton version | grep -F "($(git -C "$root" rev-parse --short=12 HEAD))" || return
+    bin/baton version | grep -F "($(git -C "$work/baton" rev-parse --short=12 HEAD))" || return
     bin/baton devnet --engine evm --nodes 1 --home devnet --sample --for 20s 2>&1 | tee devnet.log
     grep -q 'executed "1 ether' devnet.log
 }
