@@ -65,7 +65,7 @@ pub struct Condition {
     pub last_log: LogIndex,
     /// The term of the entry at `last_log`. Elections compare the term before the index.
     pub last_log_term: Term,
-    /// The member has the bodies of all blocks from this height up to its tip.
+    /// The member has the bodies of all blocks from this height up to its tip. Pruned bodies count as stored.
     pub first_body: Height,
     /// The newest command version (format of log entries) that the member can apply.
     pub command_version: u8,

@@ -37,7 +37,7 @@ pub struct Situation {
     pub reachable: BTreeSet<MemberId>,
     /// The latest status report of each member.
     pub conditions: BTreeMap<MemberId, Condition>,
-    /// The height from which the leader has every block body up to its tip.
+    /// The height from which the leader has every block body up to its tip. Pruned bodies count as stored.
     pub first_body: Height,
     /// The queue length of the member to be removed, as that member has just reported it. `None` if that
     /// member is down.

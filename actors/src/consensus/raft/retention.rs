@@ -26,7 +26,7 @@ pub struct Holder {
     pub voter: bool,
     /// The member's last log index, or `None` if it has not reported recently.
     pub last_log: Option<u64>,
-    /// The height from which the member has every block body up to its tip.
+    /// The height from which the member has every block body up to its tip. Pruned bodies count as stored.
     pub first_body: Height,
     pub tip: Height,
 }

@@ -188,7 +188,7 @@ pub struct Line {
     pub executed: Option<u64>,
     /// Number of blocks behind the highest block that any member has applied.
     pub lag: Option<u64>,
-    /// The lowest height from which the member has all block bodies.
+    /// The lowest height from which the member has all block bodies. Pruned bodies count as stored.
     pub first_body: Option<u64>,
     /// The last log index, as reported by the member.
     pub last_log: Option<u64>,
