@@ -275,7 +275,7 @@ fn flaky(name: &'static str, ledger: &SharedLedger, rng: &Rc<RefCell<rand::rngs:
 
 #[test]
 fn producers_start_and_stop_exactly_once_under_random_failures() {
-    let (starts, slow) = (std::cell::Cell::new(0), std::cell::Cell::new(0));
+    let (runs, starts, slow) = (Cell::new(0), Cell::new(0), Cell::new(0));
     sim::listed_seeds("supervisor::in_any_order", 60, |seed| {
         let (started, hanging) = sim_run(seed, move || async move {
             let rng = Rc::new(RefCell::new(rand::rngs::StdRng::seed_from_u64(seed)));
@@ -311,13 +311,15 @@ fn producers_start_and_stop_exactly_once_under_random_failures() {
             assert_eq!(ledger.started, ledger.gone, "each is stopped once");
             (ledger.started, ledger.hanging)
         });
+        runs.set(runs.get() + 1);
         starts.set(starts.get() + started);
         slow.set(slow.get() + hanging);
     });
-    // Check that the runs covered enough starts and slow stops. Skip this check if `BATON_SEED` selects a
-    // single seed, because one run may be too short.
+    // The runs must cover enough starts and slow stops for their number, which `BATON_SEEDS` can change. The
+    // single run that `BATON_SEED` selects may be too short.
     if std::env::var_os("BATON_SEED").is_none() {
-        assert!(starts.get() > 300, "only {} starts", starts.get());
-        assert!(slow.get() > 10, "only {} stops took longer than their limit", slow.get());
+        let (runs, starts, slow) = (runs.get(), starts.get(), slow.get());
+        assert!(starts > 5 * runs, "only {starts} starts in {runs} runs");
+        assert!(6 * slow > runs, "only {slow} stops in {runs} runs took longer than their limit");
     }
 }
