@@ -2,20 +2,21 @@
 # Uses the last commit through a git URL, outside the checkout and without its lock file or cargo configuration:
 # installs the binary and runs a devnet, then runs the README's cluster simulation in the crate of docs/extend/actors.md.
 #
-# SHORT=1 installs a debug build, and links the cached RocksDB instead of compiling it for each of the three builds.
+# SHORT=1 installs with the profile of `make run`, because a debug build records no commit. It also links the cached
+# RocksDB instead of compiling it for each of the three builds. A failed run keeps its directory.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+trap 'if (($? == 0)); then rm -rf "$work"; else say "the builds are kept in $work"; fi' EXIT
 git clone --quiet --bare "$root" "$work/baton"
 url=file://$work/baton
 export CARGO_TARGET_DIR=$work/target
 unset RUSTFLAGS
 profile=release
 if [ -n "${SHORT:-}" ]; then
-    profile=dev
+    profile=quick
     export CARGO_PROFILE_DEV_DEBUG=false
     exports=$("$root/scripts/rocksdb.sh" --quick)
     eval "$exports"
@@ -24,7 +25,8 @@ cd "$work"
 
 installed() {
     cargo install --locked --profile "$profile" --git "$url" baton --root "$work" || return
-    bin/baton version | grep -F "($(git -C "$work/baton" rev-parse --short=12 HEAD))" || return
+    bin/baton version | tee version.log
+    grep -qF "($(git -C "$work/baton" rev-parse --short=12 HEAD))" version.log || return
     bin/baton devnet --engine evm --nodes 1 --home devnet --sample --for 20s 2>&1 | tee devnet.log
     grep -q 'executed "1 ether' devnet.log
 }
