@@ -10,6 +10,8 @@
 mod clients;
 mod losses;
 mod networks;
+#[cfg(feature = "evm")]
+mod receipts;
 mod roles;
 
 use std::cell::RefCell;
@@ -31,10 +33,9 @@ use self::losses::Baseline;
 use self::networks::Networks;
 use self::roles::{PRUNER, Roles};
 use crate::cluster::{member, name};
-use crate::evm::EvmChain;
 use crate::history::SeededRng;
 use crate::history::faults::{Faults, variant_name};
-use crate::{Bucket, ChainApp, Cluster, ClusterPlan, KeyPlan, Machine, P2pNet, Rotation};
+use crate::{Bucket, Cluster, ClusterPlan, KeyPlan, Machine, P2pNet, Rotation};
 
 const WITHIN: Duration = Duration::from_secs(90);
 const FORCED_EPOCH_DA_BLOCKS: u64 = 20;
@@ -125,6 +126,8 @@ struct Driver {
     full_nodes: BTreeMap<usize, Machine>,
     baseline: Baseline,
     clients: Clients,
+    #[cfg(feature = "evm")]
+    receipts: receipts::Receipts,
 }
 
 impl Driver {
@@ -148,7 +151,7 @@ impl Driver {
             witness: roles.has_witness.then_some(2),
             p2p: roles.has_full_nodes.then(|| P2pNet::new(seed)),
             forced_epoch: roles.has_inbox.then_some(FORCED_EPOCH_DA_BLOCKS),
-            app: if roles.is_ethereum { ChainApp::new(EvmChain) } else { ChainApp::default() },
+            app: roles.app(),
             snapshots_every: Some(20),
             replay_window: 10,
             snapshot_after: 20,
@@ -174,6 +177,8 @@ impl Driver {
             full_nodes: BTreeMap::new(),
             baseline: Baseline::default(),
             clients: Clients::default(),
+            #[cfg(feature = "evm")]
+            receipts: receipts::Receipts::default(),
         };
         if !roles.is_basic() {
             driver.add_roles();

@@ -1,9 +1,5 @@
-//! The clients' transactions, and the checks that forced ones arrive and that receipts stay.
+//! The clients' transactions, and the check that forced ones arrive.
 
-use std::collections::BTreeMap;
-
-use baton_evm_engine::state::records;
-use baton_evm_engine::state::tables::ReceiptRecord;
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::types::{Hash, Height};
 use baton_storage::Store;
@@ -19,8 +15,6 @@ const SENDERS: u64 = 900;
 pub(super) struct Clients {
     sent: u64,
     forced: Vec<Hash>,
-    /// The receipts of each block, from the first node that served them.
-    receipts: BTreeMap<u64, Vec<ReceiptRecord>>,
 }
 
 impl Driver {
@@ -51,25 +45,10 @@ impl Driver {
     /// Returns the height from which a node serves every block, with its receipts on an Ethereum chain.
     pub(super) fn first_served(&self, store: &Store) -> Height {
         let first_body = store.reader().first_height_with_body();
-        if !self.roles.is_ethereum {
-            return first_body;
+        #[cfg(feature = "evm")]
+        if self.roles.is_ethereum {
+            return first_body.max(super::receipts::first_complete(store));
         }
-        first_body.max(Height(records::first_complete(store.backend().as_ref()).expect("the disk works")))
-    }
-
-    /// Checks that a node has the receipts that it claims, and that they equal those that any node has served.
-    pub(super) fn check_receipts(&mut self, index: usize, store: &Store) {
-        if !self.roles.is_ethereum {
-            return;
-        }
-        let state = store.backend();
-        let head = records::head(state.as_ref()).expect("the disk works").expect("the node has caught up");
-        for number in self.first_served(store).0..=head.number {
-            let Some(own) = records::receipts(state.as_ref(), number).expect("the disk works") else {
-                panic!("P15: n{index} cannot serve the receipts of block {number}");
-            };
-            let known = self.clients.receipts.entry(number).or_insert_with(|| own.clone());
-            assert_eq!(*known, own, "P12: n{index} serves other receipts of block {number}");
-        }
+        first_body
     }
 }

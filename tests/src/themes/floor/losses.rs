@@ -66,7 +66,11 @@ impl Driver {
                     describe(&reader)
                 );
             }
-            self.check_receipts(index, &store);
+            #[cfg(feature = "evm")]
+            if self.roles.is_ethereum {
+                let first = self.first_served(&store);
+                self.receipts.check(index, &store, first);
+            }
             self.baseline.served_from.insert(index, self.first_served(&store));
         }
         self.baseline.keep_blocks = *self.keep.borrow();

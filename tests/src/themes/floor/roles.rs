@@ -16,7 +16,7 @@ use super::networks::SECOND_ID;
 use super::{Driver, Step};
 use crate::cluster::FULL;
 use crate::history::SeededRng;
-use crate::{Bucket, Ledger};
+use crate::{Bucket, ChainApp, Ledger};
 
 /// The node indices of the full node that keeps everything, and of the one that prunes.
 pub(super) const KEEPER: usize = FULL + 1;
@@ -35,6 +35,7 @@ pub(super) struct Roles {
     pub(super) has_second_network: bool,
     /// Whether the chain has forced inclusion.
     pub(super) has_inbox: bool,
+    #[cfg(feature = "evm")]
     pub(super) is_ethereum: bool,
 }
 
@@ -50,12 +51,21 @@ impl Roles {
             has_second_network: rng.percent(60),
             // Further draws would change the steps of the seeds in `tests/seeds.txt`.
             has_inbox: seed % 4 == 1,
+            #[cfg(feature = "evm")]
             is_ethereum: seed % 9 == 3,
         }
     }
 
     pub(super) fn is_basic(self) -> bool {
         self == Self::default()
+    }
+
+    pub(super) fn app(self) -> ChainApp {
+        #[cfg(feature = "evm")]
+        if self.is_ethereum {
+            return ChainApp::new(crate::evm::EvmChain);
+        }
+        ChainApp::default()
     }
 }
 
