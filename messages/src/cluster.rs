@@ -493,8 +493,8 @@ pub enum HandOffError {
     /// This node is not the leader.
     #[error("this node does not lead; {}", describe_leader(.0.as_ref()))]
     NotLeader(Option<LeaderHint>),
-    /// No voter can take over. The text gives the reason for each voter.
-    #[error("no member can take over: {0}")]
+    /// The named target cannot take over or, if none was named, no voter can. The text gives the reason for each.
+    #[error("cannot hand off: {0}")]
     NoTarget(String),
     /// Another hand-off is in progress.
     #[error("another hand-off is in progress")]

@@ -123,7 +123,10 @@ fn a_leader_with_a_disk_filling_up_hands_over_leadership() {
         assert_eq!(view.eligibility.reasons, ["disk: scripted"]);
         // While its disk is unhealthy, the node is neither a hand-off target nor elected.
         let leader = cluster.wait_for_leader();
-        assert!(matches!(hand_off(&mut cluster, leader, Some(ill)), Err(HandOffError::NoTarget(_))));
+        let refusal = hand_off(&mut cluster, leader, Some(ill)).expect_err("the target is unfit");
+        assert!(matches!(refusal, HandOffError::NoTarget(_)));
+        // The third member could take over, so the refusal speaks of the target alone.
+        assert_eq!(refusal.to_string(), format!("cannot hand off: {}: disk: scripted", name(ill)));
         cluster.kill(leader);
         cluster.reach(before + 20);
         assert_ne!(cluster.leader(), Some(ill), "P6");
