@@ -105,10 +105,15 @@ impl Dialling {
         }
     }
 
-    /// Records a disconnect or a failed dial. Returns the backoff, or `None` if the peer is not in the
-    /// schedule.
+    /// Records a disconnect or a failed dial. Returns the time until the next dial, or `None` if the peer is not
+    /// in the schedule.
     pub fn failed(&mut self, peer: &PeerId, now: Instant) -> Option<Duration> {
         let seed = self.seeds.get_mut(peer)?;
+        if let State::Waiting { until } = seed.state {
+            // Another network component has dialled. A burst of those would raise the backoff to its maximum
+            // during a short restart.
+            return Some(until.saturating_duration_since(now));
+        }
         let pause = (FIRST_BACKOFF * 2u32.pow(seed.failures.min(5))).min(MAX_BACKOFF);
         if seed.failures == 0 {
             seed.unreachable_since = Some(now);
@@ -192,6 +197,21 @@ mod tests {
         assert_eq!(dialling.missing(), Vec::<String>::new());
         assert_eq!(dialling.failed(&a, at), Some(FIRST_BACKOFF));
         assert_eq!(dialling.missing().len(), 1);
+    }
+
+    #[test]
+    fn failed_dials_of_other_components_do_not_delay_the_next_dial() {
+        let now = Instant::now();
+        let a = PeerId::from("a");
+        let mut dialling = Dialling::new(&[(a.clone(), "/ip4/1.2.3.4/tcp/1/p2p/a".to_owned())], now);
+        dialling.connected(&a);
+        assert_eq!(dialling.failed(&a, now), Some(FIRST_BACKOFF));
+        for tenths in 1..10 {
+            let elapsed = FIRST_BACKOFF * tenths / 10;
+            assert_eq!(dialling.failed(&a, now + elapsed), Some(FIRST_BACKOFF - elapsed));
+        }
+        assert_eq!(dialling.due(now + FIRST_BACKOFF).len(), 1);
+        assert_eq!(dialling.failed(&a, now + FIRST_BACKOFF), Some(2 * FIRST_BACKOFF));
     }
 
     #[test]
