@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# Builds the RocksDB library of the `rocksdb` crate once, and stores it in the cache directory for every target
-# directory and clone. Prints the variables that make cargo link it:
+# Puts the RocksDB library of the `rocksdb` crate into the cache directory, once for every target directory and
+# clone. Prints the variables that make cargo link it:
 #
 #     eval "$(scripts/rocksdb.sh [--quick] [TARGET])"
 #
-# --quick optimises less, for tests and devnets, unless a release's library is already there. TARGET is a Rust target
-# triple. CXX, CXXFLAGS and RUSTFLAGS apply as they do in a cargo build, and each combination gets its own library.
+# --quick is for tests and devnets. It takes a library that is already there, else conda-forge's if micromamba is
+# installed, else it builds with less optimisation. TARGET is a Rust target triple, and always needs a build. CXX, CXXFLAGS
+# and RUSTFLAGS apply as they do in a cargo build, and each combination gets its own library.
 #
-# The sources are the crate's, unchanged. This step only saves time: if it fails, the script prints no variables and
+# A build takes the crate's sources, unchanged. This step only saves time: if it fails, the script prints no variables and
 # cargo builds the library itself.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -16,8 +17,8 @@ set -euo pipefail
 give_up() { say "rocksdb: $*; cargo builds its own, which takes three times as long"; exit 0; }
 
 # RocksDB's own releases use level 2.
-level=2
-if [ "${1:-}" = --quick ]; then level=1 && shift; fi
+level=2 is_quick=false
+if [ "${1:-}" = --quick ]; then level=1 is_quick=true && shift; fi
 triple=${1:-}
 
 if [ -n "${ROCKSDB_LIB_DIR:-}" ]; then
@@ -39,6 +40,38 @@ place_of() { echo "$cache/rocksdb/$version-${triple:-$(uname -m)}-O$1-$key"; }
 if [ ! -s "$(place_of "$level")/librocksdb.a" ] && [ -s "$(place_of 2)/librocksdb.a" ]; then level=2; fi
 place=$(place_of "$level")
 library=$place/librocksdb.a
+
+# The crate's version ends with RocksDB's own, as in 0.19.0+11.8.1.
+upstream=$(grep -A 1 '^name = "librocksdb-sys"$' "$root/Cargo.lock" | sed -n 's/^version = ".*+\(.*\)"/\1/p')
+prebuilt=$cache/rocksdb/conda-forge-$upstream
+
+# The shared library needs a newer C++ library than most systems have. A program records the soname of each library
+# that it links. So cargo gets copies of both whose sonames are the originals' full paths, and programs need no variable.
+install_prebuilt() {
+    local originals=$prebuilt/env/lib name
+    lock_cached "$prebuilt"
+    [ ! -s "$prebuilt/librocksdb.so" ] || return 0
+    say "rocksdb: installing version $upstream from conda-forge into $prebuilt"
+    rm -rf "$prebuilt"
+    timeout 600 micromamba create --quiet --yes --prefix "$prebuilt/env" --override-channels --channel conda-forge \
+        "rocksdb=$upstream=*default" patchelf >&2 || return
+    for name in libstdc++.so librocksdb.so; do
+        cp -L "$originals/$name" "$prebuilt/partial" || return
+        "$prebuilt/env/bin/patchelf" --set-soname "$originals/$name" "$prebuilt/partial" || return
+        "$prebuilt/env/bin/patchelf" --set-rpath "$originals" "$prebuilt/partial" || return
+        mv "$prebuilt/partial" "$prebuilt/$name" || return
+    done
+}
+
+if "$is_quick" && [ -z "$triple" ]; then
+    if [ ! -s "$library" ] && command -v micromamba >/dev/null; then
+        (install_prebuilt) || say "rocksdb: conda-forge's library is not available"
+    fi
+    if [ -s "$prebuilt/librocksdb.so" ]; then
+        printf 'export ROCKSDB_LIB_DIR=%q\n' "$prebuilt"
+        exit 0
+    fi
+fi
 
 # Copies the crate and groups its source files into six units, like the unity build of RocksDB's Makefile. Headers
 # dominate the compile time, and are then parsed 6 times instead of 343.
