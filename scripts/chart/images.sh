@@ -21,9 +21,14 @@ make_sandbox_image() {
 
 # Puts a program on the base of contrib/Containerfile.
 make_baton_image() { # name, program
-    local layers=$work/layers
+    local layers=$work/layers library files=(usr/local/bin/baton)
     [ -e "$layers/base.tar" ] || SOURCE_DATE_EPOCH=0 "$root/scripts/packages/base.sh" x86_64 "$layers" libgcc-s1 libstdc++6
     install -D --strip "$2" "$layers/usr/local/bin/baton"
-    tar -C "$layers" -cf "$layers/baton.tar" usr/local/bin/baton
+    # A test build may link conda-forge's RocksDB by its path in the cache.
+    for library in $(ldd "$2" | grep -o '/[^ ]*/rocksdb/conda-forge-[^ ]*' || true); do
+        install -D "$library" "$layers$library"
+        files+=("${library#/}")
+    done
+    tar -C "$layers" -cf "$layers/baton.tar" "${files[@]}"
     write_image "$1" '{"Env": ["PATH=/usr/local/bin:/bin"], "WorkingDir": "/var/lib/baton"}' base.tar baton.tar
 }

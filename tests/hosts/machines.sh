@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154  # run.sh sets $hosts, $here and $program
+# shellcheck shell=bash disable=SC2154  # run.sh sets $hosts and $here
 # Replaces the stand-ins of run.sh by hosts that boot systemd and OpenSSH. As on a cloud image, root cannot log in, the user
 # `admin` has sudo, and a login prints a greeting. Users, keys and units exist only below $STAGE.
 
@@ -6,8 +6,7 @@ export SSH_USER=admin
 rm "$STAGE"/bin/{ssh,scp,systemctl}
 # The unit's sandbox hides /tmp.
 mount -t tmpfs -o mode=755 tmpfs /usr/local/sbin
-touch /usr/local/sbin/program
-mount --bind "$program" /usr/local/sbin/program
+place_program /usr/local/sbin
 sed -i "s|$STAGE/program|/usr/local/sbin/program|" "$STAGE/operator/bin/baton"
 
 mkdir "$STAGE/ssh" "$STAGE/cgroup"

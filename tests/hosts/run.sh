@@ -30,11 +30,26 @@ until_true() { # command...
     done
 }
 
+# Makes the program available as DIRECTORY/program. A test build may link conda-forge's RocksDB in the cache, which the
+# node's user cannot reach.
+place_program() { # directory
+    local rocksdb libraries
+    if rocksdb=$(ldd "$program" 2>/dev/null | grep -o '/[^ ]*/lib/librocksdb\.so'); then
+        libraries=${rocksdb%/*}
+        mkdir -m 755 "$1/lib"
+        mount --bind "$libraries" "$1/lib"
+        "$libraries/../bin/patchelf" --replace-needed "$rocksdb" "$1/lib/librocksdb.so" --output "$1/program" "$program"
+        chmod 755 "$1/program"
+    else
+        touch "$1/program"
+        mount --bind "$program" "$1/program"
+    fi
+}
+
 # The operator's `baton` only calls the program, so that copying it to the hosts is cheap.
 chmod 755 "$STAGE"
 mkdir -m 755 "$STAGE/bin" "$STAGE/operator" "$STAGE/operator/bin"
-touch "$STAGE/program"
-mount --bind "$program" "$STAGE/program"
+place_program "$STAGE"
 printf '#!/bin/sh\nexec %s/program "$@"\n' "$STAGE" | install /dev/stdin "$STAGE/operator/bin/baton"
 install "$here"/{ssh,scp,systemctl,../../contrib/environment.sh} "$STAGE/bin"
 export HOST_PATH=$STAGE/bin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
