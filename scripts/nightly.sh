@@ -11,7 +11,7 @@ cd "$root"
 
 # The shortest form of each step. A variable that is set keeps its value.
 short_form=(
-    SEEDS=2 MINUTES=3 KILLS=4 UPGRADE_FROM=45e7e7f1 CHART_FROM=45e7e7f1
+    SEEDS=2 MINUTES=3 KILLS=4 UPGRADE_FROM=be040c8c CHART_FROM=be040c8c
     BATON_BEHIND=3000 BATON_ELECTIONS=10 BATON_PROOF_CHANGES=2900 BATON_QUIET_SECONDS=20
     BATON_ABUSE_SECONDS=10 BATON_WORKLOADS=KECCAK SOAK_SECONDS=90
     FUZZ_SECONDS=5 GENESIS_FUZZ_CASES=20000 RPC_FUZZ_SECONDS=10
@@ -78,7 +78,7 @@ define_step archive 30 'run processes backup::bucket'
 define_step celestia 60 'run processes real_celestia --include-ignored --test-threads 1'
 define_step ev-node 45 'run processes guide::a_chain_moves_from_ev_nodes_cluster --ignored'
 define_seeded ev-reth 30 3 50 'run processes ev_reth:: --test-threads 1'
-define_step upgrade 180 'for commit in ${UPGRADE_FROM:-45e7e7f1 3fd3fb4b fef9ebf8 80f2df9}; do scripts/upgrade.sh "$commit"; done'
+define_step upgrade 220 'for commit in ${UPGRADE_FROM:-be040c8c 45e7e7f1 3fd3fb4b fef9ebf8 80f2df9}; do scripts/upgrade.sh "$commit"; done'
 define_step released-guides 90 'BATON_BIN=${BATON_BIN:-$target/ci/baton} scripts/released-guides.sh'
 define_step year 300 'if [ -n "${SHORT:-}" ]; then BATON_SEEDS=$SEEDS scripts/year.sh; else scripts/year.sh features; fi
     scripts/year.sh known'

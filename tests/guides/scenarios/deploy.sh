@@ -6,7 +6,8 @@ mkdir -m 777 "$ARCHIVE"
 echo "ExecStart=$(command -v prometheus) --config.file /etc/prometheus/prometheus.yml --storage.tsdb.path /var/lib/prometheus" \
     >"$STAGE/front/etc/systemd/system/prometheus.service"
 # The times are those of the development DA server.
-block deploy 'cat > cluster.yaml' 'node.block_time: 1s' $'node.block_time: 1s\nda.block_time: 1s\nda.mempool_ttl: 1'
+block deploy 'cat > cluster.yaml' 'da.block_time: 2.6s' '' \
+    'node.block_time: 1s' $'node.block_time: 1s\nda.block_time: 1s\nda.mempool_ttl: 1'
 
 hash_at() { eth "$1:8545" eth_getBlockByNumber "\"$kept\", false" | field hash; }
 lose() { # hosts
