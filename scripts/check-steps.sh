@@ -37,6 +37,14 @@ expect 1 bad 'failed: bad;' good bad
 expect 0 '' passed good cut
 AGAIN=1 expect 0 good passed good
 
+define_step build 10 :
+for name in a b c d e f g h; do define_step "$name" 20 :; done
+define_step check-h 1 : h
+[ "$(print_jobs 7 30)" = "make nightly STEPS='build a'"$'\n'"make nightly STEPS='build h check-h' SHORT=1" ] ||
+    die "a day has the wrong jobs: $(print_jobs 7 30)"
+week=$(for day in {5..11}; do print_jobs "$day" 99; done | cut -d "'" -f 2 | cut -d ' ' -f 2- | sort | xargs)
+[ "$week" = "${steps[*]:1}" ] || die "a week does not run each step once: $week"
+
 listed=$'kill::once: test\nfollow::twice: test\n\n2 tests, 0 benchmarks'
 expect_tests "$listed" kill:: follow:: --skip slow --test-threads 1 || die "live filters are refused"
 if expect_tests "$listed" kill:: renamed:: 2>/dev/null; then die "a dead filter passes beside a live one"; fi

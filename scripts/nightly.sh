@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Runs the tests with more seeds, kills and time, which takes hours. Arguments select steps. A second call continues
 # where the first one ended. docs/internals/testing.md lists the variables.
+#
+# `--jobs DAY MINUTES` only prints that day's commands for the scheduled workflow.
 # shellcheck disable=SC2016  # a step's own shell expands its command
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -84,12 +86,11 @@ define_step year 300 'if [ -n "${SHORT:-}" ]; then BATON_SEEDS=$SEEDS scripts/ye
     scripts/year.sh known'
 define_step year-pairs 360 'BATON_RESULTS=$target/year/$(git rev-parse HEAD).txt scripts/year.sh pairs ${SHORT:+rotate-key:recover}'
 define_step endurance $((2 * ${MINUTES:-60} + 90)) 'BATON_MINUTES=${MINUTES:-60} scripts/year.sh endurance'
-# The four steps after this one test its output.
 define_step packages 240 scripts/packages.sh
-for kind in tarball deb image compose; do define_step "$kind" 30 "tests/packages/$kind.sh"; done
+for kind in tarball deb image compose; do define_step "$kind" 30 "tests/packages/$kind.sh" packages; done
 define_step chart 150 'export CHART_FROM=${CHART_FROM:-e4200db2}
     old=${BATON_OLD:-$(scripts/upgrade.sh "$CHART_FROM" --build-only)}
-    BATON_OLD=$old scripts/chart.sh'
+    BATON_OLD=$old scripts/chart.sh' packages
 define_step ethereum 90 scripts/ethereum-tests.sh
 define_step fuzz 45 scripts/fuzz.sh
 define_step genesis 45 'BATON_GENESIS_FUZZ_CASES=${GENESIS_FUZZ_CASES:-2000000} run_tests --lib chain::tests::fuzz'
@@ -101,6 +102,12 @@ inputs() {
     git ls-files -z --others --exclude-standard | xargs -0r sha256sum
     env | sed -nE '/^((BATON|SOAK|PROPTEST)_\w+|\w*FUZZ_\w+|(UPGRADE|CHART)_FROM|SHORT|SEEDS|MINUTES|KILLS|ARCHS|PROFILE)=/p' | LC_ALL=C sort
 }
+
+if [ "${1:-}" = --jobs ]; then
+    [[ ${*:2} =~ ^(0|[1-9][0-9]*)\ [1-9][0-9]*$ ]] || die "usage: $0 --jobs DAY MINUTES"
+    print_jobs "$2" "$3"
+    exit
+fi
 
 scripts/setup.sh
 # Outside a repository, no result can be reused.

@@ -2,12 +2,28 @@
 # Runs long steps with time limits, and keeps their results. Source this file after lib.sh.
 
 steps=()
-declare -A step_limits step_commands
+declare -A step_limits step_commands step_inputs
 
 # Defines a step. Its command runs in a new shell, which has only exported functions and variables.
-define_step() { # name, limit in minutes, command
+define_step() { # name, limit in minutes, command, [step whose output it tests]
     steps+=("$1")
-    step_limits[$1]=$2 step_commands[$1]=$3
+    step_limits[$1]=$2 step_commands[$1]=$3 step_inputs[$1]=${4:-}
+}
+
+# Prints the commands of one day, each for a fresh clone. Seven consecutive days cover all steps. Each command begins
+# with the first step, which builds, and takes the short form if its steps' limits exceed the available time.
+print_jobs() { # number of the day, minutes per command
+    local job other names minutes number=0
+    for job in "${steps[@]:1}"; do
+        [ -z "${step_inputs[$job]}" ] || continue
+        ((number++ % 7 == $1 % 7)) || continue
+        names=${steps[0]} minutes=${step_limits[${steps[0]}]}
+        for other in "${steps[@]}"; do
+            [[ $other == "$job" || ${step_inputs[$other]} == "$job" ]] || continue
+            names+=" $other" minutes=$((minutes + ${step_limits[$other]}))
+        done
+        echo "make nightly STEPS='$names'$( ((minutes <= $2)) || echo ' SHORT=1')"
+    done
 }
 
 # Runs a command with a growing number of seeds in BATON_SEEDS, for about MINUTES. SEEDS sets a fixed number instead.
