@@ -24,7 +24,7 @@ workflows() {
     if command -v actionlint >/dev/null; then
         actionlint .github/workflows/*.yml
     else
-        say "note: actionlint is not installed, the release workflow was not checked"
+        say "note: actionlint is not installed, the workflows were not checked"
     fi
 }
 
