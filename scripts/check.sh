@@ -71,8 +71,16 @@ tests_check() {
     return "$status"
 }
 
-# They show that programs of earlier releases still work, so they never change.
-outside_check() { (cd tests/outside && sha256sum ./*/* | sed 's|  \./|  |' | diff <(sort -k 2 SHA256SUMS) -); }
+# They show that programs of earlier releases still work, so they never change, and paths.rs only grows.
+outside_check() (
+    cd tests/outside || exit
+    {
+        sha256sum -- */*
+        { sed -n 's/.*  paths\.rs://p' SHA256SUMS && grep -c '' paths.rs; } | while read -r lines; do
+            head -n "$lines" paths.rs | sha256sum | sed "s/-/paths.rs:$lines/"
+        done
+    } | sort -u | diff <(sort SHA256SUMS) -
+)
 
 check "format" cargo fmt --all --check
 if [ "${1:-}" != --quick ]; then

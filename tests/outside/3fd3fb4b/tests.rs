@@ -1,8 +1,7 @@
-//! A user's program: it names every public path, and depends on the behaviour of a DA layer, of reasons and of the EVM.
+//! A user's program: it depends on the behaviour of a DA layer, of reasons and of the EVM.
 
 mod da;
 mod evm;
-mod paths;
 
 use baton_messages::cluster::Condition;
 use baton_messages::reason::{Effect, Kind};

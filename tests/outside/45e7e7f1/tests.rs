@@ -1,6 +1,4 @@
-//! A user's program: it names every public path, and creates core actors with their constructors and builder methods.
-
-mod paths;
+//! A user's program: it creates core actors with their constructors and builder methods.
 
 use std::cell::OnceCell;
 use std::rc::Rc;

@@ -3,7 +3,6 @@
 mod actors;
 mod app;
 mod parts;
-mod paths;
 
 use sim::history::History;
 
