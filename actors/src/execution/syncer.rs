@@ -487,6 +487,11 @@ impl Syncer {
         let retry = Timer::start(ctx, self.config.retry_after, |this: &mut Self, ctx| {
             this.retry = None;
             this.begin_step(ctx);
+            // A member's reopened store may have lost the block that failed. Only a step ends the error, and until
+            // then no new block starts one.
+            if this.has_error && !this.busy && this.follow.is_none() {
+                this.begin_recheck(ctx);
+            }
         });
         if let Some(before) = self.retry.replace(retry) {
             before.cancel(ctx);

@@ -1,6 +1,8 @@
 //! Tests the syncer's replay, rollback, finality and backfill against a fake engine.
 
 use baton_actors::execution::syncer::{self, Syncer};
+use baton_storage::StoreError;
+use baton_storage::memory::Effect;
 
 use super::*;
 
@@ -244,6 +246,36 @@ fn missing_bodies_are_fetched_downwards_and_executed_upwards() {
         assert_eq!(asked, [(10, 4), (7, 4), (4, 4)]);
         assert_eq!(rig.heights(), (1..=10).collect::<Vec<_>>());
         assert_eq!(rig.stage.reader().gaps(), []);
+    });
+}
+
+#[test]
+fn execution_resumes_after_a_reopen_has_lost_the_awaited_block() {
+    sim_run(1, || async {
+        let (whole, stage) = (Stage::new(), Stage::new());
+        whole.grow(10);
+        let disk = &stage.machine.disk;
+        disk.keep_at_reopen(Keep::None);
+        disk.set_hook(Some(Arc::new(|effect| match effect {
+            Effect::BeforeSync => EffectOutcome::Fail(StoreError::Io("scripted".to_owned())),
+            _ => EffectOutcome::Continue,
+        })));
+        let head = whole.store.writer(Box::new(|_| {})).build_head().expect("a snapshot");
+        stage.store.writer(Box::new(|_| {})).install_head(head).await.expect_err("the sync fails");
+        let rig = Rig::on(stage.clone());
+        let syncer = rig.start();
+        pass(50).await;
+        assert!(rig.trouble.take().pop().expect("told").trouble.is_some(), "block 1 is missing");
+
+        disk.set_hook(None);
+        stage.store.reopen().await.expect("the disk works again");
+        assert_eq!(stage.tip().height, Height(0));
+        pass(200).await;
+        assert_eq!(rig.trouble.take().pop().expect("told").trouble, None);
+        stage.grow(2);
+        syncer.do_send(Applied { tip: stage.tip() });
+        pass(10).await;
+        assert_eq!(rig.heights(), [1, 2]);
     });
 }
 
