@@ -420,6 +420,12 @@ async fn install(
         debug!(%covered, "ignoring a snapshot: the log has all entries that it covers");
         return Ok(Answer::Snapshot(vote));
     }
+    // A snapshot hides the entries that would contradict this log. Only a later term's leader can have replaced them.
+    let is_of_later_term = known.committed.is_some_and(|committed| committed.term < vote.term);
+    if is_of_later_term && tips::has_other_block(shared, vote.voted_for).await {
+        shared.stale_logs.note_contradiction();
+        return Err(malformed("the snapshot continues another chain than this node's"));
+    }
     let tip = head.tip();
     let covered = head.log_id();
     let snapshot = Snapshot { meta, snapshot: Box::new(head) };

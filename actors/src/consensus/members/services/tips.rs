@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use baton_messages::tips::{DaEvidence, GetDaEvidence, MemberTip, TipReport, TipSurvey};
-use baton_messages::types::MemberId;
+use baton_messages::types::{Height, MemberId};
 use baton_storage::LogIdRecord;
 use futures::future::join_all;
 use openraft::{Instant, ServerState};
@@ -67,6 +67,24 @@ pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipS
     survey.is_record_ahead = record.refusal(last).is_some();
     survey.removal = shared.removal();
     Some(survey)
+}
+
+/// Returns whether a member reports another block at this node's tip. That member compares the two blocks as well.
+pub(crate) async fn has_other_block(shared: &ClusterState, id: MemberId) -> bool {
+    let Some(member) = shared.others().into_iter().find(|member| MemberId::of(member.storage) == id) else {
+        return false;
+    };
+    let tip = shared.reader().tip();
+    if tip.height == Height(0) {
+        return false;
+    }
+    let mut own = TipReport::default();
+    own.tip = tip.height;
+    own.block = Some((tip.height, tip.hash));
+    let Ok(Some(report)) = shared.ask(&member, &question::tip(own).within(REPLY_WITHIN)).await else {
+        return false;
+    };
+    report.block.is_some_and(|(height, hash)| height == tip.height && hash != tip.hash)
 }
 
 fn leads(shared: &ClusterState, view: &View) -> bool {
