@@ -226,6 +226,9 @@ impl TipVerifier {
             let has_voters = survey.as_ref().is_some_and(|survey| !survey.lacks_voters);
             this.inquiry.voters_since =
                 has_voters.then(|| this.inquiry.voters_since.unwrap_or_else(Instant::now));
+            if let Some(survey) = &survey {
+                this.inquiry.note_survey(survey);
+            }
             this.survey = survey;
             this.was_log_empty = is_log_empty;
             this.inquiry.shared = shared;
@@ -329,6 +332,8 @@ impl TipVerifier {
             tip: self.reader.tip().height,
             end,
             survey: self.survey.as_ref(),
+            voters_tip: self.inquiry.voters_tip,
+            is_outlived: self.inquiry.is_outlived,
             da: &self.inquiry.da,
             peers: &self.inquiry.peers,
             archive: if has_archive { &self.inquiry.archive.finding } else { &Finding::Clear },
@@ -471,7 +476,13 @@ impl Handler<GetDaEvidence> for TipVerifier {
             _ if self.links.sources.is_none() => {}
             Some(_) if self.reader.pause().is_some() => evidence = self.inquiry.evidence(true),
             Some(_) => evidence.is_highest = true,
-            None => evidence = self.inquiry.evidence(self.doubted_since.elapsed() < PATIENCE),
+            None => {
+                evidence = self.inquiry.evidence(self.doubted_since.elapsed() < PATIENCE);
+                // The member that found this header may have stopped before the requesting one started.
+                if let (None, Some(seen)) = (&evidence.header, &self.inquiry.shared.header) {
+                    evidence.header = Some((*seen.signed).clone());
+                }
+            }
         }
         evidence.log_end = log_end(&self.store);
         MessageResult(evidence)

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use baton_messages::tips::{DaEvidence, HeaderSeen};
+use baton_messages::tips::{DaEvidence, HeaderSeen, TipSurvey};
 use baton_messages::types::Height;
 use tokio::time::Instant;
 
@@ -22,6 +22,10 @@ pub(super) struct Inquiry {
     pub(super) shared: Search,
     /// The time since which enough voters for an election reply.
     pub(super) voters_since: Option<Instant>,
+    /// The highest tip that another voter has reported.
+    pub(super) voters_tip: Height,
+    /// Whether a member has met a later run of this store.
+    pub(super) is_outlived: bool,
     pub(super) cursor: Option<Cursor>,
     /// The last header on DA that the chain lacked.
     pub(super) header: Option<HeaderSeen>,
@@ -35,6 +39,13 @@ pub(super) struct Inquiry {
 }
 
 impl Inquiry {
+    /// Records the members' evidence against this disk. A member that stops does not refute what it has shown.
+    pub(super) fn note_survey(&mut self, survey: &TipSurvey) {
+        let tips = survey.members.iter().filter(|member| member.is_voter).map(|member| member.report.tip);
+        self.voters_tip = tips.fold(self.voters_tip, Height::max);
+        self.is_outlived |= survey.is_outlived;
+    }
+
     /// Records the head up to which the next search reads.
     pub(super) fn note_head(&mut self, head: Option<Head>) {
         if std::mem::replace(&mut self.head, head).is_none() && head.is_some() {

@@ -53,6 +53,10 @@ pub(super) struct Facts<'a> {
     /// The height of the last block in the log, which may be uncommitted.
     pub(super) end: Height,
     pub(super) survey: Option<&'a TipSurvey>,
+    /// The highest tip that a voter has reported, in this survey or an earlier one.
+    pub(super) voters_tip: Height,
+    /// Whether a member has met a later run of this store, according to this survey or an earlier one.
+    pub(super) is_outlived: bool,
     pub(super) da: &'a Finding,
     pub(super) peers: &'a Finding,
     /// `Clear` without an archive. A search ends in bounded time, with `Unknown` if the archive is unreachable.
@@ -183,7 +187,10 @@ pub(super) fn judge(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
     if let Some(doubt) = findings.refutation(end) {
         return Err(doubt);
     }
-    if survey.is_some_and(|survey| survey.is_outlived) && !planted(Mutation::OutlivedProduces) {
+    if facts.voters_tip > end {
+        return Err(Doubt::Behind("a member", facts.voters_tip));
+    }
+    if facts.is_outlived && !planted(Mutation::OutlivedProduces) {
         return Err(Doubt::Outlived);
     }
     if *archive == Finding::Pending || (archive.is_overtaken(tip) && !facts.is_trying) {
@@ -262,6 +269,8 @@ mod tests {
             tip,
             end,
             survey,
+            voters_tip: Height(0),
+            is_outlived: false,
             da,
             peers: &Clear,
             archive: &Clear,
@@ -385,6 +394,20 @@ mod tests {
     fn a_confirmed_member_outranks_da_once_the_log_has_its_tip() {
         assert_eq!(judge(facts(&beside(6, true), &Conflict(Height(2)))), Ok(Some("b")));
         assert_eq!(judge(facts(&beside(7, true), &Clear)), Err(Doubt::Lagging("b".to_owned())));
+    }
+
+    #[test]
+    fn evidence_of_a_member_counts_after_that_member_has_gone() {
+        let alone = TipSurvey::default();
+        let blind = Facts { waits_for_da: false, ..facts(&alone, &BLIND) };
+        assert_eq!(judge(Facts { voters_tip: Height(6), ..blind }), Ok(None));
+        assert_eq!(
+            judge(Facts { voters_tip: Height(7), ..blind }),
+            Err(Doubt::Behind("a member", Height(7)))
+        );
+        assert_eq!(judge(Facts { is_outlived: true, ..blind }), Err(Doubt::Outlived));
+        let vouching = beside(6, true);
+        assert_eq!(judge(Facts { survey: Some(&vouching), is_outlived: true, ..blind }), Ok(Some("b")));
     }
 
     #[test]
