@@ -194,6 +194,20 @@ mutations! {
         "An append counts as acknowledged although the vote record was not written.";
     RestoredRecordVotes: "restored record votes", "P1, P3", "actors/src/consensus/members/record/rules.rs",
         "A vote record whose counter went back is used as if it were intact.";
+    RepeatWithNewTip: "repeat with the new tip", "P3", "actors/src/production/relay/sending.rs",
+        "A repeated post carries the tip at the time of the attempt, instead of that at its arrival.";
+    PostSlowBlock: "post a slow block", "P10", "actors/src/availability/da_submitter/posting.rs",
+        "The block on which the engine is working counts as executed.";
+    ForgetSharedHeader: "forget a member's evidence", "P13", "actors/src/leadership/tip_verifier.rs",
+        "A header that another member's DA node has shown counts only while that member replies.";
+    SickLeaderRepairsNothing: "a sick leader repairs nothing", "P7", "actors/src/leadership/supervisor/roster.rs",
+        "A leader with an impairment replaces no lost voter.";
+    SnapshotPartlyChecked: "snapshot partly checked", "P14", "actors/src/retention/archiver/checking.rs",
+        "The chunks that a step of the archive's check has not reached count as read.";
+    UnstampedForced: "forced positions unstamped", "P11", "actors/src/production/inbox/moving.rs",
+        "Only the two ends of a batch of forced transactions name their DA network.";
+    OutageCheckUnbounded: "check after an outage moves on", "P7", "actors/src/availability/da_submitter/loss_monitor.rs",
+        "The check after a DA outage covers the newest blob, instead of the last one before the outage.";
 }
 
 impl Mutation {

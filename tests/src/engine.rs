@@ -31,6 +31,7 @@ use crate::node::{Machine, MakeEngine};
 struct State {
     member: Option<usize>,
     slow: Duration,
+    slow_block: Option<(Height, Duration)>,
     hanging: bool,
     picky: bool,
     unavailable: BTreeSet<&'static str>,
@@ -54,6 +55,8 @@ pub struct Script {
 
 /// Prefix of transactions that every `FakeEngine` rejects in its filter.
 pub(crate) const REJECTED: &str = "rejected:";
+/// Durations of a slow block. The longer one exceeds the timeout of a call.
+pub(crate) const SLOW_BLOCKS_MS: [u64; 2] = [900, 2_500];
 /// Number of transactions per block that the engine accepts while `Script::picky` is set.
 const PICKY_TXS: usize = 2;
 
@@ -81,6 +84,11 @@ impl Script {
     /// Sets the latency of every call.
     pub fn slow(&self, each: Duration) {
         self.state().slow = each;
+    }
+
+    /// Sets a block whose execution takes long. The engine reports its work meanwhile, as an external one does.
+    pub(crate) fn slow_block(&self, block: Option<(Height, Duration)>) {
+        self.state().slow_block = block;
     }
 
     /// Sets whether the engine takes only a few transactions per block, and postpones the others.
@@ -316,6 +324,13 @@ impl Execution for FakeEngine {
             assert_eq!(committed, Some(block.hash()), "P5: the engine was given an uncommitted block");
         }
         self.apply_script("execute_block").await?;
+        let slow_block = self.script.state().slow_block;
+        if let Some((height, time)) = slow_block
+            && height == block.height()
+        {
+            let _working = self.activity.begin(height, || async { true });
+            tokio::time::sleep(time).await;
+        }
         let poison = self.script.state().poison.clone();
         if let Some(index) = poison.and_then(|poison| block.txs().iter().position(|tx| *tx == poison)) {
             let index = u32::try_from(index).ok();

@@ -45,6 +45,7 @@ mod recovery;
 mod repair;
 mod rewind;
 mod rollout;
+pub(crate) mod swarm;
 mod trials;
 mod triggers;
 
@@ -63,6 +64,7 @@ use crate::node::{QUEUE_TXS, REPLAY_WINDOW};
 use drive::Adjust;
 
 pub use crate::cluster::Sources;
+pub(crate) use clients::padded;
 pub use coverage::{Coverage, Situation};
 pub(crate) use draw::SeededRng;
 #[cfg(feature = "evm")]

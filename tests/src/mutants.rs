@@ -17,6 +17,7 @@ use crate::history::da::DaHistory;
 use crate::history::{Broken, Event, Form, History, Outcome};
 use crate::kind::Kind;
 use crate::story;
+use crate::themes::Theme;
 use directed::Directed;
 
 /// Number of seeds within which every mutation must be found.
@@ -85,8 +86,21 @@ pub fn found_by_short(mutation: Mutation) -> Option<Broken> {
         Directed::DaNodes(fits) => {
             directed::da_histories(fits).find_map(|history| found_by(mutation, || history.run().err()))
         }
+        Directed::Themed(theme, seed) => {
+            found_by_theme(mutation, theme, seed..seed + LIMIT).map(|(_, broken)| broken)
+        }
         Directed::Store(test) => found_by(mutation, test),
     }
+}
+
+fn found_by_theme(
+    mutation: Mutation,
+    theme: Theme,
+    seeds: impl IntoIterator<Item = u64>,
+) -> Option<(Option<u64>, Broken)> {
+    seeds
+        .into_iter()
+        .find_map(|seed| Some((Some(seed), found_by(mutation, || theme.history(seed).run().broken)?)))
 }
 
 fn found_by(mutation: Mutation, test: impl Fn() -> Option<Broken>) -> Option<Broken> {
@@ -108,6 +122,11 @@ pub fn hunt(mutation: Mutation, seeds: impl IntoIterator<Item = u64>, compares: 
     if matches!(directed::of(mutation), Directed::DaNodes(_)) {
         let finds = |seed| Some((Some(seed), found_by(mutation, || DaHistory::of(seed).run().err())?));
         let found = seeds.into_iter().find_map(finds).or_else(|| Some((None, found_by_short(mutation)?)));
+        return Hunt { mutation, found, unnoticed };
+    }
+    if let Directed::Themed(theme, _) = directed::of(mutation) {
+        let found =
+            found_by_theme(mutation, theme, seeds).or_else(|| Some((None, found_by_short(mutation)?)));
         return Hunt { mutation, found, unnoticed };
     }
     let is_rare = !matches!(directed::of(mutation), Directed::Common(_));

@@ -21,6 +21,7 @@ use baton_messages::archive::GetArchiveView;
 use baton_messages::cluster::CommandAudited;
 use baton_messages::control::Principal;
 use baton_messages::follow::ForkFound;
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::ReasonsFound;
 use baton_messages::supervisor::IntegrityStop;
 use baton_messages::tips::{
@@ -204,7 +205,8 @@ impl TipVerifier {
         let survey = self.survey(self.reader.tip().height);
         let sources = self.links.sources.clone();
         let is_log_empty = log_end(&self.store) == Height(0);
-        let known = self.inquiry.shared.header.clone();
+        let known =
+            if planted(Mutation::ForgetSharedHeader) { None } else { self.inquiry.shared.header.clone() };
         let examined = async move {
             let survey = survey.await;
             let shared = match sources.zip(survey.as_ref()) {

@@ -131,6 +131,7 @@ impl DaCluster {
         node.state.set(state);
         node.mark.set(mark.0);
         node.since.set(self.network.newest());
+        node.served.take();
     }
 
     /// Makes a member's DA node refuse the next submission, like HTTP 429.
@@ -186,6 +187,11 @@ impl DaCluster {
                 | DaState::Peerless
                 | DaState::Fails(DaCall::GetAll | DaCall::Head)
         ) && node.gap(height, self.network.newest()).is_none()
+    }
+
+    /// Returns whether a member has received the blobs of a DA block, since its DA node's last change of state.
+    pub(crate) fn has_served(&self, index: usize, height: DaHeight) -> bool {
+        self.nodes[index].served.borrow().contains(&height)
     }
 
     /// Runs the members for one DA block time, in which the network makes no block.

@@ -296,6 +296,14 @@ impl Cluster {
         self.hosts[index].script().clone()
     }
 
+    /// Makes the next block take this long on every engine. Needs `ClusterPlan::observed`.
+    pub(crate) fn slow_down_next_block(&self, time: Duration) {
+        let height = self.highest_tip().next();
+        for host in &self.hosts {
+            host.script().slow_block(Some((height, time)));
+        }
+    }
+
     /// Starts or stops holding back the leadership notifications to a node's supervisor. When the hold ends,
     /// only the last notification is delivered.
     pub(crate) fn hold_leadership_events(&self, index: usize, late: bool) {

@@ -2,13 +2,17 @@
 //!
 //! Like the trials, these faults follow from the seed, and are not among the deeds. Hand-written histories have none.
 
+use std::time::Duration;
+
 use baton_messages::reads::Stage;
 use baton_messages::types::Height;
 
 use super::deeds::Action;
 use super::draw::{self, SeededRng};
 use super::drive::Driver;
+use super::swarm::Swarm;
 use super::{DiskFault, EngineFault, EventKind, FullDeed, History, Left, What, Who};
+use crate::engine::SLOW_BLOCKS_MS;
 use crate::key::KeyFault;
 use crate::moments::{self, Aim, Moment, Reply};
 
@@ -99,6 +103,7 @@ impl Driver {
         self.let_peers_lie(history);
         self.plan_rewind();
         self.plan_plots(history);
+        self.plan_slow_block(history.seed);
         if !history.shape.keys.rotations.is_empty() && self.aims.rng.percent(35) {
             // The first member is also the first leader.
             self.cluster.machine(0).key_service.hold_only(&[0]);
@@ -113,6 +118,15 @@ impl Driver {
         if let Some(index) = self.aims.lacks_keys {
             self.schedule(0, Action::WatchKeys { index, executed: Height(0), strikes: 0 });
         }
+    }
+
+    /// Makes one block slow on every engine, early enough for all to finish it before the faults end.
+    fn plan_slow_block(&mut self, seed: u64) {
+        let Some(ms) = Swarm::of(seed).and_then(|swarm| swarm.pick("slow block", &SLOW_BLOCKS_MS)) else {
+            return;
+        };
+        let in_ms = SeededRng::new(seed ^ 0x736c_6f77).between(1_000, draw::SPAN_MS * 3 / 4);
+        self.schedule(in_ms, Action::SlowBlock(Duration::from_millis(ms)));
     }
 
     pub(super) fn aim_at_rollout(&mut self) {

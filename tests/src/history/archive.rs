@@ -14,9 +14,11 @@ use baton_messages::types::{Hash, Height};
 use bytes::Bytes;
 use tracing::info;
 
+use super::clients::padded;
 use super::draw::SeededRng;
 use super::faults::{self, Faults, variant_name};
 use super::{Broken, background};
+use crate::node::CHUNK;
 use crate::{Bucket, Cluster, ClusterPlan, FollowPlan, FollowingNode, Machine, Power};
 
 const GENESIS: &[u8] = b"the engine's genesis";
@@ -30,7 +32,7 @@ pub fn run(seed: u64) -> Option<Broken> {
 }
 
 pub(crate) fn play(seed: u64, faults: &mut Faults) {
-    let mut history = Driver::new(seed);
+    let mut history = Driver::new(seed, faults);
     background::worsen_network(&mut history.cluster, seed, faults);
     while history.cluster.elapsed() < FAULTS_FOR {
         history.deed(faults);
@@ -98,7 +100,7 @@ struct Driver {
 }
 
 impl Driver {
-    fn new(seed: u64) -> Self {
+    fn new(seed: u64, faults: &mut Faults) -> Self {
         let mut rng = SeededRng::new(seed ^ 0x6172_6368_6976);
         let keep = rng.between(70, 110);
         let plan = ClusterPlan {
@@ -109,10 +111,13 @@ impl Driver {
             keep_entries: 10,
             ..ClusterPlan::recommended()
         };
+        let plan = background::with_extremes(plan, faults);
         let (cluster, bucket) = (Cluster::start_initialised(3, seed, plan), Bucket::default());
         let retention =
             Retention { snapshots: 2, blocks: if seed % 4 == 3 { 120 } else { 0 }, member_blocks: keep };
+        let snapshot_seconds = faults.vary(Duration::ZERO, "rare snapshots", &[15]).unwrap_or(0);
         cluster.machine(0).use_archive(Setup {
+            snapshot_interval: Duration::from_secs(snapshot_seconds),
             check_interval: Duration::from_secs(rng.pick(&[7, 30])),
             check_rate: rng.pick(&[256 << 10, 4 << 20]),
             profile: Arc::new(|| Ok(("{}".to_owned(), Some(Bytes::from_static(GENESIS))))),
@@ -120,6 +125,12 @@ impl Driver {
         });
         let (originals, owed) = Default::default();
         let mut this = Self { cluster, bucket, rng, retention, originals, owed, released: vec![] };
+        if let Some(chunks) = faults.vary(Duration::ZERO, "large state", &[12, 24]) {
+            let leader = this.cluster.wait_for_leader();
+            for chunk in 0..chunks {
+                this.cluster.submit(leader, &padded(format!("large{chunk}="), CHUNK as u64));
+            }
+        }
         this.until("a first upload", |bucket| bucket.head().last > Height(0));
         this
     }
@@ -153,7 +164,7 @@ impl Driver {
     }
 
     fn deed(&mut self, faults: &mut Faults) {
-        let (kind, millis) = (self.rng.pick(&DEEDS), self.rng.between(100, 1_200));
+        let (kind, millis) = (self.rng.pick(&faults.subset(&DEEDS)), self.rng.between(100, 1_200));
         let member = self.cluster.leader().filter(|_| self.rng.percent(60)).unwrap_or(self.rng.index(3));
         if !faults.inject_optional(
             self.cluster.elapsed(),

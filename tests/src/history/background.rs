@@ -1,8 +1,27 @@
-//! Faults that any themed history can have beside its own. None of them excuses a broken promise.
+//! Faults and extreme settings that any themed history can have beside its own. None of them excuses a broken promise.
+
+use std::time::Duration;
 
 use super::draw::SeededRng;
 use super::faults::Faults;
-use crate::{Cluster, Weather};
+use super::swarm::{SHORT_LOGS, SHORT_WINDOWS};
+use crate::{Cluster, ClusterPlan, Weather};
+
+/// Pushes some of a plan's settings to an extreme.
+pub(crate) fn with_extremes(mut plan: ClusterPlan, faults: &mut Faults) -> ClusterPlan {
+    if let Some(blocks) = faults.vary(Duration::ZERO, "short replay window", &SHORT_WINDOWS) {
+        plan.replay_window = blocks;
+    }
+    if let Some((snapshot_after, keep_entries)) = faults.vary(Duration::ZERO, "few log entries", &SHORT_LOGS)
+    {
+        plan.snapshot_after = snapshot_after;
+        plan.keep_entries = keep_entries;
+    }
+    if let Some(signs_ahead) = faults.vary(Duration::ZERO, "signing ahead", &[true]) {
+        plan.tuning.signs_ahead = signs_ahead;
+    }
+    plan
+}
 
 /// Gives a running cluster a worse network, for the rest of its history.
 pub(crate) fn worsen_network(cluster: &mut Cluster, seed: u64, faults: &mut Faults) {

@@ -20,7 +20,7 @@ const BACKOFF_AFTER_SITTINGS: u64 = 600;
 
 /// Appends `bytes` dots to a transaction's text. All padded transactions of one kind write to the same key of
 /// the key-value app, so the app's state stays small.
-pub(super) fn padded(text: String, bytes: u64) -> String {
+pub(crate) fn padded(text: String, bytes: u64) -> String {
     text + &".".repeat(usize::try_from(bytes).unwrap_or_default())
 }
 

@@ -14,6 +14,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use super::faults::{Faults, variant_name};
+use super::swarm::Swarm;
 use super::{Broken, SeededRng, drive, panics};
 use crate::cluster::{ClusterPlan, DaCall, DaState};
 use crate::cluster_run;
@@ -44,9 +45,14 @@ pub const SITUATIONS: [&str; 19] = [
 /// Runs the history of a seed with the settings of `baton init`, and with further faults.
 pub(crate) fn play(seed: u64, faults: &mut Faults) {
     let mut history = DaHistory::of(seed);
-    let mut plan = ClusterPlan::recommended();
+    let mut plan = super::background::with_extremes(ClusterPlan::recommended(), faults);
     let rng = &mut SeededRng::new(seed ^ 0x6861_7264_6572);
-    if history.plot == Plot::OldDisks && history.voters == 3 && history.members.len() == 3 && rng.percent(60)
+    let may_be_stale = Swarm::of(seed).is_none_or(|swarm| swarm.enables("stale majority"));
+    if history.plot == Plot::OldDisks
+        && history.voters == 3
+        && history.members.len() == 3
+        && rng.percent(60)
+        && may_be_stale
     {
         history.plot = Plot::StaleMajority;
         history.is_paused = false;
@@ -60,9 +66,18 @@ pub(crate) fn play(seed: u64, faults: &mut Faults) {
             history.members.iter_mut().for_each(|member| member.da = DaState::Away);
         }
     }
+    let shared_outage = [DaState::Away, DaState::Stuck, DaState::Foreign];
+    let followers_state = if history.plot == Plot::OldDisks {
+        faults.vary(Duration::ZERO, "DA nodes of all but one", &shared_outage)
+    } else {
+        None
+    };
     for (place, member) in history.members.iter_mut().enumerate() {
         if rng.percent(20) {
             member.da = DaState::Fails(rng.pick(&DaCall::ALL));
+        }
+        if let Some(state) = followers_state.filter(|_| place > 0) {
+            member.da = state;
         }
         let name = format!("DA node {}", variant_name(&member.da));
         if member.da != DaState::Current
@@ -93,6 +108,12 @@ pub(crate) fn play(seed: u64, faults: &mut Faults) {
     run.go();
     let at = run.sim.cluster.elapsed();
     match history.plot {
+        Plot::OldDisks if !run.has_forked() => {
+            let loss = rng.pick(&[Loss::Power, Loss::Links, Loss::DaNode]);
+            if faults.inject(at, "informed member fails", variant_name(&loss)) {
+                run.strike_informed_member(loss);
+            }
+        }
         Plot::Running if faults.inject_optional(at, "stolen key", "a second header on DA") => run.steal_key(),
         Plot::PausedCopy if faults.inject_optional(at, "DA returns to a copy", "on all members") => {
             run.show_copy_da()
@@ -122,6 +143,14 @@ pub(crate) enum Plot {
     PausedCopy,
     /// The followers return from images, and the intact leader only later.
     StaleMajority,
+}
+
+/// The failure of a member that has learned of the newer blocks.
+#[derive(Clone, Copy, Debug)]
+enum Loss {
+    Power,
+    Links,
+    DaNode,
 }
 
 /// A member that runs during the faults.

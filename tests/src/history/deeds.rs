@@ -47,6 +47,8 @@ pub(super) enum Action {
     Arm(Aim),
     /// Begins a read on every member.
     Read,
+    /// Makes the next block take this long on every engine.
+    SlowBlock(Duration),
     /// Gives a member the keys that it lacks.
     AddKeys,
     /// See `Driver::watch_keys`.
@@ -546,6 +548,10 @@ impl Driver {
             Action::Deed(what) => self.deed(&what),
             Action::Arm(aim) => moments::arm(aim, self.cluster.host(0).power()),
             Action::Read => self.read_everywhere(),
+            Action::SlowBlock(time) => {
+                self.coverage.injected("slow block");
+                self.cluster.slow_down_next_block(time);
+            }
             Action::WatchKeys { index, executed, strikes } => self.watch_keys(index, executed, strikes),
             Action::AddKeys => self.add_keys(),
             Action::Rewind(step) => self.rewind(step),
@@ -628,6 +634,7 @@ impl Driver {
     pub(super) fn heal_engine(&mut self, index: usize) {
         let script = self.cluster.script(index);
         script.slow(Duration::ZERO);
+        script.slow_block(None);
         script.picky(false);
         script.unavailable(&[]);
         script.release();

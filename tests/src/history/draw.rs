@@ -16,6 +16,7 @@ mod stress;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+use super::swarm::{SHORT_LOGS, SHORT_WINDOWS, Swarm};
 use super::{
     Among, DaFault, Deed, DiskFault, EngineFault, Form, History, Left, Limits, Shape, Storm, Tuning, What,
     Who,
@@ -183,7 +184,23 @@ pub(super) fn history(seed: u64, form: Form) -> History {
     deeds.extend(keys::deeds(seed, &mut shape));
     deeds.extend(clocks::deeds(seed, &shape, &deeds));
     deeds.sort_by_key(|deed| deed.at_ms);
+    push_to_extremes(seed, &mut shape);
     History { seed, form, shape, span_ms: SPAN_MS, deeds }
+}
+
+/// Pushes settings to an extreme, in half of the histories.
+fn push_to_extremes(seed: u64, shape: &mut Shape) {
+    let Some(swarm) = Swarm::of(seed) else { return };
+    if !is_aimed(seed) || !swarm.enables("extremes") {
+        return;
+    }
+    if let Some(blocks) = swarm.pick("short replay window", &SHORT_WINDOWS) {
+        shape.limits.replay_window = blocks as u64;
+    }
+    if let Some((snapshot_after, keep_entries)) = swarm.pick("few log entries", &SHORT_LOGS) {
+        shape.snapshot_after = snapshot_after;
+        shape.keep_entries = keep_entries;
+    }
 }
 
 fn is_aimed(seed: u64) -> bool {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use baton_messages::types::Hash;
 use baton_storage::runtime::seed_rng;
 
+use super::swarm::Swarm;
 use super::{Broken, Coverage, drive, millis, panics};
 use crate::cluster::ENDED_AT;
 
@@ -29,6 +30,7 @@ pub struct Injected {
 pub(crate) struct Faults {
     /// The seed that enables optional faults. Without one, all are enabled.
     seed: Option<u64>,
+    swarm: Option<Swarm>,
     omitted: BTreeSet<usize>,
     drawn: usize,
     pub(crate) injected: Vec<Injected>,
@@ -37,7 +39,7 @@ pub(crate) struct Faults {
 
 impl Faults {
     pub(crate) fn new(seed: u64, omitted: BTreeSet<usize>) -> Self {
-        Self { seed: Some(seed), omitted, ..Self::default() }
+        Self { seed: Some(seed), swarm: Swarm::of(seed), omitted, ..Self::default() }
     }
 
     /// Records a fault, and returns `false` if it is omitted.
@@ -54,11 +56,29 @@ impl Faults {
         true
     }
 
-    /// Like [`Self::inject`], for a fault that only two seeds in three enable. With all faults in every history, the
-    /// grave ones would hide the subtle ones.
+    /// Like [`Self::inject`], for a kind of fault that only some seeds enable: half, or without a swarm two in three.
     pub(crate) fn inject_optional(&mut self, at: Duration, name: &str, detail: impl fmt::Display) -> bool {
-        let is_disabled = |seed| Hash::of(format!("{seed} {name}").as_bytes()).0[0].is_multiple_of(3);
-        !self.seed.is_some_and(is_disabled) && self.inject(at, name, detail)
+        let is_enabled = match (self.swarm, self.seed) {
+            (Some(swarm), _) => swarm.enables(name),
+            (None, Some(seed)) => !Hash::of(format!("{seed} {name}").as_bytes()).0[0].is_multiple_of(3),
+            (None, None) => true,
+        };
+        is_enabled && self.inject(at, name, detail)
+    }
+
+    /// Records and returns one of the values in half of the seeds: an extreme setting, or a further fault. Returns
+    /// `None` without a swarm, so a new call changes no seed that is listed without one.
+    pub(crate) fn vary<T: Copy + fmt::Debug>(&mut self, at: Duration, name: &str, values: &[T]) -> Option<T> {
+        let value = self.swarm?.pick(name, values)?;
+        self.inject(at, name, format!("{value:?}")).then_some(value)
+    }
+
+    /// Returns the kinds of fault from which this history draws.
+    pub(crate) fn subset<T: Copy + fmt::Debug>(&self, kinds: &[T]) -> Vec<T> {
+        match self.swarm {
+            Some(swarm) => swarm.subset(kinds),
+            None => kinds.to_vec(),
+        }
     }
 
     /// Takes over the result of a history of deeds, which has counted the deeds that took effect.

@@ -137,6 +137,7 @@ impl Driver {
         self.mistake_trial(history);
         self.repair_trial(history);
         self.wait("L1: not everybody has everything in the end", CATCH_UP_MS, |drive| drive.is_caught_up());
+        self.wait_for_engines();
         self.check_full_recovers();
         self.note_refusals();
         self.clients.set_paused(true);
@@ -150,6 +151,19 @@ impl Driver {
         let retired = self.operator.retired.clone();
         self.cluster.leave_out(retired);
         self.cluster.settle();
+    }
+
+    /// Waits until every engine has executed the present tip. A trial may have reinstalled a member, whose pool keeps
+    /// committed transactions until then. A test may have replaced the syncer of a chain without pools.
+    fn wait_for_engines(&mut self) {
+        if self.is_adjusted && self.pools.is_none() {
+            return;
+        }
+        let tip = self.cluster.reached_heights().0;
+        self.wait("L1: an engine does not catch up in the end", CATCH_UP_MS, |drive| {
+            let has_executed = |index| drive.cluster.host(index).executions().reached() >= tip;
+            drive.serving_members().into_iter().all(has_executed)
+        });
     }
 
     /// Cancels all scheduled faults, and ends all active faults.

@@ -9,6 +9,7 @@ use crate::cluster::DaState;
 use crate::history::da::{DaHistory, Plot};
 use crate::history::{Broken, History};
 use crate::stage::Stage;
+use crate::themes::Theme;
 use crate::threads::broken_order;
 
 /// Number of timings in which a history is tried.
@@ -26,12 +27,14 @@ pub(super) enum Directed {
     Rare(&'static str),
     /// A filter for the random histories with a DA node per member.
     DaNodes(fn(&DaHistory) -> bool),
+    /// A theme whose random seeds find the bug, and one such seed.
+    Themed(Theme, u64),
     /// A test of the store alone, for a bug that histories do not show.
     Store(fn() -> Option<Broken>),
 }
 
 pub(super) fn of(mutation: M) -> Directed {
-    use Directed::{Common, Rare, Store};
+    use Directed::{Common, Rare, Store, Themed};
     match mutation {
         M::ElectUnasked
         | M::ExecuteBeforeCommit
@@ -120,6 +123,17 @@ pub(super) fn of(mutation: M) -> Directed {
                 && it.has_intact_disk
         }),
         M::ResumeUnchecked => Directed::DaNodes(|it| is(it, Plot::PausedCopy, false, &[DaState::Current])),
+        #[cfg(feature = "evm")]
+        M::RepeatWithNewTip => Themed(Theme::Busy, 90_000_000),
+        // The theme is missing from this build.
+        #[cfg(not(feature = "evm"))]
+        M::RepeatWithNewTip => Store(|| None),
+        M::PostSlowBlock => Themed(Theme::Overload, 90_000_001),
+        M::ForgetSharedHeader => Themed(Theme::Da, 90_000_263),
+        M::SickLeaderRepairsNothing => Themed(Theme::Spare, 90_000_006),
+        M::SnapshotPartlyChecked => Themed(Theme::Archive, 90_000_006),
+        M::UnstampedForced => Themed(Theme::Floor, 90_000_008),
+        M::OutageCheckUnbounded => Themed(Theme::Forgetful, 90_000_002),
         M::SnapshotOvertakes => Store(|| (0..ORDER_ATTEMPTS).find_map(broken_order)),
         M::HeadWithoutSync => Store(unsynced_snapshot),
     }

@@ -6,10 +6,22 @@ use std::time::Duration;
 
 use crate::evm::EvmChain;
 use crate::history::faults::Faults;
+use crate::history::swarm::SHORT_WINDOWS;
 use crate::history::{Deed, History, Left, SeededRng, Tuning, What, Who};
 
 const FIRST_DEED_MS: u64 = 2_000;
 const SPAN_MS: u64 = 8_000;
+
+#[derive(Clone, Copy, Debug)]
+enum Kind {
+    Partition,
+    CutOneWay,
+    Hold,
+    Transfer,
+    Crash,
+}
+
+const KINDS: [Kind; 5] = [Kind::Partition, Kind::CutOneWay, Kind::Hold, Kind::Transfer, Kind::Crash];
 
 pub(super) fn play(seed: u64, faults: &mut Faults) {
     let mut rng = SeededRng::new(seed ^ 0x6275_7379);
@@ -25,10 +37,17 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
     // A follower then catches up by appends, and not by a snapshot.
     shape.snapshot_after = 1_000;
     shape.keep_entries = 1_000;
+    if let Some(per_mille) = faults.vary(Duration::ZERO, "lost messages", &[10, 30]) {
+        shape.weather.lost = per_mille;
+    }
+    if let Some(blocks) = faults.vary(Duration::ZERO, "short replay window", &SHORT_WINDOWS) {
+        shape.limits.replay_window = blocks as u64;
+    }
+    let kinds = faults.subset(&KINDS);
 
     let mut at_ms = FIRST_DEED_MS;
     while at_ms < SPAN_MS {
-        let what = draw_deed(&mut rng);
+        let what = draw_deed(&kinds, &mut rng);
         if faults.inject(Duration::from_millis(at_ms), "deed", format!("{what:?}")) {
             history.deeds.push(Deed { at_ms, what });
         }
@@ -38,14 +57,14 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
     faults.adopt(outcome);
 }
 
-fn draw_deed(rng: &mut SeededRng) -> What {
+fn draw_deed(kinds: &[Kind], rng: &mut SeededRng) -> What {
     let follower = Who::Follower(rng.index(2));
     let for_ms = rng.pick(&[300, 800, 2_500]);
-    match rng.below(5) {
-        0 => What::Partition { away: vec![Who::Leader], for_ms },
-        1 => What::CutOneWay { from: Who::Leader, to: follower, for_ms },
-        2 => What::Hold { from: follower, to: Who::Leader, for_ms },
-        3 => What::Transfer { to: follower },
-        _ => What::Crash { node: Who::Leader, left: Left::Nothing, down_ms: for_ms },
+    match rng.pick(kinds) {
+        Kind::Partition => What::Partition { away: vec![Who::Leader], for_ms },
+        Kind::CutOneWay => What::CutOneWay { from: Who::Leader, to: follower, for_ms },
+        Kind::Hold => What::Hold { from: follower, to: Who::Leader, for_ms },
+        Kind::Transfer => What::Transfer { to: follower },
+        Kind::Crash => What::Crash { node: Who::Leader, left: Left::Nothing, down_ms: for_ms },
     }
 }

@@ -33,8 +33,8 @@ use self::losses::Baseline;
 use self::networks::Networks;
 use self::roles::{PRUNER, Roles};
 use crate::cluster::{member, name};
-use crate::history::SeededRng;
 use crate::history::faults::{Faults, variant_name};
+use crate::history::{SeededRng, background};
 use crate::{Bucket, Cluster, ClusterPlan, KeyPlan, Machine, P2pNet, Rotation};
 
 const WITHIN: Duration = Duration::from_secs(90);
@@ -70,7 +70,7 @@ enum Step {
 pub(super) fn play(seed: u64, faults: &mut Faults) {
     let mut roles_rng = SeededRng::new(seed ^ 0x0072_6f6c_6573);
     let roles = Roles::draw(seed, &mut roles_rng);
-    let mut history = Driver::start(seed, roles);
+    let mut history = Driver::start(seed, roles, faults);
     history.require_pruning();
     history.require_no_loss();
     // Roles make each step more expensive.
@@ -88,7 +88,7 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
             Step::EarlierRelease,
             Step::Restore,
         ];
-        let step = history.rng.pick(&steps);
+        let step = history.rng.pick(&faults.subset(&steps));
         let step = history.vary(step, &mut roles_rng);
         let must_lead = matches!(step, Step::Replace | Step::EarlierRelease);
         let victims = if must_lead { history.engines() } else { history.members() };
@@ -131,7 +131,7 @@ struct Driver {
 }
 
 impl Driver {
-    fn start(seed: u64, roles: Roles) -> Self {
+    fn start(seed: u64, roles: Roles, faults: &mut Faults) -> Self {
         let mut rng = SeededRng::new(seed ^ 0x0066_6c6f_6f72);
         let keep = Rc::new(RefCell::new(rng.pick(&RETENTIONS[..2])));
         let kept = keep.clone();
@@ -147,7 +147,9 @@ impl Driver {
                 wiring.parts.da = wiring.parts.da.take().map(|first| networks.connect(first, storage));
             }
         };
+        let clients = Clients::new(roles, faults);
         let plan = ClusterPlan {
+            observed: clients.has_bursts(),
             witness: roles.has_witness.then_some(2),
             p2p: roles.has_full_nodes.then(|| P2pNet::new(seed)),
             forced_epoch: roles.has_inbox.then_some(FORCED_EPOCH_DA_BLOCKS),
@@ -161,6 +163,7 @@ impl Driver {
             readers: None,
             ..ClusterPlan::recommended()
         };
+        let plan = background::with_extremes(plan, faults);
         let cluster = Cluster::start_initialised(3, seed, plan.clone());
         if rng.percent(75) {
             cluster.machine(0).prune_headers();
@@ -176,7 +179,7 @@ impl Driver {
             bucket: None,
             full_nodes: BTreeMap::new(),
             baseline: Baseline::default(),
-            clients: Clients::default(),
+            clients,
             #[cfg(feature = "evm")]
             receipts: receipts::Receipts::default(),
         };
@@ -326,6 +329,7 @@ impl Driver {
             self.check_keeper();
             let prunes_headers = self.cluster.machine(0).prunes_headers();
             for index in self.members() {
+                self.cluster.script(index).picky(self.clients.has_bursts());
                 let reader = self.cluster.reader(index);
                 self.floor = self.floor.max(reader.floor());
                 let first_kept = reader.floor().max(reader.pruned().next());

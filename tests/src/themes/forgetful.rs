@@ -10,7 +10,7 @@ use baton_messages::types::{Height, Timestamp};
 use baton_storage::memory::Keep;
 
 use crate::history::faults::{Faults, variant_name};
-use crate::history::{SeededRng, Sources};
+use crate::history::{SeededRng, Sources, background};
 use crate::{Cluster, ClusterPlan, P2pNet};
 
 const STEPS: usize = 3;
@@ -28,6 +28,8 @@ enum Step {
 pub(super) fn play(seed: u64, faults: &mut Faults) {
     let mut rng = SeededRng::new(seed ^ 0x666f_7267_6574);
     let plan = ClusterPlan { p2p: Some(P2pNet::new(seed)), readers: None, ..ClusterPlan::recommended() };
+    let plan = background::with_extremes(plan, faults);
+    let is_brief = faults.vary(Duration::ZERO, "brief outages", &[true]).unwrap_or(false);
     let cluster = &mut Cluster::start_initialised(rng.pick(&[1, 3]), seed, plan);
     cluster.add_full(Sources { peers: true, da: true }, false);
     cluster.start_full();
@@ -42,7 +44,7 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
         }
         match step {
             Step::DaLosesBlobs { has_load, leader_restarts } => {
-                lose_blobs(cluster, ticks, has_load, leader_restarts)
+                lose_blobs(cluster, if is_brief { 0 } else { ticks }, has_load, leader_restarts)
             }
             Step::DaPrunes(keep) => {
                 cluster.crash_full(keep);
@@ -55,6 +57,7 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
     }
 }
 
+/// The outage lasts for `ticks`, or with zero until a submitter has noticed it. No node can suspect a silent loss.
 fn lose_blobs(cluster: &mut Cluster, ticks: u64, has_load: bool, leader_restarts: bool) {
     let ledger = cluster.ledger();
     let last_kept = ledger.head();
@@ -69,7 +72,14 @@ fn lose_blobs(cluster: &mut Cluster, ticks: u64, has_load: bool, leader_restarts
         cluster.crash(leader, Keep::None);
         cluster.restart(leader);
     }
+    let failures_before = failures(cluster);
     pass(cluster, ticks, has_load);
+    let deadline = cluster.elapsed() + WITHIN;
+    // A restarted leader waits for DA, and its submitter begins with a check.
+    while ticks == 0 && !leader_restarts && failures(cluster) == failures_before {
+        assert!(cluster.elapsed() < deadline, "P7: no submission fails while DA is away");
+        cluster.advance(TICK / 10);
+    }
     ledger.make_block();
     ledger.set_away(false);
     until(cluster, "P7: lost headers are not posted again", |_| {
@@ -80,6 +90,12 @@ fn lose_blobs(cluster: &mut Cluster, ticks: u64, has_load: bool, leader_restarts
         let present = ledger.data_places();
         data.keys().all(|height| present.contains_key(height))
     });
+}
+
+/// Returns the number of failed submissions. A member that is still starting has none.
+fn failures(cluster: &Cluster) -> u64 {
+    let metrics = cluster.up().filter_map(|index| cluster.host(index).metrics());
+    metrics.map(|metrics| metrics.da_submitter.resends.get()).sum()
 }
 
 fn require_finality(cluster: &mut Cluster) {

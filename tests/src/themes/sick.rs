@@ -7,6 +7,7 @@ use baton_storage::memory::Keep;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use crate::engine::SLOW_BLOCKS_MS;
 use crate::history::SeededRng;
 use crate::history::background;
 use crate::history::faults::{Faults, variant_name};
@@ -231,6 +232,20 @@ impl Ward {
         );
     }
 
+    /// Gives all voters one ailment, and then loses one of them. Only the spare can restore the service, and only a
+    /// sick leader can give it the vote.
+    fn lose_one_of_sick_voters(&mut self, ailment: Ailment, rng: &mut StdRng) {
+        let voters = Vec::from_iter(self.cluster.up().filter(|index| self.cluster.votes(*index)));
+        for index in &voters {
+            self.infect(*index, ailment);
+        }
+        self.pass(rng.random_range(1..WINDOW_TICKS));
+        let lost = voters[rng.random_range(0..voters.len())];
+        self.note(&format!("n{lost} is lost"));
+        self.cluster.kill(lost);
+        self.recover("the loss of one of the sick voters");
+    }
+
     /// Picks a healthy voter, mostly the leader.
     fn victim(&self, rng: &mut StdRng) -> usize {
         let voters = Vec::from_iter(self.healthy().filter(|index| self.cluster.votes(*index)));
@@ -251,6 +266,14 @@ pub(super) fn play(seed: u64, has_spare: bool, faults: &mut Faults) {
     let block_ticks = if rng.random_bool(0.3) { 5 } else { 1 };
     let mut ward = Ward::start(seed, voters, witness, has_spare, block_ticks);
     background::worsen_network(&mut ward.cluster, seed, faults);
+    if has_spare
+        && seed.is_multiple_of(2)
+        && let Some(ailment) =
+            faults.vary(ward.cluster.elapsed(), "all voters sick", &[Ailment::NoDa, Ailment::NoFunds])
+    {
+        ward.lose_one_of_sick_voters(ailment, rng);
+        return ward.discharge();
+    }
     let first = if rng.random_bool(0.75) { 0 } else { rng.random_range(1..voters) };
     if rng.random_bool(0.3) && faults.inject(ward.cluster.elapsed(), "preferred leader", name(first)) {
         ward.cluster.edit_roster(&[&format!("admit n{first}=1")]).expect("a priority");
@@ -300,7 +323,12 @@ pub(super) fn play_overload(seed: u64, faults: &mut Faults) {
     let state = |cluster: &Cluster| (cluster.node(0).vote(), *cluster.reader(0).membership().log_id());
     let before = state(&ward.cluster);
     let height = ward.cluster.highest_tip().0;
-    for _ in 0..10 {
+    for round in 0..10 {
+        if round == seed % 10
+            && let Some(ms) = faults.vary(ward.cluster.elapsed(), "slow block", &SLOW_BLOCKS_MS)
+        {
+            ward.cluster.slow_down_next_block(Duration::from_millis(ms));
+        }
         let delays: Vec<u64> = (0..ward.cluster.len()).map(|_| rng.random_range(120..180)).collect();
         if faults.inject(ward.cluster.elapsed(), "overload", format!("{delays:?} ms")) {
             for (index, ms) in delays.into_iter().enumerate() {

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use baton_messages::command::Lane;
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{DaHeight, Height};
 use baton_storage::{Reader, StoreError};
 use tokio::time::Instant;
@@ -76,7 +77,9 @@ impl LossMonitor {
     ///
     /// A reset DA layer can pass its old height before the next submission, which would hide the rollback.
     pub(super) fn on_outage(&mut self, posted_to: Height, block_time: Duration) {
-        self.ensure_pending(posted_to);
+        if !planted(Mutation::OutageCheckUnbounded) {
+            self.ensure_pending(posted_to);
+        }
         self.next_check_at = self.next_check_at.min(Instant::now() + block_time * CHECK_RETRY_BLOCKS);
     }
 

@@ -287,7 +287,9 @@ impl Posting {
             position = self.links.position.send(GetPosition).timeout(self.config.reply_within) => {
                 position.map_err(|source| Error::NoReply { callee: "engine", source })??.height
             }
-            work = self.patience.slow_block() => work.height.previous(),
+            work = self.patience.slow_block() => {
+                if planted(Mutation::PostSlowBlock) { work.height } else { work.height.previous() }
+            }
         };
         let executed =
             if planted(Mutation::PostBeforeExecution) { self.reader.tip().height } else { executed };

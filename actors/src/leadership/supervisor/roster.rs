@@ -6,6 +6,7 @@ use std::time::Duration;
 use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
 use baton_messages::cluster::{ChangeError, CommandAudited, MembersChanged};
 use baton_messages::control::Principal;
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::Effect;
 use baton_messages::repair::{Repair, RepairMembers};
 use baton_messages::types::MemberId;
@@ -138,6 +139,9 @@ impl Supervisor {
             ..Leader::default()
         };
         let Decision { successor, changes } = policy::decide(&leader, &others);
+        if planted(Mutation::SickLeaderRepairsNothing) && leader.impairment != Impairment::NONE {
+            return;
+        }
         // A leader with an impairment hands over without the roster.
         let to = match successor {
             Some(to) if leader.impairment == Impairment::NONE => to,

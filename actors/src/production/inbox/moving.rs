@@ -2,6 +2,7 @@
 
 use baton_messages::command::ForcedPosition;
 use baton_messages::forced::Forced;
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::DaHeight;
 use baton_storage::StoreError;
 use tracing::info;
@@ -65,7 +66,8 @@ impl Inbox {
 
     /// Converts positions to their form in the log.
     pub(super) fn stamp(&self, forced: &mut Forced) {
-        let positions = forced.txs.iter_mut().map(|tx| &mut tx.after);
+        let txs = if planted(Mutation::UnstampedForced) { &mut [] } else { &mut forced.txs[..] };
+        let positions = txs.iter_mut().map(|tx| &mut tx.after);
         for position in positions.chain([&mut forced.from, &mut forced.end]) {
             *position = self.network.stamp(*position);
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, SpawnHandle, WrapFuture};
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::relay::{AdmitPosts, Admitted, PostResults, RelayError, SendToLeader};
 use baton_messages::sequencer::{CountAccepted, SubmitError};
 use baton_messages::types::{Height, LogIndex};
@@ -92,7 +93,10 @@ impl Relay {
     }
 
     fn begin_send(&mut self, posts: Vec<Waiting>, deadline: Instant, ctx: &mut Context<Self>) {
-        let request = request_of(&posts);
+        let mut request = request_of(&posts);
+        if planted(Mutation::RepeatWithNewTip) {
+            request.checked = Some(self.tip_or_start());
+        }
         let links = self.links.clone();
         let now = Instant::now();
         let is_active = self.reader.voters_support_sharing();

@@ -185,6 +185,9 @@ impl Task {
             for (index, hash) in (0..).zip(archive.offer(height).await?.manifest.chunks).skip(skipped) {
                 self.pace(archive.chunk(height, index, hash).await?.len()).await;
                 if Instant::now() >= deadline {
+                    if planted(Mutation::SnapshotPartlyChecked) {
+                        break;
+                    }
                     return Ok((height, index + 1));
                 }
             }

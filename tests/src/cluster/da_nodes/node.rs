@@ -1,6 +1,7 @@
 //! One member's DA node, which shows the shared network completely, partly, late or not at all.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -102,6 +103,8 @@ pub(super) struct Control {
     /// The network's head when the state began.
     pub(super) since: Cell<u64>,
     pub(super) requests: Cell<u64>,
+    /// The DA blocks of which the node has served a blob in this state.
+    pub(super) served: RefCell<BTreeSet<DaHeight>>,
     /// Whether the next submission hits a rate limit.
     pub(super) refuses_once: Cell<bool>,
     /// The fault of the next submission.
@@ -245,7 +248,11 @@ impl DaNode {
             }
             layer => layer?,
         };
-        layer.get_all(height, of).await
+        let blobs = layer.get_all(height, of).await?;
+        if !blobs.is_empty() && self.control.state.get() != DaState::Foreign {
+            self.control.served.borrow_mut().insert(height);
+        }
+        Ok(blobs)
     }
 }
 

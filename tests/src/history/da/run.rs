@@ -8,7 +8,7 @@ use baton_messages::da::Namespace;
 use baton_messages::types::{DaHeight, Hash, Height};
 use baton_storage::memory::Keep;
 
-use super::{DaHistory, Plot};
+use super::{DaHistory, Loss, Plot};
 use crate::cluster::{ClusterPlan, DaCluster, DaState};
 
 /// Number of DA blocks in which a member notices another one, or a change of its DA node.
@@ -215,6 +215,29 @@ impl<'a> Run<'a> {
             self.sim.cluster.restore_image(index, image);
         }
         self.restart(mark);
+        self.pass(WATCH_BLOCKS, true);
+    }
+
+    /// Strikes a member whose DA node has served it a lost header, and later starts the absent voters without DA. The other
+    /// members must not forget that header.
+    pub(super) fn strike_informed_member(&mut self, loss: Loss) {
+        let Some(lost) = &self.lost else { return };
+        let is_informed = |index: &usize| lost.places.iter().any(|place| self.sim.has_served(*index, *place));
+        let Some(index) = self.machines.iter().copied().find(is_informed) else { return };
+        self.pass(NOTICE_BLOCKS, true);
+        match loss {
+            Loss::Power => self.sim.cluster.crash(index, Keep::None),
+            Loss::Links => self.sim.cluster.partition(&[index]),
+            Loss::DaNode => self.sim.set(index, DaState::Away, DaHeight(0)),
+        }
+        self.pass(NOTICE_BLOCKS, true);
+        // An intact member shows no header, so a member that it has never met cannot know that it is behind.
+        if !self.history.has_intact_disk {
+            for absent in (0..self.history.voters).filter(|index| !self.machines.contains(index)) {
+                self.sim.set(absent, DaState::Away, DaHeight(0));
+                self.sim.cluster.restart(absent);
+            }
+        }
         self.pass(WATCH_BLOCKS, true);
     }
 

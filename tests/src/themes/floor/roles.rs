@@ -16,6 +16,7 @@ use super::networks::SECOND_ID;
 use super::{Driver, Step};
 use crate::cluster::FULL;
 use crate::history::SeededRng;
+use crate::history::swarm::Swarm;
 use crate::{Bucket, ChainApp, Ledger};
 
 /// The node indices of the full node that keeps everything, and of the one that prunes.
@@ -50,7 +51,7 @@ impl Roles {
             has_full_nodes: rng.percent(60),
             has_second_network: rng.percent(60),
             // Further draws would change the steps of the seeds in `tests/seeds.txt`.
-            has_inbox: seed % 4 == 1,
+            has_inbox: Swarm::of(seed).map_or(seed % 4 == 1, |swarm| swarm.enables("forced inclusion")),
             #[cfg(feature = "evm")]
             is_ethereum: seed % 9 == 3,
         }
