@@ -3,7 +3,7 @@
 SEEDS ?= 200
 SELECTION = $(if $(KIND),--kind $(KIND)) $(if $(SHAPE),--shape $(SHAPE)) $(if $(filter-out 0,$(EVM)),--evm)
 
-.PHONY: help run quick test nightly check docs fix sim replay shrink mutations bench bench-failover bench-peers release packages
+.PHONY: help run quick test test-all nightly check docs fix sim replay shrink mutations bench bench-failover bench-peers release packages
 
 help: ## List the commands
 	@sed -n 's/^\([a-z-]*\): ## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 16
@@ -17,11 +17,14 @@ release: ## Build the release binary target/dist/baton, with debug information i
 packages: ## Build tarballs, .deb files and images into target/packages (for this machine, or ARCHS="x86_64 aarch64"; PROFILE=release)
 	@scripts/packages.sh
 
-quick: ## Run unit tests, scenarios, 20 histories and ten process tests, or any tests by name (T=kill::)
+quick: ## Like `make test`, but install no peers for the tests that T selects
 	@scripts/test.sh --quick $(T)
 
-test: ## Install missing tools and peers, build and run every test, with a sample of each range of seeds (T=filter)
+test: ## Install missing tools, build, and run the tests for every change, or any tests by name (T=kill::)
 	@scripts/test.sh $(T)
+
+test-all: ## Run every check and every test, with peers and whole ranges of seeds
+	@.ci/run --full
 
 nightly: ## Run the tests with many more seeds and kills; takes hours, and resumes an interrupted run (STEPS="histories kills", MINUTES=30)
 	@scripts/nightly.sh $(STEPS)

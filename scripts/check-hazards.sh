@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Checks that every test named in docs/internals/hazards.md exists. It reads the names in backticks from each
-# table column whose heading contains "test". A name with a slash is a file path.
+# Checks that every test named in docs/internals/hazards.md exists. A name with a slash is a file path.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -12,20 +11,7 @@ if [ ! -e "$page" ]; then
     exit 0
 fi
 
-names=$(awk -F '|' '
-    !/^[[:space:]]*\|/ { column = 0; inside = 0; next }
-    !inside {
-        inside = 1
-        for (i = 2; i < NF; i++) if (tolower($i) ~ /test/) column = i
-        next
-    }
-    column {
-        cell = $column
-        while (match(cell, /`[^`]+`/)) {
-            print substr(cell, RSTART + 1, RLENGTH - 2)
-            cell = substr(cell, RSTART + RLENGTH)
-        }
-    }' "$page" | sort -u)
+names=$(hazard_tests "$page")
 [ -n "$names" ] || die "$page names no test: is there a table with a column of tests?"
 
 missing=0

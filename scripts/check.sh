@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Every check that is not a test. Edits nothing. Goes on after a failure and names all that failed.
-# With `--quick` without clippy and docs, which `.ci/run` has from the build of the tests.
+# With `--quick` only those that compile nothing. `.ci/run` has the others beside the build of the tests.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -61,13 +61,6 @@ tests_check() {
             status=1
         done
     done
-    # A renamed test would silently leave the quick tier.
-    while read -r name; do
-        grep -rq "fn $name(" tests/processes || { say "tests/quick.txt names $name, which does not exist" && status=1; }
-    done < <(sed -n 's/^processes: //p' tests/quick.txt | tr ' ' '\n')
-    while read -r name; do
-        grep -rq "fn $name(" tests/processes || { say "tests/quiet.txt names $name, which does not exist" && status=1; }
-    done < <(grep -vE '^(#|$)|::$' tests/quiet.txt)
     return "$status"
 }
 
@@ -86,6 +79,7 @@ check "format" cargo fmt --all --check
 if [ "${1:-}" != --quick ]; then
     check "clippy" deny_warnings
     check "docs" docs
+    check "simulation without evm" check_sim_without_evm
 fi
 check "test files" tests_check
 check "outside crates" outside_check

@@ -18,7 +18,7 @@ from=$root/tests/clients
 # Each set of client versions has its own directory.
 place=$cache/clients-$(cat "$from/package.json" "$from/requirements.txt" | sha256sum | cut -c 1-12)
 
-# shellcheck disable=SC2317  # called by step
+# shellcheck disable=SC2317,SC2329  # called by step
 install() {
     rm -rf "$place.new"
     mkdir -p "$place.new"
@@ -38,7 +38,7 @@ fi
 # Node.js resolves packages relative to the script, so scripts and packages need a common directory.
 work=$(mktemp -d)
 devnet=
-# shellcheck disable=SC2317  # called by the trap
+# shellcheck disable=SC2317,SC2329  # called by the trap
 stop() {
     if [ -n "$devnet" ] && kill "$devnet"; then wait "$devnet" || true; fi
     rm -rf "$work"

@@ -61,6 +61,31 @@ run_tests() { # cargo's flag for the target, arguments of the tests...
     "$root/scripts/cargo.sh" ci test "$1" -- --nocapture "${@:2}"
 }
 
+# Prints the names in backticks from each table column of a page whose heading contains "test".
+hazard_tests() {
+    awk -F '|' '
+        !/^[[:space:]]*\|/ { column = 0; inside = 0; next }
+        !inside {
+            inside = 1
+            for (i = 2; i < NF; i++) if (tolower($i) ~ /test/) column = i
+            next
+        }
+        column {
+            cell = $column
+            while (match(cell, /`[^`]+`/)) {
+                print substr(cell, RSTART + 1, RLENGTH - 2)
+                cell = substr(cell, RSTART + RLENGTH)
+            }
+        }' "$1" | sort -u
+}
+
+# Checks the simulation as docs/extend/actors.md depends on it. The test build cannot, because it has every feature.
+check_sim_without_evm() {
+    # In the test build's directory, most macros and build scripts are already compiled.
+    if [ -w "$cache" ]; then local -x CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR:-$cache/build}; fi
+    "$root/scripts/cargo.sh" check --locked --profile ci --package baton-sim --no-default-features
+}
+
 # Builds every target, and fails on any warning of the compiler or of clippy, like `-D warnings`.
 deny_warnings() {
     local messages

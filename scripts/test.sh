@@ -1,17 +1,19 @@
 #!/usr/bin/env bash
 # Installs missing tools, builds everything with the `ci` profile and runs the tests.
 #
-#     scripts/test.sh [--quick | --full] [FILTER...]
+#     scripts/test.sh [--ci | --full]
+#     scripts/test.sh [--quick] FILTER...
 #
-# Without arguments every test runs, but plain ranges of seeds are shortened to a sample. --full runs them whole.
-# --quick installs no peers, and runs the selection in tests/quick.txt. A filter selects among all tests instead.
+# The first form runs a tier of tests/tiers.txt: `test` without peers, with --ci also `ci` and the pinned seeds, and with
+# --full all tests and whole ranges of seeds. A filter selects among all tests. With --quick it installs no peers.
 #
 # A test that cannot run on this machine appends one line to the file $BATON_SKIPS:
 #     BATON-SKIP <check> <capability> <reason>
 # Skipped and ignored tests are listed at the end. A skip fails the run if tests/allowed-skips.txt does not list it,
 # or if this machine has the capability. The last line of output is `N passed, N failed, N skipped`.
 #
-# If BATON_LINT is set, a warning of the compiler, clippy or rustdoc fails the run.
+# If BATON_LINT is set, a warning of the compiler, clippy or rustdoc fails the run, and the simulation must compile
+# without its feature `evm`.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -26,16 +28,13 @@ export BATON_SKIPS=$work/skips
 log=$work/all
 
 tier=all with_peers=true
-if [ "${1:-}" = --quick ]; then
-    shift
-    with_peers=false
-    (($# > 0)) || tier=quick
-elif [ "${1:-}" = --full ]; then
-    shift
-    unset BATON_SAMPLE
-elif (($# == 0)); then
-    export BATON_SAMPLE=1
-fi
+case "$*" in
+    "" | --quick) tier=test with_peers=false && export BATON_SAMPLE=unpinned ;;
+    --quick\ *) with_peers=false ;;
+    --ci) tier=ci && export BATON_SAMPLE=pinned ;;
+    --full*) unset BATON_SAMPLE ;;
+esac
+case ${1:-} in --quick | --ci | --full) shift ;; esac
 
 step "tools" scripts/setup.sh
 exports=$(step "RocksDB" scripts/rocksdb.sh --quick)
@@ -78,10 +77,11 @@ install_peers | step "build tests" build || {
 . "$work/peers"
 if [ -n "${BATON_LINT:-}" ]; then
     step "clippy" deny_warnings || lint=1
+    step "simulation without evm" check_sim_without_evm || lint=1
     export RUSTDOC=$root/scripts/rustdoc-lint.sh
 fi
 step "run tests" scripts/run-tests.sh "$work" "$tier" "$@" || status=$?
-cat "$work"/*.log >"$log"
+cat "$work"/*.log >"$log" 2>/dev/null || true
 
 # Succeeds if this machine has the capability. An unknown capability counts as present, so it never excuses a skip.
 has_capability() {
@@ -168,6 +168,13 @@ if ((passed == 0)); then
     status=1
 fi
 if ((refused > 0)); then echo "$refused skip(s) are not allowed"; fi
-if ((lint > 0)); then echo "clippy refuses something: see above"; fi
+if ((lint > 0)); then echo "a lint or a build has failed: see above"; fi
+left_to() { grep -c "^$1 " "$work/left.txt" || true; }
+if [ -e "$work/left.txt" ] && [ "$tier" = test ]; then
+    echo "Left to .ci/run: $(left_to ci) tests, the doc tests and the pinned seeds."
+fi
+if [ -e "$work/left.txt" ] && [ "$tier" != all ]; then
+    echo "Left to make test-all: $(left_to all) tests and the ranges of seeds."
+fi
 echo "$passed passed, $((failed + refused + lint)) failed, $skipped skipped"
 ((status == 0 && failed == 0 && refused == 0 && lint == 0))

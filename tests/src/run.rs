@@ -93,26 +93,31 @@ pub fn listed_seeds(test: &str, usual: u64, check: impl Fn(u64)) {
     });
 }
 
-/// Returns how many seeds of a plain range to run: all, or one in eight if [`is_sampling`].
+/// Returns how many seeds of a plain range to run: all, or one if [`is_sampling`].
 #[must_use]
 pub fn sample(all: u64) -> u64 {
-    if is_sampling() { all.div_ceil(8) } else { all }
+    if is_sampling() { all.min(1) } else { all }
 }
 
-/// Returns whether plain ranges of seeds are shortened. `make test` sets `BATON_SAMPLE` for that, and `.ci/run` does
-/// not. A sample need not reach every situation.
+/// Returns whether plain ranges of seeds are shortened. `make test` and `.ci/run` set `BATON_SAMPLE` for that. A
+/// sample need not reach every situation.
 #[must_use]
 pub fn is_sampling() -> bool {
     std::env::var_os("BATON_SAMPLE").is_some() && std::env::var_os("BATON_SEEDS").is_none()
 }
 
-/// Returns the seeds that `tests/seeds.txt` lists for `test`.
+/// Returns the seeds that `tests/seeds.txt` lists for `test`. With `BATON_SAMPLE=unpinned`, which `make test` sets, only
+/// the known failures are listed.
 ///
 /// # Panics
 ///
 /// Panics if the list is malformed.
 #[must_use]
 pub fn listed(test: &str) -> Vec<u64> {
+    let is_unpinned = std::env::var_os("BATON_SAMPLE").is_some_and(|sample| sample == "unpinned");
+    if is_unpinned && !test.starts_with("known/") {
+        return vec![];
+    }
     regressions(include_str!("../seeds.txt"), test)
 }
 

@@ -15,7 +15,7 @@ use sim::{is_sampling, listed, sample, story};
 const USUAL: u64 = 30;
 /// Minimum number of Ethereum histories.
 const ETHEREUM: u64 = 40;
-/// Number of mixed histories in `make quick`.
+/// Number of mixed histories.
 const QUICK: u64 = 20;
 /// Minimum number of histories for the coverage check. That many histories together must reach every
 /// `Situation`.

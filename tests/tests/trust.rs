@@ -22,7 +22,7 @@ fn traces(count: u64) -> BTreeMap<u64, String> {
 
 #[test]
 fn twenty_seeds_reproduce_their_histories_in_any_process() {
-    let count = sim::sample(20);
+    let count = sim::sample(20).max(3);
     let here = traces(count);
     assert_eq!(here.len() as u64, count);
     assert_eq!(here.values().collect::<BTreeSet<_>>().len(), here.len(), "no two are the same");
