@@ -592,7 +592,7 @@ pub struct ClusterView {
     pub version: LogIndex,
     /// Whether a membership change is in progress.
     pub joint: bool,
-    /// The leader, if it is known and in contact with this node.
+    /// The leader, if it is in contact with this node, and a majority acknowledges it.
     pub leader: Option<LeaderHint>,
     /// The active command version (format of log entries).
     pub command_version: u8,
@@ -612,6 +612,22 @@ pub struct ClusterView {
     /// Whether this node leads and commits with the vote record, because the other machine is silent or behind.
     #[serde(default)]
     pub record_asked: bool,
+}
+
+impl ClusterView {
+    /// Returns whether a majority acknowledges a leader that this node follows or is, or else could elect one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_quorum(&self) -> bool {
+        if self.leader.is_some() {
+            return true;
+        }
+        let leads = self.members.iter().any(|member| member.matched.is_some());
+        let voters = self.members.iter().filter(|member| member.voter);
+        let is_in_contact =
+            |member: &&MemberView| member.told_ms_ago.is_some_and(|ms| ms <= self.silent_after_ms);
+        !leads && voters.clone().filter(is_in_contact).count() * 2 > voters.count()
+    }
 }
 
 /// One member's entry in a `ClusterView`.

@@ -159,6 +159,10 @@ table! {
     DaMove "da_move", [], Own, ByItself, "The member has moved to another DA network, and the chain has not yet";
     Archive "archive", [], Own, OnRecovery, "The member cannot read or write the archive, or the archive has lost blocks";
     Retention "retention", [], Own, OnRepair, "Pruning or snapshots have stood still for half an hour";
+    Inbound "inbound" as Connections, [TakesOver Votes Advisory], Own, OnRecovery, "The leader, or a majority, cannot call the member";
+    Outbound "outbound" as Connections, [TakesOver Serves], Own, OnRecovery, "The member cannot call a majority, although that runs";
+    LeaderLink "leader_link", [Serves], Own, OnRecovery, "The member cannot call the leader";
+    Link "link", [], Own, OnRecovery, "The member cannot call another running member";
 }
 
 impl Kind {

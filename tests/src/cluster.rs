@@ -20,6 +20,7 @@
 //! ```
 
 mod answers;
+mod balancer;
 mod checks;
 mod da_nodes;
 mod faults;

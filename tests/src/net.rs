@@ -1,7 +1,8 @@
 //! The simulated network between cluster members.
 //!
 //! Messages can be delayed, lost, duplicated or reordered, depending on the seed. A link can be cut, which
-//! drops its messages, or held, which queues them. It can also have a bandwidth (`wires`).
+//! drops its messages, or held, which queues them. It can also have a bandwidth (`wires`). A closed port stops
+//! only the calls to it, and not the replies to its member's own calls.
 //!
 //! The network implements the same `Transport` trait as the real transport, and applies the same admission
 //! rules (`baton_transport::cluster`). A request runs in a task of the receiving member, so it ends when that member
@@ -59,6 +60,13 @@ impl Default for Weather {
     }
 }
 
+/// The way in which a closed port treats a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Firewall {
+    Rejects,
+    Drops,
+}
+
 #[derive(Clone)]
 struct Envelope {
     due: Instant,
@@ -88,25 +96,33 @@ type InFlight = (Envelope, Option<oneshot::Sender<Answer>>);
 /// The responder's identity and its response.
 type Answer = Result<(Arc<Hello>, Bytes), CallError>;
 
-/// The random stream from which a call draws its fate. Reads and beacons have their own, so that they do not change
-/// the delays and losses of the other calls.
+/// The random stream from which a call draws its fate. Reads, beacons and probes of links have their own, so that they
+/// do not change the delays and losses of the other calls.
 #[derive(Clone, Copy)]
 enum Stream {
     Usual,
     Reads,
     Beacons,
+    Probes,
 }
 
 impl Stream {
     fn of(request: &Bytes) -> Self {
         static READ: LazyLock<Bytes> = LazyLock::new(|| wire::encode(&Request::ReadIndex));
-        if *request == *READ { Self::Reads } else { Self::Usual }
+        const PROBE: [u8; 3] = [1, 26, 11];
+        if *request == *READ {
+            Self::Reads
+        } else if request[..] == PROBE {
+            Self::Probes
+        } else {
+            Self::Usual
+        }
     }
 }
 
 struct Inner {
     /// One generator per `Stream`.
-    random: [StdRng; 3],
+    random: [StdRng; 4],
     weather: Weather,
     /// Maximum additional delay before a member notices closed connections, in milliseconds.
     max_notice_ms: u64,
@@ -114,6 +130,8 @@ struct Inner {
     inboxes: BTreeMap<String, (Uuid, mpsc::UnboundedSender<Arrival>)>,
     /// Links that drop all messages, as (from, to).
     cuts: BTreeSet<(String, String)>,
+    /// Closed ports, as (caller, callee).
+    closed: BTreeMap<(String, String), Firewall>,
     /// Additional latency of all messages from or to an address.
     slow: BTreeMap<String, Duration>,
     /// Held links and their queued requests.
@@ -147,11 +165,13 @@ impl Net {
     #[must_use]
     pub fn new(seed: u64, weather: Weather) -> Self {
         let inner = Inner {
-            random: [0x6e65_7400, 0x7265_6164, 0x6265_6163].map(|salt| StdRng::seed_from_u64(seed ^ salt)),
+            random: [0x6e65_7400, 0x7265_6164, 0x6265_6163, 0x7072_6f62]
+                .map(|salt| StdRng::seed_from_u64(seed ^ salt)),
             weather,
             max_notice_ms: 0,
             inboxes: BTreeMap::new(),
             cuts: BTreeSet::new(),
+            closed: BTreeMap::new(),
             slow: BTreeMap::new(),
             held: BTreeMap::new(),
             calls: BTreeMap::new(),
@@ -215,6 +235,11 @@ impl Net {
         self.cut_one_way(b, a);
     }
 
+    /// Closes the port of `to` to the connections of `from`, also to the open ones.
+    pub(crate) fn close_port(&self, from: &str, to: &str, firewall: Firewall) {
+        self.lock().closed.insert((from.to_owned(), to.to_owned()), firewall);
+    }
+
     /// Restores the cut link from `from` to `to`.
     pub fn join(&self, from: &str, to: &str) {
         self.lock().cuts.remove(&(from.to_owned(), to.to_owned()));
@@ -231,10 +256,11 @@ impl Net {
         self.released.notify_waiters();
     }
 
-    /// Restores all cut links and releases all held links.
+    /// Restores all cut links, opens all ports and releases all held links.
     pub fn heal(&self) {
         let mut inner = self.lock();
         inner.cuts.clear();
+        inner.closed.clear();
         let held: Vec<(String, String)> = inner.held.keys().cloned().collect();
         for link in held {
             inner.release(&link);
@@ -360,6 +386,13 @@ impl Inner {
 
     fn is_cut(&self, from: &str, to: &str) -> bool {
         !self.cuts.is_empty() && self.cuts.contains(&(from.to_owned(), to.to_owned()))
+    }
+
+    fn firewall(&self, from: &str, to: &str) -> Option<Firewall> {
+        if self.closed.is_empty() {
+            return None;
+        }
+        self.closed.get(&(from.to_owned(), to.to_owned())).copied()
     }
 
     fn is_held(&self, from: &str, to: &str) -> bool {
@@ -519,6 +552,15 @@ impl Endpoint {
         class: Class,
         request: Bytes,
     ) -> Result<(Caller, Bytes), CallError> {
+        let firewall = self.net.lock().firewall(&self.address, &to.address);
+        match firewall {
+            Some(Firewall::Drops) => std::future::pending().await,
+            Some(Firewall::Rejects) => {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+                return Err(CallError::Unreachable("connection refused".to_owned()));
+            }
+            None => {}
+        }
         self.net.wires.writable(&connection).await;
         self.check_silence(&connection).await?;
         let (own, stream) = (self.own(), Stream::of(&request));

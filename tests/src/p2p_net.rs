@@ -45,6 +45,8 @@ struct State {
     silenced: BTreeMap<(PeerId, PeerId), Option<Instant>>,
     /// Peers that can neither dial nor be dialled.
     isolated: BTreeSet<PeerId>,
+    /// Peers that can dial, but cannot be dialled.
+    closed: BTreeSet<PeerId>,
     /// Nodes that have unsubscribed from gossip.
     unsubscribed: BTreeSet<PeerId>,
     /// Gossip that awaits a node's verdict: publisher, forwarding peer, service and payload.
@@ -120,6 +122,7 @@ impl P2pNet {
             links: BTreeSet::new(),
             silenced: BTreeMap::new(),
             isolated: BTreeSet::new(),
+            closed: BTreeSet::new(),
             unsubscribed: BTreeSet::new(),
             gossip: BTreeMap::new(),
             header_requests: BTreeMap::new(),
@@ -214,6 +217,11 @@ impl P2pNet {
         for other in linked {
             self.cut(&id, &other);
         }
+    }
+
+    /// Makes later dials to a peer fail. Its own dials succeed.
+    pub(crate) fn close_port(&self, id: &str) {
+        self.with(|state| state.closed.insert(PeerId::from(id)));
     }
 
     /// Makes all open connections drop later gossip and requests without closing. New connections work.
@@ -480,7 +488,7 @@ impl P2pNet {
                 self.with(|state| state.dialled.push((node.clone(), peer.clone())));
                 let there = self.with(|state| {
                     let isolated = state.isolated.contains(&peer) || state.isolated.contains(node);
-                    state.peers.contains_key(&peer) && !isolated
+                    state.peers.contains_key(&peer) && !isolated && !state.closed.contains(&peer)
                 });
                 let banned = self.with(|state| state.bans.contains(&(peer.clone(), node.clone())));
                 if there && !banned {

@@ -2,6 +2,8 @@
 
 #[cfg(feature = "evm")]
 mod busy;
+#[doc(hidden)]
+pub mod firewall;
 #[cfg(feature = "evm")]
 #[doc(hidden)]
 pub mod flood;
@@ -67,6 +69,8 @@ pub enum Theme {
     /// Reads and posts overlap on links with a latency, while the leader and its links fail.
     #[cfg(feature = "evm")]
     Busy,
+    /// Ports stay closed and links stay cut, while clients use the one URL.
+    Firewall,
 }
 
 impl Theme {
@@ -88,6 +92,7 @@ impl Theme {
         Self::Forgetful,
         #[cfg(feature = "evm")]
         Self::Busy,
+        Self::Firewall,
     ];
 
     /// Returns the CPU time of one history in the test build, in milliseconds, as `sim run --kind` prints it. A table
@@ -102,6 +107,7 @@ impl Theme {
             Self::Archive => 1_000,
             Self::Floor => 4_000,
             Self::Forgetful => 1_000,
+            Self::Firewall => 600,
             #[cfg(feature = "evm")]
             Self::Busy => 3_000,
             #[cfg(feature = "evm")]
@@ -157,6 +163,7 @@ impl Theme {
             Self::Overload => sick::play_overload(seed, faults),
             Self::Archive => archive::play(seed, faults),
             Self::Floor => floor::play(seed, faults),
+            Self::Firewall => firewall::play(seed, faults),
             Self::Forgetful => forgetful::play(seed, faults),
             #[cfg(feature = "evm")]
             Self::Busy => busy::play(seed, faults),

@@ -13,7 +13,7 @@ const PACKAGES: &[(&str, &[&str])] = &[
     ("actors/ports", &["storage"]),
     ("actors", &["actors/ports"]),
     ("node/base", &["actors/ports"]),
-    ("node/celestia", &["actors/ports"]),
+    ("node/celestia", &["node/base"]),
     ("node/transport", &["node/base"]),
     ("node/web", &["node/base"]),
     ("node/signers", &["node/transport", "node/web"]),
@@ -26,7 +26,7 @@ const PACKAGES: &[(&str, &[&str])] = &[
     ("node/tools", &["node/runtime"]),
     ("node/core", &["node/tools"]),
     ("node", &["node/core", "node/devtools"]),
-    ("tests", &["node/wiring", "node/transport"]),
+    ("tests", &["node/wiring", "node/transport", "node/web"]),
 ];
 
 /// Peers for the tests of any package. They depend on no package of Baton.

@@ -83,6 +83,11 @@ fn overlapping_requests_keep_their_promises() {
 }
 
 #[test]
+fn clients_are_served_while_ports_are_closed() {
+    run(Theme::Firewall);
+}
+
+#[test]
 fn a_seed_repeats_its_run() {
     for theme in [Theme::Da, Theme::Lasting] {
         for seed in 0..3 {

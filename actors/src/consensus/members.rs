@@ -13,6 +13,7 @@ pub(crate) mod floor;
 pub mod head_parts;
 pub mod history;
 pub(crate) mod legacy;
+pub(crate) mod links;
 pub mod liveness;
 pub mod metrics;
 pub mod pausing;

@@ -24,6 +24,7 @@ pub mod network;
 mod notify;
 mod opening;
 mod pipeline;
+mod probing;
 mod proposing;
 mod quorum_log;
 mod released;
@@ -217,6 +218,7 @@ pub struct Raft {
     /// The term that this node leads, and the time when it first observed its leadership.
     leads_since: Option<(Term, tokio::time::Instant)>,
     maintenance: maintenance::Maintenance,
+    probing: probing::Probing,
     /// Members that have not yet replied to this node's last status report.
     reports_in_flight: BTreeSet<MemberId>,
     /// State of the rounds that determine the commit index for reads.
@@ -312,6 +314,7 @@ impl Raft {
             silence: None,
             leads_since: None,
             maintenance: maintenance::Maintenance::default(),
+            probing: probing::Probing::default(),
             reports_in_flight: BTreeSet::new(),
             read_rounds: requests::read_index::ReadRounds::default(),
             settings_recorder: settings_record::SettingsRecorder::default(),
@@ -489,6 +492,7 @@ impl Actor for Raft {
             this.adjust_election_timeouts(ctx);
             this.run_maintenance(ctx);
             this.maintain_silence_watch(ctx);
+            this.review_links(ctx);
         });
     }
 }

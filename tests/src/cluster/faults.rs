@@ -88,6 +88,11 @@ impl Cluster {
         }
     }
 
+    /// Closes the Raft port of `to` to the connections of `from`.
+    pub(crate) fn close_port(&self, from: usize, to: usize, firewall: crate::net::Firewall) {
+        self.net.close_port(&address(from), &address(to), firewall);
+    }
+
     /// Ends a one-way cut.
     pub fn rejoin_one_way(&self, from: usize, to: usize) {
         self.net.join(&address(from), &address(to));

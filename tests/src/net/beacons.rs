@@ -65,6 +65,7 @@ impl Endpoint {
         let mut net = self.net.lock();
         for to in &beacons.receivers {
             if !net.is_held(&self.address, &to.address)
+                && net.firewall(&self.address, &to.address).is_none()
                 && let Some(delay) = net.latency(Stream::Beacons, &self.address, &to.address)
                 && let Some((_, inbox)) = net.inboxes.get(&to.address)
             {

@@ -21,6 +21,7 @@ mod da_timeouts;
 mod damage;
 mod distance;
 mod failover;
+mod firewall;
 mod floods;
 mod floor;
 mod forced;

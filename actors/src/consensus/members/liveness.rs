@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use baton_messages::types::MemberId;
 pub use baton_ports::health::MIN_SILENCE;
+use openraft::ServerState;
 
 use super::shared::{ClusterState, View};
 
@@ -19,9 +20,8 @@ pub(crate) struct Quorum {
 }
 
 impl ClusterState {
-    /// Returns the time without a message after which a member is silent. It is longer than a failover.
     pub(crate) fn silent_after(&self) -> Duration {
-        MIN_SILENCE.max(self.times.election_max * 2)
+        self.times.silent_after()
     }
 
     /// Returns the leader, unless its heartbeats or its status reports have stopped.
@@ -31,6 +31,29 @@ impl ClusterState {
         let leads = self.last_leader_contact().is_some_and(|(id, at)| id == leader && at.elapsed() <= limit);
         let reports = self.report_age(leader).is_none_or(|age| age <= limit);
         (leader == self.id() || (leads && reports)).then_some(leader)
+    }
+
+    /// Returns the live leader, unless it lacks the replies of a majority.
+    pub(crate) fn acknowledged_leader(&self, view: &View) -> Option<MemberId> {
+        let leader = self.live_leader(view)?;
+        let is_acknowledged = if leader == self.id() {
+            view.state == ServerState::Leader && !self.leads_without_quorum(view)
+        } else {
+            !self.is_silent_leader(leader)
+        };
+        is_acknowledged.then_some(leader)
+    }
+
+    /// Returns whether this node leads, and no majority has replied to it for a while.
+    pub(crate) fn leads_without_quorum(&self, view: &View) -> bool {
+        if view.state != ServerState::Leader || view.membership_config.membership().voter_ids().count() <= 1 {
+            return false;
+        }
+        match &view.last_quorum_acked {
+            Some(at) => openraft::Instant::elapsed(&**at) > self.silent_after(),
+            // The leader is new, or has restored its role from the stored vote.
+            None => self.quorum(view).is_some_and(|quorum| quorum.silent.len() * 2 >= quorum.voters),
+        }
     }
 
     /// Returns the state of the voters, or `None` if this node has no membership.

@@ -40,6 +40,8 @@ pub(crate) enum Query {
     Rotations,
     /// Requests the receiver's `DaTrial`.
     DaTrial,
+    /// Requests the receiver's `LinkReport`.
+    Links,
 }
 
 /// Anything that a member can send.
@@ -110,6 +112,7 @@ mod tests {
             (Query::Holdings, "011a08"),
             (Query::Rotations, "011a09"),
             (Query::DaTrial, "011a0a"),
+            (Query::Links, "011a0b"),
         ] {
             let inquiry = Inquiry::Query(query);
             assert_eq!(hex::encode(inquiry.encode()), golden);

@@ -26,6 +26,7 @@ use uuid::Uuid;
 
 use super::denial::Denial;
 use super::floor::Holdings;
+use super::links::LinkReport;
 use super::query::{Inquiry, Query};
 use super::transport::Class;
 use super::wire::{Answer, Ballot, Call, Identity, JoinRefusal, RaftCall, Request};
@@ -72,6 +73,7 @@ questions! {
         Answer::Taken => None, Answer::Denied { denial, reason } => Some((denial, reason));
     typed_status(report: Condition) -> Option<(Denial, String)> = Urgent(Query::Status(Box::new(report.into()))),
         Answer::Taken => None, Answer::Denied { denial, reason } => Some((denial, reason));
+    links() -> Option<LinkReport> = Urgent(Query::Links), Answer::App(reply) => codec::decode(&reply).ok();
     step_times() -> Option<StepTimes> =
         Urgent(Query::StepTimes), Answer::App(reply) => codec::decode(&reply).ok();
     pre_vote(cluster: Uuid, ballot: Ballot) -> bool =

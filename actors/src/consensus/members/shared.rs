@@ -12,6 +12,7 @@ use baton_messages::settings::ClusterSettings;
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::tips::CheckResume;
 use baton_messages::types::{LogIndex, Member, MemberId, Term};
+use baton_ports::health::MIN_SILENCE;
 use baton_storage::raft_types::{LogId, Membership, TypeConfig};
 use baton_storage::{LogIdRecord, Reader, StateMachine, Store};
 use openraft::async_runtime::WatchReceiver;
@@ -23,6 +24,7 @@ use super::admit::{Denial, LocalState, MemberStatus};
 use super::awaited::Awaited;
 use super::disk_rollback::{Rollback, RollbackDetector};
 use super::head_parts::{Assembly, HeadPart, PartError};
+use super::links::Links;
 use super::metrics::Metrics;
 use super::pledge::Pledges;
 use super::record::link::RecordLink;
@@ -61,6 +63,7 @@ pub struct ClusterState {
     pub(crate) pledges: Arc<Pledges>,
     pub(crate) stale_logs: StaleLogs,
     pub(crate) awaited: Awaited,
+    links: Mutex<Links>,
     state: Mutex<State>,
 }
 
@@ -73,6 +76,13 @@ pub struct Times {
     pub election_max: Duration,
     /// Timeout for a request in `Class::Bulk`.
     pub request_timeout: Duration,
+}
+
+impl Times {
+    /// Returns the time without a message after which a member is silent. It is longer than a failover.
+    pub(crate) fn silent_after(self) -> Duration {
+        MIN_SILENCE.max(self.election_max * 2)
+    }
 }
 
 /// The state of the link from a leader that sends beacons.
@@ -196,12 +206,17 @@ impl ClusterState {
             stale_logs: StaleLogs::default(),
             awaited: Awaited::default(),
             pledges: Arc::new(Pledges::new(times.election_max, times.heartbeat)),
+            links: Mutex::new(Links::new(times.silent_after())),
             state: Mutex::default(),
         }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn links(&self) -> MutexGuard<'_, Links> {
+        self.links.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn id(&self) -> MemberId {
@@ -319,6 +334,18 @@ impl ClusterState {
     /// Returns the age of a member's latest status report.
     pub(crate) fn report_age(&self, member: MemberId) -> Option<Duration> {
         self.state().conditions.get(&member).map(|(_, at)| at.elapsed())
+    }
+
+    /// Returns a member's latest status report, unless it is older than `max_age`.
+    pub(crate) fn recent_report(&self, member: MemberId, max_age: Duration) -> Option<Condition> {
+        let state = self.state();
+        let (report, at) = state.conditions.get(&member)?;
+        (at.elapsed() <= max_age).then(|| report.clone())
+    }
+
+    /// Returns whether a member has reported that it leads without the support of a majority.
+    pub(crate) fn is_silent_leader(&self, member: MemberId) -> bool {
+        self.state().conditions.get(&member).is_some_and(|(report, _)| report.silent)
     }
 
     /// Returns the newest command version that a member supports, according to its latest status report.
@@ -546,7 +573,7 @@ impl ClusterState {
             cluster,
             version: version(&view),
             joint: membership.get_joint_config().len() > 1,
-            leader: self.live_leader(&view).and_then(|id| self.hint().filter(|hint| hint.id == id)),
+            leader: self.acknowledged_leader(&view).and_then(|id| self.hint().filter(|hint| hint.id == id)),
             command_version,
             members: members.collect(),
             waits_for,

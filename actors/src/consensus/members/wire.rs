@@ -307,7 +307,7 @@ pub fn request(bytes: &[u8]) -> Result<Request, CodecError> {
 }
 
 /// Truncates a request's oversized fields.
-pub(super) fn bounded(mut request: Request) -> Request {
+pub(crate) fn bounded(mut request: Request) -> Request {
     if let Request::Report(report) = &mut request {
         report.shorten();
     }

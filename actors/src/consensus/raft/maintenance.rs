@@ -240,9 +240,12 @@ impl Raft {
     }
 
     /// Sends this node's status report to every other member, with at most one report in flight per member.
-    pub(crate) fn broadcast_status(&mut self, condition: Condition, ctx: &mut Context<Self>) {
+    pub(crate) fn broadcast_status(&mut self, mut condition: Condition, ctx: &mut Context<Self>) {
+        let view = self.shared.view();
+        // The followers that this leader still reaches must not conclude that it has a quorum.
+        condition.silent |= view.as_ref().is_some_and(|view| self.shared.leads_without_quorum(view));
         self.shared.record_status(condition.clone());
-        let Some(view) = self.shared.view() else { return };
+        let Some(view) = view else { return };
         let own = self.shared.id();
         let membership = view.membership_config.membership();
         self.removal.retain(|id| membership.get_node(&id).is_some());
@@ -309,10 +312,14 @@ impl Raft {
 impl Raft {
     /// Records what a reply shows about the link and about the member's release.
     fn observe_status_reply(&mut self, id: MemberId, name: &str, took: Duration, error: Option<&CallError>) {
+        self.observe_link(id, error);
         match error {
             None => self.record_round_trip(id, name, took),
-            // The link is slow, not broken, if the member's own reports arrive.
-            Some(CallError::TimedOut(_)) if self.shared.report_age(id).is_some_and(|age| age < took * 2) => {
+            // The link is slow, not broken, if the member's own reports arrive, and so do the replies to probes.
+            Some(CallError::TimedOut(_))
+                if self.shared.report_age(id).is_some_and(|age| age < took * 2)
+                    && self.shared.links().has_replied(id, Instant::now()) =>
+            {
                 self.record_round_trip(id, name, took);
             }
             Some(CallError::Denied(reason)) if legacy::denial(reason) == Some(Denial::Malformed) => {

@@ -65,11 +65,10 @@ impl Raft {
         }
         let Some(view) = self.shared.view() else { return };
         let Some(Quorum { voters, silent }) = self.shared.quorum(&view) else { return };
-        // Voters with stalled disks still send status reports, but acknowledge nothing to the leader.
-        let last_ack = view.last_quorum_acked.as_ref();
-        let is_acknowledged = voters <= 1
-            || last_ack.is_none_or(|at| openraft::Instant::elapsed(&**at) <= self.shared.silent_after());
-        match self.quorum_log.update(Instant::now(), silent.len() * 2 < voters && is_acknowledged) {
+        // The first test is the cheaper one.
+        let is_held =
+            self.shared.acknowledged_leader(&view).is_some() || self.shared.cluster_view().has_quorum();
+        match self.quorum_log.update(Instant::now(), is_held) {
             Some(QuorumEvent::Lost) => warn!(
                 voters,
                 silent = silent.join(" "),

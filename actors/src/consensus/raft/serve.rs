@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_messages::cluster::{ConditionReceived, ForwardedTxs, MemberChange};
+use baton_messages::cluster::{Condition, ConditionReceived, ForwardedTxs, MemberChange};
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::p2p::MAX_ADDRESS;
 use baton_messages::sequencer::CountAccepted;
@@ -12,11 +12,12 @@ use baton_storage::raft_types::{LogId, TypeConfig};
 use baton_storage::{Head, Snapshot, StoreError, VoteRecord};
 use openraft::errors::{Fatal, RaftError};
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
+use tokio::time::Instant;
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 
 use super::requests::{pausing, read_index, relaying};
-use super::{roster, settings_record};
+use super::{probing, roster, settings_record};
 use crate::consensus::members::admit::{self, Denial, MemberStatus};
 use crate::consensus::members::query::{Inquiry, Query};
 use crate::consensus::members::services::{
@@ -43,6 +44,10 @@ pub(crate) fn serve(services: &Arc<Services>) -> Serve {
             let name = caller.name.clone();
             let inquiry = Inquiry::decode(&bytes).map_err(malformed);
             let is_typed = matches!(&inquiry, Ok(Inquiry::Request(Request::Condition(report))) if report.command_version >= SHARED_VERSION);
+            if matches!(&inquiry, Ok(Inquiry::Request(Request::Condition(_)) | Inquiry::Query(Query::Links)))
+            {
+                services.cluster.links().on_call(caller.id, Instant::now());
+            }
             let answered = async {
                 match inquiry? {
                     Inquiry::Request(request) => answer(&services, &caller, request).await,
@@ -130,6 +135,7 @@ async fn answer_query(services: &Services, caller: &Caller, query: Query) -> Res
         Query::Holdings => wire::encode(&holdings::own(services)),
         Query::Rotations => wire::encode(&services.cluster.reader().rotations().map_err(unreadable)?),
         Query::DaTrial => wire::encode(&da_trials::answer(services).await),
+        Query::Links => wire::encode(&probing::answer(&services.cluster)),
         Query::StepTimes => wire::encode(&step_times::answer(services).await?),
         Query::Status(_) => return Err(malformed("a status report is decoded as a request")),
         Query::FreshEvidence(check) => wire::encode(&fresh_evidence::answer(services, check).await?),
@@ -166,12 +172,7 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
         // number of non-members is unbounded.
         Request::Condition(_) if caller_status == MemberStatus::Stranger => Ok(Answer::Taken),
         Request::Condition(condition) => {
-            shared.record_status(condition.clone());
-            let leads = shared.is_active_leader(caller.id);
-            // A dropped report is harmless, because the next one arrives within two heartbeat intervals.
-            if services.status.try_send(ConditionReceived { condition, leads }).is_err() {
-                shared.metrics.conditions_dropped.inc();
-            }
+            accept_status(services, condition);
             Ok(Answer::Taken)
         }
         Request::Forward { txs, checked } => {
@@ -248,6 +249,17 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
             let count = services.accepted.send(CountAccepted).timeout(shared.times.request_timeout);
             Ok(Answer::Accepted(count.await.ok().flatten()))
         }
+    }
+}
+
+/// Stores a member's checked status report, and passes it to the supervisor.
+pub(super) fn accept_status(services: &Services, condition: Condition) {
+    let shared = &services.cluster;
+    shared.record_status(condition.clone());
+    let leads = shared.is_active_leader(condition.member);
+    // A dropped report is harmless, because the next one arrives within two heartbeat intervals.
+    if services.status.try_send(ConditionReceived { condition, leads }).is_err() {
+        shared.metrics.conditions_dropped.inc();
     }
 }
 

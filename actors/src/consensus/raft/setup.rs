@@ -7,6 +7,7 @@ use baton_messages::archive::GetArchiveView;
 use baton_messages::da::{GetBlobs, Namespace, TryPosting};
 use baton_messages::forced::NextForced;
 use baton_messages::pace::{GetStepTimes, StepTimed};
+use baton_messages::reason::ReasonsFound;
 use baton_messages::settings::ClusterSettings;
 use baton_messages::signer::GetSignerView;
 use baton_messages::tips::{CheckResume, GetDaEvidence, GetFreshEvidence, MemberTip, SupportWitnesses};
@@ -52,6 +53,9 @@ pub struct Setup {
     pub try_posting: Option<Recipient<TryPosting>>,
     /// `None` if the node trusts its disk.
     pub tip_verifier: Option<TipVerifierLinks>,
+    /// Receives the reasons that follow from cut links.
+    #[doc(hidden)]
+    pub reasons: Option<Recipient<ReasonsFound>>,
 }
 
 baton_ports::debug_with!(Setup { config, detects_silence });
@@ -130,6 +134,7 @@ impl Setup {
             da_reads: None,
             try_posting: None,
             tip_verifier: None,
+            reasons: None,
         }
     }
 }
@@ -156,8 +161,10 @@ impl Raft {
             da_reads,
             try_posting,
             tip_verifier,
+            reasons,
         } = setup;
         let mut raft = Self::create(config, links, metrics, store, transport);
+        raft.probing.reasons = reasons;
         raft.set_third_vote(third_vote);
         raft.set_silence_detection(detects_silence);
         register(&raft.shared.cluster_settings, settings);

@@ -118,10 +118,17 @@ impl Handler<TransferLeadership> for Raft {
             }
             Outcome::Refused(refused) => Err(refused),
             Outcome::NoTakeover => {
+                // A successor that cannot call this node shows only in the reports that probes fetch.
+                let report = this.shared.recent_report(to, within);
+                let report = report.filter(|report| report.term > term && report.producing);
                 if this.instance == instance {
-                    this.begin_rebuild("no member took over leadership", ctx);
+                    let why = match report {
+                        Some(_) => "the new leader cannot call this node",
+                        None => "no member took over leadership",
+                    };
+                    this.begin_rebuild(why, ctx);
                 }
-                Err(no_successor(within))
+                report.map(|report| (report.term, to)).ok_or_else(|| no_successor(within))
             }
         }))
     }

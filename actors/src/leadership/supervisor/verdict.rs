@@ -58,8 +58,8 @@ impl Supervisor {
         let texts: Vec<_> = texts.into_iter().collect();
         let before = self.plan.texts(kind);
         let name = kind.name();
-        // The problems of parts are logged once they last, and warnings by their sources.
-        let should_log = part_of(kind).is_none() && !kind.is_warning();
+        // The problems of parts are logged once they last, and reasons that do not concern the lead by their sources.
+        let should_log = part_of(kind).is_none() && !kind.is_warning() && kind != Kind::LeaderLink;
         match (before, &texts[..]) {
             (before, now) if before == now => return,
             ([], [text, ..]) if should_log => warn!("this node should not lead: {name}: {text}"),

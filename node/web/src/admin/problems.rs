@@ -30,7 +30,11 @@ pub struct Problem {
 /// Returns the problems, the gravest first. A member is silent if its last report is older than `silent_after_ms`.
 #[must_use]
 pub fn all(status: &Status, silent_after_ms: u64) -> Vec<Problem> {
-    let mut problems: Vec<_> = production_notes(status).iter().map(of_note).collect();
+    // A lost quorum is the cause of the other problems, and their remedies assume a majority.
+    let (lost_quorum, notes): (Vec<_>, Vec<_>) =
+        cluster_notes(status).into_iter().partition(|note| matches!(note, Note::NoQuorum(_)));
+    let silent_runbook = lost_quorum.first().and_then(runbooks::of_note).unwrap_or(runbooks::SILENT_MEMBER);
+    let mut problems: Vec<_> = lost_quorum.iter().chain(&production_notes(status)).map(of_note).collect();
     problems.extend(status.da.trouble.iter().map(|trouble| Problem {
         severity: Severity::Failure,
         member: None,
@@ -50,11 +54,11 @@ pub fn all(status: &Status, silent_after_ms: u64) -> Vec<Problem> {
                 member: Some(line.id.clone()),
                 reason: None,
                 text,
-                runbook: Some(runbooks::SILENT_MEMBER),
+                runbook: Some(silent_runbook),
             });
         }
     }
-    problems.extend(cluster_notes(status).iter().map(of_note));
+    problems.extend(notes.iter().map(of_note));
     problems.sort_by_key(|problem| Reverse(problem.severity));
     problems
 }
@@ -72,6 +76,8 @@ pub(super) fn of_member(line: &Line) -> Vec<Problem> {
             format!("{name}: {reason}")
         } else if kind.is_obstacle() {
             format!("{name} cannot take over: {reason}")
+        } else if kind.has(Effect::Serves) {
+            format!("{name} is not ready: {reason}")
         } else {
             format!("{name} is not preferred as leader: {reason}")
         };
@@ -141,6 +147,18 @@ mod tests {
         let expected =
             ["n2: fork: c", "n2 cannot take over: disk: b", "n2 is not preferred as leader: slow: a"];
         assert_eq!(texts(&node_with(&["slow: a", "disk: b", "fork: c"])), expected);
+    }
+
+    #[test]
+    fn a_lost_majority_comes_first_with_its_own_remedy() {
+        let mut node = node_with(&[]);
+        let view = node.cluster.as_mut().unwrap();
+        view.leader = None;
+        view.members[0].told_ms_ago = None;
+        let problems = all(&status("n1", &node), SILENT_MS);
+        assert!(problems[0].text.starts_with("no quorum"), "{problems:?}");
+        let runbooks: Vec<_> = problems.iter().map(|problem| problem.runbook).collect();
+        assert_eq!(runbooks, [Some("docs/operate/failures.md#a-majority-fails"); 2]);
     }
 
     #[test]

@@ -25,6 +25,9 @@ pub(super) fn of_reason(kind: Kind) -> Option<&'static str> {
         Kind::Rules | Kind::Settings => "docs/operate/failures.md#settings-differ",
         Kind::Vote => "docs/operate/failures.md#a-removed-member-still-runs",
         Kind::Connections | Kind::Majority => NO_CONNECTION,
+        Kind::Inbound | Kind::Outbound | Kind::LeaderLink | Kind::Link => {
+            "docs/operate/failures.md#a-link-is-cut"
+        }
         Kind::Slow | Kind::Refused | Kind::Unproven | Kind::Da | Kind::DaNode | Kind::DaNetwork => {
             "docs/operate/failures.md#a-member-is-sick"
         }

@@ -266,12 +266,12 @@ pub(crate) fn silent_after_ms(view: &ClusterView) -> u64 {
     view.silent_after_ms.max(SILENT_MS)
 }
 
-/// Returns the number of voters if this node is a member and no majority of them is connected to it.
+/// Returns the number of voters if this node is a member and has no quorum.
 #[must_use]
 pub fn lost_quorum(status: &NodeStatus) -> Option<usize> {
     let view = status.cluster.as_ref()?;
     let voters = view.members.iter().filter(|member| member.voter).count();
-    (voters > 0 && spare_voters(&lines(view, status, None), view).is_none()).then_some(voters)
+    (voters > 0 && !view.has_quorum()).then_some(voters)
 }
 
 /// Returns the leader according to Raft, with the RPC and intake addresses that the leader has advertised.
@@ -367,10 +367,10 @@ fn spare_voters(members: &[Line], view: &ClusterView) -> Option<usize> {
     let voters = members.iter().filter(|line| line.voter);
     let quorum = voters.clone().count() / 2 + 1;
     let reachable = voters.filter(|line| line.told_ms_ago.is_some_and(|ms| ms <= silent_after_ms));
-    let staying = reachable.clone().filter(|line| !closing.contains(&line.id));
+    let staying = reachable.filter(|line| !closing.contains(&line.id));
     let voting = staying.clone().filter(|line| line.has_reliable_vote()).count();
     let producers = staying.filter(|line| !line.witness && line.defect().is_none()).count();
-    (reachable.count() >= quorum).then(|| voting.saturating_sub(quorum).min(producers.saturating_sub(1)))
+    view.has_quorum().then(|| voting.saturating_sub(quorum).min(producers.saturating_sub(1)))
 }
 
 impl Line {
@@ -618,15 +618,29 @@ pub(crate) mod tests {
         let line = |voter, told_ms_ago| Line { voter, told_ms_ago, ..Line::default() };
         let (here, silent, learner) = (line(true, Some(20)), line(true, Some(5_000)), line(false, Some(1)));
         let spare = |lines: &[&Line]| {
-            spare_voters(
-                &lines.iter().map(|line| (*line).clone()).collect::<Vec<_>>(),
-                &ClusterView::default(),
-            )
+            let member = |line: &&Line| MemberView {
+                voter: line.voter,
+                told_ms_ago: line.told_ms_ago,
+                ..MemberView::default()
+            };
+            let members = lines.iter().map(member).collect();
+            let view = ClusterView { members, silent_after_ms: SILENT_MS, ..ClusterView::default() };
+            spare_voters(&lines.iter().map(|line| (*line).clone()).collect::<Vec<_>>(), &view)
         };
         assert_eq!(spare(&[&here, &here, &here, &learner]), Some(1));
         assert_eq!(spare(&[&here, &here, &silent, &learner]), Some(0), "a learner does not vote");
         assert_eq!(spare(&[&here, &silent, &silent]), None);
         assert_eq!(spare(&[&here]), Some(0));
+    }
+
+    #[test]
+    fn a_leader_has_a_quorum_by_replies_and_not_by_reports() {
+        let mut node = node_status();
+        node.cluster.as_mut().unwrap().members[1].told_ms_ago = Some(60_000);
+        assert_eq!((lost_quorum(&node), status("n1", &node).spare_voters), (None, Some(0)));
+        let mut node = node_status();
+        node.cluster.as_mut().unwrap().leader = None;
+        assert_eq!((lost_quorum(&node), status("n1", &node).spare_voters), (Some(2), None));
     }
 
     #[test]

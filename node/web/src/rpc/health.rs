@@ -534,8 +534,8 @@ mod tests {
         };
         let beside = |other: MemberView, tip_age_ms: u64| {
             let members = vec![voter(1, 7, 20), voter(2, 7, 0), other];
-            let status =
-                NodeStatus { cluster: Some(ClusterView { members, ..ClusterView::default() }), ..follower() };
+            let cluster = Some(ClusterView { members, silent_after_ms: 1_000, ..ClusterView::default() });
+            let status = NodeStatus { cluster, ..follower() };
             unready(&status, NOW.plus(Duration::from_millis(tip_age_ms)), STALE)
         };
         let behind = Unready::Behind { tip: Height(7), highest: Height(10) };

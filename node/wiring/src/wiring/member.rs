@@ -207,6 +207,7 @@ impl Wiring {
         raft.archive.clone_from(&archive);
         raft.step_times = Some(port(&supervisor));
         raft.timed = Some(port(&supervisor));
+        raft.reasons = Some(port(&supervisor));
         raft.tip_verifier = verifier_address.as_ref().map(|verifier| {
             raft::TipVerifierLinks::new(port(verifier), port(verifier), port(verifier), port(verifier))
         });

@@ -38,6 +38,29 @@ async fn a_leader_in_the_minority_stops_with_a_reason_and_recovers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_closed_port_moves_the_lead_and_is_named() {
+    let (members, load) = linked().await;
+    let leader = members.leader().await;
+    let others: Vec<usize> = (0..3).filter(|number| *number != leader).collect();
+    for other in &others {
+        members.weather(*other, leader, Weather { cut: true, ..Weather::default() });
+    }
+    let next = successor(&members, leader).await;
+    for other in &others {
+        let is_ready =
+            || async { members.answer(*other, "/health/ready").await.is_some_and(|(code, _)| code == 200) };
+        members.until("the majority serves", is_ready).await;
+    }
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let file = directory.path().join("bundle.tar").display().to_string();
+    let (_, summary) = members.command(next, &["bundle", "--output", &file]).await;
+    assert!(summary.contains("and produces blocks."), "{summary}");
+    assert!(summary.contains(&format!("cannot call {}", members.name(leader))), "{summary}");
+    members.isolate(leader, Weather::default());
+    verify_recovery(members, load).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_way_and_flapping_links_stop_nobody_for_long() {
     let (members, load) = linked().await;
     // Block all traffic to the leader. The leader's own messages still reach the followers.

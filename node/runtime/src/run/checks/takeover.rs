@@ -157,7 +157,10 @@ fn judge(
     let (records, voters) = (voters.clone().filter(|line| line.member.is_record()).count(), voters.count());
     // No verdict counts on a voter that reports its own fault.
     let is_at_fault = |line: &MemberView| {
-        line.condition.iter().flat_map(|it| it.kinds()).any(|kind| kind == Kind::Connections)
+        line.condition
+            .iter()
+            .flat_map(|it| it.kinds())
+            .any(|kind| matches!(kind, Kind::Connections | Kind::Inbound))
     };
     // A learner adds a vote only in place of a silent or faulty voter. Otherwise it may replace a connected one.
     let staying = tried.iter().filter(|(line, error)| error.is_none() || !is_at_fault(line)).count();

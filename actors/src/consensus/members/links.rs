@@ -1,0 +1,333 @@
+//! Finds the links between members that are cut although both ends run (ADR 100).
+//!
+//! Each member opens its own connections, so a firewall can stop the calls in one direction only.
+//!
+//! ```text
+//! a call fails, or a member's calls stop -> probe the members -> a cut that lasts -> reasons
+//! ```
+//!
+//! The reply to a probe lists the members that the responder reaches, and carries its status report. A member that nobody
+//! can call therefore still knows the others, and can hand over. A member that nobody reaches is silent, not cut off.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use baton_messages::reason::{Kind, Reason};
+use baton_messages::types::{Member, MemberId};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::reasons::TypedStatus;
+
+/// The kinds of reason that this module finds.
+pub(crate) const KINDS: [Kind; 4] = [Kind::Inbound, Kind::Outbound, Kind::LeaderLink, Kind::Link];
+
+/// The reply to a probe.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LinkReport {
+    /// The responder's status report, if it is current.
+    pub(crate) status: Option<TypedStatus>,
+    /// The members that have replied to the responder's last call.
+    pub(crate) reached: Vec<MemberId>,
+    /// The members that have not.
+    pub(crate) failed: Vec<MemberId>,
+}
+
+/// The membership, as far as the reasons depend on it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Roles<'a> {
+    pub(crate) own: &'a Member,
+    pub(crate) leader: Option<MemberId>,
+    /// All voters. One without a link, which is this node or the vote record, counts as connected.
+    pub(crate) voters: &'a [MemberId],
+}
+
+/// The connections to and from one member.
+#[derive(Debug)]
+struct Link {
+    member: Member,
+    /// The error of this node's last call.
+    error: Option<String>,
+    replied_at: Option<Instant>,
+    /// The arrival of the member's last status report or probe, or else the creation of the link.
+    called_at: Instant,
+    has_called: bool,
+    /// The member's last reply to a probe, without its status report.
+    report: Option<(LinkReport, Instant)>,
+    probed_at: Option<Instant>,
+    is_probing: bool,
+    /// The time since which this node's calls fail although the member runs, and the first error.
+    outbound_cut: Option<(Instant, String)>,
+    /// The time since which the member reports that its calls to this node fail.
+    inbound_cut: Option<Instant>,
+}
+
+/// The links of this node.
+#[derive(Debug)]
+pub(crate) struct Links {
+    /// The time for which a cut must last. Evidence is current for half of it.
+    limit: Duration,
+    links: BTreeMap<MemberId, Link>,
+}
+
+impl Links {
+    pub(crate) const fn new(limit: Duration) -> Self {
+        Self { limit, links: BTreeMap::new() }
+    }
+
+    /// Replaces the list of the other members.
+    pub(crate) fn set_members<'a>(
+        &mut self,
+        members: impl Iterator<Item = &'a Member> + Clone,
+        now: Instant,
+    ) {
+        self.links.retain(|_, link| members.clone().any(|member| *member == link.member));
+        for member in members {
+            self.links.entry(MemberId::of(member.storage)).or_insert_with(|| Link {
+                member: member.clone(),
+                error: None,
+                replied_at: None,
+                called_at: now,
+                has_called: false,
+                report: None,
+                probed_at: None,
+                is_probing: false,
+                outbound_cut: None,
+                inbound_cut: None,
+            });
+        }
+    }
+
+    /// Records the arrival of a member's status report or probe.
+    pub(crate) fn on_call(&mut self, from: MemberId, now: Instant) {
+        if let Some(link) = self.links.get_mut(&from) {
+            link.called_at = now;
+            link.has_called = true;
+            link.inbound_cut = None;
+        }
+    }
+
+    /// Records the end of a call to a member. `error` is `None` after any reply, also a denial.
+    pub(crate) fn on_reply(&mut self, from: MemberId, error: Option<String>, now: Instant) {
+        let Some(link) = self.links.get_mut(&from) else { return };
+        if error.is_none() {
+            link.replied_at = Some(now);
+            link.outbound_cut = None;
+        }
+        link.error = error;
+    }
+
+    /// Records the end of a probe.
+    pub(crate) fn on_probed(&mut self, from: MemberId, report: Option<LinkReport>, now: Instant) {
+        if let Some(link) = self.links.get_mut(&from) {
+            link.is_probing = false;
+            link.report = report.map(|report| (report, now));
+        }
+    }
+
+    /// Returns whether a member has replied to any call for which a probe would still wait.
+    pub(crate) fn has_replied(&self, member: MemberId, now: Instant) -> bool {
+        let replied_at = self.links.get(&member).and_then(|link| link.replied_at);
+        replied_at.is_some_and(|at| now - at <= self.limit)
+    }
+
+    /// Returns whether a member's own calls have stopped, so that only probes bring its status reports.
+    pub(crate) fn is_overdue(&self, member: MemberId, now: Instant) -> bool {
+        self.links.get(&member).is_some_and(|link| now - link.called_at > self.limit / 2)
+    }
+
+    /// Returns the members to probe now. Each must be followed by [`Self::on_probed`].
+    ///
+    /// A healthy cluster sends no probes. A link that works in one direction is probed at once, and any other at times.
+    pub(crate) fn begin_probes(
+        &mut self,
+        now: Instant,
+        knows_probes: impl Fn(MemberId) -> bool,
+    ) -> Vec<Member> {
+        let interval = self.limit / 2;
+        let is_overdue = |link: &Link| now - link.called_at > interval;
+        if !self.links.values().any(|link| is_overdue(link) || link.error.is_some()) {
+            return vec![];
+        }
+        let mut members = vec![];
+        for (id, link) in &mut self.links {
+            let is_one_way = is_overdue(link) != link.error.is_some();
+            let is_due = is_one_way || link.probed_at.is_none_or(|at| now - at >= interval);
+            if is_due && !link.is_probing && knows_probes(*id) {
+                link.is_probing = true;
+                link.probed_at = Some(now);
+                members.push(link.member.clone());
+            }
+        }
+        members
+    }
+
+    /// Returns this node's reply to a probe, without a status report.
+    pub(crate) fn report(&self, now: Instant) -> LinkReport {
+        let mut report = LinkReport::default();
+        for (id, link) in &self.links {
+            if link.error.is_some() {
+                report.failed.push(*id);
+            } else if link.replied_at.is_some_and(|at| now - at <= self.limit / 2) {
+                report.reached.push(*id);
+            }
+        }
+        report
+    }
+
+    /// Updates the cuts, and returns the reasons that follow from those that have lasted.
+    pub(crate) fn review(&mut self, roles: Roles<'_>, now: Instant) -> Vec<Reason> {
+        self.update_cuts(MemberId::of(roles.own.storage), now);
+        let mut reasons = self.outbound_reasons(roles, now);
+        reasons.extend(self.inbound_reason(roles, now));
+        reasons
+    }
+
+    fn update_cuts(&mut self, own: MemberId, now: Instant) {
+        let limit = self.limit;
+        let is_current = |(_, at): &&(LinkReport, Instant)| now - *at <= limit;
+        let reports = self.links.values().filter_map(|link| link.report.as_ref().filter(is_current));
+        let reached_by_others: Vec<MemberId> =
+            reports.flat_map(|(report, _)| report.reached.clone()).collect();
+        for (id, link) in &mut self.links {
+            let is_calling = link.has_called && now - link.called_at <= limit / 2;
+            let is_running = is_calling || reached_by_others.contains(id);
+            match &link.error {
+                Some(error) if is_running => {
+                    link.outbound_cut.get_or_insert_with(|| (now, error.clone()));
+                }
+                Some(_) | None => link.outbound_cut = None,
+            }
+            let report = link.report.as_ref().filter(is_current);
+            if !is_calling && report.is_some_and(|(report, _)| report.failed.contains(&own)) {
+                link.inbound_cut.get_or_insert(now);
+            } else {
+                link.inbound_cut = None;
+            }
+        }
+    }
+
+    /// Returns whether the voters whose links pass `works` are a majority.
+    fn is_majority(&self, roles: Roles<'_>, works: impl Fn(&Link) -> bool) -> bool {
+        let connected = roles.voters.iter().filter(|voter| self.links.get(voter).is_none_or(&works));
+        connected.count() * 2 > roles.voters.len()
+    }
+
+    fn outbound_reasons(&self, roles: Roles<'_>, now: Instant) -> Vec<Reason> {
+        let mut reasons = vec![];
+        let mut voters = vec![];
+        for (id, Link { member, outbound_cut, .. }) in &self.links {
+            let Some((_, error)) = outbound_cut.as_ref().filter(|(since, _)| now - *since >= self.limit)
+            else {
+                continue;
+            };
+            let kind = if roles.leader == Some(*id) { Kind::LeaderLink } else { Kind::Link };
+            reasons.push(kind.because(format!("cannot call {} at {}: {error}", member.name, member.address)));
+            if roles.voters.contains(id) {
+                voters.push(member.name.as_str());
+            }
+        }
+        let replies = |link: &Link| link.replied_at.is_some_and(|at| now - at < self.limit);
+        if !voters.is_empty() && !self.is_majority(roles, replies) {
+            voters.sort_unstable();
+            reasons.push(
+                Kind::Outbound.because(format!("reaches no majority without {}", voters.join(" and "))),
+            );
+        }
+        reasons
+    }
+
+    fn inbound_reason(&self, roles: Roles<'_>, now: Instant) -> Option<Reason> {
+        let is_cut = |link: &Link| link.inbound_cut.is_some_and(|since| now - since >= self.limit);
+        let cut = || self.links.iter().filter(|(id, link)| is_cut(link) && roles.voters.contains(id));
+        let mut names: Vec<&str> = cut().map(|(_, link)| link.member.name.as_str()).collect();
+        let lacks_leader = cut().any(|(id, _)| roles.leader == Some(*id));
+        let calls = |link: &Link| now - link.called_at < self.limit;
+        if names.is_empty() || (!lacks_leader && self.is_majority(roles, calls)) {
+            return None;
+        }
+        names.sort_unstable();
+        let Member { name, address, .. } = roles.own;
+        Some(Kind::Inbound.because(format!("{} cannot call {name} at {address}", names.join(" and "))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+
+    const LIMIT: Duration = Duration::from_secs(1);
+
+    fn member(number: u64) -> Member {
+        let storage = Uuid::from_u64_pair(number + 1, number + 1);
+        Member { name: format!("n{number}"), address: format!("host{number}"), storage, ..Member::default() }
+    }
+
+    fn id(number: u64) -> MemberId {
+        MemberId::of(member(number).storage)
+    }
+
+    /// Runs three members for `millis`, and returns the reasons of `n0` and its number of probes.
+    fn run(leader: u64, millis: u64, can_call: impl Fn(u64, u64) -> bool) -> (Vec<String>, usize) {
+        let start = Instant::now();
+        let (own, others, voters) = (member(0), [member(1), member(2)], [id(0), id(1), id(2)]);
+        let mut links = Links::new(LIMIT);
+        links.set_members(others.iter(), start);
+        let (mut reasons, mut probes) = (vec![], 0);
+        for now in (0..millis).step_by(50).map(|ms| start + Duration::from_millis(ms)) {
+            let probed = links.begin_probes(now, |_| true);
+            probes += probed.len();
+            for other in [1, 2] {
+                if can_call(other, 0) {
+                    links.on_call(id(other), now);
+                }
+                links.on_reply(id(other), (!can_call(0, other)).then(|| "refused".to_owned()), now);
+                if probed.contains(&member(other)) {
+                    let (reached, failed): (Vec<_>, Vec<_>) =
+                        [0, 3 - other].into_iter().partition(|to| can_call(other, *to));
+                    let ids = |numbers: Vec<u64>| numbers.into_iter().map(id).collect();
+                    let report = LinkReport { status: None, reached: ids(reached), failed: ids(failed) };
+                    links.on_probed(id(other), can_call(0, other).then_some(report), now);
+                }
+            }
+            reasons = links.review(Roles { own: &own, leader: Some(id(leader)), voters: &voters }, now);
+        }
+        (reasons.iter().map(Reason::to_string).collect(), probes)
+    }
+
+    #[test]
+    fn a_healthy_cluster_sends_no_probes() {
+        assert_eq!(run(0, 5_000, |_, _| true), (vec![], 0));
+    }
+
+    #[test]
+    fn a_dead_member_and_a_short_cut_are_no_reasons() {
+        assert_eq!(run(0, 5_000, |from, to| from != 1 && to != 1).0, [""; 0]);
+        assert_eq!(run(0, 1_400, |_, to| to != 0).0, [""; 0]);
+        assert_eq!(run(1, 950, |from, _| from != 0).0, [""; 0]);
+    }
+
+    #[test]
+    fn a_member_must_be_callable_by_the_leader_and_by_a_majority() {
+        assert_eq!(run(0, 2_000, |_, to| to != 0).0, ["inbound: n1 and n2 cannot call n0 at host0"]);
+        assert_eq!(run(1, 2_000, |from, to| (from, to) != (1, 0)).0, ["inbound: n1 cannot call n0 at host0"]);
+        assert_eq!(run(0, 2_000, |from, to| (from, to) != (1, 0)).0, [""; 0]);
+    }
+
+    #[test]
+    fn the_weight_of_a_failing_call_depends_on_the_callee() {
+        let cut = "cannot call n1 at host1: refused";
+        assert_eq!(run(1, 2_000, |from, to| (from, to) != (0, 1)).0, [format!("leader_link: {cut}")]);
+        assert_eq!(run(2, 2_000, |from, to| from + to != 1).0, [format!("link: {cut}")], "n2 reaches n1");
+        let (reasons, _) = run(2, 2_000, |from, _| from != 0);
+        assert_eq!(reasons.last().unwrap(), "outbound: reaches no majority without n1 and n2");
+    }
+
+    #[test]
+    fn the_encoding_of_a_report_is_stable() {
+        let report = LinkReport { status: None, reached: vec![MemberId(7)], failed: vec![MemberId(8)] };
+        assert_eq!(super::super::wire::encode(&report)[..], [1, 0, 1, 7, 1, 8]);
+    }
+}
