@@ -353,6 +353,16 @@ fn config_show_names_every_source_and_hides_secrets() {
     assert!(line("da.block_time:").contains(&format!("\"3s\" # {source}")));
     assert!(line("node.aggregator:").contains("evnode.yaml:"));
     assert!(line("clear_cache:").ends_with("# default"));
+    for key in [
+        "instrumentation.tracing_endpoint",
+        "da.tx_signer.grpc_address",
+        "signer.grpc.address",
+        "rpc.address",
+    ] {
+        let (_, stdout, stderr) = node.run(&["config", "show", &format!("--{key}=me:hunter2@127.0.0.1:1")]);
+        let shown = stdout + &stderr;
+        assert!(shown.contains("…@127.0.0.1:1") && !shown.contains("hunter2"), "{key}: {shown}");
+    }
     let (_, documented, _) = run(&["config", "reference"]);
     assert!(documented.starts_with("# Settings"));
 }

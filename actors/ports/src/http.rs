@@ -11,6 +11,10 @@ use crate::dial::Dialler;
 /// Default connect timeout. It includes the lookup, and a resolver tries its second name server after five seconds.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The name with which all clients introduce themselves. Some firewalls refuse a request without one.
+#[doc(hidden)]
+pub const USER_AGENT: &str = concat!("baton/", env!("CARGO_PKG_VERSION"));
+
 /// The use of the environment's proxy settings.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
@@ -28,7 +32,7 @@ pub enum Proxy<'a> {
 /// dead first address takes minutes. A caller that waits less than ten seconds must set a shorter connect timeout.
 pub fn builder(proxy: Proxy<'_>) -> ClientBuilder {
     let builder = ClientBuilder::new().redirect(Policy::none()).connect_timeout(CONNECT_TIMEOUT);
-    let builder = builder.dns_resolver(Arc::new(Dialler::default()));
+    let builder = builder.dns_resolver(Arc::new(Dialler::default())).user_agent(USER_AGENT);
     match proxy {
         Proxy::UnlessLocal(url) if !is_local(url) => builder,
         Proxy::UnlessLocal(_) | Proxy::Never => builder.no_proxy(),
@@ -66,6 +70,7 @@ mod tests {
             while let Ok((stream, _)) = listener.accept().await {
                 let (mut stream, mut head) = (BufReader::new(stream), String::new());
                 while stream.read_line(&mut head).await.unwrap() > "\r\n".len() {}
+                assert!(head.contains("user-agent: baton/"), "{head}");
                 let status = if head.starts_with("GET /old") { "302 Found" } else { "200 OK" };
                 let reply = format!("HTTP/1.1 {status}\r\nlocation: /new\r\nconnection: close\r\n\r\n");
                 stream.write_all(reply.as_bytes()).await.unwrap();

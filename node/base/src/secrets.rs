@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
+use baton_ports::address::Address;
 use baton_ports::da::credentials;
 use zeroize::Zeroizing;
 
@@ -79,15 +80,20 @@ impl Secrets {
             text[span].lines().filter(is_body).for_each(|line| self.add(line));
         }
         for span in urls(text) {
-            let rest = text[span].split_once("://").map_or("", |(_, rest)| rest);
-            let (user, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
-            if let Some((_, password)) = user.split_once(':') {
-                self.add(password);
+            self.add_address(&Address::new(&text[span]));
+        }
+    }
+
+    /// Adds the password and the keys of an address.
+    #[doc(hidden)]
+    pub fn add_address(&mut self, address: &Address) {
+        let has_user = address.to_string().contains('@');
+        for (index, secret) in address.credentials().iter().enumerate() {
+            // A part of a path may be an ordinary word. The password comes first.
+            let is_token = secret.len() >= MIN_TOKEN_BYTES && secret.contains(|c: char| c.is_ascii_digit());
+            if is_token || (has_user && index == 0) {
+                self.add(secret);
             }
-            let parts = rest.split(['/', '?', '&', '=', '#']).skip(1).chain([user]);
-            let is_token =
-                |part: &&str| part.len() >= MIN_TOKEN_BYTES && part.contains(|c: char| c.is_ascii_digit());
-            parts.filter(is_token).for_each(|part| self.add(part));
         }
     }
 

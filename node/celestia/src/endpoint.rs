@@ -4,34 +4,27 @@
 //! several addresses, the next connection may reach a sound node.
 
 use std::error::Error as _;
-use std::future::ready;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use std::{fmt, io};
 
+use baton_base::grpc::{Channel, broken};
 use baton_messages::da::DaError;
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::DaHeight;
 use baton_ports::da::credentials::AuthToken;
 use baton_ports::dial::Dialler;
-use http::uri::{Authority, PathAndQuery};
-use http::{StatusCode, Uri};
-use hyper_util::rt::TokioIo;
+use http::StatusCode;
+use http::uri::{Authority, Scheme};
 use prost::Message;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
-use tonic::body::Body;
 use tonic::metadata::AsciiMetadataValue;
-use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
-use tonic_prost::ProstCodec;
-use tower::BoxError;
-use tower::util::MapResult;
 
 use crate::proto::{NodeInfoResponse, TOKEN_HEADER, method};
 use crate::reply;
@@ -233,7 +226,7 @@ impl Endpoint {
     }
 
     async fn connect(&self) -> Result<Connection, Status> {
-        let Target { host, port, .. } = &self.target;
+        let Target { authority, host, port, .. } = &self.target;
         let unreachable = |error: io::Error| Status::unavailable(format!("cannot connect: {error}"));
         let socket = self.dialler.connect_to(&host.to_str(), *port).await.map_err(unreachable)?;
         // Only a failure leads to another connection, which should then reach another node.
@@ -245,27 +238,13 @@ impl Endpoint {
                         "TLS failed: {error}; check the certificate and da.tx_signer.grpc_tls"
                     ))
                 })?;
-                self.channel("https", stream).await?
+                Channel::open(stream, Scheme::HTTPS, authority).await?
             }
-            None => self.channel("http", socket).await?,
+            None => Channel::open(socket, Scheme::HTTP, authority).await?,
         };
         // Heights are not comparable until the network is known.
         let reply: NodeInfoResponse = self.send(&channel, method::NODE_INFO, (), 0).await?.into_inner();
         Ok(Connection { channel, network: reply.info.unwrap_or_default().network })
-    }
-
-    async fn channel<S>(&self, scheme: &str, stream: S) -> Result<Channel, Status>
-    where
-        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    {
-        let uri = |scheme: &str| format!("{scheme}://{self}").parse::<Uri>().map_err(broken);
-        // With `https` in the endpoint, tonic could add a second layer of TLS.
-        let endpoint = Channel::builder(uri("http")?).origin(uri(scheme)?);
-        let mut stream = Some(TokioIo::new(stream));
-        let once = tower::service_fn(move |_: Uri| {
-            ready(stream.take().ok_or_else(|| io::Error::other("the connection was closed")))
-        });
-        endpoint.connect_with_connector(once).await.map_err(broken)
     }
 
     async fn send<Q, A>(
@@ -283,10 +262,10 @@ impl Endpoint {
         if let Some(token) = &self.target.token {
             request.metadata_mut().insert(TOKEN_HEADER, token.clone());
         }
-        let checked = MapResult::new(channel.clone(), move |response| usable(response, head));
-        let mut client = tonic::client::Grpc::new(checked).max_decoding_message_size(MAX_RESPONSE_BYTES);
-        client.ready().await.map_err(Status::from_error)?;
-        client.unary(request, PathAndQuery::from_static(path), ProstCodec::<Q, A>::default()).await
+        let reply = channel.call(path, request, MAX_RESPONSE_BYTES).await;
+        reply::check(reply.as_ref().map_or_else(Status::metadata, Response::metadata), head)
+            .map_err(broken)?;
+        reply
     }
 
     fn idle(&self) -> MutexGuard<'_, Option<Connection>> {
@@ -304,19 +283,6 @@ impl fmt::Display for Endpoint {
 pub(crate) fn printable(text: &[u8]) -> String {
     let letters = text.iter().map(|byte| if (b' '..=b'~').contains(byte) { char::from(*byte) } else { '?' });
     letters.take(MAX_QUOTED_CHARS).collect()
-}
-
-fn usable(
-    response: Result<http::Response<Body>, tonic::transport::Error>,
-    head: u64,
-) -> Result<http::Response<Body>, BoxError> {
-    let response = response?;
-    reply::check(response.status(), response.headers(), head)?;
-    Ok(response)
-}
-
-fn broken(error: impl std::error::Error + Send + Sync + 'static) -> Status {
-    Status::from_error(Box::new(error))
 }
 
 async fn within<T>(limit: Duration, work: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
@@ -359,7 +325,7 @@ mod tests {
         #[test]
         fn an_accepted_address_makes_a_uri(text in r"(https?://)?[a1:.,@/%é\[\]]{0,8}(:1)?", token in ".?") {
             for target in Target::list(&text, &token, true).unwrap_or_default() {
-                assert!(format!("http://{}", target.authority).parse::<Uri>().is_ok());
+                assert!(format!("http://{}", target.authority).parse::<http::Uri>().is_ok());
             }
         }
     }

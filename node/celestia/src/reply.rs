@@ -1,44 +1,34 @@
-//! Decides from its HTTP head whether a reply is the current answer of a consensus node.
-//!
-//! tonic turns a gateway's HTTP status into a gRPC code, so this check runs before tonic sees the reply.
+//! Decides from its metadata whether a reply is the current answer of a consensus node.
 
-use http::header::CONTENT_TYPE;
-use http::{HeaderMap, StatusCode};
+use baton_base::grpc::Foreign;
+use http::StatusCode;
 use tonic::Status;
+use tonic::metadata::MetadataMap;
 
 use crate::proto::HEIGHT_HEADER;
 
 /// Number of blocks by which a consensus node may lag behind the DA node.
 pub(crate) const MAX_LAG_BLOCKS: u64 = 4;
 
-/// The reason why a reply proves nothing. Its connection counts as failed.
+/// A reply that proves nothing, because its node lags. Its connection counts as failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Unusable {
-    #[error("the reply is not gRPC: HTTP status {0}")]
-    Foreign(StatusCode),
-    #[error("it lags at height {height} of {head}")]
-    Stale { height: u64, head: u64 },
+#[error("it lags at height {height} of {head}")]
+pub(crate) struct Stale {
+    height: u64,
+    head: u64,
 }
 
 /// Checks a reply. `head` is the DA node's height before the request.
-pub(crate) fn check(status: StatusCode, headers: &HeaderMap, head: u64) -> Result<(), Unusable> {
-    let is_grpc =
-        headers.get(CONTENT_TYPE).is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"));
-    if status != StatusCode::OK || !is_grpc {
-        return Err(Unusable::Foreign(status));
-    }
-    match headers.get(HEIGHT_HEADER).and_then(|value| value.to_str().ok()?.parse::<u64>().ok()) {
-        Some(height) if head.saturating_sub(height) > MAX_LAG_BLOCKS => Err(Unusable::Stale { height, head }),
+pub(crate) fn check(metadata: &MetadataMap, head: u64) -> Result<(), Stale> {
+    match metadata.get(HEIGHT_HEADER).and_then(|value| value.to_str().ok()?.parse::<u64>().ok()) {
+        Some(height) if head.saturating_sub(height) > MAX_LAG_BLOCKS => Err(Stale { height, head }),
         _ => Ok(()),
     }
 }
 
 /// Returns the HTTP status of a call that a gateway has answered.
 pub(crate) fn gateway_status(status: &Status) -> Option<StatusCode> {
-    match std::error::Error::source(status)?.downcast_ref::<Unusable>()? {
-        Unusable::Foreign(status) => Some(*status),
-        Unusable::Stale { .. } => None,
-    }
+    Foreign::of(status).map(|Foreign(status)| status)
 }
 
 #[cfg(test)]
@@ -46,21 +36,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_current_grpc_reply_is_usable() {
-        for (status, content_type, height, expected) in [
-            (200, "application/grpc", Some(6_u64), Ok(())),
-            (200, "application/grpc+proto", Some(11), Ok(())),
-            (200, "application/grpc", None, Ok(())),
-            (200, "application/grpc", Some(5), Err(Unusable::Stale { height: 5, head: 10 })),
-            (200, "application/json", Some(10), Err(Unusable::Foreign(StatusCode::OK))),
-            (404, "application/grpc", None, Err(Unusable::Foreign(StatusCode::NOT_FOUND))),
-        ] {
-            let mut headers = HeaderMap::new();
-            headers.insert(CONTENT_TYPE, content_type.parse().unwrap());
+    fn only_a_current_reply_is_usable() {
+        let stale = Err(Stale { height: 5, head: 10 });
+        for (height, expected) in
+            [(Some(6_u64), Ok(())), (Some(11), Ok(())), (None, Ok(())), (Some(5), stale)]
+        {
+            let mut metadata = MetadataMap::new();
             if let Some(height) = height {
-                headers.insert(HEIGHT_HEADER, height.into());
+                metadata.insert(HEIGHT_HEADER, height.into());
             }
-            assert_eq!(check(StatusCode::from_u16(status).unwrap(), &headers, 10), expected);
+            assert_eq!(check(&metadata, 10), expected);
         }
     }
 }

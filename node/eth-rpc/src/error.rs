@@ -27,6 +27,11 @@ impl RpcError {
     /// The code of the errors that `RpcError::pruned` creates.
     pub(crate) const PRUNED: i64 = 4444;
 
+    /// Returns whether a node uses this code in its reply to a request that a full node forwards.
+    pub(crate) const fn is_own_code(code: i64) -> bool {
+        matches!(code, -32005..=-32000 | -32603..=-32600 | 3 | Self::PRUNED)
+    }
+
     /// Creates an error without data.
     pub fn new(code: i64, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), data: None }

@@ -1,9 +1,11 @@
 //! Forwards requests to cluster members from a full node, which has no transaction queue.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use baton_ports::address::Address;
 use baton_ports::jsonrpc::{self, ErrorObject};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -13,6 +15,9 @@ use super::error::RpcError;
 
 /// Time without a response after which a request is also sent to the next member.
 const HEDGE_AFTER: Duration = Duration::from_millis(400);
+
+/// Maximum number of full nodes that forward one request. It ends the circle of full nodes that name each other.
+const MAX_HOPS: u8 = 4;
 
 /// Reason why a request to a member got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,10 +40,30 @@ pub trait Member: Send + Sync {
 
     /// Sends a request and returns the response body.
     fn post(&self, request: Vec<u8>) -> Posted<'_>;
+
+    /// Like `post`, for a request that `hops` full nodes have forwarded before this one.
+    #[doc(hidden)]
+    fn post_after(&self, request: Vec<u8>, hops: u8) -> Posted<'_> {
+        let _ = hops;
+        self.post(request)
+    }
+
+    /// Returns the address, whose credentials no client may get.
+    #[doc(hidden)]
+    fn address(&self) -> Option<&Address> {
+        None
+    }
 }
 
 /// Forwards requests to a list of members, with failover.
 pub struct Forward {
+    shared: Arc<Targets>,
+    /// Number of full nodes that have forwarded the current request to this one.
+    hops: u8,
+}
+
+/// The state that all requests share.
+struct Targets {
     members: Vec<Box<dyn Member>>,
     /// Index of the member that responded most recently. Each request tries this member first, so that an
     /// unreachable member does not delay every request by a timeout.
@@ -51,7 +76,7 @@ pub struct Forward {
 
 impl std::fmt::Debug for Forward {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let members: Vec<&str> = self.members.iter().map(|member| member.name()).collect();
+        let members: Vec<&str> = self.shared.members.iter().map(|member| member.name()).collect();
         f.debug_struct("Forward").field("members", &members).finish_non_exhaustive()
     }
 }
@@ -73,14 +98,43 @@ fn write(method: &str, params: &[Value], indexes: &[usize], ids: &[u64]) -> Vec<
     body.to_string().into_bytes()
 }
 
-/// Parses a response body into one result per id.
-fn read(body: &[u8], ids: &[u64]) -> Result<Vec<Result<Value, RpcError>>, jsonrpc::Error> {
-    let answers: Vec<jsonrpc::Answer<Value>> = match ids {
-        [id] => vec![jsonrpc::reply(body, *id)?],
-        _ => jsonrpc::batch(body, ids)?,
+/// Parses a response body into one result per id. Fails if a gateway has written any of them.
+fn read(
+    body: &[u8],
+    ids: &[u64],
+    address: Option<&Address>,
+) -> Result<Vec<Result<Value, RpcError>>, NoAnswer> {
+    let quote = |text: &str| address.map_or_else(|| text.to_owned(), |address| address.quote(text));
+    let answers: Result<Vec<jsonrpc::Answer<Value>>, _> = match ids {
+        [id] => jsonrpc::reply(body, *id).map(|answer| vec![answer]),
+        _ => jsonrpc::batch(body, ids),
     };
-    let convert = |ErrorObject { code, message, data }| RpcError { code, message, data };
-    Ok(answers.into_iter().map(|answer| answer.map_err(convert)).collect())
+    let answers = answers.map_err(|error| NoAnswer::Lost(quote(&error.to_string())))?;
+    let convert = |answer: jsonrpc::Answer<Value>| match answer {
+        Ok(result) => Ok(Ok(result)),
+        Err(ErrorObject { code, message, data }) if RpcError::is_own_code(code) => {
+            let data = data.filter(|data| address.is_none_or(|address| address.may_show(&data.to_string())));
+            Ok(Err(RpcError { code, message: quote(&message), data }))
+        }
+        Err(ErrorObject { code, message, .. }) => {
+            Err(NoAnswer::Lost(format!("{} (code {code})", quote(&message))))
+        }
+    };
+    answers.into_iter().map(convert).collect()
+}
+
+/// Sends a request that only a node with a way to the queue can answer.
+///
+/// # Errors
+///
+/// Describes the cause of a failure for an operator.
+#[doc(hidden)]
+pub async fn probe(member: &dyn Member) -> Result<(), String> {
+    let params = json!([alloy_primitives::Address::ZERO, "pending"]);
+    let reply = member.post(write("eth_getTransactionCount", &[params], &[0], &[0])).await;
+    let results =
+        reply.and_then(|body| read(&body, &[0], member.address())).map_err(|error| error.to_string())?;
+    results.into_iter().try_for_each(|result| result.map(drop)).map_err(|error| error.message)
 }
 
 impl Forward {
@@ -88,13 +142,26 @@ impl Forward {
     #[must_use]
     pub fn new(members: Vec<Box<dyn Member>>) -> Self {
         let (preferred, all_down) = (AtomicUsize::new(0), AtomicBool::new(false));
-        Self { members, preferred, all_down, next_id: AtomicU64::new(0) }
+        Self {
+            shared: Arc::new(Targets { members, preferred, all_down, next_id: AtomicU64::new(0) }),
+            hops: 0,
+        }
+    }
+
+    /// Returns the forwarder for a request that `hops` full nodes have already forwarded.
+    pub(super) fn after(&self, hops: u8) -> Self {
+        Self { shared: Arc::clone(&self.shared), hops }
+    }
+
+    /// Returns whether another full node has sent the current request.
+    pub(super) const fn is_relaying(&self) -> bool {
+        self.hops > 0
     }
 
     /// Returns whether no member is configured.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.members.is_empty()
+        self.shared.members.is_empty()
     }
 
     /// Sends a request to each member in turn until one responds.
@@ -103,7 +170,8 @@ impl Forward {
     /// tried, and the first response counts.
     ///
     /// A member that replies with the error code `RpcError::UNAVAILABLE` is skipped. Any other JSON-RPC error
-    /// is returned as the member's response. A body that is not a reply to this request counts as a lost response.
+    /// is returned as the member's response. A body that is not a reply to this request, or has a gateway's error code,
+    /// counts as a lost response.
     ///
     /// # Errors
     ///
@@ -122,38 +190,37 @@ impl Forward {
             );
             return vec![Err(refusal); params.len()];
         }
+        if self.hops >= MAX_HOPS {
+            let text = format!(
+                "more than {MAX_HOPS} full nodes forward this request: eth.forward must lead to a member"
+            );
+            return vec![Err(RpcError::unavailable(text)); params.len()];
+        }
+        let Targets { members, preferred, all_down, next_id } = &*self.shared;
         let no_reply = RpcError::unavailable("no reply from any member of the cluster, try again");
         let mut answers: Vec<Result<Answer, RpcError>> = vec![Err(no_reply); params.len()];
-        let (first, mut is_lost) = (self.preferred.load(Ordering::Relaxed), false);
-        let mut untried = (first..first + self.members.len()).map(|index| index % self.members.len());
+        let (first, mut is_lost) = (preferred.load(Ordering::Relaxed), false);
+        let mut cause = String::new();
+        let mut untried = (first..first + members.len()).map(|index| index % members.len());
         let mut attempts = FuturesUnordered::new();
         loop {
             attempts.extend(untried.next().map(|index| {
                 let open: Vec<usize> = (0..params.len()).filter(|call| answers[*call].is_err()).collect();
-                let ids: Vec<u64> =
-                    open.iter().map(|_| self.next_id.fetch_add(1, Ordering::Relaxed)).collect();
-                let posted = self.members[index].post(write(method, params, &open, &ids));
-                async move { (index, open, posted.await.map(|body| read(&body, &ids))) }
+                let ids: Vec<u64> = open.iter().map(|_| next_id.fetch_add(1, Ordering::Relaxed)).collect();
+                let posted = members[index].post_after(write(method, params, &open, &ids), self.hops);
+                async move {
+                    (index, open, posted.await.and_then(|body| read(&body, &ids, members[index].address())))
+                }
             }));
             let (index, open, response) = match tokio::time::timeout(HEDGE_AFTER, attempts.next()).await {
                 Ok(Some(attempt)) => attempt,
                 Ok(None) => break,
                 Err(_) => continue,
             };
-            let results = match response {
-                Ok(Ok(results)) => Ok(results),
-                // A member or a gateway has failed the whole request. The client gets the reason if no other member
-                // replies.
-                Ok(Err(jsonrpc::Error::Unaddressed(error))) => {
-                    is_lost = true;
-                    Ok(vec![Err(RpcError::unavailable(error.message)); open.len()])
-                }
-                Ok(Err(error)) => Err(NoAnswer::Lost(error.to_string())),
-                Err(error) => Err(error),
-            };
-            let results = results.unwrap_or_else(|error| {
-                let member = self.members[index].name();
+            let results = response.unwrap_or_else(|error| {
+                let member = members[index].name();
                 tracing::debug!(member, %error, "no reply from a member: trying the next one");
+                cause = format!("{member}: {error}");
                 is_lost |= matches!(error, NoAnswer::Lost(_));
                 Vec::new()
             });
@@ -169,15 +236,16 @@ impl Forward {
                 return answers;
             }
         }
-        if !self.all_down.swap(true, Ordering::Relaxed) {
-            tracing::warn!(members = ?self, "no reply from any member in eth.forward: refusing transactions");
+        if !all_down.swap(true, Ordering::Relaxed) {
+            tracing::warn!(members = ?self, cause, "no reply from any member in eth.forward: refusing transactions");
         }
         answers
     }
 
     fn mark_reachable(&self, index: usize) {
-        let (before, name) = (self.preferred.swap(index, Ordering::Relaxed), self.members[index].name());
-        if self.all_down.swap(false, Ordering::Relaxed) || before != index {
+        let Targets { members, preferred, all_down, .. } = &*self.shared;
+        let (before, name) = (preferred.swap(index, Ordering::Relaxed), members[index].name());
+        if all_down.swap(false, Ordering::Relaxed) || before != index {
             tracing::info!(member = name, "forwarding transactions to this member");
         }
     }
@@ -185,8 +253,6 @@ impl Forward {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use baton_messages::sync::Mutex;
 
     use super::*;
@@ -301,7 +367,7 @@ mod tests {
         };
         assert_eq!(results().await, [Ok(json!("a")), Ok(json!("b"))]);
         scripts[2].lock().unwrap().answer = Ok(json!({ "id": null, "error": RpcError::no_memory() }));
-        let refusal = Err(RpcError::unavailable(RpcError::no_memory().message));
+        let refusal = Err(RpcError::unavailable("no reply from any member of the cluster, try again"));
         let answers = forward.send_batch("m", &[json!([7]), json!([7])]).await;
         assert_eq!(answers[0], Ok(Answer { result: Ok(json!("a")), repeated: true }));
         scripts[1].lock().unwrap().answer = not_sent();
@@ -339,6 +405,30 @@ mod tests {
                 assert_eq!(start.elapsed().as_millis(), millis, "{delays:?}");
             }
         }
+    }
+
+    #[tokio::test]
+    async fn a_request_passes_a_bounded_number_of_full_nodes() {
+        let (forward, scripts) = forward(vec![Ok(json!({ "result": "0x1" }))]);
+        assert!(forward.after(MAX_HOPS - 1).send_request("m", json!([7])).await.is_ok());
+        let refused = forward.after(MAX_HOPS).send_request("m", json!([7])).await.unwrap_err();
+        assert_eq!((refused.code, requests(&scripts)), (RpcError::UNAVAILABLE, vec![1]));
+    }
+
+    #[test]
+    fn no_client_gets_the_text_of_a_gateway() {
+        let address = Address::new("https://gateway.invalid/5f1c9a77b3e04d21");
+        let reply = |code: i64| {
+            let error =
+                json!({ "code": code, "message": "5f1c9a77b3e04d21 is over", "data": "5f1c9a77b3e04d21" });
+            read(
+                json!({ "jsonrpc": "2.0", "id": 0, "error": error }).to_string().as_bytes(),
+                &[0],
+                Some(&address),
+            )
+        };
+        assert_eq!(reply(-32029), Err(NoAnswer::Lost("… is over (code -32029)".to_owned())));
+        assert_eq!(reply(-32005), Ok(vec![Err(RpcError::limit("… is over"))]));
     }
 
     #[tokio::test]

@@ -62,8 +62,9 @@ pub(crate) fn cost(method: &str) -> Cost {
 
 impl From<CallError> for RpcError {
     fn from(error: CallError) -> Self {
+        let is_gateways = error.is_gateways();
         match error {
-            CallError::Rpc { code, message, data, .. } => Self { code, message, data },
+            CallError::Rpc { code, message, data, .. } if !is_gateways => Self { code, message, data },
             error => {
                 debug!(%error, "no reply from the engine to a client's request");
                 Self::unavailable("no reply from this node's engine: try again, or use another member")
@@ -145,6 +146,7 @@ impl Gateway {
     pub(crate) async fn offer(&self, tx: &Tx) -> Result<(), RpcError> {
         let _slot = self.capacity.enter(Cost::Submit).await?;
         match self.eth.call::<IgnoredAny>("eth_sendRawTransaction", [Bytes(tx.0.clone())]).await {
+            Err(error) if error.is_gateways() => Ok(()),
             // ev-reth's pool keeps Ethereum's limit for init code, even where the chain allows more.
             Err(CallError::Rpc { message, .. })
                 if code_limit::is_only_pools_limit(&self.eth, tx, &message).await =>

@@ -43,9 +43,12 @@ impl Server {
     ) -> Result<u64, RpcError> {
         let is_pending = id.is_some_and(|id| id.is_pending());
         match self {
-            Self::Embedded(api) if is_pending => match api.members() {
-                Some(members) => api.nonce_at_member(members, address).await,
-                None => api.run(Cost::Read, move |api| api.pending_nonce(address)).await,
+            Self::Embedded(api) if is_pending => match &*api.submission {
+                // Without members, another full node gets the refusal instead of a nonce that ignores the queue.
+                Submission::Forward(members) if !members.is_empty() || members.is_relaying() => {
+                    api.nonce_at_member(members, address).await
+                }
+                _ => api.run(Cost::Read, move |api| api.pending_nonce(address)).await,
             },
             Self::Embedded(api) => {
                 api.run_lookups(move |api| Ok(api.account_after(address, id)?.nonce)).await

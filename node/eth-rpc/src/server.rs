@@ -24,11 +24,10 @@ use super::body::Pieces;
 use super::capacity::{Capacity, Cost};
 use super::clients::Client;
 use super::error::RpcError;
-use super::forward::Forward;
 use super::message::REQUEST_OVERHEAD_BYTES;
 use super::{Config, Metrics, Submission, gzip, hosts, socket};
 
-/// HTTP header that marks a request as forwarded by a full node.
+/// HTTP header with the number of full nodes that have forwarded a request.
 pub const FORWARDED: &str = "baton-forwarded";
 
 /// Time that a client has to send the body of a request.
@@ -124,13 +123,12 @@ impl Server {
     }
 
     fn for_request(mut self, request: &Parts) -> Self {
-        // Do not forward a request that another full node has forwarded. Otherwise two full nodes that forward
-        // to each other would pass the request back and forth forever.
         if let Self::Embedded(api) = &mut self
-            && matches!(*api.submission, Submission::Forward(_))
-            && request.headers.contains_key(FORWARDED)
+            && let Submission::Forward(members) = &*api.submission
+            && let Some(hops) = request.headers.get(FORWARDED)
         {
-            api.submission = Arc::new(Submission::Forward(Forward::new(vec![])));
+            let hops = hops.to_str().ok().and_then(|hops| hops.parse().ok()).unwrap_or(1);
+            api.submission = Arc::new(Submission::Forward(members.after(hops)));
         }
         let peer = request.extensions.get::<ConnectInfo<SocketAddr>>();
         let identify =

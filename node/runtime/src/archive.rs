@@ -12,8 +12,8 @@ mod web;
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -55,6 +55,7 @@ pub fn open(settings: &Settings) -> Result<Option<Archive>, ExitError> {
                 root: Some(root),
                 is_reader: false,
                 keeps_versions: AtomicBool::default(),
+                serves_versions: OnceLock::new(),
             })
         }
         Some(ArchiveUrl::Bucket { name, prefix }) => {
@@ -154,6 +155,7 @@ fn bucket(
             root: None,
             is_reader,
             keeps_versions: AtomicBool::default(),
+            serves_versions: OnceLock::new(),
         })
     };
     if has_source || (!has_no_role && settings.non_empty(table::ARCHIVE_ENDPOINT).is_none()) {
@@ -175,6 +177,8 @@ struct Store {
     is_reader: bool,
     /// Whether the reply to the last upload named a version.
     keeps_versions: AtomicBool,
+    /// Whether the download of such an upload named one too. Cloudflare R2 names one only for uploads, and keeps none.
+    serves_versions: OnceLock<bool>,
 }
 
 baton_ports::debug_with!(Store { root });
@@ -299,12 +303,20 @@ impl Objects for Store {
         }
         let reply = self.store.put_opts(&path, content.into(), attributes.into()).await.map_err(cause)?;
         // While versioning is suspended, each upload replaces the version `null`.
-        self.keeps_versions.store(reply.version.is_some_and(|version| version != "null"), Ordering::Relaxed);
+        let is_version = |version: Option<String>| version.is_some_and(|version| version != "null");
+        let has_version = is_version(reply.version);
+        self.keeps_versions.store(has_version, Ordering::Relaxed);
+        if has_version
+            && self.serves_versions.get().is_none()
+            && let Ok(Ok(object)) = next_part(self.store.get(&path)).await
+        {
+            self.serves_versions.get_or_init(|| is_version(object.meta.version));
+        }
         Ok(())
     }
 
     fn keeps_versions(&self) -> bool {
-        self.keeps_versions.load(Ordering::Relaxed)
+        self.keeps_versions.load(Ordering::Relaxed) && self.serves_versions.get() != Some(&false)
     }
 
     async fn delete(&self, name: &str) -> io::Result<()> {

@@ -12,6 +12,7 @@ mod families;
 mod finding;
 mod funds;
 mod home;
+mod loopback;
 mod peers;
 mod ports;
 mod posting;
@@ -137,6 +138,9 @@ fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
     findings.extend(runtime.block_on(archive::check(&config.settings, genesis.as_ref())));
     findings.extend(runtime.block_on(roster::check(config)));
     findings.extend(runtime.block_on(families::check(config)));
+    findings.extend(runtime.block_on(loopback::check(config)));
+    #[cfg(feature = "evm")]
+    findings.extend(runtime.block_on(services::forwarding(config)));
     let verdict = runtime.block_on(verdict::check(config));
     // Do not wait for a name lookup that has timed out.
     runtime.shutdown_background();

@@ -277,6 +277,7 @@ impl<N: Net> Cluster<N> {
         };
         let listener = net.bind(&listen).await.map_err(refused)?;
         let address = listener.local_address().map_err(refused)?;
+        baton_ports::listen::warn_of_loopback(&listen, address);
         if gate.tls.is_none() && !net.is_private(address) {
             return Err(ListenError::Plaintext(address));
         }

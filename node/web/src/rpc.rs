@@ -174,6 +174,13 @@ impl Server {
         Self { router: self.router.layer(Extension(feed)), ..self }
     }
 
+    /// Adds the state of a full node's forwarding to `/status`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_forwarding(self, trouble: ForwardTrouble) -> Self {
+        Self { router: self.router.layer(Extension(trouble)), ..self }
+    }
+
     /// Returns the routes, so that another listener can serve them too.
     pub fn routes(&self) -> Router {
         self.router.clone()
@@ -413,6 +420,11 @@ struct StatusQuery {
     recent: Option<u64>,
 }
 
+/// The causes for which a full node cannot forward transactions to some of its URLs.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct ForwardTrouble(pub tokio::sync::watch::Receiver<Option<String>>);
+
 /// Handles `/status`.
 ///
 /// The body includes two lists: recent events and recent DA submissions. The body's `recent` field is a
@@ -424,6 +436,7 @@ async fn status(
     meter: Option<Extension<Meter>>,
     survey: Option<Extension<Survey>>,
     retention: Option<Extension<admin::retention::RetentionFeed>>,
+    forwarding: Option<Extension<ForwardTrouble>>,
     seen: Result<Query<StatusQuery>, QueryRejection>,
 ) -> Response {
     let seen = seen.ok().and_then(|Query(seen)| seen.recent);
@@ -443,6 +456,9 @@ async fn status(
     }
     if let Some(Extension(feed)) = retention {
         body["retention"] = json!(*feed.borrow());
+    }
+    if let (Some(Extension(trouble)), Some(follow)) = (forwarding, body["follow"].as_object_mut()) {
+        follow.insert("forward_trouble".to_owned(), json!(*trouble.0.borrow()));
     }
     let fresh = (header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     ([fresh], Json(body)).into_response()

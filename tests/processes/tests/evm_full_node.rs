@@ -52,12 +52,18 @@ async fn a_full_node_forwards_txs_to_the_first_member_that_replies() {
     let refused = ask("eth_sendRawTransaction", json!([old])).await;
     assert_eq!(refused["error"]["message"], "nonce too low: next nonce 3, tx nonce 0");
 
-    // The header `baton-forwarded` marks a request that a full node has already forwarded. Such a request
-    // must not be forwarded again.
-    let marked =
-        HeaderMap::from_iter([(HeaderName::from_static("baton-forwarded"), HeaderValue::from_static("1"))]);
-    let (_, refused) = self::ask(&url, marked, "eth_sendRawTransaction", json!([old])).await;
-    assert!(refused["error"]["message"].as_str().is_some_and(|why| why.contains("eth.forward")), "{refused}");
+    // The header `baton-forwarded` counts the full nodes that have forwarded a request.
+    for (hops, cause) in [("1", "nonce too low"), ("4", "eth.forward")] {
+        let header = (HeaderName::from_static("baton-forwarded"), HeaderValue::from_static(hops));
+        let (_, refused) =
+            self::ask(&url, HeaderMap::from_iter([header]), "eth_sendRawTransaction", json!([old])).await;
+        assert!(refused["error"]["message"].as_str().is_some_and(|why| why.contains(cause)), "{refused}");
+    }
+    let names_cause = async || {
+        let trouble = full.status().await["follow"]["forward_trouble"].to_string();
+        trouble.contains(&nobody) && trouble.contains("refused") && !trouble.contains(&member)
+    };
+    full.until("the status names the URL that fails", names_cause).await;
     for (host, status) in [("evil.example", 403), ("rpc.example:8545", 200), ("localhost", 200)] {
         let host = HeaderMap::from_iter([(HOST, HeaderValue::from_static(host))]);
         assert_eq!(self::ask(&url, host, "eth_chainId", json!([])).await.0, status);

@@ -8,6 +8,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
+use crate::address::Address;
+
 /// The auth token for the DA node. Redacted in `Debug` output.
 #[derive(Clone)]
 pub struct AuthToken(Zeroizing<String>);
@@ -117,16 +119,7 @@ pub fn advice(token: Option<&AuthToken>) -> String {
 /// Redacts the parts of a URL that may hold secrets: user, password, path and query.
 #[must_use]
 pub fn shown(address: &str) -> String {
-    let (scheme, rest) = match address.split_once("://") {
-        Some((scheme, rest)) => (format!("{scheme}://"), rest),
-        None => (String::new(), address),
-    };
-    // A password may contain `@`, so split at the last one.
-    let (user, rest) = rest.rsplit_once('@').map_or(("", rest), |(_, rest)| ("…@", rest));
-    let end = rest.find(['/', '?', '#', '\\']).unwrap_or(rest.len());
-    let (host, path) = rest.split_at(end);
-    let path = if matches!(path, "" | "/") { path } else { "/…" };
-    format!("{scheme}{user}{host}{path}")
+    Address::new(address).to_string()
 }
 
 #[cfg(test)]

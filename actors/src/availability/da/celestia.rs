@@ -18,6 +18,7 @@ use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure, blob_commitment};
 use baton_messages::sync::Mutex;
 use baton_messages::types::{DaHeight, Hash, Timestamp};
+use baton_ports::address::Address;
 use baton_ports::da::signer::{TxSigner, TxTracker};
 use baton_ports::dial::Dialler;
 pub use baton_ports::http::is_local;
@@ -38,7 +39,7 @@ use crate::availability::da::json::{
     BlobJson, CommitmentJson, HeaderJson, NamespaceJson, SubmissionJson, SubscriptionJson,
 };
 use crate::availability::da::socket::{Channel, DIAL_WITHIN, NoAnswer, Socket};
-use crate::availability::da::{DaLayer, Proof, credentials, rpc};
+use crate::availability::da::{DaLayer, Proof, rpc};
 use crate::availability::da_cost::Pricing;
 use crate::support::blocking::blocking;
 
@@ -47,7 +48,7 @@ pub use crate::availability::da::credentials::AuthToken;
 pub use crate::availability::da::json::SubmitOptions;
 
 /// Connection settings for a DA node.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Config {
     /// The DA node's URL, with the scheme `http`, `https`, `ws` or `wss`.
     pub address: String,
@@ -64,6 +65,8 @@ pub struct Config {
     /// Maximum size of a response, in bytes.
     pub max_answer: usize,
 }
+
+baton_ports::debug_with!(Config { request_timeout, submit_options, signing_addresses, max_answer });
 
 impl Config {
     /// Returns the default settings for `address`: no token and no submit options.
@@ -106,6 +109,8 @@ pub enum ConfigError {
 pub struct Celestia {
     pool: connections::Pool,
     auth_token: Option<AuthToken>,
+    address: Address,
+    /// The address with the scheme of HTTP.
     url: Url,
     socket: Option<Socket>,
     request_timeout: Duration,
@@ -124,9 +129,7 @@ pub struct Celestia {
 
 impl fmt::Debug for Celestia {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Celestia")
-            .field("url", &self.url.origin().ascii_serialization())
-            .finish_non_exhaustive()
+        f.debug_struct("Celestia").field("url", &self.address).finish_non_exhaustive()
     }
 }
 
@@ -146,7 +149,8 @@ impl Celestia {
     ///
     /// Returns an error if the address or the token is invalid, or if the HTTP client cannot be built.
     pub fn counted(config: Config, metrics: accounts::Metrics) -> Result<Self, ConfigError> {
-        let mut url = parse_address(&config.address)?;
+        let address = Address::new(&config.address);
+        let mut url = parse_address(&address)?;
         let authorization = config.auth_token.as_ref().map(bearer).transpose()?;
         let socket = url
             .scheme()
@@ -158,6 +162,7 @@ impl Celestia {
             funds: balance::Funds::of(&config),
             pool: connections::Pool::new(&url, authorization)?,
             auth_token: config.auth_token,
+            address,
             url,
             socket,
             request_timeout: config.request_timeout,
@@ -216,9 +221,8 @@ impl Celestia {
     ) -> Result<T, DaError> {
         let response = self.in_time(method, self.exchange(id, text, purpose)).await?;
         let token = self.auth_token.as_ref();
-        response
-            .decode((id, method), purpose, token)
-            .map_err(|error| reply::without_credentials(error, &self.url, token))
+        let decoded = response.decode((id, method), purpose, token);
+        decoded.map_err(|error| reply::without_credentials(error, &self.address, token))
     }
 
     /// Submits blobs. Hashing and encoding run on another thread. On the actors' thread, encoding a few
@@ -296,11 +300,11 @@ impl Celestia {
 /// two cases.
 const SLOW_EMPTY_RESULT: Duration = Duration::from_secs(45);
 
-fn parse_address(address: &str) -> Result<Url, ConfigError> {
-    let refused = |reason: String| ConfigError::Address { address: credentials::shown(address), reason };
-    let url = Url::parse(address).map_err(|error| refused(error.to_string()))?;
+fn parse_address(address: &Address) -> Result<Url, ConfigError> {
+    let refused = |reason: String| ConfigError::Address { address: address.to_string(), reason };
+    let url = address.reveal().map_err(refused)?;
     if !matches!(url.scheme(), "http" | "https" | "ws" | "wss") {
-        return Err(refused(format!("unknown scheme {:?}", url.scheme())));
+        return Err(refused("unknown scheme".to_owned()));
     }
     if !url.username().is_empty() || url.password().is_some() {
         return Err(refused("it contains a user name; use the auth token instead".to_owned()));

@@ -16,7 +16,7 @@ use baton_ports::dial::Dialler;
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
 use reqwest::Url;
-use reqwest::header::{AUTHORIZATION, HeaderValue};
+use reqwest::header::{AUTHORIZATION, HeaderValue, USER_AGENT};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -204,6 +204,7 @@ impl Socket {
 
     async fn dial(&self) -> Result<(WebSocketStream<MaybeTlsStream<TrackedStream>>, LastRead), String> {
         let mut request = self.url.as_str().into_client_request().map_err(|error| error.to_string())?;
+        request.headers_mut().insert(USER_AGENT, HeaderValue::from_static(baton_ports::http::USER_AGENT));
         if let Some(authorization) = &self.authorization {
             request.headers_mut().insert(AUTHORIZATION, authorization.clone());
         }

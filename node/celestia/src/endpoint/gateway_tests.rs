@@ -23,7 +23,7 @@ async fn connected(gateway: &Gateway, reply: Reply) -> Endpoint {
     let node = Endpoint::new(targets(gateway).remove(0));
     let socket = tokio::net::TcpStream::connect(gateway.address()).await.unwrap();
     socket.set_nodelay(true).unwrap();
-    let channel = node.channel("http", socket).await.unwrap();
+    let channel = Channel::open(socket, Scheme::HTTP, &node.target.authority).await.unwrap();
     *node.idle() = Some(Connection { channel, network: NETWORK.to_owned() });
     gateway.inject(reply);
     node

@@ -2,12 +2,13 @@
 //!
 //! They are JSON, and members of different versions exchange them.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Not;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use baton_messages::app_calls::{AppCalls, CallApp};
+use baton_messages::app_calls::{AppCallError, AppCalls, CallApp};
 use baton_messages::sync::Mutex;
 use baton_messages::types::MemberId;
 use bytes::Bytes;
@@ -15,9 +16,10 @@ use futures::future::join_all;
 use lru::LruCache;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use super::directory::Call;
-use super::registry::{Holding, MAX_FILTERS, Update};
+use super::registry::{FILTER_TIMEOUT, Holding, MAX_FILTERS, Update};
 use crate::clients::Client;
 use crate::error::RpcError;
 use crate::lanes::Lane;
@@ -84,6 +86,8 @@ pub(super) struct Members {
     pub(super) copy_slots: Arc<Lane>,
     /// The last known owners of filters that have moved.
     owners: Mutex<LruCache<u64, MemberId>>,
+    /// The members that have not replied to their last request, each with its first and its last failure in a row.
+    silent: Mutex<BTreeMap<MemberId, (Instant, Instant)>>,
 }
 
 baton_ports::debug_with!(Members { calls });
@@ -96,6 +100,7 @@ impl Members {
             delegation_slots: Lane::new(MAX_DELEGATED),
             copy_slots: Lane::new(MAX_COPYING),
             owners: Mutex::new(LruCache::unbounded()),
+            silent: Mutex::default(),
         }
     }
 
@@ -136,8 +141,29 @@ impl Members {
     ) -> Result<Bytes, RpcError> {
         let request = serde_json::to_vec(&request).map_err(|error| RpcError::internal(&error))?.into();
         let sent = self.calls.send.send(CallApp { to, request, timeout });
-        let replied = sent.timeout(timeout).await.map_err(|error| RpcError::internal(&error))?;
-        replied.map_err(|error| RpcError::internal(&error))
+        let replied = sent.timeout(timeout).await;
+        self.record_silence(to, matches!(replied, Err(_) | Ok(Err(AppCallError::NoReply(_)))));
+        replied.map_err(|error| RpcError::internal(&error))?.map_err(|error| RpcError::internal(&error))
+    }
+
+    fn record_silence(&self, member: MemberId, is_silent: bool) {
+        let now = Instant::now();
+        let mut silent = self.silent.lock().unwrap_or_else(PoisonError::into_inner);
+        silent.retain(|_, (_, last)| now - *last < FILTER_TIMEOUT);
+        if is_silent {
+            silent.entry(member).or_insert((now, now)).1 = now;
+        } else {
+            silent.remove(&member);
+        }
+    }
+
+    /// Returns whether a filter that no reply has shown may still exist: on its silent `owner`, or on two other silent
+    /// members. After a filter's lifetime, a silent member counts as lost.
+    pub(super) fn may_hold_filter(&self, owner: MemberId) -> bool {
+        let silent = self.silent.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_recent =
+            |member: &MemberId| silent.get(member).is_some_and(|(first, _)| first.elapsed() < FILTER_TIMEOUT);
+        is_recent(&owner) || self.others().iter().filter(|member| is_recent(member)).count() >= 2
     }
 
     /// Sends a request about copies. Returns `None` if the member does not reply, or its version keeps no copies.

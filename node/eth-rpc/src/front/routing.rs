@@ -37,6 +37,8 @@ const MAX_DELEGATED_BYTES: usize = 32 << 20;
 /// Maximum number of searches for a filter's owner per request.
 const MAX_SEARCHES: usize = 2;
 
+const NO_REPLY: &str = "no reply from the filter's member: try again";
+
 /// An owner's reply, with what its confirmation needs.
 #[derive(Debug)]
 struct Served {
@@ -150,14 +152,18 @@ impl Server {
                 Some(_) | None => {}
             }
             let Some(holder) = self.locate(members, id.key, stuck).await else {
-                return Ok((member, reply.unwrap_or_else(|| Reply::unknown(call))));
+                let reply = reply.unwrap_or_else(|| Reply::unknown(call));
+                // Clients replace an unknown filter, and skip the events in between.
+                if reply.is_unknown() && members.may_hold_filter(member) {
+                    return Err(RpcError::unavailable(NO_REPLY));
+                }
+                return Ok((member, reply));
             };
             member = holder;
             members.record_owner(id.key, member);
             reply = self.call_member(member, id.key, call, true).await;
         }
-        let reply =
-            reply.ok_or_else(|| RpcError::unavailable("no reply from the filter's member: try again"))?;
+        let reply = reply.ok_or_else(|| RpcError::unavailable(NO_REPLY))?;
         Ok((member, reply))
     }
 

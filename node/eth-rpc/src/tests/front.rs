@@ -129,6 +129,26 @@ async fn every_member_serves_a_filter_until_it_is_uninstalled() {
 }
 
 #[actix::test]
+async fn a_cut_off_member_does_not_deny_a_living_filter() {
+    let mut node = Node::at(1);
+    let ([_owner, _standby], network, filter) = pair(&node).await;
+    let other = join(server(&node, Config::default()), 3, &network).await;
+    network.lock().unwrap().loses_replies = true;
+    let logs = ask(&other, "eth_getFilterLogs", &filter).await;
+    assert_eq!(logs, "no reply from the filter's member: try again");
+    network.lock().unwrap().loses_replies = false;
+    let block = grow(&mut node);
+    assert_eq!(ask(&other, "eth_getFilterChanges", &filter).await, block);
+
+    network.lock().unwrap().loses_replies = true;
+    tokio::time::pause();
+    for expected in [&logs, &logs, &json!("filter not found")] {
+        assert_eq!(ask(&other, "eth_getFilterLogs", &filter).await, *expected, "the members count as lost");
+        tokio::time::advance(Duration::from_secs(160)).await;
+    }
+}
+
+#[actix::test]
 async fn a_reply_lost_between_members_is_read_again() {
     let mut node = Node::at(1);
     let ([owner, _standby], network, filter) = pair(&node).await;

@@ -27,6 +27,7 @@ pub mod payload;
 mod position;
 mod proposer;
 pub mod record;
+mod refusal;
 pub mod rules;
 pub mod search;
 #[cfg(test)]

@@ -22,6 +22,8 @@ use baton_messages::types::Tx;
 use baton_storage::{Backend, Reader};
 
 use self::explorer::{Accounts, Network};
+#[doc(hidden)]
+pub use self::member::try_forwarding;
 use super::{Admit, App, BlockFees, Fault, MakeExplorer, MakeTx, Opened, Serve, Site, StoppedEngine, pool};
 use crate::app::ChainFile;
 use crate::clock::SystemClock;

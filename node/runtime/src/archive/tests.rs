@@ -14,11 +14,18 @@ type Reply = fn(&str, &HeaderMap) -> (u16, &'static str);
 async fn fake(given: &[(&'static str, &str)], has_no_role: bool, reply: Reply) -> Arc<dyn Objects> {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    let router: axum::Router = axum::Router::new().fallback(move |uri: Uri, headers: HeaderMap| async move {
-        let (status, body) = reply(uri.path(), &headers);
-        let version = if uri.path().ends_with("versioned") { "7" } else { "null" };
-        (StatusCode::from_u16(status).unwrap(), [("etag", "1"), ("x-amz-version-id", version)], body)
-    });
+    let router: axum::Router = axum::Router::new().fallback(
+        move |method: axum::http::Method, uri: Uri, headers: HeaderMap| async move {
+            let (status, body) = reply(uri.path(), &headers);
+            let version =
+                if uri.path().ends_with("versioned") || (uri.path().ends_with("r2") && method == "PUT") {
+                    "7"
+                } else {
+                    "null"
+                };
+            (StatusCode::from_u16(status).unwrap(), [("etag", "1"), ("x-amz-version-id", version)], body)
+        },
+    );
     tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
     let mut flags = Flags(given.iter().map(|&(key, value)| (key, value.to_owned())).collect());
     flags.0.insert("archive.endpoint", url.clone());
@@ -111,6 +118,9 @@ async fn an_upload_shows_whether_the_bucket_keeps_versions() {
         objects.put(name, Bytes::from_static(b"content")).await.unwrap();
         assert_eq!(objects.keeps_versions(), keeps_versions);
     }
+    let objects = fake(&KEYS, true, |_, _| (200, "")).await;
+    objects.put("r2", Bytes::from_static(b"content")).await.unwrap();
+    assert!(!objects.keeps_versions(), "its downloads name no version");
 }
 
 #[tokio::test]

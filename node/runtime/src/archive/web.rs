@@ -30,7 +30,6 @@ impl Clients {
         let remote = Url::parse("https://archive.invalid").expect("a valid URL");
         let [direct, proxied] = [Proxy::Never, Proxy::UnlessLocal(&remote)].map(|proxy| {
             let client = builder(proxy)
-                .user_agent(concat!("baton/", env!("CARGO_PKG_VERSION")))
                 .connect_timeout(Duration::from_secs(5))
                 .pool_idle_timeout(Duration::from_secs(10));
             client

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use baton_actors::availability::da::credentials;
+use baton_ports::address::Address;
 
 use crate::config::key::{Key, TypedKey};
 use crate::config::table::{self, KEYS, find, is_section};
@@ -367,16 +367,42 @@ impl Settings {
 pub(super) fn redacted(key: &Key, text: &str) -> String {
     match key.rule {
         _ if key.secret && !text.is_empty() => "(secret)".to_owned(),
-        Rule::Url | Rule::HttpUrl => credentials::shown(text),
+        _ if is_address(key, text) => Address::new(text).to_string(),
         // A valid location has no credentials, and its path is the name of the record.
         _ if text.parse::<crate::record::Location>().is_ok() => text.to_owned(),
         _ if key.name == "archive.url" && text.parse::<super::archive_url::ArchiveUrl>().is_ok() => {
             text.to_owned()
         }
         // A URL may carry credentials even in a setting that expects no URL.
-        _ if text.contains("://") => text.split(',').map(credentials::shown).collect::<Vec<_>>().join(","),
+        _ if text.contains("://") => {
+            split_urls(text).map(|url| url.to_string()).collect::<Vec<_>>().join(",")
+        }
         _ => text.to_owned(),
     }
+}
+
+/// Returns whether a value is one address that may have credentials, with or without a scheme.
+pub(crate) fn is_address(key: &Key, text: &str) -> bool {
+    // A list of members has the form `name@host:port`, where no colon precedes the first `@` of an entry.
+    let has_password = |entry: &str| entry.rsplit_once('@').is_some_and(|(user, _)| user.contains(':'));
+    let names_address =
+        ["address", "addr", "endpoint", "forward"].iter().any(|ending| key.name.ends_with(ending));
+    matches!(key.rule, Rule::Url | Rule::HttpUrl)
+        || key.name == super::table::INSTRUMENTATION_TRACING_ENDPOINT.name
+        || (!text.contains("://")
+            && (text.split(',').any(has_password) || (names_address && text.contains('@'))))
+}
+
+/// Splits a list of URLs. A comma may also be part of a password, so it separates only before a scheme.
+fn split_urls(text: &str) -> impl Iterator<Item = Address> {
+    let mut urls: Vec<String> = vec![];
+    for part in text.split(',') {
+        match urls.last_mut() {
+            Some(url) if !part.contains("://") && text.contains('@') => url.extend([",", part]),
+            _ => urls.push(part.to_owned()),
+        }
+    }
+    urls.into_iter().map(|url| Address::new(&url))
 }
 
 /// Returns whether an unknown environment variable is probably a misspelt key.

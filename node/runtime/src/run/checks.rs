@@ -2,6 +2,8 @@
 //!
 //! They have a thread of their own, because they read files and make TLS handshakes.
 
+#[cfg(feature = "evm")]
+mod forwarding;
 mod spares;
 mod takeover;
 
@@ -14,6 +16,7 @@ use actix_rt::Arbiter;
 use baton_actors::world::World;
 use baton_messages::reason;
 use baton_web::deadlines::{Deadline, Kind, Metrics, UNUSABLE_FILES};
+use baton_web::rpc::ForwardTrouble;
 use futures::future::{OptionFuture, join_all};
 use tokio::time::sleep;
 use tracing::{debug, warn};
@@ -33,8 +36,22 @@ const MAX_READ_INTERVAL_SECS: i64 = 60;
 /// The longest interval while a source fails or a deadline is near, so that a repair shows soon.
 const RETRY_INTERVAL_SECS: i64 = 10;
 
-pub(super) fn start(config: Config, metrics: Metrics, disk: GrowthMetrics, member: Option<Member>) {
+/// Starts the checks, and returns the result of the one of `eth.forward`.
+pub(super) fn start(
+    config: Config,
+    metrics: Metrics,
+    disk: GrowthMetrics,
+    member: Option<Member>,
+) -> ForwardTrouble {
+    let (trouble, feed) = tokio::sync::watch::channel(None);
     Arbiter::new().spawn_fn(move || {
+        #[cfg(feature = "evm")]
+        {
+            let config = config.clone();
+            actix_rt::spawn(async move { forwarding::publish(&config, trouble).await });
+        }
+        #[cfg(not(feature = "evm"))]
+        drop(trouble);
         actix_rt::spawn(async move {
             let world = match &member {
                 Some(member) => member.world.clone(),
@@ -51,6 +68,7 @@ pub(super) fn start(config: Config, metrics: Metrics, disk: GrowthMetrics, membe
             );
         });
     });
+    ForwardTrouble(feed)
 }
 
 /// Returns the time in seconds since the Unix epoch.

@@ -8,6 +8,7 @@ use baton_ports::files::ClientFiles;
 use baton_web::admin::retention::RetentionFeed;
 use baton_web::da_limit::Meter;
 use baton_web::deadlines::Deadlines;
+use baton_web::rpc::ForwardTrouble;
 use baton_web::versions::Survey;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
@@ -23,6 +24,9 @@ use crate::kv_http::KvHttp;
 use crate::metrics;
 use crate::rpc::serve::{BindError, Listener};
 use crate::rpc::{self, Limits};
+
+/// The sources of the parts of `/status` that the status board does not collect.
+type Extensions = (Deadlines, Meter, Survey, RetentionFeed, ForwardTrouble);
 
 /// Timeout for all servers to finish during shutdown.
 pub(super) const END_WITHIN: Duration = Duration::from_secs(2);
@@ -105,7 +109,7 @@ impl Ports {
     pub(super) fn serve(
         self,
         mut rpc: rpc::Parts,
-        (deadlines, meter, versions, retention): (Deadlines, Meter, Survey, RetentionFeed),
+        (deadlines, meter, versions, retention, forwarding): Extensions,
         kv: Option<KvHttp>,
         app: Option<Opened>,
         intake: &Intake,
@@ -127,7 +131,8 @@ impl Ports {
             .with_deadlines(deadlines)
             .with_meter(meter.clone())
             .with_versions(versions)
-            .with_retention(retention);
+            .with_retention(retention)
+            .with_forwarding(forwarding);
         info!(address = %server.local_addr(), "serving RPC");
         servers.rpc_routes = server.routes();
         servers.add(|closed| server.serve(closed));

@@ -213,7 +213,8 @@ impl Resources {
         let has_engine = has_engine(&config);
         let deadlines = deadlines::Metrics::default();
         deadlines.register(registry.registry());
-        checks::start(config.clone(), deadlines.clone(), self.disk_growth.clone(), self.member);
+        let forwarding =
+            checks::start(config.clone(), deadlines.clone(), self.disk_growth.clone(), self.member);
         let rpc_parts = rpc::Parts {
             node: config.raft.node_id.clone(),
             chain: rpc::Chain {
@@ -246,7 +247,8 @@ impl Resources {
             config: kv_http::Config::of(&config.queue),
             metrics: self.kv_metrics,
         });
-        let extensions = (deadlines.list, self.meter, self.versions, self.retention.feed.subscribe());
+        let extensions =
+            (deadlines.list, self.meter, self.versions, self.retention.feed.subscribe(), forwarding);
         ports.serve(rpc_parts, extensions, kv, app, &intake, servers);
         let watch = disk::Config {
             relief: self.snapshot_files.map(snapshots::relief),

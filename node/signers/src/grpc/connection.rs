@@ -1,17 +1,15 @@
 //! One connection to a signer service, and the classification of its failures.
 
 use std::error::Error as _;
-use std::future::ready;
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use axum::http::Uri;
-use axum::http::uri::{Authority, PathAndQuery};
+use axum::http::uri::{Authority, Scheme};
+use baton_base::grpc::Channel;
 use baton_ports::dial::Dialler;
 use baton_transport::cluster::tls::Files;
 use baton_transport::control::client_config;
 use baton_web::deadlines::Deadline;
-use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
@@ -19,9 +17,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::{TlsConnector, rustls};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
-use tonic_prost::ProstCodec;
 
 use crate::backend::connection_deadlines;
 use crate::{Error, Grpc};
@@ -35,7 +31,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 
 /// The service's address, and the client's certificate files.
 pub(super) struct Target {
-    endpoint: Endpoint,
+    authority: Authority,
     host: ServerName<'static>,
     port: u16,
     files: Files,
@@ -44,12 +40,12 @@ pub(super) struct Target {
 
 impl Target {
     pub(super) fn new(settings: &Grpc) -> Result<Self, Error> {
-        let (endpoint, host, port) = parse_address(&settings.address)
+        let (authority, host, port) = parse_address(&settings.address)
             .ok_or_else(|| Error::Settings("address must be HOST:PORT or https://HOST:PORT".into()))?;
         let Grpc { ca_file: ca, cert_file: cert, key_file: key, .. } = settings.clone();
         let files = Files { ca, cert, key };
         connector(&files)?;
-        Ok(Self { endpoint, host, port, files, dialler: Dialler::default() })
+        Ok(Self { authority, host, port, files, dialler: Dialler::default() })
     }
 
     /// Connects with the current certificate files, so a renewal needs no restart.
@@ -70,13 +66,12 @@ impl Target {
     }
 }
 
-fn parse_address(text: &str) -> Option<(Endpoint, ServerName<'static>, u16)> {
+fn parse_address(text: &str) -> Option<(Authority, ServerName<'static>, u16)> {
     let text = text.strip_prefix("https://").unwrap_or(text).trim_end_matches('/');
     let authority = text.parse::<Authority>().ok().filter(|_| !text.contains('@'))?;
     let host = authority.host().trim_matches(['[', ']']).to_owned().try_into().ok()?;
-    // With `https` in the endpoint, tonic could add a second layer of TLS.
-    let endpoint = Endpoint::from_shared(format!("http://{authority}")).ok()?;
-    Some((endpoint.origin(format!("https://{authority}").parse().ok()?), host, authority.port_u16()?))
+    let port = authority.port_u16()?;
+    Some((authority, host, port))
 }
 
 fn connector(files: &Files) -> Result<TlsConnector, Error> {
@@ -110,11 +105,7 @@ impl Connection {
                 recorded.get_or_init(|| socket_error(&error));
             }
         }));
-        let mut near = Some(TokioIo::new(near));
-        let once = tower::service_fn(move |_: Uri| {
-            ready(near.take().ok_or_else(|| io::Error::other("closed by the service")))
-        });
-        match target.endpoint.connect_with_connector(once).await {
+        match Channel::open(near, Scheme::HTTPS, &target.authority).await {
             Ok(channel) => Ok(Self { channel, relay, failure, retired: CancellationToken::new() }),
             Err(error) => Err(failure.get().cloned().unwrap_or_else(|| broken(&error))),
         }
@@ -131,12 +122,7 @@ impl Connection {
         A: Message + Default + 'static,
     {
         let retire = self.retired.clone().drop_guard();
-        let mut client =
-            tonic::client::Grpc::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES);
-        client.ready().await.map_err(|error| self.lost(&error))?;
-        let (path, codec) = (PathAndQuery::from_static(path), ProstCodec::<Q, A>::default());
-        match client.unary(Request::new(request), path, codec).await {
-            // Only a failure of the transport has a source.
+        match self.channel.call(path, Request::new(request), MAX_RESPONSE_BYTES).await {
             Err(status) if status.source().is_some() => Err(self.lost(&status)),
             // A new connection presents the renewed certificate, if there is one.
             Err(status) if matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied) => {

@@ -17,6 +17,8 @@ const SILENT_AFTER_MS: u64 = 5000;
 const SLOW_REPLY: Duration = Duration::from_secs(1);
 const SLOW_FACTOR: u32 = 4;
 
+const FORWARDING: &str = "docs/ethereum/chain.md#a-public-url-on-a-full-node";
+
 /// An entry of `problems` in `/status`.
 #[derive(Deserialize)]
 struct Listed {
@@ -59,8 +61,12 @@ fn listed_by(node: &Node) -> Vec<Listed> {
             |problem: Problem| Listed { text: problem.text, runbook: problem.runbook.map(str::to_owned) };
         return problems::all(view, SILENT_AFTER_MS).into_iter().map(listed).collect();
     }
-    let Some(trouble) = node.status["follow"]["da_trouble"].as_str() else { return vec![] };
-    vec![Listed { text: format!("DA cannot be read: {trouble}"), runbook: Some(runbooks::DA.to_owned()) }]
+    let listed = |field: &str, prefix: &str, runbook: &str| {
+        let trouble = node.status["follow"][field].as_str()?;
+        Some(Listed { text: format!("{prefix} {trouble}"), runbook: Some(runbook.to_owned()) })
+    };
+    let da = listed("da_trouble", "DA cannot be read:", runbooks::DA);
+    da.into_iter().chain(listed("forward_trouble", "cannot forward to", FORWARDING)).collect()
 }
 
 /// Returns the last reasons of the members that have fallen silent. They often explain the silence.

@@ -100,6 +100,19 @@ pub(super) async fn engine(config: &Config) -> Option<Finding> {
     })
 }
 
+/// Tries each URL to which a full node forwards. A failure is a warning, because a member may be down.
+#[cfg(feature = "evm")]
+pub(super) async fn forwarding(config: &Config) -> Vec<Finding> {
+    const CHECK: &str = "forwarding";
+    let finding = |(address, result)| match result {
+        Ok(()) => Finding::ok(CHECK, format!("{address} takes transactions")),
+        Err(cause) => {
+            Finding::warning(CHECK, format!("{address}: {cause}"), "start that node, or correct eth.forward")
+        }
+    };
+    app::evm::try_forwarding(config).await.into_iter().map(finding).collect()
+}
+
 /// Checks that the vote record can be read and written, without changing it.
 pub(super) async fn record(config: &Config) -> Option<Finding> {
     let (record, remedy) = (&config.raft.record, "see docs/operate/two-machines.md");

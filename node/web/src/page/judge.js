@@ -69,7 +69,8 @@ function following(s, waited) {
     return { level: 'warn', before: 'Catching up: ', height: tip.height, after: ` of ${follow.highest}${time}` };
   }
   if (s.reasons.length) return { level: 'bad', before: `Not ready: ${s.reasons.join('; ')}` };
-  const worry = (follow.da_trouble && `DA cannot be read: ${follow.da_trouble}`) || deadlineConcern(s) || poolConcern(s);
+  const forwarding = follow.forward_trouble && `Cannot forward to ${follow.forward_trouble}`;
+  const worry = (follow.da_trouble && `DA cannot be read: ${follow.da_trouble}`) || forwarding || deadlineConcern(s) || poolConcern(s);
   const after = `, ${span(waited)} ago${worry && `. ${worry}`}`;
   const spoken = `Following${worry && `. ${worry}`}`;
   return { level: worry ? 'warn' : 'good', before: 'Following: ', height: tip.height, after, spoken };

@@ -354,13 +354,16 @@ impl Listener {
 ///
 /// The default queue holds only 128 connections. When a burst of clients overflows it, most of the clients
 /// wait a second for a TCP retransmission.
-async fn listen(address: &str) -> io::Result<TcpListener> {
+async fn listen(configured: &str) -> io::Result<TcpListener> {
     let mut refused = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");
-    for address in tokio::net::lookup_host(address).await? {
+    for address in tokio::net::lookup_host(configured).await? {
         let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
         socket.set_reuseaddr(true)?;
         match socket.bind(address).and_then(|()| socket.listen(BACKLOG)) {
-            Ok(listener) => return Ok(listener),
+            Ok(listener) => {
+                baton_ports::listen::warn_of_loopback(configured, address);
+                return Ok(listener);
+            }
             Err(error) => refused = error,
         }
     }

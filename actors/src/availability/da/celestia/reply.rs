@@ -4,8 +4,9 @@
 //! reply is therefore `Unavailable`, with the exceptions in `Response::foreign`.
 
 use baton_messages::da::DaError;
+use baton_ports::address::Address;
 use baton_ports::jsonrpc;
-use reqwest::{StatusCode, Url};
+use reqwest::StatusCode;
 use serde::de::DeserializeOwned;
 
 use crate::availability::da::credentials::{self, AuthToken};
@@ -14,9 +15,8 @@ use crate::availability::da::rpc;
 /// The body with which celestia-node refuses a request above its concurrency limit, before any handler runs.
 const TOO_MANY_REQUESTS: &[u8] = b"server busy, try again later";
 
-/// A shorter token, or a shorter part of a URL, may be an ordinary word of an error.
+/// A shorter token may be an ordinary word of an error.
 const MIN_TOKEN_BYTES: usize = 8;
-const MIN_URL_KEY_BYTES: usize = 16;
 
 /// The purpose of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +88,11 @@ impl Response {
 }
 
 /// Removes the token, and the keys in the URL, from an error. A provider may quote them, and the status is public.
-pub(super) fn without_credentials(mut error: DaError, url: &Url, token: Option<&AuthToken>) -> DaError {
+pub(super) fn without_credentials(
+    mut error: DaError,
+    address: &Address,
+    token: Option<&AuthToken>,
+) -> DaError {
     let text = match &mut error {
         DaError::TooBig(text)
         | DaError::AlreadyInMempool(text)
@@ -102,12 +106,10 @@ pub(super) fn without_credentials(mut error: DaError, url: &Url, token: Option<&
         | DaError::Other(text) => text,
         DaError::StaleGrant(_) => return error,
     };
-    let parts = url.path().split('/').chain(url.query().unwrap_or_default().split(['&', '=']));
-    let keys = parts.filter(|part| part.len() >= MIN_URL_KEY_BYTES);
-    let token = token.map(AuthToken::reveal).filter(|token| token.len() >= MIN_TOKEN_BYTES);
-    for secret in token.into_iter().chain(keys) {
-        *text = text.replace(secret, "…");
+    if let Some(token) = token.map(AuthToken::reveal).filter(|token| token.len() >= MIN_TOKEN_BYTES) {
+        *text = text.replace(token, "…");
     }
+    *text = address.quote(text);
     error
 }
 
@@ -117,13 +119,12 @@ mod tests {
 
     #[test]
     fn an_error_quotes_no_credential() {
-        let url = Url::parse("https://da.invalid/celestia/0123456789abcdef?key=fedcba9876543210").unwrap();
-        let quoted =
-            "celestia: hunter2-hunter2, 0123456789abcdef and key fedcba9876543210 are over their quota";
+        let address = Address::new("https://da.invalid/v2/0123456789abcdef?key=fedcba98%2B76543210");
+        let quoted = "hunter2-hunter2, 0123456789abcdef and key fedcba98+76543210 are over their quota";
         let token = AuthToken::new("hunter2-hunter2");
         assert_eq!(
-            without_credentials(DaError::Other(quoted.to_owned()), &url, Some(&token)),
-            DaError::Other("celestia: …, … and key … are over their quota".to_owned())
+            without_credentials(DaError::Other(quoted.to_owned()), &address, Some(&token)),
+            DaError::Other("…, … and key …+… are over their quota".to_owned())
         );
     }
 

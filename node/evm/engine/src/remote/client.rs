@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use baton_messages::engine::EngineError;
-use baton_ports::da::credentials;
+use baton_ports::address::Address;
 use baton_ports::engine::BlockTimeout;
 use baton_ports::http::{self, Proxy};
 use baton_ports::jsonrpc::{self, Answer, ErrorObject};
@@ -31,6 +31,8 @@ const MAX_ERROR_CHARS: usize = 300;
 
 /// Engine API error codes.
 pub mod code {
+    /// The call has reverted.
+    pub(crate) const REVERTED: i64 = 3;
     /// The method does not exist.
     pub const NO_METHOD: i64 = -32601;
     /// The client cannot read the parameters.
@@ -103,13 +105,21 @@ impl CallError {
         }
     }
 
+    /// Returns whether this is a JSON-RPC error with a code that no Ethereum client uses, but gateways do.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_gateways(&self) -> bool {
+        matches!(self, Self::Rpc { code: 400..=599 | -32099..=-32020, .. })
+    }
+
     /// Returns the message of an error that judges the content of the request.
     ///
     /// Timeouts and rate limits judge nothing. Gateways that speak JSON-RPC report their failures with those codes,
     /// or with an HTTP status as the code.
     pub(super) fn verdict(&self) -> Option<&str> {
         match self {
-            Self::Rpc { code: code::TIMED_OUT | code::LIMIT_EXCEEDED | 400..=599, .. } => None,
+            _ if self.is_gateways() => None,
+            Self::Rpc { code: code::TIMED_OUT | code::LIMIT_EXCEEDED, .. } => None,
             Self::Rpc { message, .. } => Some(message),
             Self::NoAnswer { .. } | Self::Http { .. } | Self::Unreadable { .. } => None,
         }
@@ -128,7 +138,7 @@ impl From<CallError> for EngineError {
 #[derive(Clone)]
 pub struct Client {
     http: reqwest::Client,
-    url: String,
+    address: Address,
     /// JWT secret and clock. Set only for the Engine API.
     secret: Option<(Secret, Seconds)>,
     within: Duration,
@@ -140,7 +150,7 @@ pub struct Client {
 
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Client").field("url", &self.shown()).finish_non_exhaustive()
+        f.debug_struct("Client").field("url", &self.address).finish_non_exhaustive()
     }
 }
 
@@ -168,7 +178,7 @@ impl Client {
         let http = http.map_err(|error| error.to_string())?;
         Ok(Self {
             http,
-            url: url.to_owned(),
+            address: Address::new(url),
             secret,
             within,
             block_timeout: None,
@@ -184,7 +194,7 @@ impl Client {
     /// Returns the URL without credentials, for logs and errors.
     #[must_use]
     pub fn shown(&self) -> String {
-        credentials::shown(&self.url)
+        self.address.to_string()
     }
 
     /// Sends a request and parses the result.
@@ -272,8 +282,9 @@ impl Client {
             url: self.shown(),
             method: method.to_owned(),
             code,
-            message,
-            data,
+            // The reason of a revert is a contract's text.
+            message: if code == code::REVERTED { message } else { self.address.quote(&message) },
+            data: data.filter(|data| code == code::REVERTED || self.address.may_show(&data.to_string())),
         })
     }
 
@@ -284,7 +295,7 @@ impl Client {
         CallError::NoAnswer {
             url: self.shown(),
             method: method.to_owned(),
-            reason: shorten(&error.to_string()),
+            reason: shorten(&self.address.quote(&error.to_string())),
         }
     }
 
@@ -292,7 +303,7 @@ impl Client {
         CallError::Unreadable {
             url: self.shown(),
             method: method.to_owned(),
-            reason: shorten(&reason.to_string()),
+            reason: shorten(&self.address.quote(&reason.to_string())),
         }
     }
 
@@ -324,7 +335,12 @@ impl Client {
             }
             CallError::NoAnswer { url: self.shown(), method: method.to_owned(), reason }
         };
-        let mut request = self.http.post(&self.url).header("content-type", "application/json").body(body);
+        let invalid = |reason| CallError::NoAnswer { url: self.shown(), method: method.to_owned(), reason };
+        let mut request = self
+            .http
+            .post(self.address.reveal().map_err(invalid)?)
+            .header("content-type", "application/json")
+            .body(body);
         if let Some((secret, clock)) = &self.secret {
             request = request.bearer_auth(secret.token(clock()));
         }
@@ -346,7 +362,7 @@ impl Client {
         if status.is_success() {
             return Ok(answer);
         }
-        let text = shorten(&String::from_utf8_lossy(&answer));
+        let text = shorten(&self.address.quote(&String::from_utf8_lossy(&answer)));
         Err(CallError::Http { url: self.shown(), method: method.to_owned(), status: status.as_u16(), text })
     }
 }

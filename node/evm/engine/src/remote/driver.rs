@@ -13,7 +13,7 @@ use tracing::{debug, warn};
 
 use super::client::{CallError, Client, code};
 use super::payload::{BlockAttributes, ClientBlock, Payload};
-use super::{Config, Dialect};
+use super::{Config, Dialect, refusal};
 
 /// Versions of `engine_getPayload` for Prague and later forks. The last successful version is tried first.
 const GET_PAYLOAD: [u8; 3] = [4, 5, 6];
@@ -71,8 +71,7 @@ impl From<Fault> for EngineError {
 /// Reason why the client did not build a payload.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BuildError {
-    /// The client refused the list of transactions. Either one of them is invalid, or the client had an
-    /// internal error.
+    /// The client refused the list of transactions, because one of them is invalid.
     #[error("{0}")]
     Refused(String),
     /// A failure that is unrelated to the transactions.
@@ -82,8 +81,8 @@ pub enum BuildError {
 
 impl BuildError {
     /// Converts the error of a request that runs the transactions.
-    fn of_builder(error: CallError) -> Self {
-        match error.verdict() {
+    fn of_builder(dialect: Dialect, error: CallError) -> Self {
+        match refusal::reason(dialect, &error) {
             Some(message) => Self::Refused(message.to_owned()),
             None => error.into(),
         }
@@ -354,7 +353,7 @@ impl Driver {
                 "{error}: raise `WriteTimeout` under `[Node.HTTPTimeouts]` in the file of geth's `--config`"
             ))
             .into()),
-            Err(error) => Err(BuildError::of_builder(error)),
+            Err(error) => Err(BuildError::of_builder(Dialect::Testing, error)),
         }
     }
 
@@ -395,7 +394,7 @@ impl Driver {
                 }
                 answer => {
                     self.get_payload.set(index);
-                    return answer.map_err(BuildError::of_builder);
+                    return answer.map_err(|error| BuildError::of_builder(Dialect::Evolve, error));
                 }
             }
         }

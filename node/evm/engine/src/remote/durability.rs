@@ -125,7 +125,7 @@ impl Driver {
         match self.eth.call::<Bytes>("debug_dbGet", [Bytes::copy_from_slice(key)]).await {
             Ok(value) => Ok(Some(value)),
             Err(error) if error.code() == Some(code::NO_METHOD) => Err(NotDurable::NoDebugApi),
-            Err(error) if error.verdict().is_some() => Ok(None),
+            Err(error) if error.verdict().is_some_and(|message| message.contains("not found")) => Ok(None),
             Err(error) => Err(error.into()),
         }
     }

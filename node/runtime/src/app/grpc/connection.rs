@@ -4,26 +4,20 @@
 //! state.
 
 use std::fmt;
-use std::future::ready;
-use std::io;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use axum::http::Uri;
-use axum::http::uri::PathAndQuery;
+use axum::http::uri::{Authority, Scheme};
+use axum::http::{StatusCode, Uri};
+use baton_base::grpc::{Channel, Foreign};
 use baton_ports::dial::Dialler;
 use baton_ports::engine::BlockTimeout;
-use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
-use tonic::client::Grpc;
-use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Request, Status};
-use tonic_prost::ProstCodec;
-use tower::service_fn;
+use tonic::{Code, Request};
 
 /// Timeout for connecting.
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
@@ -31,6 +25,10 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 pub const LONGEST_ANSWER: usize = 4 << 20;
 /// Maximum number of characters quoted from an engine's error message.
 const LONGEST_REASON: usize = 500;
+
+/// The reason of a call that got HTTP status 404. Servers that are built with connect-go, such as ev-node's, reply so
+/// for a method that they lack.
+pub(super) const NOT_FOUND: &str = "HTTP status 404";
 
 /// The listen address of an engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -170,15 +168,10 @@ fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
 
 async fn handshake(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    origin: &str,
+    authority: &str,
 ) -> Result<Channel, String> {
-    let endpoint = Endpoint::from_shared(origin.to_owned()).map_err(|error| root_cause(&error))?;
-    let mut stream = Some(TokioIo::new(stream));
-    let once = service_fn(move |_: Uri| {
-        let ended = || io::Error::new(io::ErrorKind::NotConnected, "the engine closed the connection");
-        ready(stream.take().ok_or_else(ended))
-    });
-    endpoint.connect_with_connector(once).await.map_err(|error| root_cause(&error))
+    let authority: Authority = authority.parse().map_err(|error| root_cause(&error))?;
+    Channel::open(stream, Scheme::HTTP, &authority).await.map_err(|error| root_cause(&error))
 }
 
 impl Connection {
@@ -193,11 +186,11 @@ impl Connection {
                 Address::Tcp { host, port } => {
                     let connected = Dialler::default().connect_to(host, *port).await;
                     let stream = connected.map_err(|error| error.to_string())?;
-                    handshake(stream, &address.to_string()).await
+                    handshake(stream, &format!("{host}:{port}")).await
                 }
                 Address::Unix(path) => {
                     let stream = UnixStream::connect(path).await.map_err(|error| error.to_string())?;
-                    handshake(stream, "http://unix").await
+                    handshake(stream, "unix").await
                 }
             }
         };
@@ -215,25 +208,26 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// Returns `Late` on a timeout, `Lost` if the connection breaks, and `Refused` if the engine replies with
-    /// an error.
+    /// Returns `Late` on a timeout, `Lost` if the connection breaks or the reply is not gRPC, and `Refused` if the
+    /// engine replies with an error or with HTTP status 404.
     pub async fn call<Q, A>(&self, path: &'static str, request: Q, longest: usize) -> Result<A, CallError>
     where
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
         let (address, method) = (self.address.clone(), path.rsplit('/').next().unwrap_or(path));
-        let mut client = Grpc::new(self.channel.clone()).max_decoding_message_size(longest);
-        let answer = async {
-            client.ready().await.map_err(|error| Status::from_error(error.into()))?;
-            let codec = ProstCodec::<Q, A>::default();
-            client.unary(Request::new(request), PathAndQuery::from_static(path), codec).await
-        };
+        let answer = self.channel.call(path, Request::new(request), longest);
         match timeout(self.within, answer).await {
             Err(_) => Err(CallError::Late { address, method, within: self.within }),
             Ok(Ok(answer)) => Ok(answer.into_inner()),
-            // A status has a source error only if it comes from the transport. Any other status is the
-            // engine's own reply.
+            Ok(Err(status)) if Foreign::of(&status) == Some(Foreign(StatusCode::NOT_FOUND)) => {
+                Err(CallError::Refused {
+                    address,
+                    method,
+                    code: Code::Unimplemented,
+                    reason: NOT_FOUND.to_owned(),
+                })
+            }
             Ok(Err(status)) => match std::error::Error::source(&status) {
                 Some(cause) => Err(CallError::Lost { address, method, reason: root_cause(cause) }),
                 None => {

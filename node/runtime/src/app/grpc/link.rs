@@ -1,7 +1,7 @@
 //! Separates the engine's replies from those of a gateway in front of it (ADR 85).
 //!
-//! tonic turns every HTTP response into a gRPC status, and an empty 404 into `UNIMPLEMENTED`. A foreign reply counts
-//! as a lost connection here, because the engine behind the gateway may have restarted.
+//! HTTP status 404 means a missing method if the engine sends it, and nothing if a gateway does. A foreign reply counts
+//! as a lost connection, because the engine behind the gateway may have restarted.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
@@ -11,14 +11,10 @@ use baton_messages::wire::executor::{GetExecutionInfoResponse, InitChainRequest,
 use baton_messages::wire::rpc::Empty;
 use prost::Message;
 
-use super::connection::{CallError, Connection, LONGEST_ANSWER};
+use super::connection::{CallError, Connection, LONGEST_ANSWER, NOT_FOUND};
 
 pub(super) const INIT_CHAIN: &str = "/evnode.v1.ExecutorService/InitChain";
 pub(super) const EXECUTION_INFO: &str = "/evnode.v1.ExecutorService/GetExecutionInfo";
-
-/// The beginnings of the messages that tonic writes for a response that is not gRPC. It has no error type for them.
-const NOT_GRPC: [&str; 4] =
-    ["grpc-status header missing", "protocol error:", "Unexpected EOF decoding", "Missing response message"];
 
 /// What the engine has shown about a method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,12 +34,8 @@ pub(super) struct Link {
     methods: Arc<Mutex<BTreeMap<&'static str, Method>>>,
 }
 
-fn is_foreign(error: &CallError) -> bool {
-    matches!(error, CallError::Refused { reason, .. } if NOT_GRPC.iter().any(|start| reason.starts_with(start)))
-}
-
 fn is_404<A>(result: &Result<A, CallError>) -> bool {
-    result.as_ref().is_err_and(|error| error.is_unimplemented() && is_foreign(error))
+    matches!(result, Err(CallError::Refused { reason, .. }) if reason == NOT_FOUND)
 }
 
 fn lost(error: CallError) -> CallError {
@@ -70,7 +62,6 @@ pub(super) async fn probe(connection: &Connection) -> Result<&'static str, CallE
         );
     }
     match result {
-        Err(error) if is_foreign(&error) => Err(lost(error)),
         Err(error) if !error.is_unimplemented() => Err(error),
         Ok(_) | Err(_) => Ok("replies over gRPC"),
     }
@@ -114,12 +105,14 @@ impl Link {
             self.record(path, Method::Unrouted);
             return result;
         }
+        if is_404(&result) {
+            return result.map_err(lost);
+        }
         match result {
             Ok(response) => {
                 self.record(path, Method::Served);
                 Ok(response)
             }
-            Err(error) if is_foreign(&error) => Err(lost(error)),
             // Some gateways send this status themselves when they have no route.
             Err(error) if error.is_unimplemented() && known == Some(Method::Served) => Err(lost(error)),
             Err(error) => Err(error),

@@ -1,27 +1,21 @@
 //! The connection to an etcd cluster. It uses one endpoint at a time, and moves to the next after a failure.
 
 use std::error::Error;
-use std::future::ready;
 use std::io;
 use std::sync::{Arc, PoisonError};
 
-use axum::http::Uri;
-use axum::http::uri::PathAndQuery;
+use axum::http::uri::Scheme;
 use baton_actors::vote_store::VoteStoreError;
+use baton_base::grpc::{Channel, Foreign};
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_ports::dial::Dialler;
-use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tonic::client::Grpc;
 use tonic::metadata::MetadataValue;
-use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
-use tonic_prost::ProstCodec;
-use tower::service_fn;
 
 use super::wire::{self, StatusResponse};
 use crate::record::credentials::{Certificates, CredentialsError, Identity, Material, load_in_background};
@@ -177,11 +171,8 @@ async fn handshake(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     address: &str,
 ) -> io::Result<Channel> {
-    let mut stream = Some(TokioIo::new(stream));
-    let closed = || io::Error::new(io::ErrorKind::NotConnected, "etcd closed the connection");
-    let connector = service_fn(move |_: Uri| ready(stream.take().ok_or_else(closed)));
-    let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(io::Error::other)?;
-    endpoint.connect_with_connector(connector).await.map_err(io::Error::other)
+    let authority = address.parse().map_err(io::Error::other)?;
+    Channel::open(stream, Scheme::HTTP, &authority).await.map_err(io::Error::other)
 }
 
 async fn unary<Q, A>(channel: Channel, path: &'static str, message: Q) -> Result<A, Status>
@@ -192,14 +183,15 @@ where
     let mut request = Request::new(message);
     // With this header, an etcd member without a leader refuses at once instead of waiting for one.
     request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
-    let mut grpc = Grpc::new(channel).max_decoding_message_size(MAX_REPLY_BYTES);
-    grpc.ready().await.map_err(|error| Status::from_error(error.into()))?;
-    let reply = grpc.unary(request, PathAndQuery::from_static(path), ProstCodec::default()).await?;
-    Ok(reply.into_inner())
+    Ok(channel.call(path, request, MAX_REPLY_BYTES).await?.into_inner())
 }
 
 fn of_status(address: &str, status: &Status) -> VoteStoreError {
-    // Only a status from the transport has a source.
+    if let Some(foreign) = Foreign::of(status) {
+        return VoteStoreError::Unavailable(format!(
+            "{address}: {foreign}; check that this is etcd's client port"
+        ));
+    }
     if let Some(cause) = status.source() {
         return match failure::of_connection(address, cause) {
             // etcd closes the connection after the handshake, which can hide its reason.

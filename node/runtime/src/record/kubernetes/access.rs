@@ -87,11 +87,8 @@ impl Access {
         if let Some(token) = &self.token {
             headers.insert(AUTHORIZATION, bearer(token)?);
         }
-        let mut builder = http::builder(Proxy::Never)
-            .connect_timeout(CALL_TIMEOUT)
-            .tls_info(true)
-            .default_headers(headers)
-            .user_agent(concat!("baton/", env!("CARGO_PKG_VERSION")));
+        let mut builder =
+            http::builder(Proxy::Never).connect_timeout(CALL_TIMEOUT).tls_info(true).default_headers(headers);
         if let Some(certificates) = &self.certificates {
             builder = builder.use_preconfigured_tls(certificates.client_config(b"http/1.1")?);
         }

@@ -40,6 +40,8 @@ pub struct Chain {
     pub contract_size_limit: Option<usize>,
     /// The numbers of the payload requests whose job is lost, as in a restart.
     pub lost: HashSet<usize>,
+    /// Transactions whose payloads a gateway fails with its own error.
+    pub blocked: HashSet<Raw>,
     /// The number of payload requests so far.
     pub builds: usize,
     /// The headers and transactions of the canonical blocks.
@@ -175,6 +177,9 @@ impl Chain {
         let unknown = (-38001, "Unknown payload");
         let attributes = self.jobs.remove(id).ok_or(unknown)?;
         let mut txs: Vec<Raw> = read(&attributes["transactions"]);
+        if txs.iter().any(|tx| self.blocked.contains(tx)) {
+            return Err((-32603, "internal error"));
+        }
         if txs.iter().any(|tx| self.fatal.contains(tx)) {
             return Err(unknown);
         }

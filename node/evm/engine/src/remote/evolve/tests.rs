@@ -207,6 +207,16 @@ async fn a_lost_payload_is_not_blamed_on_a_transaction() {
 }
 
 #[tokio::test]
+async fn a_gateways_error_is_not_blamed_on_a_transaction() {
+    let txs = [transfer(0), transfer(1)];
+    let mut node = Node::start().await;
+    node.client.chain().blocked = [transfer(1)].into();
+    assert!(matches!(node.execute(1, &txs).await, Err(EngineError::Unavailable(_))));
+    node.client.chain().blocked.clear();
+    assert_eq!(skipped(&node.execute(1, &txs).await.unwrap()), [0; 0]);
+}
+
+#[tokio::test]
 async fn a_sponsored_transaction_is_known_by_its_canonical_hash() {
     let tx = sign(ev_transfer(CHAIN_ID, 0, 1), &Key::of(1), Some(&Key::of(2)));
     let txs = [as_sent_by_wallets(&tx)];

@@ -84,14 +84,20 @@ async fn a_gateway_does_not_choose_the_methods_of_an_engine() {
 async fn only_a_lasting_404_means_a_missing_method() {
     let fake = Fake::start(Kind::Reports).await;
     let gateway = gateway_before(&fake).await;
-    for (failures, reports) in [(1, true), (usize::MAX, false)] {
+    // ev-node's own server sends a page with its 404.
+    for (failures, body, reports) in [
+        (1, Body::Empty, true),
+        (usize::MAX, Body::Empty, false),
+        (1, Body::Html, true),
+        (usize::MAX, Body::Html, false),
+    ] {
         let mut left = failures;
         gateway.inject_with(move |request| {
             if left == 0 || !request.path.ends_with("GetPosition") {
                 return None;
             }
             left -= 1;
-            Some(Reply { status: 404, body: Body::Empty })
+            Some(Reply { status: 404, body })
         });
         let durable = behind(&gateway, &Disk::new()).durable_height().await.unwrap();
         assert_eq!(durable.is_some(), reports, "{failures} failures");
@@ -111,7 +117,7 @@ async fn a_probe_takes_no_gateway_for_the_engine() {
     for reply in table() {
         gateway.inject(reply);
         let found = probe().await;
-        if reply == (Reply { status: 404, body: Body::Empty }) {
+        if reply.status == 404 {
             assert!(found.unwrap().starts_with("replies 404"));
         } else {
             assert!(found.is_err(), "{reply}: {found:?}");
