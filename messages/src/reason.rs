@@ -288,6 +288,37 @@ impl fmt::Display for Reason {
     }
 }
 
+/// Returns the start of the text of a [`Kind::Link`] or [`Kind::LeaderLink`]. Other members read the callee from it.
+#[doc(hidden)]
+#[must_use]
+pub fn cut_link_prefix(callee: &str) -> String {
+    format!("cannot call {callee} at ")
+}
+
+/// Returns the size of a group that can all call each other, given the name and the reasons of each member.
+#[doc(hidden)]
+#[must_use]
+pub fn count_connected(mut members: Vec<(&str, Vec<&String>)>) -> usize {
+    let names_callee = |reasons: &[&String], callee: &str| {
+        reasons.iter().map(|reason| Reason::decode(reason)).any(|Reason { kind, text }| {
+            matches!(kind, Kind::Link | Kind::LeaderLink) && text.starts_with(&cut_link_prefix(callee))
+        })
+    };
+    loop {
+        let count_cuts = |index: usize| {
+            let (name, reasons) = &members[index];
+            let is_cut = |(other, other_reasons): &&(&str, Vec<&String>)| {
+                names_callee(reasons, other) || names_callee(other_reasons, name)
+            };
+            members.iter().filter(is_cut).count()
+        };
+        match (0..members.len()).map(|index| (count_cuts(index), index)).max() {
+            Some((1.., worst)) => members.swap_remove(worst),
+            Some((0, _)) | None => return members.len(),
+        };
+    }
+}
+
 /// This node's reasons of one kind have changed. Sent to the supervisor, by one sender per kind.
 ///
 /// A repeat is harmless. The supervisor applies the kind's effects, and reports the reasons to the other members.

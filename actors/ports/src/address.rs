@@ -86,11 +86,18 @@ impl Address {
     /// Returns a text of the server at this address, in a form that can be shown.
     ///
     /// A provider may quote credentials in any encoding, or in part. So if the address has any, only plain words and
-    /// numbers remain, and only those that have nothing in common with them.
+    /// numbers remain, and only those that have nothing in common with them. A key may look like a word, so no word of
+    /// the user, the path or the query remains either.
     #[must_use]
     pub fn quote(&self, text: &str) -> String {
+        let Parts { user, rest, .. } = self.parts();
+        let words = user
+            .into_iter()
+            .chain([rest])
+            .flat_map(|part| part.split(|letter: char| !letter.is_alphanumeric()));
+        let own_words: Vec<&str> = words.filter(|word| word.len() >= MIN_HIDDEN_BYTES).collect();
         let mut credentials = self.credentials();
-        if credentials.is_empty() {
+        if credentials.is_empty() && own_words.is_empty() {
             return text.to_owned();
         }
         credentials.iter_mut().for_each(|secret| secret.make_ascii_lowercase());
@@ -101,7 +108,8 @@ impl Address {
                     || (secret.len() >= MIN_HIDDEN_BYTES && word.contains(secret.as_str()))
                     || word == **secret
             };
-            is_plain(&word) && !credentials.iter().any(is_related)
+            let is_own = own_words.iter().any(|own| own.eq_ignore_ascii_case(&word));
+            is_plain(&word) && !is_own && !credentials.iter().any(is_related)
         };
         let mut shown = String::with_capacity(text.len());
         for piece in text.split_inclusive(|letter: char| !letter.is_alphanumeric()) {
@@ -160,6 +168,13 @@ mod tests {
         ] {
             assert_eq!(address.quote(text), shown);
         }
+    }
+
+    #[test]
+    fn a_user_and_a_key_of_plain_letters_are_hidden() {
+        let address = Address::new("https://alicecorp:x9@node.invalid/v3/strawberry?key=marmalade");
+        let shown = address.quote("no straw for alicecorp at /v3/Strawberry?key=marmalade");
+        assert_eq!(shown, "no straw for … at /v3/…?key=…");
     }
 
     #[test]

@@ -227,7 +227,10 @@ impl Forward {
             for (call, result) in open.into_iter().zip(results) {
                 answers[call] = match result {
                     _ if answers[call].is_ok() => continue,
-                    Err(error) if error.code == RpcError::UNAVAILABLE => Err(error),
+                    Err(error) if error.code == RpcError::UNAVAILABLE => {
+                        cause = format!("{}: {}", members[index].name(), error.message);
+                        Err(error)
+                    }
                     result => Ok(Answer { result, repeated: is_lost || !attempts.is_empty() }),
                 };
             }
@@ -237,7 +240,7 @@ impl Forward {
             }
         }
         if !all_down.swap(true, Ordering::Relaxed) {
-            tracing::warn!(members = ?self, cause, "no reply from any member in eth.forward: refusing transactions");
+            tracing::warn!(cause, "no reply from any member in eth.forward: refusing transactions");
         }
         answers
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use baton_messages::cluster::{PrepareStop, StopRefused};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use sim::cluster_run;
@@ -104,6 +105,29 @@ fn a_leader_stays_if_every_member_would_fare_the_same() {
         site.outage().unwrap();
         site.cluster.pass(Duration::from_secs(20));
         assert_eq!(site.cluster.leader(), Some(site.members[0]));
+        site.cluster.come_to_rest();
+    });
+}
+
+fn may_stop(site: &mut Site, position: usize) -> Result<(), StopRefused> {
+    let stop = PrepareStop { force: false };
+    let reply = site
+        .cluster
+        .ask(site.members[position], async move |node| node.ports().prepare_stop.send(stop).await);
+    reply.expect("it runs").expect("its supervisor replies")
+}
+
+#[test]
+fn a_leader_is_needed_while_its_followers_are_cut_apart() {
+    cluster_run(3, |seed| {
+        let mut site = Site::start(seed, Voters::Three, None);
+        site.close(&[(1, 2), (2, 1)], Firewall::Drops);
+        site.cluster.pass(Duration::from_secs(10));
+        let refusal = StopRefused::NoQuorum { left: 1, voters: 3, quorum: 2 };
+        assert_eq!(may_stop(&mut site, 0), Err(refusal));
+        site.cluster.heal();
+        site.cluster.pass(Duration::from_secs(5));
+        assert_eq!(may_stop(&mut site, 0), Ok(()));
         site.cluster.come_to_rest();
     });
 }

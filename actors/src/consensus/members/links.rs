@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use baton_messages::reason::{Kind, Reason};
+use baton_messages::reason::{Kind, Reason, cut_link_prefix};
 use baton_messages::types::{Member, MemberId};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -222,7 +222,11 @@ impl Links {
                 continue;
             };
             let kind = if roles.leader == Some(*id) { Kind::LeaderLink } else { Kind::Link };
-            reasons.push(kind.because(format!("cannot call {} at {}: {error}", member.name, member.address)));
+            reasons.push(kind.because(format!(
+                "{}{}: {error}",
+                cut_link_prefix(&member.name),
+                member.address
+            )));
             if roles.voters.contains(id) {
                 voters.push(member.name.as_str());
             }

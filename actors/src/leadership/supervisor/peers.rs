@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use baton_messages::cluster::{Condition, LeaderHint, MembersChanged, StopRefused};
-use baton_messages::reason::{Effect, Kind};
+use baton_messages::reason::{Effect, Kind, count_connected};
 use baton_messages::types::{Hash, Height, LogIndex, Member, MemberId, Term};
 
 use super::candidate::counts;
@@ -376,7 +376,10 @@ impl Peers {
                 && !report.kinds().any(|kind| kind.has(Effect::Votes))
                 && last.0.saturating_sub(report.last_log.0) <= MAX_CAUGHT_UP_LAG
         };
-        let left = self.recent_voters(now, within).filter(is_available).count();
+        let available = self.recent_voters(now, within).filter(is_available);
+        let reasons = available
+            .map(|report| (self.voters[&report.member].name.as_str(), report.reasons.iter().collect()));
+        let left = count_connected(reasons.collect());
         if left < quorum {
             return Err(StopRefused::NoQuorum { left, voters, quorum });
         }

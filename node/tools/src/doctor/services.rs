@@ -107,7 +107,7 @@ pub(super) async fn forwarding(config: &Config) -> Vec<Finding> {
     let finding = |(address, result)| match result {
         Ok(()) => Finding::ok(CHECK, format!("{address} takes transactions")),
         Err(cause) => {
-            Finding::warning(CHECK, format!("{address}: {cause}"), "start that node, or correct eth.forward")
+            Finding::warning(CHECK, format!("{address}: {cause}"), "repair that node, or correct eth.forward")
         }
     };
     app::evm::try_forwarding(config).await.into_iter().map(finding).collect()

@@ -20,6 +20,7 @@ use crate::config::{Config, table};
 
 const DEADLINE: &str = "deadline";
 const REASONS: &str = "see docs/reference/reasons.md";
+const CUT_LINK: &str = "see \"A link is cut\" in docs/operate/failures.md";
 const REMEDY: &str = "see \"Deadlines\" in docs/operate/monitor.md";
 
 pub(super) async fn check(config: &Config) -> Vec<Finding> {
@@ -41,6 +42,9 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
     let answer = client::ask(config.files.root(), &config.files.admin_socket(), Command::Status).await;
     if let Ok(Answer::Status(status)) = answer {
         findings.push(match takeover_obstacle(&status) {
+            Some(reason) if Kind::of(&reason) == Kind::Inbound => {
+                Finding::warning("takeover", reason, CUT_LINK)
+            }
             Some(reason) => Finding::warning("takeover", reason, "see `baton cluster status`"),
             None => Finding::ok("takeover", "the running node is ready for a failover"),
         });
@@ -52,6 +56,9 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
                     kind if !is_own && kind.row().scope == Scope::Own => {}
                     // Only a running node has forecasts, and knows the credentials that it has loaded.
                     Kind::Deadline | Kind::Files => running.push(note.text),
+                    Kind::Link | Kind::LeaderLink => {
+                        findings.push(Finding::warning("reason", format!("{}: {note}", line.name), CUT_LINK));
+                    }
                     _ => findings.push(Finding::warning("reason", format!("{}: {note}", line.name), REASONS)),
                 }
             }

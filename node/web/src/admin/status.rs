@@ -6,7 +6,7 @@ use baton_messages::archive::ArchiveView;
 use baton_messages::cluster::{ClusterView, Condition, LeaderHint, MemberSettings, MemberView};
 use baton_messages::history::HistoryView;
 use baton_messages::reads::ReadMode;
-use baton_messages::reason::{Effect, Ends, Kind};
+use baton_messages::reason::{Effect, Ends, Kind, count_connected};
 use baton_messages::relay::Acknowledging;
 use baton_messages::status::NodeStatus;
 use baton_messages::types::{MemberId, Role};
@@ -335,6 +335,10 @@ pub fn behind(status: &Status) -> Option<Behind> {
     if let Some(waits_for) = &status.waits_for {
         return Some(Behind::Waits(waits_for.clone()));
     }
+    // A closed port is also the cause of a missing leader.
+    if let Some(cut) = status.reasons.iter().find(|reason| Kind::of(reason) == Kind::Inbound) {
+        return Some(Behind::Ineligible(cut.clone()));
+    }
     let Some(leader) = &status.leader else { return Some(Behind::NoLeader) };
     let Some(own) = status.members.iter().find(|line| Some(&line.id) == status.member_id.as_ref()) else {
         return Some(Behind::NoMember);
@@ -368,7 +372,9 @@ fn spare_voters(members: &[Line], view: &ClusterView) -> Option<usize> {
     let quorum = voters.clone().count() / 2 + 1;
     let reachable = voters.filter(|line| line.told_ms_ago.is_some_and(|ms| ms <= silent_after_ms));
     let staying = reachable.filter(|line| !closing.contains(&line.id));
-    let voting = staying.clone().filter(|line| line.has_reliable_vote()).count();
+    let voting = staying.clone().filter(|line| line.has_reliable_vote());
+    let reasons = voting.map(|line| (line.name.as_str(), line.reasons.iter().chain(&line.notes).collect()));
+    let voting = count_connected(reasons.collect());
     let producers = staying.filter(|line| !line.witness && line.defect().is_none()).count();
     view.has_quorum().then(|| voting.saturating_sub(quorum).min(producers.saturating_sub(1)))
 }
@@ -641,6 +647,25 @@ pub(crate) mod tests {
         let mut node = node_status();
         node.cluster.as_mut().unwrap().leader = None;
         assert_eq!((lost_quorum(&node), status("n1", &node).spare_voters), (Some(2), None));
+    }
+
+    #[test]
+    fn voters_that_cannot_call_each_other_count_once() {
+        for (callee, spare) in [("n3", 0), ("a-learner", 1)] {
+            let mut members = vec![view(1, true, 9), view(2, true, 9), view(3, true, 9)];
+            members[1].condition.as_mut().unwrap().reasons =
+                vec![format!("link: cannot call {callee} at x: y")];
+            let mut node = node_status();
+            node.cluster.as_mut().unwrap().members = members;
+            assert_eq!(status("n1", &node).spare_voters, Some(spare), "{callee}");
+        }
+    }
+
+    #[test]
+    fn a_member_without_a_leader_names_its_closed_port() {
+        let cut = "inbound: n2 cannot call n1 at x".to_owned();
+        let status = Status { leader: None, reasons: vec![cut.clone()], ..status("n1", &node_status()) };
+        assert_eq!(behind(&status), Some(Behind::Ineligible(cut)));
     }
 
     #[test]

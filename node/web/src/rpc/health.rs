@@ -134,9 +134,10 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
     let unfit = &supervisor.eligibility.reasons;
     // A witness has no engine or key by design, so their absence does not affect its readiness.
     let is_witness = Kind::all_of(unfit).any(|kind| kind == Kind::Witness);
-    let counts = |reason: &&String| {
-        let kind = Kind::of(reason);
-        kind.has(Effect::Serves) && !(is_witness && kind.is_normal_for_witness())
+    let lacks_leader = status.raft.as_ref().is_some_and(|raft| raft.leader.is_none());
+    let counts = |reason: &&String| match Kind::of(reason) {
+        Kind::Inbound => lacks_leader,
+        kind => kind.has(Effect::Serves) && !(is_witness && kind.is_normal_for_witness()),
     };
     reasons.extend(unfit.iter().filter(counts).cloned().map(Unready::Ineligible));
     if !leads {
