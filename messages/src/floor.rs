@@ -14,6 +14,10 @@ use crate::types::{Hash, Height, MemberId};
 /// it, and the leader writes it again when newer keys displace it.
 pub const FLOOR_KEY: Hash = Hash(*b"baton: the floor of kept blocks.");
 
+/// The idempotency key whose value, a `bool`, states whether the chain has an archive. It is stored like [`FLOOR_KEY`].
+#[doc(hidden)]
+pub const ARCHIVE_KEY: Hash = Hash(*b"baton: the chain has an archive.");
+
 /// The log's record of the floor.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Floor {
@@ -69,5 +73,11 @@ mod tests {
         let floor = Floor { height: Height(9), first_header: Height(7), windows: [(MemberId(3), 20)].into() };
         assert_eq!(encode(&floor), [1, 9, 7, 1, 3, 20]);
         assert_eq!(&FLOOR_KEY.0, b"baton: the floor of kept blocks.");
+    }
+
+    #[test]
+    fn the_record_of_the_archive_is_stable() {
+        assert_eq!([encode(&true), encode(&false)], [[1, 1], [1, 0]]);
+        assert_eq!(&ARCHIVE_KEY.0, b"baton: the chain has an archive.");
     }
 }

@@ -144,8 +144,10 @@ pub struct Import {
     pub checks_every_block: bool,
     /// Whether no source serves the engine's next block.
     pub is_stranded: bool,
-    /// Whether every other member keeps fewer blocks, so that none could send this member its receipts again.
-    pub keeps_most: bool,
+    /// Whether the node has served its state, so that clients may rely on its blocks, however few they are.
+    pub has_state: bool,
+    /// Whether the engine keeps records of old blocks, such as receipts, which an import discards.
+    pub keeps_records: bool,
 }
 
 /// The state of a node from which its holds follow. A field is `None` if the node lacks that part.
@@ -219,6 +221,8 @@ impl Facts {
         // A power loss can take a member back by a few blocks. A full disk would stop the majority that still runs.
         let voter = self.voter_executed.filter(|_| !self.is_disk_short);
         let voter = voter.map(|executed| window_below(executed, self.keep_blocks.map(|keep| keep / 2)));
+        // A full disk takes no first snapshot. The member makes one as soon as pruning has made room.
+        let snapshot = self.snapshot.filter(|height| *height > Height(0) || !self.is_disk_short);
         // The block at an engine's or a snapshot's height stays too, because its header checks the next block.
         [
             (Holder::Retention, Some(retention)),
@@ -227,7 +231,7 @@ impl Facts {
             (Holder::Finality, Some(self.included)),
             (Holder::Repost, self.repost_data),
             (Holder::Queue, self.queue_checked.map(Height::next)),
-            (Holder::Snapshot, self.snapshot),
+            (Holder::Snapshot, snapshot),
             (Holder::Archive, self.archived.map(Height::next)),
             (Holder::Member, voter),
             (Holder::ForcedCheck, self.unchecked_from),
@@ -252,19 +256,19 @@ impl Facts {
 
     fn history(&self, import: Import) -> [(Holder, Option<Height>); 2] {
         let keeps_all = self.keep_blocks.is_none();
+        let is_established = import.has_state || import.has_history;
         let is_retained = match self.role {
-            // A limited history is lost in time anyway, so it is no reason to fall behind for good.
-            Role::Full => keeps_all || !import.is_stranded,
-            Role::Member => import.keeps_most && !import.is_stranded,
+            // A limited or short history is no reason to fall behind for good.
+            Role::Full if import.is_stranded => keeps_all && import.has_history,
+            Role::Full => is_established,
+            // A member's blocks stay in an import.
+            Role::Member => is_established && import.keeps_records && !import.is_stranded,
             // The chain waits for this node, so only a complete history counts.
-            Role::Restoring => keeps_all && self.pruned == Height(0),
+            Role::Restoring => keeps_all && import.has_history && self.pruned == Height(0),
             Role::External | Role::Witness | Role::Light => false,
         };
         [
-            (
-                Holder::Retention,
-                (import.has_history && is_retained).then(|| self.window_below(import.highest)),
-            ),
+            (Holder::Retention, is_retained.then(|| self.window_below(import.highest))),
             (Holder::ForcedCheck, import.checks_every_block.then_some(Height(0))),
         ]
     }

@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use baton_messages::codec;
 use baton_messages::command::Lane;
-use baton_messages::floor::{FLOOR_KEY, Floor, LostRange};
+use baton_messages::floor::{ARCHIVE_KEY, FLOOR_KEY, Floor, LostRange};
 use baton_messages::types::Height;
 
 use crate::backend::{Batch, Direction, Family, StoreError};
@@ -31,6 +31,13 @@ impl Reader {
         let first = self.initial_height();
         let recorded = keys.get(&FLOOR_KEY).and_then(|value| codec::decode(value).ok());
         recorded.unwrap_or_else(|| Floor { height: first, first_header: first, ..Floor::default() })
+    }
+
+    /// Returns whether the chain has an archive, or `None` if the log has no record of one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_archive(&self) -> Option<bool> {
+        self.idempotency_keys().get(&ARCHIVE_KEY).and_then(|value| codec::decode(value).ok())
     }
 
     /// Returns the height from which the cluster has every block. Outside a cluster, that is the initial height.

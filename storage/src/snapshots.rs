@@ -30,7 +30,7 @@ use baton_messages::snapshot::{Manifest, Offer};
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::{Hash, Height};
 use bytes::Bytes;
-use tracing::info;
+use tracing::{info, warn};
 
 pub use directory::{Directory, Folder};
 pub use memory::MemoryFiles;
@@ -493,6 +493,31 @@ impl Snapshots {
         Ok(found.filter(|chunk| Hash::of(chunk) == hash))
     }
 
+    /// Reads a chunk for a copy, like [`chunk`](Self::chunk). If a complete snapshot's own manifest shows that the chunk
+    /// is damaged, removes that snapshot, so that an intact one is offered.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a file cannot be read or removed.
+    #[doc(hidden)]
+    pub fn checked_chunk(&self, height: Height, index: u32, hash: Hash) -> io::Result<Option<Bytes>> {
+        let is_listed = |offer: Offer| offer.manifest.chunks.get(index as usize) == Some(&hash);
+        let chunk = self.chunk(height, index, hash)?;
+        // A download may have stored the chunk and completed in between, so read it again.
+        if chunk.is_none()
+            && self.offer(height).is_ok_and(|offer| offer.is_some_and(is_listed))
+            && self.chunk(height, index, hash)?.is_none()
+        {
+            warn!(
+                height = height.0,
+                chunk = index,
+                "a snapshot is damaged: removing it; check this node's disk"
+            );
+            self.remove(height)?;
+        }
+        Ok(chunk)
+    }
+
     /// Stores a chunk of a snapshot that is being fetched.
     ///
     /// # Errors
@@ -522,6 +547,15 @@ impl Snapshots {
     /// Returns an error if the folder cannot be removed.
     pub fn remove(&self, height: Height) -> io::Result<()> {
         self.transfers().forget(height);
+        if self.newest() == Some(height) {
+            let mut previous = Height(0);
+            for other in self.files.heights()?.into_iter().filter(|other| *other < height) {
+                if self.files.read(other, NEXT)?.is_some() {
+                    previous = other;
+                }
+            }
+            let _ = self.newest.compare_exchange(height.0, previous.0, Ordering::Relaxed, Ordering::Relaxed);
+        }
         let mut creation = self.creation();
         if *creation == CreationState::Written(height) {
             *creation = CreationState::Idle;

@@ -86,6 +86,7 @@ pub struct Machine {
     lookout: Arc<Mutex<Option<tip_verifier::Setup>>>,
     detects_silence: Arc<Mutex<bool>>,
     archiver: Arc<Mutex<Option<archiver::Setup>>>,
+    ends_archive: Arc<Mutex<bool>>,
     prunes_headers: Arc<Mutex<bool>>,
     claims: Claims,
     /// The progress of the engine, during one boot in a cluster.
@@ -124,6 +125,7 @@ impl Machine {
             lookout: Arc::new(Mutex::new(settings::unset().extras().lookout)),
             detects_silence: Arc::default(),
             archiver: Arc::default(),
+            ends_archive: Arc::default(),
             prunes_headers: Arc::default(),
             claims: Claims::default(),
             executions: None,
@@ -156,6 +158,13 @@ impl Machine {
     /// Makes the chain's members write an archive from their next start on, and its full nodes read it.
     pub fn use_archive(&self, setup: archiver::Setup) {
         *self.archiver.lock().unwrap_or_else(PoisonError::into_inner) = Some(setup);
+    }
+
+    /// Removes the archive from the nodes of this chain, from their next start on. `is_ended` is `archive.ended`.
+    #[doc(hidden)]
+    pub fn drop_archive(&self, is_ended: bool) {
+        *self.archiver.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.ends_archive.lock().unwrap_or_else(PoisonError::into_inner) = is_ended;
     }
 
     /// Sets `node.prune_headers` for the nodes of this chain, from their next start on.
@@ -491,6 +500,7 @@ impl Node {
         extras.lookout = machine.lookout.lock().unwrap_or_else(PoisonError::into_inner).clone();
         extras.detects_silence = *machine.detects_silence.lock().unwrap_or_else(PoisonError::into_inner);
         extras.archiver = machine.archiver().filter(|_| wiring.parts.execution.is_some());
+        extras.ends_archive = *machine.ends_archive.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(setup) = &mut extras.archiver {
             setup.archive =
                 machine.claims.watch(setup.archive.clone(), clock.clone(), machine.executions.clone());

@@ -328,6 +328,7 @@ impl Syncer {
             follow,
             proofs,
             archived_blocks,
+            peers,
             reserve,
             restore,
             retention,
@@ -350,7 +351,7 @@ impl Syncer {
             replay: None,
             has_error: false,
             throttle: LogThrottle::default(),
-            backfill: backfill::State::default(),
+            backfill: backfill::State::new(peers),
             signature_repair: signatures::SignatureRepair::default(),
             snapshot: snapshots::State::default(),
             proofs,
@@ -614,6 +615,7 @@ impl Actor for Syncer {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
+        self.begin_asking_for_records(ctx);
         self.begin_backfill(ctx);
         self.begin_step(ctx);
         ctx.run_interval(self.config.retry_after * IDLE_CHECK_FACTOR, Self::recheck_idle_engine);

@@ -229,7 +229,11 @@ impl History {
             if let Some(view) = view {
                 this.show_progress(&view);
             }
-            if let Some(pause) = this.end_round(outcome) {
+            let pause = this.end_round(outcome);
+            if let Some(local) = &this.local {
+                local.engine.set_backfill_stuck(this.fetch_error.is_some());
+            }
+            if let Some(pause) = pause {
                 ctx.run_later(pause, Self::begin_round);
             }
         }));

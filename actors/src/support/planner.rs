@@ -6,20 +6,9 @@
 //! snapshots it trusts, and verifies whatever it fetches.
 
 use std::cmp::Reverse;
-use std::time::Duration;
 
 use baton_messages::types::Height;
 use baton_storage::Reader;
-
-/// Estimated time to import one record of a snapshot, and one mebibyte of it.
-const RECORD_TIME: Duration = Duration::from_micros(20);
-const MEBIBYTE_TIME: Duration = Duration::from_millis(20);
-/// Estimated time to execute an empty block.
-const EMPTY_BLOCK_TIME: Duration = Duration::from_micros(500);
-/// Estimated time to fetch the history of one block again.
-const HISTORY_TIME: Duration = Duration::from_micros(200);
-/// An import that takes no longer is not compared with execution, because the estimates are too coarse.
-const SHORT_IMPORT: Duration = Duration::from_secs(1);
 
 /// A place from which a node gets blocks or snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,8 +34,9 @@ pub struct Blocks {
 pub struct Snapshot {
     pub source: Source,
     pub height: Height,
-    pub records: u64,
     pub bytes: u64,
+    /// The number of times that the node has given it up.
+    pub failures: u32,
     /// Whether the node can verify it, by its own chain or by a trusted key.
     pub is_trusted: bool,
     /// Whether a part of it is downloaded already.
@@ -57,7 +47,13 @@ impl Snapshot {
     /// Describes a trusted snapshot of unknown size.
     #[must_use]
     pub const fn at(source: Source, height: Height) -> Self {
-        Self { source, height, records: 0, bytes: 0, is_trusted: true, is_begun: false }
+        Self { source, height, bytes: 0, failures: 0, is_trusted: true, is_begun: false }
+    }
+
+    /// Returns the free space that an import needs: for the download, and for a second state beside the engine's.
+    const fn needed_bytes(&self) -> u64 {
+        let is_on_disk = matches!(self.source, Source::Local) || self.is_begun;
+        self.bytes.saturating_mul(if is_on_disk { 1 } else { 2 })
     }
 }
 
@@ -120,16 +116,9 @@ pub enum History {
     Required,
 }
 
-/// The measurements with which an import is compared with execution.
+/// Unused. Earlier releases have this path.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Costs {
-    /// The recent time per executed block, or zero.
-    pub block: Duration,
-    /// The duration of the last import, or zero.
-    pub last_import: Duration,
-    /// The number of blocks whose history the node would fetch again after an import.
-    pub refetched: u64,
-}
+pub struct Costs;
 
 /// What a node has, and what it must reach and keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,11 +132,11 @@ pub struct Node {
     /// The number of blocks that a snapshot must save while execution is possible. `None` forbids snapshots.
     pub min_gain: Option<u64>,
     pub history: History,
-    /// `None` on a new node, which has no state to lose and no measurement.
-    pub costs: Option<Costs>,
+    /// The free space for an import, in bytes. `None` if it is unknown.
+    pub room: Option<u64>,
 }
 
-/// The cheapest way to the goal.
+/// A way to the goal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
     Execute,
@@ -182,10 +171,14 @@ pub enum Missing {
          archive.url; to give the blocks up, set node.keep_blocks"
     )]
     WouldDiscard(Height),
+    #[error(
+        "no source has block {block}, and a snapshot needs {mebibytes} MiB of free space above disk.min_free: free \
+         that space, or connect a node that has the block"
+    )]
+    NoRoom { block: Height, mebibytes: u64 },
 }
 
-/// Returns the cheapest way to the node's goal. A snapshot that costs history or trust is chosen only if no other way
-/// exists.
+/// Returns a way to the node's goal. A snapshot that costs history or trust is chosen only if no other way exists.
 ///
 /// # Errors
 ///
@@ -209,18 +202,21 @@ pub fn plan(node: &Node, offers: &Offers) -> Result<Way, Missing> {
         .filter(|(_, snapshot)| leads_to_goal(snapshot))
         .partition(|(_, snapshot)| snapshot.is_trusted);
 
+    let fitting = trusted.iter().filter(|(_, snapshot)| node.has_room_for(snapshot));
     let Some(block) = lacking else {
-        let cheaper = trusted.iter().filter(|(_, snapshot)| node.prefers(snapshot, min_gain));
-        let best = cheaper.max_by_key(|(_, snapshot)| rank(snapshot));
+        let harmless = fitting.filter(|(_, snapshot)| node.prefers(snapshot, min_gain));
+        let best = harmless.max_by_key(|(_, snapshot)| rank(snapshot));
         return Ok(best.map_or(Way::Execute, |(index, _)| Way::Import(*index)));
     };
-    let best =
-        trusted.iter().max_by_key(|(_, snapshot)| (Reverse(node.lost_blocks(snapshot)), rank(snapshot)));
-    match best {
-        Some(_) if node.history == History::Required => Err(Missing::WouldDiscard(block)),
+    let Some(least_bytes) = trusted.iter().map(|(_, snapshot)| snapshot.needed_bytes()).min() else {
+        return Err(if untrusted.is_empty() { Missing::Snapshot(block) } else { Missing::Untrusted(block) });
+    };
+    if node.history == History::Required {
+        return Err(Missing::WouldDiscard(block));
+    }
+    match fitting.max_by_key(|(_, snapshot)| (Reverse(node.lost_blocks(snapshot)), rank(snapshot))) {
         Some((index, _)) => Ok(Way::Import(*index)),
-        None if untrusted.is_empty() => Err(Missing::Snapshot(block)),
-        None => Err(Missing::Untrusted(block)),
+        None => Err(Missing::NoRoom { block, mebibytes: least_bytes.div_ceil(1 << 20) }),
     }
 }
 
@@ -244,32 +240,25 @@ pub fn first_of_last(count: u64, tip: Height, initial: Height) -> Height {
     Height(tip.0.saturating_sub(count)).next().max(initial)
 }
 
-/// Orders snapshots by the remaining download, and then by the blocks that they save.
-fn rank(snapshot: &Snapshot) -> (bool, bool, Height) {
-    (snapshot.source == Source::Local, snapshot.is_begun, snapshot.height)
-}
-
-fn times(each: Duration, count: u64) -> Duration {
-    each.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX))
+/// Orders snapshots by their failures, by the remaining download, and then by the blocks that they save.
+fn rank(snapshot: &Snapshot) -> (Reverse<u32>, bool, bool, Height) {
+    (Reverse(snapshot.failures), snapshot.source == Source::Local, snapshot.is_begun, snapshot.height)
 }
 
 impl Node {
-    /// Returns whether the snapshot is better than executing the blocks that it covers.
+    fn has_room_for(&self, snapshot: &Snapshot) -> bool {
+        self.room.is_none_or(|room| snapshot.needed_bytes() <= room)
+    }
+
+    /// Returns whether the snapshot saves enough blocks, and loses nothing that their execution would keep.
     fn prefers(&self, snapshot: &Snapshot, min_gain: u64) -> bool {
         let gain = snapshot.height.0 - self.executed.0;
         // Without an archive, a sequencer never gets back the history that it skips.
         let is_last_resort = matches!(self.role, Role::Restore { .. }) && snapshot.source == Source::Peers;
-        if gain < min_gain
-            || is_last_resort
-            || self.history != History::Free
-            || self.lost_blocks(snapshot) > 0
-        {
-            return false;
-        }
-        let Some(costs) = self.costs else { return true };
-        let estimate = times(RECORD_TIME, snapshot.records) + times(MEBIBYTE_TIME, snapshot.bytes >> 20);
-        let import = estimate.max(costs.last_import).saturating_add(times(HISTORY_TIME, costs.refetched));
-        snapshot.is_begun || import <= times(costs.block.max(EMPTY_BLOCK_TIME), gain).max(SHORT_IMPORT)
+        gain >= min_gain
+            && !is_last_resort
+            && self.history == History::Free
+            && self.lost_blocks(snapshot) == 0
     }
 
     /// Returns the number of blocks below the snapshot whose history a restored sequencer should have, and never gets.

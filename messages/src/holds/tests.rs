@@ -54,6 +54,14 @@ fn pruning_stops_below_the_lowest_hold() {
         ("a queued transaction", Facts { queue_checked: at(400), ..member() }, 400, 400, Queue),
         ("an old snapshot", Facts { snapshot: at(500), ..member() }, 499, 499, Snapshot),
         ("no snapshot", Facts { snapshot: at(0), pruned: Height(90), ..member() }, 90, 90, Snapshot),
+        ("no room for one", Facts { snapshot: at(0), is_disk_short: true, ..member() }, 800, 800, Retention),
+        (
+            "an old one stays",
+            Facts { snapshot: at(500), is_disk_short: true, ..member() },
+            499,
+            499,
+            Snapshot,
+        ),
         ("a transfer", Facts { transfer: at(300), ..member() }, 299, 299, Transfer),
         (
             "it yields to a full disk",
@@ -121,6 +129,7 @@ fn an_import_gives_up_no_history_that_the_settings_keep() {
     let (retention, forced) = (Some(Holder::Retention), Some(Holder::ForcedCheck));
     let behind = Import { highest: Height(1_100), has_history: true, ..Import::default() };
     let stranded = Import { is_stranded: true, ..behind };
+    let young = Import { has_history: false, has_state: true, ..behind };
     let explorer = Facts { keep_blocks: None, pruned: Height(300), ..full() };
     let restoring = Facts { role: Role::Restoring, ..explorer };
     for (case, facts, import, holder) in [
@@ -131,9 +140,11 @@ fn an_import_gives_up_no_history_that_the_settings_keep() {
         ("its blocks are due anyway", full(), Import { highest: Height(1_200), ..behind }, None),
         ("a limited history gives way", full(), stranded, None),
         ("forced inclusion", full(), Import { checks_every_block: true, ..stranded }, forced),
-        ("other members have the receipts", member(), behind, None),
-        ("no other member has them", member(), Import { keeps_most: true, ..behind }, retention),
-        ("no member has the blocks", member(), Import { keeps_most: true, ..stranded }, None),
+        ("a few blocks that it has served", explorer, young, retention),
+        ("they are no reason to wait", explorer, Import { is_stranded: true, ..young }, None),
+        ("an engine without records", member(), behind, None),
+        ("a member's receipts", member(), Import { keeps_records: true, ..young }, retention),
+        ("no member has the blocks", member(), Import { keeps_records: true, ..stranded }, None),
         ("a restore", restoring, behind, None),
         ("a restore with all blocks", Facts { pruned: Height(0), ..restoring }, behind, retention),
     ] {

@@ -182,9 +182,10 @@ impl Api {
     ///
     /// Wallets poll for transactions that they sent through other nodes, and give up on an error. A node that
     /// prunes old blocks therefore responds with `null` too, unless [`Config::strict_lookups`] is set. A node that
-    /// is still fetching history does not, because clients expect it to have those blocks.
+    /// is still fetching history does not, because clients expect it to have those blocks, unless no source has them.
     pub(super) fn expect_unknown_tx(&self) -> Result<(), RpcError> {
-        if self.config.history.strict_lookups || self.is_fetching_history()? {
+        let expects_blocks = self.is_fetching_history()? && !self.shared.is_backfill_stuck();
+        if self.config.history.strict_lookups || expects_blocks {
             self.expect_full_index()
         } else {
             self.position().map(drop)

@@ -62,7 +62,7 @@ use tracing::{error, info};
 use crate::admin::answer::{AdminService, Timeouts};
 use crate::admin::routing::Control;
 use crate::app::Intake;
-use crate::config::Config;
+use crate::config::{Config, table};
 use crate::exit::{self, ExitCode, ExitError};
 use crate::kv_http::PostBatcher;
 use crate::kv_http::pool::PoolIntake;
@@ -195,6 +195,7 @@ async fn serve(
     }
     extras.archiver = archive::writing(&mut outside)?;
     extras.scratch = archive::scratch(&outside, extras.archiver.as_ref());
+    extras.ends_archive = config.settings.value(table::ARCHIVE_ENDED);
     extras.retention = outside.retention.clone();
     extras.retention.has_room = Some(outside.has_room());
     let retention = outside.retention.feed.subscribe();

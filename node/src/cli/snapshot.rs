@@ -224,7 +224,7 @@ fn expect_way(reader: &Reader, height: Height) -> Result<(), ExitError> {
         needs_from: None,
         min_gain: Some(1),
         history: History::Free,
-        costs: None,
+        room: None,
     };
     planner::plan(&node, &offers).map(drop).map_err(|_| {
         ExitError::config(format!(

@@ -95,6 +95,16 @@ fn full_nodes_behind_the_url_keep_what_the_members_prune() {
 }
 
 #[test]
+fn a_later_full_node_is_told_how_to_get_all_blocks() {
+    let (site, more) = (Site::new(), "node.keep_blocks: 5000\narchive.url: /mnt/archive\n");
+    warnings(&site, &ethereum_plan(more));
+    let explorers = "  f: { address: 10.0.0.8, role: full, settings: { node.keep_blocks: 0 } }\n  \
+                     g: { address: 10.0.0.9, role: full, settings: { node.keep_blocks: 0, snapshot.join_blocks: 0 } }\n";
+    let shown = warnings(&site, &ethereum_plan(&format!("{explorers}{more}")));
+    assert!(shown.contains("f will start from a snapshot") && !shown.contains("g will start"), "{shown}");
+}
+
+#[test]
 fn a_url_that_no_host_can_serve_is_refused() {
     let site = Site::new();
     for (plan, words) in [

@@ -115,6 +115,9 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
     warnings.extend(hosts::check_batching(&nodes)?);
     warnings.extend(accounts::provider_warning(&nodes));
     warnings.extend(services::balancer_warnings(&plan, &nodes));
+    if chain::exists(&out) {
+        warnings.extend(services::history_warnings(&nodes));
+    }
     let prices: BTreeSet<_> = nodes.iter().filter_map(|node| price_warning(&node.config.settings)).collect();
     warnings.extend(prices);
     certificates::check(&out, &nodes, &plan.operators)?;

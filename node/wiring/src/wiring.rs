@@ -257,6 +257,9 @@ pub struct Extras {
     pub da_fees: baton_actors::availability::da_submitter::fees::Metrics,
     #[doc(hidden)]
     pub retention: baton_actors::execution::syncer::retention::Setup,
+    /// The value of `archive.ended`.
+    #[doc(hidden)]
+    pub ends_archive: bool,
 }
 
 /// The handles that a [`Node`] lacks.

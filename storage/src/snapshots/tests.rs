@@ -84,6 +84,21 @@ fn a_full_disk_leaves_the_snapshot_that_pruning_needs() {
     }
 }
 
+#[test]
+fn a_source_stops_offering_a_damaged_snapshot() {
+    let snapshots = take_four(35, true);
+    let hash = snapshots.offer(Height(4)).unwrap().unwrap().manifest.chunks[1];
+    let serve = |hash| snapshots.serve_chunk(holds::Receiver::Peer, Height(4), 1, hash).unwrap();
+    assert_eq!(
+        (serve(Hash::default()), heights(&snapshots)),
+        (None, vec![3, 4]),
+        "another hash shows nothing"
+    );
+    assert!(serve(hash).is_some());
+    snapshots.keep_chunk(Height(4), 1, b"damaged").unwrap();
+    assert_eq!((serve(hash), heights(&snapshots), snapshots.newest()), (None, vec![3], Some(Height(3))));
+}
+
 /// Adds a complete snapshot without chunks.
 fn adopt(snapshots: &Snapshots, height: u64) {
     let manifest = Manifest {

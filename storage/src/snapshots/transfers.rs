@@ -56,7 +56,8 @@ impl Snapshots {
         Ok(offers)
     }
 
-    /// Reads a chunk for another node, like [`chunk`](Self::chunk). Any request for a complete snapshot holds it.
+    /// Reads a chunk for another node, like [`chunk`](Self::chunk). Any request for a complete snapshot holds it. A
+    /// damaged snapshot is removed.
     ///
     /// # Errors
     ///
@@ -80,7 +81,7 @@ impl Snapshots {
                 self.mark(height, true);
             }
         }
-        self.chunk(height, index, hash)
+        self.checked_chunk(height, index, hash)
     }
 
     /// Returns the snapshots that transfers hold, in ascending order.

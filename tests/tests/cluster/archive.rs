@@ -152,6 +152,27 @@ fn every_member_learns_of_an_outage_and_stays_eligible() {
 }
 
 #[test]
+fn members_without_the_archive_prune_nothing_until_it_is_ended() {
+    cluster_run(7, |seed| {
+        let (mut cluster, bucket) = start(seed, Some(30), 0);
+        archive(&mut cluster, &bucket, 20);
+        let restart_all = |cluster: &mut Cluster, is_ended| {
+            cluster.machine(0).drop_archive(is_ended);
+            (0..3).for_each(|index| cluster.kill(index));
+            (0..3).for_each(|index| cluster.restart(index));
+            cluster.pass(Duration::from_secs(5));
+            cluster.reach_everywhere(highest_tip(cluster).0 + 150);
+            let reports = cluster.view(0).members.into_iter().filter_map(|line| line.condition);
+            let warnings = reports.filter(|report| report.kinds().any(|kind| kind == Kind::Archive)).count();
+            (warnings, (0..3).filter(|index| cluster.reader(*index).pruned() > bucket.head().last).count())
+        };
+        assert_eq!(restart_all(&mut cluster, false), (3, 0));
+        assert_eq!(restart_all(&mut cluster, true), (0, 3));
+        assert_eq!(restart_all(&mut cluster, false), (0, 3), "the end is in the log");
+    });
+}
+
+#[test]
 fn followers_upload_what_the_leader_has_pruned() {
     cluster_run(6, |seed| {
         let (mut cluster, bucket) = start(seed, Some(30), 0);

@@ -86,6 +86,21 @@ fn history_outlives_the_members_that_executed_it() {
 }
 
 #[test]
+fn a_returning_member_keeps_its_receipts() {
+    cluster_run(53, |seed| {
+        let mut cluster = with_a_snapshot(seed, ClusterPlan::default());
+        cluster.elect(0);
+        cluster.kill(2);
+        cluster.reach(2 * SNAPSHOT + 100);
+        cluster.restart(2);
+        let goal = (2 * SNAPSHOT + 100).cast_signed();
+        cluster.until("the member to run", |cluster| cluster.heights()[2] > Height(0));
+        cluster.until("its execution", |cluster| cluster.metrics(2).syncer.height.get() > goal);
+        assert_eq!(cluster.metrics(2).syncer.snapshot.taken.get(), 0);
+    });
+}
+
+#[test]
 fn a_member_waits_for_a_release_that_serves_history() {
     cluster_run(52, |seed| {
         let command_versions = (0..3).map(|index| (index, SHARED_VERSION - 1)).collect();

@@ -8,10 +8,12 @@ use baton_messages::cluster::MemberChange;
 use baton_messages::snapshot::{SnapshotAnswer, SnapshotRequest};
 use baton_messages::types::Height;
 use baton_storage::Snapshots;
+use baton_storage::snapshots::SnapshotFiles;
 use bytes::Bytes;
 use sim::{Cluster, ClusterPlan, KeyPlan, P2pNet, Rotation, Sources, cluster_run, name};
 
 use super::highest_tip;
+use super::restore::end_chain;
 
 /// Returns a plan in which members keep only a short log. A new member therefore cannot get the old blocks
 /// from log entries. It receives a Raft snapshot instead, which contains the tip.
@@ -298,31 +300,40 @@ fn a_full_node_that_joined_by_a_snapshot_keeps_its_blocks() {
 }
 
 #[test]
-fn a_short_outage_replaces_only_a_small_state() {
-    for (records, imports) in [(None, 1), (Some(300_000), 0)] {
-        cluster_run(49, move |seed| {
-            let net = P2pNet::new(seed);
-            let mut cluster = Cluster::start_with(3, seed, ClusterPlan { p2p: Some(net.clone()), ..plan() });
-            cluster.add_full(Sources { peers: true, da: false }, false);
-            cluster.start_full();
-            // Too few blocks for a history that would forbid the import.
-            cluster.until("a state", |cluster| cluster.full_is_level(Height(3)));
-            cluster.crash_full(baton_storage::memory::Keep::All);
-            grow(&mut cluster, 80);
-            for index in 0..3 {
-                net.meddle(&name(index), move |_, mut answer| {
-                    if let (SnapshotAnswer::Offers(offers), Some(records)) = (&mut answer, records) {
-                        offers.iter_mut().for_each(|offer| offer.manifest.records = records);
-                    }
-                    Some(answer)
-                });
-            }
-            let height = highest_tip(&cluster);
-            cluster.start_full();
-            cluster.until("the full node to follow", |cluster| cluster.full_is_level(height));
-            assert_eq!(taken_by_full(&cluster), (imports, 0), "{records:?} records");
-        });
-    }
+fn an_outage_erases_no_history_however_short() {
+    cluster_run(49, move |seed| {
+        let net = P2pNet::new(seed);
+        let mut cluster = Cluster::start_with(3, seed, ClusterPlan { p2p: Some(net), ..plan() });
+        cluster.add_full(Sources { peers: true, da: false }, false);
+        cluster.start_full();
+        cluster.until("a state", |cluster| cluster.full_is_level(Height(3)));
+        cluster.crash_full(baton_storage::memory::Keep::All);
+        grow(&mut cluster, 80);
+        let height = highest_tip(&cluster);
+        cluster.start_full();
+        cluster.until("the full node to follow", |cluster| cluster.full_is_level(height));
+        assert_eq!(taken_by_full(&cluster), (0, 0));
+    });
+}
+
+#[test]
+fn a_full_node_passes_over_a_snapshot_that_no_source_can_serve() {
+    cluster_run(47, |seed| {
+        let net = P2pNet::new(seed);
+        let mut cluster = Cluster::start_with(3, seed, ClusterPlan { p2p: Some(net.clone()), ..plan() });
+        grow(&mut cluster, 160);
+        cluster.reach_everywhere(highest_tip(&cluster).0 + 5);
+        let tip = end_chain(&mut cluster);
+        let newest = newest(&cluster, 0).expect("it has one");
+        for index in 0..3 {
+            cluster.machine(index).snapshots.write(newest, "000000", b"damaged").expect("memory takes it");
+        }
+        cluster.add_full(Sources { peers: true, da: true }, false);
+        cluster.start_full();
+        cluster.until("the full node to follow", |cluster| cluster.full_is_level(tip));
+        assert_eq!((taken_by_full(&cluster), net.bans()), ((1, 0), vec![]));
+        assert!(cluster.full_node().expect("it runs").reader().pruned() < newest);
+    });
 }
 
 /// Returns the peers that the full node has banned.

@@ -33,6 +33,7 @@ use baton_messages::cluster::{ConditionReceived, ForwardedTxs, MemberSettings};
 use baton_messages::da::{GetDaHead, TryPosting};
 use baton_messages::hint::HintShared;
 use baton_messages::pace::{GetStepTimes, StepTimed};
+use baton_messages::reason::ReasonsFound;
 use baton_messages::relay::AdmitPosts;
 use baton_messages::report::DaReported;
 use baton_messages::sequencer::CountAccepted;
@@ -68,6 +69,9 @@ pub(crate) struct Services {
 pub(crate) struct Registered {
     pub(crate) history: OnceLock<ServedHistory>,
     pub(crate) archive: OnceLock<Recipient<GetArchiveView>>,
+    /// The value of `archive.ended`.
+    pub(crate) ends_archive: OnceLock<bool>,
+    pub(crate) reasons: OnceLock<Recipient<ReasonsFound>>,
     pub(crate) keys: OnceLock<Recipient<GetSignerView>>,
     pub(crate) da_reads: OnceLock<da_reads::Probe>,
     pub(crate) da_trials: OnceLock<Recipient<TryPosting>>,

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::Condition;
-use baton_messages::reason::{Kind, Reason, ReasonsFound};
+use baton_messages::reason::{Kind, Reason};
 use baton_messages::types::{Member, MemberId};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
@@ -19,8 +19,6 @@ use crate::consensus::members::wire::{self, Request};
 /// The Raft actor's state of the probes.
 #[derive(Debug, Default)]
 pub(super) struct Probing {
-    /// The recipient of the reasons.
-    pub(super) reasons: Option<Recipient<ReasonsFound>>,
     reported: Vec<Reason>,
     /// The members that have denied a probe, each with its boot counter. A restart may be an upgrade.
     denied_by: BTreeMap<MemberId, Option<u64>>,
@@ -121,7 +119,7 @@ impl Raft {
         if before.iter().any(|reason| is_link(&reason)) && !now.iter().any(|reason| is_link(&reason)) {
             info!("no link to a running member is cut any more");
         }
-        let Some(link) = &self.probing.reasons else { return };
+        let Some(link) = self.services.registered.reasons.get() else { return };
         for kind in KINDS {
             link.do_send(
                 kind.found(now.iter().filter(|reason| reason.kind == kind).map(|reason| reason.text.clone())),

@@ -1,5 +1,6 @@
 //! The requests of local actors that write to the log or read its commit index, one kind per module.
 
+mod archive;
 pub(super) mod control;
 pub(super) mod da_network;
 pub(super) mod floor;

@@ -53,9 +53,12 @@ pub struct Setup {
     pub try_posting: Option<Recipient<TryPosting>>,
     /// `None` if the node trusts its disk.
     pub tip_verifier: Option<TipVerifierLinks>,
-    /// Receives the reasons that follow from cut links.
+    /// Receives the reasons that follow from cut links, and from an archive that this member lacks.
     #[doc(hidden)]
     pub reasons: Option<Recipient<ReasonsFound>>,
+    /// Whether this member, as a leader without an archive, records the end of the chain's archive.
+    #[doc(hidden)]
+    pub ends_archive: bool,
 }
 
 baton_ports::debug_with!(Setup { config, detects_silence });
@@ -135,6 +138,7 @@ impl Setup {
             try_posting: None,
             tip_verifier: None,
             reasons: None,
+            ends_archive: false,
         }
     }
 }
@@ -162,9 +166,9 @@ impl Raft {
             try_posting,
             tip_verifier,
             reasons,
+            ends_archive,
         } = setup;
         let mut raft = Self::create(config, links, metrics, store, transport);
-        raft.probing.reasons = reasons;
         raft.set_third_vote(third_vote);
         raft.set_silence_detection(detects_silence);
         register(&raft.shared.cluster_settings, settings);
@@ -172,6 +176,8 @@ impl Raft {
         register(&services.clock, world);
         register(&services.history, history);
         register(&services.archive, archive);
+        register(&services.ends_archive, Some(ends_archive));
+        register(&services.reasons, reasons);
         register(&services.keys, keys);
         register(&services.step_times, step_times);
         register(&services.timed, timed);

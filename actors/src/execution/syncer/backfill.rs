@@ -1,8 +1,8 @@
 //! Backfill of the block bodies that are missing after a snapshot.
 //!
-//! Bodies are fetched from other members, or else from the archive, newest first. Each block is verified against the parent hash in the
-//! block above it. A block that fails this check is discarded and requested from another member. The gaps are
-//! recorded on disk, so the backfill resumes after a restart.
+//! Bodies are fetched from other members, or else from the archive, or else from peers, newest first. Each block is
+//! verified against the parent hash in the block above it. A block that fails this check is discarded and requested
+//! from another source. The gaps are recorded on disk, so the backfill resumes after a restart.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +22,7 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::Syncer;
+use super::follow::Proofs;
 use super::signatures;
 use crate::support::blocking::blocking;
 use crate::support::log_throttle::LogThrottle;
@@ -126,13 +127,27 @@ impl Error {
     }
 }
 
+/// A source of old blocks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Origin {
+    #[default]
+    Members,
+    Archive,
+    Peers,
+}
+
+/// Maximum number of blocks in one request to peers.
+const PEER_BATCH_BLOCKS: u64 = 32;
+
 /// The syncer's backfill state.
 #[derive(Debug, Default)]
 pub(super) struct State {
     busy: bool,
     failures: u32,
-    /// Whether the archive has sent the last batch.
-    is_from_archive: bool,
+    /// The source of the last batch.
+    origin: Origin,
+    /// The peers of a member. `None` without a network.
+    peers: Option<Proofs>,
     /// Whether the last attempt got no answer from the archive, which may still have the block.
     awaits_archive: bool,
     progress: Option<Progress>,
@@ -144,6 +159,10 @@ pub(super) struct State {
 const FAILURES_UNTIL_PRUNED: u32 = 5;
 
 impl State {
+    pub(super) fn new(peers: Option<Proofs>) -> Self {
+        Self { peers, ..Self::default() }
+    }
+
     /// Returns whether the last attempt has failed, and the archive is not expected to supply the block.
     pub(super) const fn has_failed(&self) -> bool {
         self.failures > 0 && !self.awaits_archive
@@ -151,7 +170,7 @@ impl State {
 
     /// Returns whether no member has served the last request.
     pub(super) const fn members_have_failed(&self) -> bool {
-        self.failures > 0 || self.is_from_archive
+        self.failures > 0 || !matches!(self.origin, Origin::Members)
     }
 
     /// Returns whether the next missing block has repeatedly been unavailable.
@@ -229,8 +248,10 @@ impl Syncer {
         self.backfill.busy = true;
         let reader = self.reader.clone();
         let config = self.config.backfill.clone();
+        let needs_peers = self.backfill.lacks_source() || self.backfill.origin == Origin::Peers;
+        let peers = self.backfill.peers.clone().filter(|_| needs_peers);
         let filled =
-            fill(source, self.archive_for_backfill(), reader, config, down_to, self.backfill.failures);
+            fill(source, self.archive_for_backfill(), peers, reader, config, down_to, self.backfill.failures);
         ctx.spawn(filled.into_actor(self).map(|filled, this, ctx| this.end_backfill(filled, ctx)));
     }
 
@@ -248,8 +269,8 @@ impl Syncer {
         self.backfill.busy = false;
         self.backfill.awaits_archive = matches!(filled, Err(Error::ArchiveAway(_)));
         match filled {
-            Ok(Filled { count, is_from_archive }) => {
-                self.backfill.is_from_archive = is_from_archive;
+            Ok(Filled { count, origin }) => {
+                self.backfill.origin = origin;
                 self.backfill.failures = 0;
                 self.metrics.backfill.blocks.inc_by(count as u64);
                 self.log_backfill_progress();
@@ -311,7 +332,7 @@ impl Syncer {
     }
 
     fn finish_backfill(&mut self) {
-        self.backfill.is_from_archive = false;
+        self.backfill.origin = Origin::Members;
         self.backfill.failures = 0;
         self.metrics.backfill.left.set(0);
         if let Some(progress) = self.backfill.progress.take() {
@@ -328,35 +349,43 @@ impl Syncer {
 /// A stored batch.
 struct Filled {
     count: usize,
-    is_from_archive: bool,
+    origin: Origin,
 }
 
 /// Fetches, verifies and stores one batch of blocks.
 async fn fill(
     source: Source,
     archive: Option<(Recipient<FetchBlocks>, Height)>,
+    peers: Option<Proofs>,
     reader: Reader,
     config: Config,
     down_to: Height,
     attempt: u32,
 ) -> Result<Filled, Error> {
     let Some((from, hash)) = reader.missing()? else {
-        return Ok(Filled { count: 0, is_from_archive: false });
+        return Ok(Filled { count: 0, origin: Origin::Members });
     };
     let request = FetchBlocks { from, hash, max_bytes: config.max_bytes, down_to, attempt };
     let within = config.reply_within + LONGEST_TRANSFER;
-    let (mut blocks, is_from_archive) = match (source.fetch.send(request).timeout(within).await?, archive) {
-        (Ok(blocks), _) => (blocks, false),
-        (Err(error), Some((archive, lowest))) if from >= lowest => {
-            match archive.send(request).timeout(within).await {
-                Ok(Ok(blocks)) => (blocks, true),
-                Ok(Err(FetchError::Missing(_))) => return Err(error.into()),
-                Ok(Err(FetchError::Nobody(_))) | Err(_) => return Err(Error::ArchiveAway(from)),
-            }
+    let mut fetched =
+        source.fetch.send(request).timeout(within).await?.map(|blocks| (blocks, Origin::Members));
+    if let Some((archive, _)) = archive.filter(|(_, lowest)| fetched.is_err() && from >= *lowest) {
+        match archive.send(request).timeout(within).await {
+            Ok(Ok(blocks)) => fetched = Ok((blocks, Origin::Archive)),
+            Ok(Err(FetchError::Missing(_))) => {}
+            Ok(Err(FetchError::Nobody(_))) | Err(_) => return Err(Error::ArchiveAway(from)),
         }
-        (Err(error), _) => return Err(error.into()),
-    };
+    }
     let above = reader.block(from.next())?;
+    if let Some(peers) = peers.filter(|_| fetched.is_err() && from >= reader.floor()) {
+        let lowest = planner::first_of_last(PEER_BATCH_BLOCKS, from, down_to.max(reader.floor()));
+        let is_valid =
+            |blocks: &[FetchedBlock]| linked(blocks, (from, hash), down_to, above.clone()) == blocks.len();
+        if let Some(blocks) = peers.old_blocks(lowest, from, is_valid).await {
+            fetched = Ok((blocks, Origin::Peers));
+        }
+    }
+    let (mut blocks, origin) = fetched?;
     blocks.truncate(linked(&blocks, (from, hash), down_to, above));
     if blocks.is_empty() {
         return Err(Error::Other(from));
@@ -371,7 +400,7 @@ async fn fill(
     // This member may already lead, and a thousand signatures would delay its next block.
     let blocks: Vec<Backfill> = blocking(completion, move || blocks.into_iter().map(fill).collect()).await;
     filler.backfill(&blocks).await?;
-    Ok(Filled { count: blocks.len(), is_from_archive })
+    Ok(Filled { count: blocks.len(), origin })
 }
 
 #[cfg(test)]

@@ -69,6 +69,9 @@ impl Syncer {
         if self.closing.is_some() {
             return;
         }
+        if let Some(has_archive) = self.reader.has_archive() {
+            self.retention.chain_has_archive = has_archive;
+        }
         self.expire_transfers(ctx);
         self.review_import(ctx);
         self.report_retention();

@@ -9,8 +9,9 @@ use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
 use baton_messages::cluster::{ClusterView, GetCluster};
 use baton_messages::command::Lane;
 use baton_messages::floor::GetDurableHeight;
+use baton_messages::history::GetEngineHistory;
 use baton_messages::holds::{self, Facts, Holds, Import, Need, RetentionView, Role};
-use baton_messages::types::{Height, MemberId};
+use baton_messages::types::Height;
 use baton_storage::StoreError;
 use futures::future::OptionFuture;
 use tokio::sync::watch;
@@ -30,6 +31,12 @@ pub struct Setup {
     pub feed: watch::Sender<RetentionView>,
     /// Returns whether the disk has room for blocks beyond the retention. Without it, the disk always has.
     pub has_room: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
+    /// Returns the free space above the disk's minimum, in bytes, if it is measured.
+    pub free_bytes: Option<Arc<dyn Fn() -> Option<u64> + Send + Sync>>,
+    /// Reports whether a member's engine keeps records of old blocks.
+    pub history: Option<Recipient<GetEngineHistory>>,
+    /// The lowest block that a restored sequencer needs for its search of forced transactions, if it is not stored.
+    pub wanted: watch::Sender<Option<Height>>,
     /// Whether the node is a sequencer that follows its chain until it takes over.
     pub is_restoring: bool,
     /// The node's snapshots and their schedule.
@@ -48,6 +55,10 @@ baton_ports::debug_with!(Setup { is_restoring });
 pub(super) struct State {
     setup: Setup,
     is_asking: bool,
+    /// True until the engine has replied.
+    keeps_records: bool,
+    /// Whether the log has recorded an archive. It bridges the time for which newer keys displace that record.
+    pub(super) chain_has_archive: bool,
     /// The last reply to `GetDurableHeight`, or zero if there was none.
     durable: Option<Height>,
     /// The last result of `executed_after_any_loss`, or zero.
@@ -58,6 +69,8 @@ pub(super) struct State {
 impl State {
     pub(super) fn new(setup: Setup) -> Self {
         Self {
+            keeps_records: setup.history.is_some(),
+            chain_has_archive: false,
             setup,
             is_asking: false,
             durable: Some(Height(0)),
@@ -94,6 +107,29 @@ impl Syncer {
     fn cluster_link(&self) -> Option<&Recipient<GetCluster>> {
         let is_pruning_witness = self.role() == Role::Witness && self.prunes_headers;
         self.retention.setup.cluster.as_ref().filter(|_| is_pruning_witness)
+    }
+
+    /// Asks whether the engine keeps records. The request has no timeout, because opening an engine may take long.
+    pub(super) fn begin_asking_for_records(&self, ctx: &mut Context<Self>) {
+        let Some(engine) = &self.retention.setup.history else { return };
+        ctx.spawn(engine.send(GetEngineHistory).into_actor(self).map(|history, this, _| {
+            this.retention.keeps_records = !matches!(history, Ok(None));
+        }));
+    }
+
+    pub(super) fn free_bytes(&self) -> Option<u64> {
+        self.retention.setup.free_bytes.as_ref().and_then(|free_bytes| free_bytes())
+    }
+
+    pub(super) fn wanted_block(&self) -> Option<Height> {
+        *self.retention.setup.wanted.borrow()
+    }
+
+    /// Returns whether the chain has an archive that this member cannot read.
+    fn lacks_archive(&self) -> bool {
+        matches!(self.role(), Role::Member | Role::External)
+            && self.archived_blocks.is_none()
+            && self.reader.has_archive().unwrap_or(self.retention.chain_has_archive)
     }
 
     /// Renews the facts that come from other actors. A missing reply holds every block.
@@ -153,6 +189,8 @@ impl Syncer {
         if pruning.is_some() && self.prunes_headers && self.first_to_repost(Lane::Header).is_some() {
             repost_headers = self.reader.first_lost(Lane::Header)?.map(|(from, _)| from);
         }
+        let is_disk_short = self.retention.setup.has_room.as_ref().is_some_and(|has_room| !has_room());
+        let unarchived = (self.lacks_archive() && !is_disk_short).then_some(Height(0));
         Ok(Facts {
             role,
             tip: self.reader.tip().height,
@@ -167,9 +205,9 @@ impl Syncer {
             queue_checked: queue.map(|queue| queue.needed()).transpose()?.flatten(),
             snapshot,
             transfer: self.lowest_transfer(),
-            archived: self.prune_limit,
+            archived: self.prune_limit.or(unarchived),
             voter_executed: self.cluster_link().map(|_| self.retention.voter_executed),
-            is_disk_short: self.retention.setup.has_room.as_ref().is_some_and(|has_room| !has_room()),
+            is_disk_short,
             unchecked_from: None,
             floor: record.height,
             first_header: record.first_header,
@@ -200,6 +238,7 @@ impl Syncer {
         at: Height,
         highest: Height,
         history: Height,
+        has_state: bool,
         join_blocks: u64,
     ) -> Option<History> {
         // The store reports its own failures.
@@ -211,7 +250,8 @@ impl Syncer {
             has_history: last.0.saturating_sub(facts.pruned.0) >= join_blocks,
             checks_every_block: self.follow.as_ref().is_some_and(|follow| !follow.may_skip_blocks(is_new)),
             is_stranded: false,
-            keeps_most: self.follow.is_none() && self.keeps_most(facts.keep_blocks),
+            has_state,
+            keeps_records: self.retention.keeps_records,
         };
         let is_held = |is_stranded| {
             let import = Some(Import { is_stranded, ..import });
@@ -223,16 +263,5 @@ impl Syncer {
             (true, false) => Some(History::Kept),
             (true, true) => Some(History::Required),
         }
-    }
-
-    /// Returns whether the floor's record shows a shorter retention for every other member with an engine.
-    fn keeps_most(&self, keep_blocks: Option<u64>) -> bool {
-        let windows = self.reader.floor_record().windows;
-        let own = keep_blocks.unwrap_or(u64::MAX);
-        let membership = self.reader.membership();
-        let engines = membership.nodes().filter(|(_, member)| !member.witness);
-        let as_long = |id: &MemberId| windows.get(id).is_none_or(|window| *window >= own);
-        // The one member that keeps as many is this one.
-        engines.filter(|(id, _)| as_long(id)).count() <= 1
     }
 }

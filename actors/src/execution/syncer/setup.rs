@@ -56,6 +56,9 @@ pub struct Setup {
     /// Supplies the blocks that no member has.
     #[doc(hidden)]
     pub archived_blocks: Option<Recipient<FetchBlocks>>,
+    /// Supplies the blocks that the archive lacks too.
+    #[doc(hidden)]
+    pub peers: Option<Proofs>,
     #[doc(hidden)]
     pub reserve: Option<Reserve>,
     #[doc(hidden)]
@@ -82,6 +85,7 @@ impl Setup {
             follow: None,
             proofs: None,
             archived_blocks: None,
+            peers: None,
             reserve: None,
             restore: None,
             retention: retention::Setup::default(),

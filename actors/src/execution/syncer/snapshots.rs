@@ -20,7 +20,7 @@ mod progress;
 mod search;
 mod step;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
@@ -35,7 +35,7 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use self::progress::Tracker;
-use self::search::Meter;
+use self::search::Age;
 pub(super) use self::step::StepOutcome;
 use self::step::{Download, Error, Step};
 use super::Syncer;
@@ -143,7 +143,9 @@ pub(super) struct State {
     missing: Option<(Height, Missing)>,
     /// IDs of rejected snapshots.
     refused: BTreeSet<Hash>,
-    meter: Meter,
+    /// The number of times that each snapshot was given up.
+    failures: BTreeMap<Hash, u32>,
+    age: Age,
     throttle: LogThrottle,
 }
 
@@ -201,7 +203,7 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum wait for the sources of a running download, in multiples of `look_every`.
 const SOURCE_WAIT_FACTOR: u32 = 10;
 
-/// Maximum number of remembered rejected snapshots.
+/// Maximum number of remembered rejected snapshots, and of failed ones.
 const MAX_REFUSED: usize = 64;
 
 impl Syncer {
@@ -294,7 +296,7 @@ impl Syncer {
                 let took = now.duration_since(download.began);
                 info!(height, ?took, "imported a snapshot");
                 self.snapshot.progress = None;
-                self.snapshot.meter.imported(took);
+                self.snapshot.age.has_state = true;
                 self.snapshot.empty_searches = 0;
                 if let Some(follow) = &mut self.follow {
                     follow.release_cursor(false);
@@ -312,8 +314,12 @@ impl Syncer {
         let height = download.offer.manifest.height;
         download.attempts += 1;
         let lacks_source = matches!(error, Error::NoChunk(_));
-        let may_retry = download.attempts < source.config.attempts
-            || (lacks_source && download.is_worth_waiting(source.config.look_every * SOURCE_WAIT_FACTOR));
+        let may_retry = if error.is_engine_error() {
+            download.may_load_again(error)
+        } else {
+            download.attempts < source.config.attempts
+                || (lacks_source && download.is_worth_waiting(source.config.look_every * SOURCE_WAIT_FACTOR))
+        };
         // The next search prefers a begun download. One that has gained nothing is discarded, so that a source cannot
         // keep the node with an offer that it does not serve.
         let keeps_chunks = lacks_source && download.last_fetch.is_some();
@@ -328,7 +334,7 @@ impl Syncer {
             if let Some(report) = &source.report {
                 report.do_send(SnapshotRefused { id, reason: error.to_string() });
             }
-        } else if error.is_engine_error() || may_retry {
+        } else if may_retry {
             debug!(height = height.0, %error, attempts = download.attempts, "no progress with a snapshot");
             // The engine may have been reopened and lost the imported chunks. Restart the import, because
             // that is the only way to return the engine to a known state.
@@ -344,7 +350,16 @@ impl Syncer {
         } else {
             warn!(height = height.0, %error, "giving up a snapshot: executing blocks instead, and trying again later");
             self.snapshot.next_search = Some(Instant::now() + source.config.look_every);
+            if self.snapshot.failures.len() >= MAX_REFUSED {
+                self.snapshot.failures.pop_first();
+            }
+            *self.snapshot.failures.entry(download.offer.manifest.id()).or_default() += 1;
         }
+        // The start of an import deletes the loaded part of the last one, which may have filled the disk.
+        let unload = error.is_engine_error().then(|| {
+            let begin = ImportState::Begin(Box::new(download.offer.manifest.clone()));
+            source.import.send(begin).timeout(source.config.reply_within)
+        });
         self.snapshot.progress = None;
         self.snapshot.held = keeps_chunks.then_some(height);
         self.metrics.snapshot.left.set(0);
@@ -355,6 +370,10 @@ impl Syncer {
         // An engine at an unknown position may hold an earlier snapshot. The store is settled when it is located.
         let engine = self.position.as_ref().map(|(height, _)| *height);
         let removed = async move {
+            if let Some(unload) = unload {
+                // The next import repeats it.
+                let _ = unload.await;
+            }
             if let Some((writer, engine)) = writer.zip(engine)
                 && let Err(error) = writer.settle_base(engine).await
             {

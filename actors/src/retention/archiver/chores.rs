@@ -78,7 +78,7 @@ impl Task {
         let _hold = snapshots.hold_for_upload(height);
         let chunks = futures::stream::iter((0..).zip(manifest.chunks.iter().copied())).map(Ok);
         let upload = async |(index, hash)| {
-            let chunk = snapshots.chunk(height, index, hash).map_err(SnapshotError::from)?;
+            let chunk = snapshots.checked_chunk(height, index, hash).map_err(SnapshotError::from)?;
             let name = chunk_name(height, index);
             let chunk = chunk.ok_or(Error::SnapshotGone(height))?;
             // Among thousands of requests one fails, and the others should not be repeated for it.

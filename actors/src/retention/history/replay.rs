@@ -212,7 +212,7 @@ impl Work {
             needs_from: None,
             min_gain: Some(1),
             history: planner::History::Free,
-            costs: None,
+            room: None,
         };
         Ok(match planner::plan(&node, &offers)? {
             Way::Execute => None,

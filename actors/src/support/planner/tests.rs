@@ -9,7 +9,7 @@ const NEW_MEMBER: Node = Node {
     needs_from: None,
     min_gain: Some(2_000),
     history: History::Free,
-    costs: None,
+    room: None,
 };
 
 fn at(source: Source, height: u64) -> Snapshot {
@@ -58,23 +58,25 @@ fn a_node_gets_what_any_source_has() {
 }
 
 #[test]
-fn the_states_size_is_compared_with_the_missing_work() {
-    let heavy = Costs { block: Duration::from_millis(50), ..Costs::default() };
-    let slow_link = Costs { last_import: Duration::from_secs(3_600), ..heavy };
-    for (case, gain, records, costs, imports) in [
-        ("a short outage", 2_050, 300_000, Costs::default(), false),
-        ("a long outage", 90_000, 300_000, Costs::default(), true),
-        ("heavy blocks", 2_050, 300_000, heavy, true),
-        ("a small state", 2_050, 1_000, Costs::default(), true),
-        ("a month of receipts", 90_000, 1_000, Costs { refetched: 2_600_000, ..Costs::default() }, false),
-        ("the chain has grown during a slow import", 30_000, 300_000, slow_link, false),
+fn an_import_needs_room_for_the_download_and_a_second_state() {
+    let large = Snapshot { bytes: 100 << 20, ..at(Members, 90_000) };
+    let no_room = Err(Missing::NoRoom { block: Height(1), mebibytes: 200 });
+    for (case, mebibytes, snapshot, with_blocks, without) in [
+        ("enough", 200, large, Way::Import(0), Ok(Way::Import(0))),
+        ("only for the download", 150, large, Way::Execute, no_room),
+        ("its own snapshot", 150, Snapshot { source: Local, ..large }, Way::Import(0), Ok(Way::Import(0))),
     ] {
-        let node = Node { executed: Height(10), costs: Some(costs), ..NEW_MEMBER };
-        let snapshot = Snapshot { records, ..at(Members, 10 + gain) };
-        let expected = if imports { Way::Import(0) } else { Way::Execute };
-        assert_eq!(plan(&node, &from(1, &[snapshot])), Ok(expected), "{case}");
-        assert_eq!(plan(&node, &from(12, &[snapshot])), Ok(Way::Import(0)), "{case}, pruned");
+        let node = Node { room: Some(mebibytes << 20), ..NEW_MEMBER };
+        assert_eq!(plan(&node, &from(1, &[snapshot])), Ok(with_blocks), "{case}");
+        assert_eq!(plan(&node, &from(2, &[snapshot])), without, "{case}");
     }
+}
+
+#[test]
+fn a_failed_snapshot_gives_way_to_an_older_one() {
+    let failed = Snapshot { failures: 1, ..at(Peers, 90_000) };
+    assert_eq!(plan(&NEW_MEMBER, &from(2, &[failed, at(Peers, 80_000)])), Ok(Way::Import(1)));
+    assert_eq!(plan(&NEW_MEMBER, &from(2, &[failed])), Ok(Way::Import(0)));
 }
 
 #[test]

@@ -47,6 +47,7 @@ da.tx_signer.keyring_backend: text
 da.tx_signer.key_name: text
 da.tx_signer.passphrase_file: text
 archive.url: text
+archive.ended: bool
 archive.endpoint: text
 archive.region: text
 archive.access_key_id: text

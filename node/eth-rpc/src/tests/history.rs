@@ -427,6 +427,13 @@ async fn history_that_is_still_fetched_gets_code_4444() {
     let at_its_limit = configured(&node, |config| config.history.keep_blocks = 2);
     assert_eq!(at_its_limit.answer("eth_getTransactionReceipt", json!([B256::ZERO])).await, Ok(Value::Null));
 
+    // A wallet's unknown transaction is no error once no source has the missing blocks.
+    let history = baton_ports::engine::Execution::history(&node.engine).unwrap();
+    history.set_backfill_stuck(true);
+    assert_eq!(api.answer("eth_getTransactionReceipt", json!([B256::ZERO])).await, Ok(Value::Null));
+    assert_eq!(code(&api, "eth_getLogs", json!([{ "fromBlock": "earliest" }])).await, Some(4444));
+    history.set_backfill_stuck(false);
+
     // The backfill also ends at the cluster's floor, whatever the retention.
     let floor = Floor { height: Height(3), ..Floor::default() };
     let command = Command::Key(KeyEntry::Claim(FLOOR_KEY, codec::encode(&floor).into()));

@@ -342,10 +342,11 @@ settings! {
     SNAPSHOT_INTERVAL = own("snapshot.interval", Count, "10000").doc("Blocks between state snapshots; 0: only `baton snapshot create` takes one. New members and full nodes start from a snapshot. A snapshot is complete once its block is final."),
         scope(Retention, EXECUTORS);
     SNAPSHOT_KEEP = own("snapshot.keep", Count, "2").rule(Rule::Between(1, 1_000)).doc("Number of complete snapshots to keep, in `snapshots` beside the store. Each is about as large as the state.");
-    SNAPSHOT_JOIN_BLOCKS = own("snapshot.join_blocks", Count, "2000").doc("Download a snapshot if it is at least this many blocks ahead and faster than executing them, or if no source has the next block; 0: never. A full node that already has this many blocks downloads no snapshot, so that its history stays complete. Exceptions: the first minute of a new node, and nodes with `node.keep_blocks`.");
+    SNAPSHOT_JOIN_BLOCKS = own("snapshot.join_blocks", Count, "2000").doc("Download a snapshot if it is at least this many blocks ahead and the node loses no history by it, or if no source has the next block; 0: never. A full node that keeps all blocks, and has this many, waits for a source instead.");
     SNAPSHOT_TRUSTED_PROPOSER = own("snapshot.trusted_proposer", Text, "").doc("Address of the chain's current proposer, in hex. A full node accepts only snapshots signed with this key; empty: the proposer after its own last block, which on a new node is that of the genesis.");
     // archive
     ARCHIVE_URL = own("archive.url", Text, "").doc("The chain's archive: `s3://BUCKET/PREFIX` or an absolute directory, or `https://…` for reading only. The leader uploads signed blocks and snapshots; other kinds of node read them.");
+    ARCHIVE_ENDED = own("archive.ended", Bool, "false").doc("End the chain's archive when this member leads without `archive.url`. Until then, a member without it prunes nothing.");
     ARCHIVE_ENDPOINT = own("archive.endpoint", Text, "").rule(Rule::HttpUrl).doc("URL of an S3-compatible server; empty: `AWS_ENDPOINT_URL`, or AWS.");
     ARCHIVE_REGION = own("archive.region", Text, "").doc("The bucket's region; empty: `AWS_REGION`, or `us-east-1`.");
     ARCHIVE_ACCESS_KEY_ID = own("archive.access_key_id", Text, "").doc("Empty: `AWS_ACCESS_KEY_ID`, or the role of the pod or machine.");

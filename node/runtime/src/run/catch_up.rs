@@ -10,7 +10,9 @@ use baton_actors::signing::signer::FileGuard;
 use baton_actors::world::World;
 use baton_messages::command::ForcedPosition;
 use baton_messages::follow::ProductionWaits;
+use baton_messages::types::Height;
 use baton_storage::Store;
+use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::takeover;
@@ -61,6 +63,7 @@ pub(super) fn begin(
     node: &FullNode,
     store: &Store,
     world: World,
+    wanted: watch::Sender<Option<Height>>,
 ) -> Result<Option<impl Future<Output = Result<CaughtUp, ExitError>> + use<>>, ExitError> {
     let Some(patience) = config.node.catch_up.filter(|_| config.node.aggregator) else { return Ok(None) };
     let between = if config.node.lazy_mode {
@@ -105,7 +108,7 @@ pub(super) fn begin(
         let within = config.engine.call_timeout * 2;
         let filter =
             async |txs| Ok(filter.send(txs).timeout(within).await.map_err(ExitError::retry_later)??);
-        Ok((Finished { height, hash }, takeover::forced_position(&config, &store, filter).await?))
+        Ok((Finished { height, hash }, takeover::search_forced(&config, &store, Some(wanted), filter).await?))
     }))
 }
 

@@ -93,6 +93,7 @@ pub(super) async fn serve(
     let prunes_headers = config.settings.value(table::NODE_PRUNE_HEADERS);
     let mut retention = outside.retention.clone();
     retention.is_restoring = catches_up;
+    let wanted = retention.wanted.clone();
     let node = following
         .start_retaining(on_omission, archive, prunes_headers, retention, restore)
         .await
@@ -141,7 +142,7 @@ pub(super) async fn serve(
 
     let stop_requested = Notify::new();
     let stopped = signals.wait_for_stop(alarmed, &stop_requested, newcomer.keep_comparing(store.reader()));
-    let ended = match catch_up::begin(&config, &node, &store, world)? {
+    let ended = match catch_up::begin(&config, &node, &store, world, wanted)? {
         None => stopped.await.map(|()| None),
         Some(catch_up) => tokio::select! {
             biased;

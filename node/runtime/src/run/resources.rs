@@ -129,7 +129,12 @@ impl Resources {
         disk_metrics.register(registry.registry());
         let disk_growth = disk::GrowthMetrics::default();
         disk_growth.register(registry.registry());
-        let retention = retention::Setup::default();
+        let mut retention = retention::Setup::default();
+        let (free, min_free) = (disk_metrics.free.clone(), config.min_free_disk);
+        // Zero is the value before the first measurement.
+        retention.free_bytes = Some(Arc::new(move || {
+            (free.get() > 0).then(|| free.get().unsigned_abs().saturating_sub(min_free))
+        }));
         retention.metrics.register(registry.registry());
         if let Some(register) = app.as_mut().and_then(|app| app.register.take()) {
             register(registry.registry());

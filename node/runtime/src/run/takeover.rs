@@ -12,6 +12,7 @@ use baton_storage::{Continuation, Store, TakeOverError, marked_cluster_id};
 use uuid::Uuid;
 
 pub use self::forced::forced_position;
+pub(super) use self::forced::search as search_forced;
 use crate::admin::queue::export;
 use crate::config::Config;
 use crate::exit::ExitError;

@@ -337,7 +337,7 @@ fn choose_snapshot<'a>(
         needs_from: Some(planner::first_of_last(window, head.last, initial).max(kept)),
         min_gain: (min_gain > 0 && has_snapshots).then_some(min_gain),
         history: History::Free,
-        costs: None,
+        room: None,
     };
     let listed: Vec<&Listed> = head.snapshots_below(TRIAL_BLOCKS).collect();
     let mut offers = Offers::default();
@@ -356,7 +356,10 @@ fn choose_snapshot<'a>(
                 Missing::TakesNoSnapshot(_) => {
                     "and this node takes no snapshot: use a backup, or an embedded engine with snapshot.join_blocks above 0"
                 }
-                Missing::Snapshot(_) | Missing::Untrusted(_) | Missing::WouldDiscard(_) => {
+                Missing::Snapshot(_)
+                | Missing::Untrusted(_)
+                | Missing::WouldDiscard(_)
+                | Missing::NoRoom { .. } => {
                     "and has no snapshot with two later blocks and a trusted key: use a backup"
                 }
             };

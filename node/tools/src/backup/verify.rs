@@ -220,7 +220,7 @@ impl Contents {
             needs_from: None,
             min_gain: None,
             history: History::Free,
-            costs: None,
+            room: None,
         };
         if !self.settings.value(table::NODE_AGGREGATOR)
             || planner::plan(&node, &Offers::stored_in(&reader)).is_ok()

@@ -100,6 +100,27 @@ pub(super) fn balancer_warnings(plan: &Plan, nodes: &[Node<'_>]) -> Vec<String> 
     warnings
 }
 
+/// Returns a warning for each full node that joins a pruning chain by a snapshot, although it should keep all blocks.
+pub(super) fn history_warnings(nodes: &[Node<'_>]) -> Vec<String> {
+    let prunes = |node: &Node<'_>| node.config.settings.value(table::NODE_KEEP_BLOCKS) > 0;
+    if !nodes.iter().any(|node| node.host.role == Role::Member && prunes(node)) {
+        return vec![];
+    }
+    let skips_blocks = |node: &&Node<'_>| {
+        let is_new = !node.config.files.root().exists();
+        let takes_snapshot = node.config.settings.value(table::SNAPSHOT_JOIN_BLOCKS) > 0;
+        node.host.role == Role::Full && is_new && takes_snapshot && !prunes(node)
+    };
+    let warning = |node: &Node<'_>| {
+        format!(
+            "{} will start from a snapshot, and lack the blocks that the members have pruned: to execute all blocks of \
+             the archive, set its snapshot.join_blocks to 0",
+            node.host.name
+        )
+    };
+    nodes.iter().filter(skips_blocks).map(warning).collect()
+}
+
 /// Returns HAProxy's address. It would not start with `[::]` on a kernel without IPv6, so the plan must show IPv6.
 fn default_listen(plan: &Plan, advice: &[&str]) -> String {
     let hosts = plan.hosts.iter().filter_map(Host::ip);

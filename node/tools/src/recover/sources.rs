@@ -49,7 +49,7 @@ pub(super) fn check(config: &Config, store: &Store) -> Result<(), ExitError> {
         needs_from: first_gap,
         min_gain: (config.snapshot.join_blocks > 0).then_some(config.snapshot.join_blocks),
         history: planner::History::Free,
-        costs: None,
+        room: None,
     };
     match planner::plan(&node, &offers) {
         Ok(_) => Ok(()),

@@ -11,7 +11,7 @@ use baton_actors::consensus::members::history::ServedHistory;
 use baton_actors::consensus::raft;
 use baton_actors::execution::barrier::{Barrier, Reads};
 use baton_actors::execution::engine;
-use baton_actors::execution::syncer::{self, backfill, floor};
+use baton_actors::execution::syncer::{self, backfill, floor, follow};
 use baton_actors::following::archive_source::{ArchiveSource, Purpose};
 use baton_actors::following::p2p::{self, P2p};
 use baton_actors::leadership::supervisor;
@@ -110,6 +110,7 @@ impl Wiring {
             prunes_headers,
             da_meter,
             retention,
+            ends_archive,
         } = extras;
         let verifier = verifier.map(|setup| (setup, context::<TipVerifier>()));
         let verifier_address = verifier.as_ref().map(|(_, ctx)| ctx.address());
@@ -191,6 +192,9 @@ impl Wiring {
             syncer.prunes_headers = prunes_headers;
             syncer.retention = builder.retention(retention);
             syncer.retention.cluster = Some(port(&actors.raft));
+            syncer.retention.history = actors.engine.actor.as_ref().map(port);
+            let peers = actors.p2p.as_ref().zip(actors.engine.actor.as_ref());
+            syncer.peers = peers.map(|(p2p, engine)| follow::Proofs::of(p2p, engine));
             if let Some(objects) = objects.clone() {
                 self.connect_archive(&mut syncer, objects, &actors);
             }
@@ -205,6 +209,7 @@ impl Wiring {
         raft.detects_silence = detects_silence;
         raft.history = Some(ServedHistory { read: port(&history), view: port(&history) });
         raft.archive.clone_from(&archive);
+        raft.ends_archive = ends_archive;
         raft.step_times = Some(port(&supervisor));
         raft.timed = Some(port(&supervisor));
         raft.reasons = Some(port(&supervisor));

@@ -19,6 +19,9 @@ use crate::consensus::raft::proposing::confirmed;
 
 pub(crate) async fn review(services: &Services, claim: Claim) -> Vec<LostRange> {
     holdings::state(services).claim = Some(claim);
+    if let Err(error) = super::archive::review(services).await {
+        debug!(%error, "the archive is not recorded");
+    }
     if let Err(error) = record(services, claim).await {
         debug!(%error, "the floor is not recorded");
     }

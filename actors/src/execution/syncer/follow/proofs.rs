@@ -1,10 +1,12 @@
 //! Fetches the blocks around a peer's snapshot that a full node needs to verify it, outside the order of the sync.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler, Recipient};
 use baton_messages::chain::{Block, Data, Header, SignedHeader};
+use baton_messages::cluster::FetchedBlock;
 use baton_messages::history::GetEngineHistory;
 use baton_messages::p2p::{FetchData, FetchError, FetchHeaders, FromPeer, Offence, PeerId, ReportPeer};
 use baton_messages::snapshot::RequireTrial;
@@ -111,6 +113,29 @@ impl Proofs {
         Some(blocks)
     }
 
+    /// Fetches the blocks from `to` down to `from` for a member, which checks them against its chain. `is_valid` returns
+    /// whether the check passes. If it fails, the next request prefers other peers.
+    pub(in crate::execution::syncer) async fn old_blocks(
+        &self,
+        from: Height,
+        to: Height,
+        is_valid: impl FnOnce(&[FetchedBlock]) -> bool,
+    ) -> Option<Vec<FetchedBlock>> {
+        let mut peers = BTreeSet::new();
+        let mut blocks = vec![];
+        for SentBlock { signed, header_peer, data, data_peer } in
+            self.signed_blocks(from, to).await?.into_iter().rev()
+        {
+            peers.extend([header_peer, data_peer]);
+            let block = Block::shared(signed.header, data);
+            blocks.push(FetchedBlock { block, signature: Some(signed.signature), da: None });
+        }
+        if !is_valid(&blocks) {
+            peers.into_iter().for_each(|peer| self.demote_peer(peer));
+        }
+        Some(blocks)
+    }
+
     async fn root_after(&self, header: &Header) -> Option<StateRoot> {
         for _ in 0..MAX_FALSE_REPLIES {
             let request = self.headers.send(FetchHeaders { from: header.height.next(), count: 1 });
@@ -160,7 +185,6 @@ impl Proofs {
     }
 
     /// Lowers a peer's rank. At a rotation or a fork the peer is honest, so it is not banned.
-    /// Makes later requests prefer other peers.
     pub(super) fn demote_peer(&self, peer: PeerId) {
         let reason = "a block that does not belong to the snapshot".to_owned();
         let report = ReportPeer { peer, offence: Offence::Useless, reason };

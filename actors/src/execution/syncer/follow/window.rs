@@ -1,4 +1,4 @@
-//! Fetches the part of a restored sequencer's replay window that is below its snapshot.
+//! Fetches the blocks below a restored sequencer's snapshot: its replay window, and those of the last forced epochs.
 //!
 //! Without those blocks, the sequencer could include a transaction a second time (P3).
 
@@ -22,6 +22,7 @@ const BATCH_BLOCKS: u64 = 32;
 impl Syncer {
     /// Fetches the next batch, if the window lacks blocks. A failed batch is repeated by the next periodic update.
     pub(super) fn begin_filling_window(&mut self, ctx: &mut Context<Self>) {
+        let wanted = self.wanted_block();
         let (Some(restore), Some(proofs), Some(follow)) = (&self.restore, &self.proofs, &mut self.follow)
         else {
             return;
@@ -29,6 +30,7 @@ impl Syncer {
         let reader = &self.reader;
         let end = follow.highest.max(reader.tip().height);
         let first = planner::first_of_last(restore.replay_window, end, reader.initial_height());
+        let first = wanted.map_or(first, |wanted| wanted.min(first));
         let top = reader.pruned();
         let is_busy = follow.is_filling_window || self.closing.is_some() || self.snapshot.is_importing();
         if top < first || is_busy || reader.expected_base().is_some() {

@@ -1,8 +1,8 @@
 //! Decides when to look for a snapshot, and asks the [planner](crate::support::planner) about the offers.
 //!
-//! Measure the catch-up -> describe the node -> collect offers -> plan -> fetch the trial of the chosen snapshot.
+//! Describe the node -> collect offers -> plan -> fetch the trial of the chosen snapshot.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use actix::Recipient;
@@ -16,29 +16,24 @@ use tracing::{debug, info, warn};
 use super::super::follow::{Following, Proofs};
 use super::super::{Syncer, rules};
 use crate::support::blocking::blocking;
-use crate::support::planner::{self, Costs, History, Missing, Node, Offers, Role, Snapshot, Source, Way};
+use crate::support::planner::{self, History, Missing, Node, Offers, Role, Snapshot, Source, Way};
 
 /// Period after startup in which newly synced blocks do not count as history, unless they reach the live chain. A new
 /// node may read some blocks from DA before it finds a peer that offers a snapshot.
 const NEW_NODE_PERIOD: Duration = Duration::from_secs(60);
-/// Time over which the rate of execution is measured.
-const RATE_WINDOW: Duration = Duration::from_secs(10);
 
-/// The measurements of a catch-up.
+/// The facts that distinguish a new node from one whose clients rely on its history.
 #[derive(Debug, Default)]
-pub(super) struct Meter {
-    /// The time of the first measurement, and the tip at that time.
+pub(super) struct Age {
+    /// The time of the first step, and the tip at that time.
     began: Option<(Instant, Height)>,
     /// Whether a full node has stored a block that was made after its start. Its clients then rely on its blocks.
     is_live: bool,
     /// Whether the engine has had a state to lose: at the start, near the tip, or after an import.
-    has_state: bool,
-    /// The start of the current `RATE_WINDOW`.
-    window: Option<(Instant, Height)>,
-    costs: Costs,
+    pub(super) has_state: bool,
 }
 
-impl Meter {
+impl Age {
     /// Returns the height up to which the stored blocks count as history.
     fn history(&self, tip: Height) -> Height {
         match self.began {
@@ -49,28 +44,6 @@ impl Meter {
 
     fn has_just_started(&self) -> bool {
         self.began.is_none_or(|(since, _)| since.elapsed() < NEW_NODE_PERIOD)
-    }
-
-    /// Measures the time per block while the engine `is_catching_up`.
-    fn measure_rate(&mut self, at: Height, is_catching_up: bool) {
-        if !is_catching_up {
-            self.window = None;
-            return;
-        }
-        let (since, from) = *self.window.get_or_insert((Instant::now(), at));
-        if since.elapsed() >= RATE_WINDOW {
-            let blocks = u32::try_from(at.0.saturating_sub(from.0)).unwrap_or(u32::MAX);
-            // A wait without any block shows nothing about the work of one.
-            self.costs.block = since.elapsed().checked_div(blocks).unwrap_or(self.costs.block);
-            self.window = Some((Instant::now(), at));
-        }
-    }
-
-    /// Records a complete import.
-    pub(super) fn imported(&mut self, took: Duration) {
-        self.has_state = true;
-        self.window = None;
-        self.costs.last_import = took;
     }
 }
 
@@ -103,6 +76,7 @@ pub(super) struct Search {
     is_stranded: bool,
     reader: Reader,
     refused: BTreeSet<Hash>,
+    failures: BTreeMap<Hash, u32>,
     /// The clock that an offer's header must not be far ahead of. A full node would refuse the snapshot's block
     /// until then, and have no blocks at all. A member has committed that block, so any time is valid for it.
     now: Timestamp,
@@ -118,11 +92,11 @@ impl Syncer {
         let before_first = self.reader.initial_height().previous();
         let at = at.max(before_first);
         let min_gain = source.config.min_gain;
-        let meter = &mut self.snapshot.meter;
-        meter.has_state |= meter.began.is_none() && at > before_first;
-        meter.is_live |= self.follow.as_ref().is_some_and(Following::has_reached_live_chain);
-        meter.began.get_or_insert((Instant::now(), own_tip));
-        let history = meter.history(own_tip);
+        let age = &mut self.snapshot.age;
+        age.has_state |= age.began.is_none() && at > before_first;
+        age.is_live |= self.follow.as_ref().is_some_and(Following::has_reached_live_chain);
+        age.began.get_or_insert((Instant::now(), own_tip));
+        let history = age.history(own_tip);
         let is_stranded = self
             .follow
             .as_ref()
@@ -131,15 +105,14 @@ impl Syncer {
         // A header of any key starts a search on a new or stranded node, which can then report an untrusted offer. A
         // search delays execution, so strangers cannot start one otherwise.
         let goal = match &self.follow {
-            Some(follow) if own_tip == Height(0) || meter.has_just_started() || is_below_rotation => {
+            Some(follow) if own_tip == Height(0) || age.has_just_started() || is_below_rotation => {
                 tip.max(follow.highest_claimed())
             }
             Some(_) | None => tip,
         };
         let behind = goal.0.saturating_sub(at.0);
-        meter.has_state |= behind == 0 && at > before_first && !meter.has_just_started();
-        meter.measure_rate(at, behind > min_gain && self.reader.complete_from() <= at.next());
-        let costs = meter.has_state.then_some(meter.costs);
+        age.has_state |= behind == 0 && at > before_first && !age.has_just_started();
+        let has_state = age.has_state || age.is_live;
 
         let is_stuck = is_stranded || self.backfill.lacks_source() || self.reader.pruned() > at;
         let is_due = (is_stuck && behind > 1) || behind > min_gain;
@@ -147,13 +120,15 @@ impl Syncer {
             return None;
         }
 
-        let history = self.held_history(at, tip, history, min_gain)?;
+        let mut history = self.held_history(at, tip, history, has_state, min_gain)?;
+        // The chain may grow by more than `min_gain` during each import, so the node first executes what followed it.
+        if history == History::Free && self.snapshot.held.is_some_and(|imported| imported <= at) {
+            history = History::Kept;
+        }
         if history != History::Free && !is_stuck {
             return None;
         }
         let role = self.planned_role(goal);
-        let refetched = at.0.saturating_sub(self.kept_from(goal).previous().0);
-        let costs = costs.map(|costs| Costs { refetched, ..costs });
         let (origin, reserve) = match (&self.follow, role) {
             (None, _) => (Source::Members, Source::Archive),
             (Some(follow), Role::Restore { .. }) if follow.has_archive() => (Source::Archive, Source::Peers),
@@ -167,7 +142,7 @@ impl Syncer {
                 needs_from: None,
                 min_gain: Some(min_gain),
                 history,
-                costs,
+                room: self.free_bytes(),
             },
             source: source.clone(),
             origin,
@@ -177,6 +152,7 @@ impl Syncer {
             is_stranded,
             reader: self.reader.clone(),
             refused: self.snapshot.refused.clone(),
+            failures: self.snapshot.failures.clone(),
             now: self.follow.as_ref().map_or(Timestamp(u64::MAX), Following::wall),
             trusted: self.follow.as_ref().and_then(Following::snapshot_key),
             proofs: self.proofs.clone(),
@@ -188,14 +164,8 @@ impl Syncer {
         let Some((source, follow)) = self.links.snapshots.as_ref().zip(self.follow.as_ref()) else {
             return false;
         };
-        let history = self.snapshot.meter.history(self.reader.tip().height);
+        let history = self.snapshot.age.history(self.reader.tip().height);
         follow.may_skip_blocks(history.0 < source.config.min_gain)
-    }
-
-    /// Returns the lowest stored block that the node's settings keep once the chain has reached `goal`.
-    fn kept_from(&self, goal: Height) -> Height {
-        let keep = self.links.pruning.as_ref().map_or(u64::MAX, |links| links.keep);
-        planner::first_of_last(keep, goal, self.reader.initial_height()).max(self.reader.pruned().next())
     }
 
     fn planned_role(&self, goal: Height) -> Role {
@@ -306,8 +276,8 @@ impl Search {
         Snapshot {
             source,
             height: manifest.height,
-            records: manifest.records,
             bytes: manifest.bytes,
+            failures: self.failures.get(&manifest.id()).copied().unwrap_or(0),
             is_trusted: self.trusts(offer),
             is_begun: begun.contains(&manifest.height),
         }
@@ -375,22 +345,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn blocks_synced_in_the_first_minute_do_not_count_as_history() {
-        assert_eq!(Meter::default().history(Height(5_000)), Height(5_000), "those from before do");
-        let meter = Meter { began: Some((Instant::now(), Height(0))), ..Meter::default() };
-        assert_eq!(meter.history(Height(0)), Height(0));
+        assert_eq!(Age::default().history(Height(5_000)), Height(5_000), "those from before do");
+        let age = Age { began: Some((Instant::now(), Height(0))), ..Age::default() };
+        assert_eq!(age.history(Height(0)), Height(0));
         advance(NEW_NODE_PERIOD / 2).await;
-        assert_eq!(meter.history(Height(5_000)), Height(0));
+        assert_eq!(age.history(Height(5_000)), Height(0));
         advance(NEW_NODE_PERIOD / 2).await;
-        assert_eq!(meter.history(Height(5_000)), Height(5_000));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_rate_counts_only_windows_with_blocks() {
-        let mut meter = Meter::default();
-        for (at, milliseconds) in [(0, 0), (0, 0), (100, 100), (100, 100), (1_100, 10)] {
-            meter.measure_rate(Height(at), true);
-            assert_eq!(meter.costs.block, Duration::from_millis(milliseconds), "{at}");
-            advance(RATE_WINDOW).await;
-        }
+        assert_eq!(age.history(Height(5_000)), Height(5_000));
     }
 }

@@ -30,6 +30,9 @@ use crate::support::planner::Missing;
 /// Delay before each request to sources that have failed repeatedly.
 const ABSENT_SOURCE_PAUSE: Duration = Duration::from_secs(1);
 
+/// Number of times that the engine may fail in the middle of a snapshot, before the node tries another way.
+const MAX_FAILED_LOADS: u32 = 3;
+
 /// The reason why an import step failed.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::execution::syncer) enum Error {
@@ -75,6 +78,9 @@ pub(in crate::execution::syncer) struct Download {
     begun: bool,
     /// The number of chunks that the engine has received.
     loaded: u32,
+    failed_loads: u32,
+    /// Whether the engine was ever told to replace its state. From then on, it may have no other state.
+    may_have_installed: bool,
     install_steps: u64,
     /// The number of failures since the last chunk.
     pub(super) attempts: u32,
@@ -129,6 +135,8 @@ impl Step {
                     last_fetch: None,
                     begun: false,
                     loaded: 0,
+                    failed_loads: 0,
+                    may_have_installed: false,
                     install_steps: 0,
                     attempts: 0,
                     expected: false,
@@ -205,6 +213,7 @@ impl Step {
             writer.expect_base(Base { height: manifest.height, hash: manifest.hash }).await?;
             download.expected = true;
         }
+        download.may_have_installed = true;
         let Some(position) = self.import(manifest, ImportState::Finish).await? else {
             download.install_steps += 1;
             return Ok(None);
@@ -302,6 +311,15 @@ impl Download {
         } else {
             (ImportPhase::Load, self.loaded.into())
         }
+    }
+
+    /// Records a failed request to the engine, and returns whether to load the snapshot again. An engine that takes no
+    /// chunk at all is down, and could not execute blocks either.
+    pub(super) fn may_load_again(&mut self, error: &Error) -> bool {
+        if self.loaded > 0 && matches!(error, Error::Import(_)) {
+            self.failed_loads += 1;
+        }
+        self.may_have_installed || self.failed_loads < MAX_FAILED_LOADS
     }
 
     /// Makes the engine start over, with the chunks on disk.

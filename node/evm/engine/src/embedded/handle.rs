@@ -1,7 +1,7 @@
 //! The handle through which the JSON-RPC server follows the engine.
 
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError};
 
 use alloy_consensus::Header;
@@ -54,6 +54,7 @@ pub struct EvmHandle {
     /// Header of the last executed block. Set only if the engine runs in this process.
     newest: Arc<Mutex<Option<Newest>>>,
     rollbacks: Arc<AtomicU64>,
+    is_backfill_stuck: Arc<AtomicBool>,
 }
 
 impl EvmHandle {
@@ -69,6 +70,7 @@ impl EvmHandle {
             code: CodeCache::default(),
             newest: Arc::default(),
             rollbacks: Arc::default(),
+            is_backfill_stuck: Arc::default(),
         }
     }
 
@@ -97,6 +99,12 @@ impl EvmHandle {
         self.clock.0.as_ref().map_or(0, |now| now())
     }
 
+    /// Returns whether no source serves the old blocks that the node lacks.
+    #[doc(hidden)]
+    pub fn is_backfill_stuck(&self) -> bool {
+        self.is_backfill_stuck.load(Ordering::Relaxed)
+    }
+
     /// Returns how often the head has moved backwards.
     #[doc(hidden)]
     pub fn rollbacks(&self) -> u64 {
@@ -110,16 +118,18 @@ pub(crate) struct EngineSide {
     pub(crate) chain: Arc<Chain>,
     pub(crate) senders: Senders,
     pub(crate) pool: PoolLink,
+    pub(crate) is_backfill_stuck: Arc<AtomicBool>,
     head: Arc<watch::Sender<u64>>,
     newest: Arc<Mutex<Option<Newest>>>,
     rollbacks: Arc<AtomicU64>,
 }
 
 impl EngineSide {
-    pub(crate) fn of(EvmHandle { chain, senders, pool, head, newest, rollbacks, .. }: EvmHandle) -> Self {
+    pub(crate) fn of(handle: EvmHandle) -> Self {
+        let EvmHandle { chain, senders, pool, head, newest, rollbacks, is_backfill_stuck, .. } = handle;
         // The results of blocks depend on the types that are decoded.
         let senders = senders.with_rules(chain.tx_rules());
-        Self { chain, senders, pool: pool.link(), head, newest, rollbacks }
+        Self { chain, senders, pool: pool.link(), is_backfill_stuck, head, newest, rollbacks }
     }
 
     pub(crate) fn set_head(&self, BlockRecord { header, hash, .. }: &BlockRecord) {

@@ -1,0 +1,64 @@
+//! Records in the log that the chain has an archive, so that a member without `archive.url` cannot end it unnoticed.
+//!
+//! A leader with an archive records it. Only a leader without one, and with `archive.ended`, records its end.
+
+use baton_messages::cluster::ChangeError;
+use baton_messages::codec;
+use baton_messages::command::{Command, SHARED_VERSION};
+use baton_messages::control::KeyEntry;
+use baton_messages::floor::ARCHIVE_KEY;
+use baton_messages::reason::Kind;
+use baton_messages::types::Term;
+use tracing::{info, warn};
+
+use crate::consensus::members::services::{Services, holdings};
+use crate::consensus::raft::change;
+use crate::consensus::raft::proposing::confirmed;
+
+const UNREADABLE: &str = "the chain has an archive, but this member has no archive.url, so it neither uploads nor prunes: \
+                          set archive.url, or archive.ended on all members";
+
+/// Reports an archive that this member lacks and, on the leader, updates the record.
+///
+/// # Errors
+///
+/// Returns an error if the record is not committed.
+pub(super) async fn review(services: &Services) -> Result<(), ChangeError> {
+    let shared = &services.cluster;
+    let has_own = services.registered.archive.get().is_some();
+    let recorded = shared.reader().has_archive();
+    // Newer keys can displace the record.
+    let before = holdings::state(services).chain_has_archive;
+    let known = recorded.unwrap_or(before);
+    holdings::state(services).chain_has_archive = known;
+    if known != before && !has_own && !shared.own.witness {
+        report(services, known);
+    }
+
+    let is_ended = services.registered.ends_archive.get() == Some(&true);
+    let has_archive = has_own || (known && !is_ended);
+    let is_current = recorded.map_or(!has_archive && !known, |recorded| recorded == has_archive);
+    if is_current || shared.reader().command_version() < SHARED_VERSION {
+        return Ok(());
+    }
+    let Ok((raft, view)) = change::leading(shared) else { return Ok(()) };
+    let term = Term(view.current_term);
+    // An earlier leader's record may not be applied yet.
+    if shared.reader().applied().is_none_or(|(_, applied)| applied != term) {
+        return Ok(());
+    }
+    let entry = if recorded.is_some() { KeyEntry::Settle } else { KeyEntry::Claim };
+    let command = Command::Key(entry(ARCHIVE_KEY, codec::encode(&has_archive).into()));
+    confirmed(shared, &raft, term, command).await.map(drop)
+}
+
+fn report(services: &Services, has_archive: bool) {
+    if has_archive {
+        warn!("{UNREADABLE}");
+    } else {
+        info!("the chain's archive has ended");
+    }
+    if let Some(reasons) = services.registered.reasons.get() {
+        reasons.do_send(Kind::Archive.found(has_archive.then(|| UNREADABLE.to_owned())));
+    }
+}
