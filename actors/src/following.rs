@@ -2,6 +2,8 @@
 //!
 //! - [`p2p`]: gossip and requests between peers. It is the only actor here that also runs on members.
 //! - [`peer_sync`], [`da_retriever`], `archive_source`: fetch blocks from peers, the DA layer and an archive.
+//! - `candidates`, `standby`: buffer received headers and data until they can be stored.
+//! - `inclusion`, `catch_up`: track which stored blocks are on DA, and how far the node is behind.
 //! - [`header_verifier`]: verifies the signatures of headers, on its own thread.
 //! - [`health_observer`]: tracks the health of a full or light node.
 //!
@@ -12,8 +14,15 @@
 
 #[doc(hidden)]
 pub mod archive_source;
+#[doc(hidden)]
+pub mod candidates;
+#[doc(hidden)]
+pub mod catch_up;
 pub mod da_retriever;
 pub mod header_verifier;
 pub mod health_observer;
+#[doc(hidden)]
+pub mod inclusion;
 pub mod p2p;
 pub mod peer_sync;
+pub(crate) mod standby;

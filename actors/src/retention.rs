@@ -1,5 +1,7 @@
 //! Keeps old blocks available after nodes have pruned them.
 //!
+//! - `keeper`: fetches the old blocks that a node lacks, and prunes those that nothing holds. `keeping` has its types.
+//! - `import`: the steps that replace the engine's state by a snapshot.
 //! - `archiver`: copies blocks and snapshots to an object store, and reads them back.
 //! - `archive`: the format of that store.
 //! - [`history`]: fetches and serves the engine's records of the blocks below a snapshot.
@@ -7,10 +9,20 @@
 //! These actors work in rounds, and block production never waits for them.
 //!
 //! **Promises.** A node reports a missing old block as an error (P12). An archive counts as complete only after it
-//! was read back (P14).
+//! was read back (P14). Pruning never removes the last way back (P15).
 
 #[doc(hidden)]
 pub mod archive;
 #[doc(hidden)]
 pub mod archiver;
 pub mod history;
+pub(crate) mod import;
+mod keeper;
+pub(crate) mod keeping;
+
+use actix::{Actor, Recipient};
+
+/// Starts a keeper on this thread. A released syncer comes with its backfill and its pruning, so it calls this itself.
+pub(crate) fn start_keeper(setup: keeping::Setup) -> Recipient<keeping::SyncReport> {
+    keeper::Keeper::new(setup).start().recipient()
+}

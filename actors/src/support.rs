@@ -2,6 +2,7 @@
 //!
 //! - [`journal`]: the actor that writes audit events to a [`record_file`].
 //! - `planner`: chooses how a node catches up.
+//! - `proofs`: fetches and verifies single blocks of peers.
 //! - [`rules`]: validation of received headers and blocks.
 //! - [`snapshot_plan`]: handles to the node's state snapshots.
 //! - `history_pieces`: transfers a large record of an old block in pieces.
@@ -19,6 +20,7 @@ pub mod patience;
 pub mod planner;
 #[doc(hidden)]
 pub mod progress;
+pub(crate) mod proofs;
 pub mod record_file;
 pub mod rules;
 pub(crate) mod send_window;

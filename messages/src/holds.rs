@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::transfers::{Receiver, Transfers};
 pub use self::view::{ImportPhase, ImportView, ImportWatch, RetentionView};
+use crate::mutation::{Mutation, planted};
 use crate::types::Height;
 
 /// The party that needs old data.
@@ -229,7 +230,7 @@ impl Facts {
             (Holder::Execution, has_engine.then_some(self.executed)),
             (Holder::EngineDisk, self.durable.map(|durable| self.window_below(durable))),
             (Holder::Finality, Some(self.included)),
-            (Holder::Repost, self.repost_data),
+            (Holder::Repost, self.repost_data.filter(|_| !planted(Mutation::PruneBeforeRepost))),
             (Holder::Queue, self.queue_checked.map(Height::next)),
             (Holder::Snapshot, snapshot),
             (Holder::Archive, self.archived.map(Height::next)),
@@ -256,7 +257,7 @@ impl Facts {
 
     fn history(&self, import: Import) -> [(Holder, Option<Height>); 2] {
         let keeps_all = self.keep_blocks.is_none();
-        let is_established = import.has_state || import.has_history;
+        let is_established = (import.has_state || import.has_history) && !planted(Mutation::ImportForSpeed);
         let is_retained = match self.role {
             // A limited or short history is no reason to fall behind for good.
             Role::Full if import.is_stranded => keeps_all && import.has_history,
@@ -376,6 +377,7 @@ impl Holds {
 #[must_use]
 pub fn executed_after_any_loss(mut engines: Vec<Height>, voters: usize) -> Height {
     engines.sort_unstable_by(|one, other| other.cmp(one));
+    let voters = if planted(Mutation::WitnessIsNoVoter) { engines.len() } else { voters };
     let lost = voters.saturating_sub(1) / 2;
     engines.get(lost).or(engines.last()).copied().unwrap_or_default()
 }

@@ -208,6 +208,34 @@ mutations! {
         "Only the two ends of a batch of forced transactions name their DA network.";
     OutageCheckUnbounded: "check after an outage moves on", "P7", "actors/src/availability/da_submitter/loss_monitor.rs",
         "The check after a DA outage covers the newest blob, instead of the last one before the outage.";
+    FinalWhenExecuted: "final when executed", "P7", "actors/src/execution/syncer.rs",
+        "The engine finalizes blocks that DA does not have.";
+    TroubleStays: "execution trouble stays", "L1", "actors/src/execution/syncer.rs",
+        "The end of an execution error is not reported.";
+    TransferHoldsForEver: "transfer holds for ever", "L1", "actors/src/retention/keeper/transfers.rs",
+        "The hold of an ended snapshot transfer never expires.";
+    WaitBelowFloor: "wait below the floor", "L1", "actors/src/retention/keeper/floor.rs",
+        "A member keeps waiting for blocks that the cluster has pruned.";
+    ReleaseNothing: "release no block", "L1", "actors/src/retention/keeper/floor.rs",
+        "A member that waits for the floor never releases a block.";
+    KeepHalf: "keep half the blocks", "P15", "actors/src/retention/keeper/holds.rs",
+        "A node keeps half of `node.keep_blocks`.";
+    PruneUnposted: "prune before finality", "P7", "actors/src/retention/keeper/holds.rs",
+        "Blocks that DA does not have are pruned.";
+    PruneUnarchived: "prune before the archive", "P15", "actors/src/retention/keeper/holds.rs",
+        "Blocks that the archive does not have are pruned.";
+    PruneAboveSnapshot: "prune above the snapshot", "P15", "actors/src/retention/keeper/holds.rs",
+        "The blocks after the newest snapshot are pruned.";
+    PruneHeadersUnasked: "prune headers unasked", "P13", "actors/src/retention/keeper/holds.rs",
+        "Headers are deleted without `node.prune_headers`.";
+    PruneBeforeRepost: "prune before the repost", "P7", "messages/src/holds.rs",
+        "Blocks that DA has lost are pruned.";
+    WitnessIsNoVoter: "witness counts as no voter", "P15", "messages/src/holds.rs",
+        "A witness keeps blocks only for the better of two engines.";
+    ImportForSpeed: "import for speed", "P15", "messages/src/holds.rs",
+        "A node with a history imports a snapshot, although a source has its next block.";
+    ImportOverHistory: "import over a whole history", "P15", "actors/src/support/planner.rs",
+        "A full node that keeps all blocks imports a snapshot once it is stranded.";
 }
 
 impl Mutation {

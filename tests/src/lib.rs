@@ -78,6 +78,8 @@ pub mod themes;
 pub mod threads;
 mod vote_store;
 mod worked;
+#[cfg(feature = "mutations")]
+mod worlds;
 
 pub use ahead::sign_ahead;
 pub use alone::is_alone;

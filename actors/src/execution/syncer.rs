@@ -14,23 +14,17 @@
 //! - Finalize blocks.
 //! - Import part of a snapshot.
 //!
-//! A member that resumes from a snapshot lacks earlier block bodies. The syncer fetches them from other
-//! members or the archive (`backfill`). A witness has no engine, so backfill is its only task.
+//! Old blocks belong to the keeper (`retention::keeper`), which the syncer starts and reports to. It fetches the missing
+//! ones, and prunes. A witness has no engine, so only its keeper works.
 //!
 //! On a node outside a cluster, the syncer owns the store's `Writer` and stores the blocks found on DA and
 //! received from peers (`follow`). A light node has no engine and stores only headers. A member runs none of
 //! that code; `follow/hooks.rs` lists the calls into it.
 
-pub mod backfill;
-#[doc(hidden)]
-pub mod floor;
 pub mod follow;
-pub mod pruning;
+mod keeper_link;
 mod released;
-#[doc(hidden)]
-pub mod retention;
 mod setup;
-pub mod signatures;
 pub mod snapshots;
 
 use std::sync::Arc;
@@ -41,10 +35,11 @@ use actix::{
     WrapFuture,
 };
 use baton_messages::chain::Block;
-use baton_messages::cluster::FetchBlocks;
 use baton_messages::engine::{
     EngineError, EnginePosition, ExecuteBlock, Executed, GetPosition, InitChain, Rollback, SetFinal,
 };
+use baton_messages::floor::ResumeBefore;
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::{Applied, TermApplied};
 use baton_messages::settings::{Conflict, Difference, Rules};
 use baton_messages::supervisor::Shutdown;
@@ -58,11 +53,15 @@ use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::oneshot;
 use tracing::{debug, error, info, trace, warn};
 
+use crate::retention::keeping::{self, Occasion, Supply, SyncReport};
 use crate::support::log_throttle::LogThrottle;
 use crate::support::patience::Patience;
 use crate::support::progress::Progress;
 pub use crate::support::rules;
 use crate::support::timer::Timer;
+pub use released::{backfill, pruning, signatures};
+#[doc(hidden)]
+pub use released::{floor, retention};
 pub use setup::Setup;
 #[doc(hidden)]
 pub use setup::{Reserve, Restore};
@@ -189,7 +188,7 @@ pub enum Error {
         tip: Height,
     },
     /// The next block's body is missing.
-    #[error("{}", floor::describe_missing(*left))]
+    #[error("{}", describe_missing(*left))]
     NoBody {
         /// Number of missing bodies. Zero if the block is pruned.
         left: u64,
@@ -211,6 +210,15 @@ pub enum Error {
         /// A description of the expected and the actual parent.
         reason: String,
     },
+}
+
+/// Describes the wait for the engine's next block, while `left` blocks are missing.
+fn describe_missing(left: u64) -> String {
+    if left > 0 {
+        return format!("fetching old blocks: {left} left");
+    }
+    "the next block is pruned: waiting for a snapshot; an external engine needs a copy of another node's data"
+        .to_owned()
 }
 
 impl Error {
@@ -280,28 +288,19 @@ pub struct Syncer {
     has_error: bool,
     /// Suppresses repeated log lines for the same error.
     throttle: LogThrottle,
-    /// State of the backfill of missing block bodies.
-    backfill: backfill::State,
-    /// State of the search for header signatures that this member missed when it resumed from a snapshot.
-    signature_repair: signatures::SignatureRepair,
+    /// The parts with which the keeper starts.
+    keeping: keeping::Parts,
+    /// `None` until this actor has started.
+    keeper: Option<Recipient<SyncReport>>,
+    /// The keeper's last report.
+    supply: Supply,
     /// State of the snapshot import.
     snapshot: snapshots::State,
     /// `None` on a member, and on a node without peers.
     proofs: Option<follow::Proofs>,
-    /// `None` unless this is a member with an archive.
-    archived_blocks: Option<Recipient<FetchBlocks>>,
     reserve: Option<Reserve>,
     /// `None` unless this is a restored sequencer, or its drill.
     restore: Option<Restore>,
-    /// Whether a pruning task is running.
-    pruning: bool,
-    /// The highest block that the archive lets pruning remove.
-    prune_limit: Option<Height>,
-    /// Whether pruning also deletes headers.
-    prunes_headers: bool,
-    floor: floor::State,
-    /// The holds on old data, and their report.
-    retention: retention::State,
     /// Timer for the next retry after a failure.
     retry: Option<Timer>,
     /// Sync state of a full or light node. `None` on a cluster member.
@@ -351,18 +350,20 @@ impl Syncer {
             replay: None,
             has_error: false,
             throttle: LogThrottle::default(),
-            backfill: backfill::State::new(peers),
-            signature_repair: signatures::SignatureRepair::default(),
+            keeping: keeping::Parts {
+                floor,
+                has_archive,
+                prunes_headers,
+                archive: archived_blocks,
+                peers,
+                holds: retention,
+            },
+            keeper: None,
+            supply: Supply::default(),
             snapshot: snapshots::State::default(),
             proofs,
-            archived_blocks,
             reserve,
             restore,
-            pruning: false,
-            prune_limit: has_archive.then_some(Height(0)),
-            prunes_headers,
-            floor: floor::State::new(floor),
-            retention: retention::State::new(retention),
             retry: None,
             follow,
             closing: None,
@@ -381,7 +382,8 @@ impl Syncer {
             return;
         }
         let tip = self.reader.tip().height;
-        let included = self.reader.da_progress().included;
+        let included =
+            if planted(Mutation::FinalWhenExecuted) { tip } else { self.reader.da_progress().included };
         // Read the record after the tip, so that it is at least as recent as every block up to the tip.
         let record = self.reader.settings();
         let cluster = record.as_ref().map(|record| &record.settings.rules);
@@ -396,7 +398,7 @@ impl Syncer {
             reply_timeout: self.config.reply_within,
             patience: self.patience.clone(),
             tip_is_known: self.tip_is_known,
-            external: self.floor.external().cloned(),
+            external: self.keeping.external().cloned(),
             writer: self.follow.as_ref().map(follow::Following::writer),
         };
         let snapshot = match &self.position {
@@ -446,7 +448,7 @@ impl Syncer {
                 info!(height = position.height.0, root = %position.root, "the engine's state matches the chain");
                 self.final_height = position.final_height;
                 self.set_position(position.height, position.root);
-                self.begin_asking_holders(ctx);
+                self.report_to_keeper(Occasion::Located);
             }
             Ok(Step::Executed(executed)) => {
                 trace!(height = executed.height.0, root = %executed.root, "block executed");
@@ -458,7 +460,9 @@ impl Syncer {
                 debug!(height = height.0, "final");
                 self.final_height = height;
                 self.metrics.final_height.set(i64::try_from(height.0).unwrap_or(i64::MAX));
-                self.begin_pruning(ctx);
+                if self.links.pruning.is_some() {
+                    self.report_to_keeper(Occasion::Final);
+                }
             }
             Ok(Step::Rechecked) => {}
             Ok(Step::Snapshot(outcome)) => {
@@ -504,30 +508,13 @@ impl Syncer {
     /// The engine may have restarted and lost its last executions, or it may have recovered from a failure.
     /// An idle node makes no other engine call that can detect these events.
     fn recheck_idle_engine(&mut self, ctx: &mut Context<Self>) {
-        // Also look for missing block bodies. Installing a Raft snapshot may leave gaps in the store without
-        // notifying the syncer.
-        self.begin_backfill(ctx);
-        self.review_retention(ctx);
+        if self.closing.is_none() {
+            self.review_import(ctx);
+            self.report_to_keeper(Occasion::Interval);
+        }
         if std::mem::replace(&mut self.idle, true) && !self.has_error {
             self.begin_recheck(ctx);
         }
-    }
-
-    /// Resumes execution without waiting for the retry timer, because all block bodies are now stored.
-    fn on_backfill_complete(&mut self, ctx: &mut Context<Self>) {
-        if let Some(retry) = self.retry.take() {
-            retry.cancel(ctx);
-            self.begin_step(ctx);
-        }
-    }
-
-    /// Reports that backfilled blocks contradict the stored chain.
-    fn report_corruption(&mut self, error: &backfill::Error) {
-        error!(%error, "the store is damaged: cannot add old blocks; manual intervention required");
-        let height = self.position.as_ref().map_or(Height(0), |(height, _)| *height).next();
-        let trouble = Some(error.to_string());
-        self.has_error = true;
-        self.links.trouble.do_send(ExecutionTrouble { height, trouble, integrity: true });
     }
 
     fn begin_recheck(&mut self, ctx: &mut Context<Self>) {
@@ -590,7 +577,7 @@ impl Syncer {
             self.position = None;
         }
         // Only other data takes an external engine past pruned blocks.
-        if self.floor.external().is_some() && matches!(error, Error::NoBody { left: 0 }) {
+        if self.keeping.external().is_some() && matches!(error, Error::NoBody { left: 0 }) {
             self.position = None;
         }
         self.has_error = true;
@@ -603,7 +590,7 @@ impl Syncer {
     }
 
     fn clear_error(&mut self) {
-        if std::mem::take(&mut self.has_error) {
+        if std::mem::take(&mut self.has_error) && !planted(Mutation::TroubleStays) {
             self.throttle.is_over();
             let height = self.position.as_ref().map_or(Height(0), |(height, _)| *height);
             self.links.trouble.do_send(ExecutionTrouble { height, trouble: None, integrity: false });
@@ -616,12 +603,10 @@ impl Actor for Syncer {
 
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.begin_asking_for_records(ctx);
-        self.begin_backfill(ctx);
+        self.start_keeper(ctx);
         self.begin_step(ctx);
         ctx.run_interval(self.config.retry_after * IDLE_CHECK_FACTOR, Self::recheck_idle_engine);
-        ctx.run_interval(self.config.backfill.longest_pause, Self::begin_signature_repair);
         self.start_progress_timer(ctx);
-        self.report_retention();
     }
 }
 
@@ -629,7 +614,9 @@ impl Handler<Applied> for Syncer {
     type Result = ();
 
     fn handle(&mut self, _: Applied, ctx: &mut Context<Self>) {
-        self.begin_backfill(ctx);
+        if self.reader.bodies_missing() > 0 {
+            self.report_to_keeper(Occasion::Gap);
+        }
         if !self.has_error {
             self.begin_step(ctx);
         }
@@ -640,6 +627,7 @@ impl Handler<Shutdown> for Syncer {
     type Result = ResponseFuture<()>;
 
     fn handle(&mut self, _: Shutdown, _: &mut Context<Self>) -> Self::Result {
+        self.report_to_keeper(Occasion::Shutdown);
         let closing = self.closing.get_or_insert_default();
         // A download may wait for a slow source, and writes nothing to the store.
         if !self.busy || self.snapshot.is_downloading() {
@@ -747,6 +735,23 @@ impl EngineCalls {
             position = self.roll_back(position.height.previous()).await?;
         }
         Ok(Step::Located(position))
+    }
+
+    /// Moves an external engine whose next block is pruned to the first stored block, if its data reaches that far.
+    async fn pass_pruned_blocks(&self, position: EnginePosition) -> Result<EnginePosition, Error> {
+        let Some(engine) = &self.external else { return Ok(position) };
+        let pruned = self.reader.pruned();
+        if position.height >= pruned {
+            return Ok(position);
+        }
+        if let Some(next) = self.reader.header(pruned.next())? {
+            self.reply(engine.resume_before.send(ResumeBefore(next))).await?;
+        }
+        let position = self.reply(self.links.position.send(GetPosition)).await?;
+        if position.height < pruned {
+            return Err(Error::NoBody { left: self.reader.bodies_missing() });
+        }
+        Ok(position)
     }
 
     /// Compares the engine's position with the last known one. If the engine has lost blocks, locates it

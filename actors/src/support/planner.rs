@@ -7,6 +7,8 @@
 
 use std::cmp::Reverse;
 
+use baton_messages::holds::{Facts, Holds, Import, Need};
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::Height;
 use baton_storage::Reader;
 
@@ -116,6 +118,22 @@ pub enum History {
     Required,
 }
 
+impl History {
+    /// Returns the hold on the history of a node whose engine is at `executed`.
+    #[must_use]
+    pub fn of(facts: &Facts, import: Import, executed: Height) -> Self {
+        let is_held = |is_stranded| {
+            let import = Some(Import { is_stranded, ..import });
+            Holds::of(&Facts { import, ..*facts }).against(Need::History, executed).is_some()
+        };
+        match (is_held(false), is_held(true)) {
+            (false, _) => Self::Free,
+            (true, false) => Self::Kept,
+            (true, true) => Self::Required,
+        }
+    }
+}
+
 /// Unused. Earlier releases have this path.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Costs;
@@ -211,7 +229,7 @@ pub fn plan(node: &Node, offers: &Offers) -> Result<Way, Missing> {
     let Some(least_bytes) = trusted.iter().map(|(_, snapshot)| snapshot.needed_bytes()).min() else {
         return Err(if untrusted.is_empty() { Missing::Snapshot(block) } else { Missing::Untrusted(block) });
     };
-    if node.history == History::Required {
+    if node.history == History::Required && !planted(Mutation::ImportOverHistory) {
         return Err(Missing::WouldDiscard(block));
     }
     match fitting.max_by_key(|(_, snapshot)| (Reverse(node.lost_blocks(snapshot)), rank(snapshot))) {

@@ -39,6 +39,8 @@ use crate::{Bucket, Cluster, ClusterPlan, KeyPlan, Machine, P2pNet, Rotation};
 
 const WITHIN: Duration = Duration::from_secs(90);
 const FORCED_EPOCH_DA_BLOCKS: u64 = 20;
+/// The grace period must outlast a burst that takes a block per transaction, also while a backlog makes DA's blocks fast.
+const BURST_EPOCH_DA_BLOCKS: u64 = 30;
 /// The retentions that members get. The last two exceed every history.
 const RETENTIONS: [Option<u64>; 4] = [Some(24), Some(60), Some(100_000), None];
 
@@ -148,11 +150,12 @@ impl Driver {
             }
         };
         let clients = Clients::new(roles, faults);
+        let epoch = if clients.has_bursts() { BURST_EPOCH_DA_BLOCKS } else { FORCED_EPOCH_DA_BLOCKS };
         let plan = ClusterPlan {
             observed: clients.has_bursts(),
             witness: roles.has_witness.then_some(2),
             p2p: roles.has_full_nodes.then(|| P2pNet::new(seed)),
-            forced_epoch: roles.has_inbox.then_some(FORCED_EPOCH_DA_BLOCKS),
+            forced_epoch: roles.has_inbox.then_some(epoch),
             app: roles.app(),
             snapshots_every: Some(20),
             replay_window: 10,

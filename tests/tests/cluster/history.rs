@@ -94,7 +94,7 @@ fn a_returning_member_keeps_its_receipts() {
         cluster.reach(2 * SNAPSHOT + 100);
         cluster.restart(2);
         let goal = (2 * SNAPSHOT + 100).cast_signed();
-        cluster.until("the member to run", |cluster| cluster.heights()[2] > Height(0));
+        cluster.until("the member to run", |cluster| cluster.heights()[2] > Height(2 * SNAPSHOT));
         cluster.until("its execution", |cluster| cluster.metrics(2).syncer.height.get() > goal);
         assert_eq!(cluster.metrics(2).syncer.snapshot.taken.get(), 0);
     });

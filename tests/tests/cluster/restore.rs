@@ -65,17 +65,24 @@ fn pruned_chain(seed: u64) -> (Cluster, P2pNet, Height) {
 
 /// Adds a peer that is faster than all others, and serves the true blocks with false but consistent links.
 fn add_liar(cluster: &Cluster, net: &P2pNet) {
+    add_peer(cluster, net, LIAR);
+}
+
+/// Adds a peer with the blocks of the first member.
+fn add_peer(cluster: &Cluster, net: &P2pNet, peer: &str) {
     let reader = cluster.reader(0);
     let honest = Neighbours::of(reader.clone(), cluster.machine(0).signer(), None);
     let mut link = Bytes::from_static(&[7; 32]);
     let mut blocks = BTreeMap::new();
     for height in (reader.first_height_with_body().0..=reader.tip().height.0).map(Height) {
         let mut item = honest.data(height);
-        item.data.metadata.as_mut().expect("a block has metadata").last_data_hash = link;
+        if peer == LIAR {
+            item.data.metadata.as_mut().expect("a block has metadata").last_data_hash = link;
+        }
         link = item.data.hash().to_bytes();
         blocks.insert(height, (Bytes::from(honest.header(height).encode()), Bytes::from(item.encode())));
     }
-    net.script(LIAR, move |service, request| {
+    net.script(peer, move |service, request| {
         let mut replies = vec![];
         if let HeaderRequest::Range { from, amount } = request {
             for (header, data) in (from.0..from.0 + amount).map_while(|height| blocks.get(&Height(height))) {
@@ -138,5 +145,30 @@ fn a_restore_takes_snapshots_only_from_configured_peers() {
         assert!(net.are_connected(&name(1), "full") && imports(&cluster) == 0);
         net.meddle(&name(0), |_, answer| Some(answer));
         wait_for_restore(&mut cluster, tip, WINDOW);
+    });
+}
+
+#[test]
+fn a_restored_member_fetches_its_old_blocks_from_an_honest_peer() {
+    cluster_run(63, |seed| {
+        let (mut cluster, net, tip) = pruned_chain(seed);
+        add_liar(&cluster, &net);
+        add_peer(&cluster, &net, "honest");
+        let first = cluster.reader(0).first_height_with_body();
+        let oldest = cluster.reader(0).block(first);
+        cluster.start_restore(ALL, vec![name(0)], 10);
+        wait_for_restore(&mut cluster, tip, 10);
+        let mut cluster = cluster.finish_restore(Some(first));
+        cluster.reach(tip.0 + 1);
+        cluster.record(0, Command::Pause(Some("keep the blocks".to_owned()))).expect("it leads");
+        let gaps = cluster.reader(0).gaps();
+        assert_eq!(gaps.len(), 1);
+
+        net.connect(LIAR, &name(0));
+        cluster.pass(Duration::from_secs(20));
+        assert_eq!(cluster.reader(0).gaps(), gaps, "false links are refused");
+        net.connect("honest", &name(0));
+        cluster.until("the old blocks", |cluster| cluster.reader(0).gaps().is_empty());
+        assert_eq!(cluster.reader(0).block(first), oldest);
     });
 }

@@ -320,7 +320,8 @@ fn an_outage_erases_no_history_however_short() {
 fn a_full_node_passes_over_a_snapshot_that_no_source_can_serve() {
     cluster_run(47, |seed| {
         let net = P2pNet::new(seed);
-        let mut cluster = Cluster::start_with(3, seed, ClusterPlan { p2p: Some(net.clone()), ..plan() });
+        let plan = ClusterPlan { p2p: Some(net.clone()), keep_blocks: Some(100), ..plan() };
+        let mut cluster = Cluster::start_with(3, seed, plan);
         grow(&mut cluster, 160);
         cluster.reach_everywhere(highest_tip(&cluster).0 + 5);
         let tip = end_chain(&mut cluster);
@@ -328,7 +329,7 @@ fn a_full_node_passes_over_a_snapshot_that_no_source_can_serve() {
         for index in 0..3 {
             cluster.machine(index).snapshots.write(newest, "000000", b"damaged").expect("memory takes it");
         }
-        cluster.add_full(Sources { peers: true, da: true }, false);
+        cluster.add_full(Sources { peers: true, da: false }, false);
         cluster.start_full();
         cluster.until("the full node to follow", |cluster| cluster.full_is_level(tip));
         assert_eq!((taken_by_full(&cluster), net.bans()), ((1, 0), vec![]));

@@ -27,6 +27,14 @@ pub(crate) struct Holdings {
     pub(crate) settled: Vec<Lane>,
 }
 
+impl Holdings {
+    /// Returns whether this leader will post none of the blocks that a follower has noted as lost in a lane.
+    pub(crate) fn settles(&self, lane: Lane, follower: &Self) -> bool {
+        let has_same_namespaces = follower.is_witness || self.namespaces == follower.namespaces;
+        self.applied >= follower.applied && has_same_namespaces && self.settled.contains(&lane)
+    }
+}
+
 /// The report of each member. It is `None` if the member is away, or runs an earlier release.
 pub(crate) type Survey = BTreeMap<MemberId, Option<Holdings>>;
 
@@ -191,6 +199,19 @@ mod tests {
             assert_eq!(last_copy(&old(), &survey, MemberId(0), TIP), copy.map(Height), "{case}");
             assert_eq!(fetched_from(&old(), &survey, MemberId(0), TIP), fetched.map(Height), "{case}");
         }
+    }
+
+    #[test]
+    fn only_a_leader_that_knows_of_a_loss_settles_it() {
+        let follower = Holdings { applied: LogIndex(7), ..Holdings::default() };
+        let leader = Holdings { settled: vec![Lane::Data], ..follower.clone() };
+        let names = Namespaces { header: "new".to_owned(), data: "new".to_owned(), forced: None };
+        let moved = Holdings { namespaces: Some(names), ..follower.clone() };
+        assert!(leader.settles(Lane::Data, &follower));
+        assert!(!leader.settles(Lane::Header, &follower), "it still posts that lane");
+        assert!(!leader.settles(Lane::Data, &Holdings { applied: LogIndex(8), ..follower }), "an old report");
+        assert!(!leader.settles(Lane::Data, &moved), "it has not moved yet");
+        assert!(leader.settles(Lane::Data, &Holdings { is_witness: true, ..moved }));
     }
 
     #[test]

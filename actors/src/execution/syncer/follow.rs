@@ -22,13 +22,10 @@
 //! - `gap` continues finality above the blocks that DA has pruned.
 //! - `proposer` follows rotations of the proposer's key.
 //! - `forks` handles conflicting headers, and `skipped` those below a snapshot.
-//! - `proofs` fetches the blocks that verify a peer's snapshot.
-//! - `base_link` and `window` fetch what a restored sequencer needs beside its snapshot.
+//! - `base_link` fetches what a restored sequencer needs beside its snapshot.
 //! - `progress` reports the sync state, with the estimates of `catch_up`.
 
 mod base_link;
-pub mod candidates;
-pub mod catch_up;
 mod cursor;
 mod flushing;
 pub mod forced;
@@ -37,22 +34,18 @@ mod gap;
 mod gossip;
 mod headers;
 mod hooks;
-pub mod inclusion;
 mod metrics;
 mod missing;
 mod offers;
 mod progress;
-mod proofs;
 mod proposer;
 #[doc(hidden)]
 pub mod runner;
 mod runs;
 mod skipped;
-mod standby;
 mod storing;
 mod stranding;
 mod validation;
-mod window;
 
 use std::time::Duration;
 
@@ -61,12 +54,14 @@ use baton_messages::follow::{DaGapChanged, DaHint, DaRead, ForkFound, RotationSu
 use baton_messages::p2p::{FetchTrustedData, ReportPeer};
 use baton_messages::raft::Applied;
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp, Tip};
-use baton_storage::{Evidence, FollowError, FollowRecord, Store, StoreError, Writer};
+use baton_storage::{Evidence, Filler, FollowError, FollowRecord, Store, StoreError, Writer};
 use bytes::Bytes;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::Syncer;
+use crate::following::standby;
+use crate::retention::keeping::Released;
 use crate::world::World;
 use candidates::{Candidates, Limits};
 use catch_up::CatchUp;
@@ -76,9 +71,11 @@ use proposer::Proposer;
 use standby::{DataSearch, Standby};
 use storing::Prepared;
 
-pub use metrics::{Metrics, Refused, Source};
 #[doc(hidden)]
-pub use proofs::Proofs;
+pub use crate::support::proofs::Proofs;
+pub use metrics::{Metrics, Refused, Source};
+
+pub use crate::following::{candidates, catch_up, inclusion};
 
 /// Settings for following a chain.
 #[derive(Clone, Debug)]
@@ -197,7 +194,6 @@ pub struct Following {
     has_archive: bool,
     /// `None` unless this is a restored sequencer, or its drill.
     base_link: Option<base_link::BaseLink>,
-    is_filling_window: bool,
     flushing: flushing::State,
     stranding: stranding::State,
     /// The wall time of the start.
@@ -274,7 +270,6 @@ impl Following {
             gap_subscriber: None,
             has_archive: false,
             base_link: None,
-            is_filling_window: false,
             flushing: flushing::State::default(),
             stranding: stranding::State::default(),
         })
@@ -315,6 +310,20 @@ impl Following {
     #[must_use]
     pub fn with_restore(self, trusted: Vec<Recipient<FetchTrustedData>>) -> Self {
         Self { base_link: Some(base_link::BaseLink::new(trusted)), ..self }
+    }
+
+    /// Returns the highest block that the node has seen.
+    pub(super) const fn highest_seen(&self) -> Height {
+        self.highest
+    }
+
+    pub(super) fn filler(&self) -> Filler {
+        self.store.filler()
+    }
+
+    /// Returns the function that limits pruning to the blocks whose forced transactions are checked.
+    pub(super) fn released_by_check(&self) -> Option<Released> {
+        self.check.as_ref().map(|_| forced::Check::released as Released)
     }
 
     pub(super) const fn has_archive(&self) -> bool {

@@ -1,16 +1,38 @@
-//! The constructor and builder methods of releases up to 0.4. Baton's own code uses [`Setup`] instead.
+//! The paths of the keeper's types, and the builder methods of releases up to 0.4, which [`Setup`] has replaced.
 
 use actix::{Actor, Addr, Context, Handler};
 use baton_messages::history::GetEngineHistory;
 use baton_messages::p2p::{FetchData, FetchHeaders, ReportPeer};
 use baton_messages::settings::Rules;
 use baton_messages::snapshot::RequireTrial;
-use baton_messages::types::Height;
 use baton_storage::Reader;
 
 use super::follow::{Following, Proofs};
-use super::{Config, Links, Metrics, Setup, Syncer, floor};
+use super::{Config, Links, Metrics, Setup, Syncer};
 use crate::support::patience::Patience;
+
+/// The fetching of missing block bodies.
+pub mod backfill {
+    pub use crate::retention::keeping::{
+        BackfillConfig as Config, BackfillLinks as Source, BackfillMetrics as Metrics, Cause,
+    };
+}
+
+/// The removal of old blocks.
+pub mod pruning {
+    pub use crate::retention::keeping::PruningLinks as Links;
+}
+
+/// The repair of missing signatures, which has no settings.
+pub mod signatures {}
+
+pub mod floor {
+    pub use crate::retention::keeping::{ExternalEngine, FloorLinks as Links};
+}
+
+pub mod retention {
+    pub use crate::retention::keeping::{HoldSources as Setup, HolderLabel, RetentionMetrics as Metrics};
+}
 
 impl Syncer {
     /// Creates a syncer without the optional parts of a [`Setup`].
@@ -35,22 +57,25 @@ impl Syncer {
     /// Makes pruning wait for the first `LimitPruning`, if the member has an archive.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_archive(self, has_archive: bool) -> Self {
-        Self { prune_limit: has_archive.then_some(Height(0)), ..self }
+    pub fn with_archive(mut self, has_archive: bool) -> Self {
+        self.keeping.has_archive = has_archive;
+        self
     }
 
     /// Makes pruning delete headers too.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_header_pruning(self, prunes_headers: bool) -> Self {
-        Self { prunes_headers, ..self }
+    pub fn with_header_pruning(mut self, prunes_headers: bool) -> Self {
+        self.keeping.prunes_headers = prunes_headers;
+        self
     }
 
     /// Makes this member report to the cluster's floor, and follow it.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_floor(self, links: floor::Links) -> Self {
-        Self { floor: floor::State::new(Some(links)), ..self }
+    pub fn with_floor(mut self, links: floor::Links) -> Self {
+        self.keeping.floor = Some(links);
+        self
     }
 
     /// Configures the syncer to follow the chain through DA and peers instead of Raft.

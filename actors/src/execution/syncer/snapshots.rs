@@ -1,117 +1,30 @@
-//! Snapshot import. A node that is far behind loads the engine's state from a snapshot instead of executing
-//! every block.
-//!
-//! The snapshot is fetched from other nodes in chunks. Chunks are saved to disk, so the download resumes
-//! after a restart of either side, even from another source. The node's requests make the sources hold the snapshot
-//! and the later blocks, and it renews that hold until it has caught up.
-//!
-//! A manifest describes the snapshot: its block, its state root and its chunks. The engine verifies the imported state
-//! against the manifest. The syncer verifies the manifest against the header of the block that follows the snapshot.
-//! On a mismatch, the snapshot is discarded and the engine keeps its old state.
-//!
-//! A cluster member reads that header from its own chain. A full node does not have the header, so the peer
-//! that offers the snapshot sends it along, signed by a trusted key. The full node then continues the
-//! chain from the snapshot's block and skips all earlier blocks.
-//!
-//! An engine's records of blocks are outside the state root. If a peer sends them, the snapshot must also pass a
-//! *trial*: the next block must lead to the chain's root. See `docs/adr/0023-state-snapshots.md`.
+//! Runs the steps of a snapshot import (`retention::import`) in place of execution, and handles their failures.
 
-mod progress;
 mod search;
-mod step;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::engine::EnginePosition;
 use baton_messages::holds::{ImportPhase, ImportView};
-use baton_messages::snapshot::{FetchChunk, FindSnapshots, ImportState, SnapshotRefused};
+use baton_messages::snapshot::{FetchChunk, ImportState, SnapshotRefused};
 use baton_messages::types::{Hash, Height};
-use baton_storage::{Completion, Snapshots};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use self::progress::Tracker;
 use self::search::Age;
-pub(super) use self::step::StepOutcome;
-use self::step::{Download, Error, Step};
 use super::Syncer;
 use super::follow::Following;
+use crate::retention::import::progress::Tracker;
+pub(super) use crate::retention::import::step::StepOutcome;
+use crate::retention::import::step::{Download, Error, Step};
+pub use crate::retention::import::{Config, Source};
 use crate::support::blocking::blocking;
 use crate::support::log_throttle::LogThrottle;
 use crate::support::planner::Missing;
-use crate::support::snapshot_plan::SnapshotPlan;
-
-/// Thresholds and timeouts for snapshot imports.
-#[derive(Clone, Copy, Debug)]
-pub struct Config {
-    /// Minimum number of blocks by which a snapshot must be ahead of the engine.
-    pub min_gain: u64,
-    /// Timeout for each request.
-    pub reply_within: Duration,
-    /// Maximum delay between searches while no node offers a snapshot.
-    pub look_every: Duration,
-    /// Minimum number of attempts per chunk before the snapshot is abandoned.
-    pub attempts: u32,
-    /// Number of chunks fetched concurrently.
-    pub together: usize,
-}
-
-impl Default for Config {
-    fn default() -> Self {
-        Self {
-            min_gain: 2_000,
-            reply_within: Duration::from_secs(60),
-            look_every: Duration::from_secs(30),
-            attempts: 10,
-            together: 1,
-        }
-    }
-}
-
-/// Dependencies of a snapshot import.
-#[derive(Clone, Debug)]
-pub struct Source {
-    pub config: Config,
-    /// Lists the snapshots of other nodes. Implemented by the Raft actor or the p2p actor.
-    pub find: Recipient<FindSnapshots>,
-    /// Fetches a chunk from another node.
-    pub fetch: Recipient<FetchChunk>,
-    /// Imports the snapshot into the engine.
-    pub import: Recipient<ImportState>,
-    /// Receives reports of invalid snapshots. `None` if snapshots come from cluster members.
-    pub report: Option<Recipient<SnapshotRefused>>,
-    /// The snapshots on this node's disk.
-    pub snapshots: Snapshots,
-    /// Whether disk operations run on separate threads.
-    pub completion: Completion,
-}
-
-impl Source {
-    /// Creates a source that imports snapshots from other nodes into the engine described by `plan`.
-    #[must_use]
-    pub fn of(
-        config: Config,
-        plan: &SnapshotPlan,
-        find: Recipient<FindSnapshots>,
-        fetch: Recipient<FetchChunk>,
-        import: Recipient<ImportState>,
-    ) -> Self {
-        let completion = plan.store.completion();
-        let snapshots = plan.snapshots.clone();
-        Self { config, find, fetch, import, report: None, snapshots, completion }
-    }
-
-    /// Enables reports of invalid snapshots. Use this when snapshots come from untrusted peers.
-    #[must_use]
-    pub fn reporting(mut self, report: Recipient<SnapshotRefused>) -> Self {
-        self.report = Some(report);
-        self
-    }
-}
 
 crate::metrics! {
     /// Snapshot import metrics.
@@ -146,6 +59,8 @@ pub(super) struct State {
     /// The number of times that each snapshot was given up.
     failures: BTreeMap<Hash, u32>,
     age: Age,
+    /// Whether the engine keeps records of old blocks. `None` until it has replied.
+    keeps_records: Option<bool>,
     throttle: LogThrottle,
 }
 
@@ -202,6 +117,9 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 /// Maximum wait for the sources of a running download, in multiples of `look_every`.
 const SOURCE_WAIT_FACTOR: u32 = 10;
+
+/// Number of renewals that a receiver sends within the minimum lease.
+const RENEWALS_PER_LEASE: u32 = 6;
 
 /// Maximum number of remembered rejected snapshots, and of failed ones.
 const MAX_REFUSED: usize = 64;
@@ -416,7 +334,8 @@ impl Syncer {
     }
 
     fn begin_renewal(&mut self, height: Height, source: &Source, ctx: &mut Context<Self>) {
-        let is_recent = self.snapshot.renewed.is_some_and(|at| at.elapsed() < self.renewal_interval());
+        let is_recent =
+            self.snapshot.renewed.is_some_and(|at| at.elapsed() < self.min_lease() / RENEWALS_PER_LEASE);
         if is_recent || self.snapshot.is_renewing {
             return;
         }

@@ -83,6 +83,10 @@ const MOVED: &[(&str, &str)] = &[
     ("baton_actors::raft", "baton_actors::consensus::members"),
     ("baton_actors::signer::files", "baton_ports::signer::files"),
     ("baton_actors::syncer::forced", "baton_actors::execution::syncer::follow::forced"),
+    ("baton_actors::syncer", "baton_actors::retention::keeper"),
+    ("baton_actors::syncer::snapshots", "baton_actors::retention::import"),
+    ("baton_actors::execution::syncer", "baton_actors::retention::keeper"),
+    ("baton_actors::execution::syncer::snapshots", "baton_actors::retention::import"),
     ("baton_core", "baton_runtime"),
     ("baton_core", "baton_tools"),
     ("baton_core", "baton_wiring"),
@@ -182,6 +186,12 @@ mod tests {
                 "baton_actors::execution::syncer::follow::forced",
                 true,
             ),
+            (
+                "baton_actors::execution::syncer::pruning=debug",
+                "baton_actors::retention::keeper::pruning",
+                true,
+            ),
+            ("baton_actors::syncer=debug", "baton_actors::retention::import::step", true),
             // A target is a prefix of the text, not of the path.
             ("baton_actors::da=debug", "baton_actors::following::da_retriever", true),
             (

@@ -38,11 +38,12 @@ async fn finish(site: &Site, node: Child, tip: u64) -> Child {
     start(home, &site.log())
 }
 
-/// Returns all transactions in the chain of a stopped node.
+/// Returns the transactions in the stored blocks of a stopped node.
 fn chain(site: &Site) -> Vec<String> {
     let store = Store::open(open_options(&site.home, &site.genesis())).expect("the store opens");
     let reader = store.reader();
-    let blocks = (1..=reader.tip().height.0).map(|height| reader.block(Height(height)).expect("readable"));
+    let blocks = (reader.first_height_with_body().0..=reader.tip().height.0)
+        .map(|height| reader.block(Height(height)).expect("readable"));
     let txs = blocks.flat_map(|block| block.expect("no gap").txs().to_vec());
     let txs = txs.map(|tx| String::from_utf8_lossy(&tx.0).into_owned()).collect();
     store.close();
@@ -89,6 +90,48 @@ async fn a_restore_repeats_and_omits_no_forced_transaction() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_without_a_peer_finds_the_forced_position() {
     forced_txs_run_once(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_finds_a_forced_transaction_below_its_snapshot() {
+    let short = ["--sequencer.replay_window=2", "--snapshot.interval=10", "--snapshot.join_blocks=5"];
+    let site =
+        Site::made_with(&[&FAST[..], &FORCED, &short].concat(), &["--forced-inclusion-epoch=16"]).await;
+    let pass_epochs = async |count: usize| {
+        for _ in 0..count * 16 {
+            site.empty_da_block().await;
+        }
+    };
+    let node = site.started().await;
+    back_up(&site).await;
+    let backed_up = site.height().await;
+    let flags = [&FAST[..2], &FORCED, &short, &["--node.keep_blocks=10"]].concat();
+    let mut full = Follower::new(&site.home.genesis(), &site.da_url(), &flags).await;
+    full.start();
+    let retention = async |field: &str| full.get("/status").await?["retention"][field].as_u64();
+    let has_pruned = || async {
+        site.empty_da_block().await;
+        retention("first_block").await > Some(backed_up + 5)
+    };
+    full.until("the pruning of the blocks after the backup", has_pruned).await;
+    let tail = site.da_height().await;
+    pass_epochs(3).await;
+    site.da_call("dev.Prune", json!([tail])).await;
+
+    site.force("forced", &["once=1"]).await;
+    site.until("the forced transaction", || site.kv_has("once")).await;
+    let included = site.height().await;
+    full.until("a later snapshot", || async { retention("snapshot").await > Some(included + 2) }).await;
+    let tip = run_out(&site).await;
+    full.execute(tip).await;
+    node.kill().await;
+    site.force("forced", &["outage=1"]).await;
+
+    let node = restore(&site, &["--p2p.peers", &full.peer_address()]).await;
+    site.until("the transaction of the outage", || site.kv_has("outage")).await;
+    assert_eq!((node.terminate().await, full.left_out().await), (Some(0), Some(0.0)));
+    assert!(fs::read_to_string(site.log()).expect("a log").contains("imported a snapshot"));
+    assert_eq!(chain(&site), ["once=1", "outage=1"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,12 +2,14 @@
 //!
 //! All of them are drawn from a random stream of their own. A seed without roles plays only the basic steps.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_actors::retention::archiver::{Retention, Setup};
 use baton_messages::da::GetDaHead;
 use baton_messages::reason::Kind;
 use baton_messages::types::Height;
+use baton_storage::Snapshots;
 use baton_storage::memory::Keep;
 use baton_wiring::following::Following;
 use futures::executor::block_on;
@@ -143,7 +145,26 @@ impl Driver {
     pub(super) fn interrupt_da(&mut self) {
         let ledger = self.present_ledger();
         ledger.set_away(true);
+        let pruned_before: Vec<_> =
+            self.engines().into_iter().map(|index| (index, self.cluster.reader(index).pruned())).collect();
         self.pass(OUTAGE_SECONDS);
+        // The outage leaves the final height and the newest complete snapshot far below the retention.
+        for (index, before) in pruned_before {
+            let (pruned, machine) = (self.cluster.reader(index).pruned(), self.cluster.machine(index));
+            let snapshots = Snapshots::open(Arc::new(machine.snapshots.clone()), machine.genesis.hash(), 2);
+            let newest = snapshots.expect("memory can be read").newest().unwrap_or_default();
+            assert!(
+                pruned <= before.max(newest),
+                "P15: n{index} has pruned {pruned}, above its snapshot {newest}"
+            );
+        }
+        for node in self.full_nodes.keys().filter_map(|index| self.cluster.follower(*index)) {
+            let (pruned, included) = (node.reader().pruned(), node.reader().da_progress().included);
+            assert!(
+                pruned <= included,
+                "P7: a full node has pruned {pruned}, but {included} is its last final block"
+            );
+        }
         ledger.set_away(false);
     }
 

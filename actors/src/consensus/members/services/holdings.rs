@@ -83,9 +83,7 @@ pub(crate) async fn settled_ranges(services: &Services) -> Vec<LostRange> {
     let Ok(Some(leader)) = services.cluster.ask_leader(None, &question::holdings()).await else {
         return vec![];
     };
-    let knows_as_much =
-        leader.applied >= own.applied && (own.is_witness || leader.namespaces == own.namespaces);
-    lost.retain(|(lane, ..)| knows_as_much && leader.settled.contains(lane));
+    lost.retain(|(lane, ..)| leader.settles(*lane, &own));
     lost
 }
 

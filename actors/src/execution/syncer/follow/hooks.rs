@@ -7,7 +7,6 @@
 //! | during a step | `with_proposer_lookup`, `begin_preparing` (in `storing`) |
 //! | after a step | `record_next_proposer`, `begin_run` (in `runs`), `release_offers` (in `offers`) |
 //! | after a snapshot import | `relocate_after_import` |
-//! | before pruning | `cap_pruning_for_forced_check` |
 //!
 //! The syncer also queries `Following` for the store's writer and the heights to notify. A snapshot import
 //! queries it for the trusted key and the highest header, and holds its DA cursor.
@@ -16,11 +15,10 @@ use std::time::Duration;
 
 use actix::{AsyncContext, Context};
 use baton_messages::engine::GetNextProposer;
-use baton_messages::types::{Hash, Height};
-use baton_storage::StoreError;
+use baton_messages::types::Hash;
 
 use super::super::{Error, Step, StepFuture, Syncer};
-use super::{Following, forced};
+use super::Following;
 
 /// Interval at which a full or light node reports and stores its sync progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -76,18 +74,6 @@ impl Syncer {
     pub(in crate::execution::syncer) fn relocate_after_import(&mut self) {
         if self.follow.is_some() {
             self.position = None;
-        }
-    }
-
-    /// Returns the highest block, at most `to`, that the forced inclusion check no longer needs.
-    pub(in crate::execution::syncer) fn cap_pruning_for_forced_check(
-        &self,
-        to: Height,
-    ) -> Result<Height, StoreError> {
-        if self.follow.as_ref().is_some_and(|follow| follow.check.is_some()) {
-            forced::Check::released(&self.reader, to)
-        } else {
-            Ok(to)
         }
     }
 }

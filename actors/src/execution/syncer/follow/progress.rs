@@ -154,7 +154,6 @@ impl Syncer {
         }
         self.begin_tracing_skipped(ctx);
         self.begin_fetching_base_link(ctx);
-        self.begin_filling_window(ctx);
         self.begin_stranding_check(ctx);
         self.write_progress(ctx);
         self.begin_flush(ctx);

@@ -2,49 +2,10 @@
 
 use baton_messages::holds::{self, Hold, Holder, Holds, RetentionView};
 use baton_messages::types::{Height, Timestamp};
-use prometheus_client::encoding::EncodeLabelSet;
-use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
 
-use super::super::Syncer;
+use super::Keeper;
 use crate::retention::archive::MAX_RUN_BLOCKS;
-
-/// Label for a holder.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct HolderLabel {
-    /// The result of [`Holder::name`].
-    pub holder: &'static str,
-}
-
-crate::metrics! {
-    /// Metrics of pruning and snapshots.
-    pub struct Metrics {
-        prefix "retention" {
-            floor: Gauge => "floor", "Height from which the cluster has every block; 0 outside a cluster";
-            held: Gauge => "held_blocks", "Blocks that the settings would remove, and that a hold keeps";
-            limit: Family<HolderLabel, Gauge> => "limit", "1 for the holder that limits pruning";
-            pruning_stalled: Gauge => "pruning_stalled_seconds", "Time for which pruning has been due without progress";
-            snapshot_age: Gauge => "snapshot_age_seconds", "Age of the newest snapshot's block; 0 without a snapshot";
-            snapshots_stalled: Gauge => "snapshots_stalled_seconds", "Time for which a snapshot has been overdue";
-        }
-    }
-}
-
-impl Metrics {
-    fn show(&self, view: &RetentionView) {
-        let to_gauge = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-        self.floor.set(to_gauge(view.floor.unwrap_or_default().0));
-        self.held.set(to_gauge(view.held_blocks));
-        self.pruning_stalled.set(to_gauge(view.pruning_stalled_seconds));
-        self.snapshot_age.set(to_gauge(view.snapshot_age_seconds.unwrap_or(0)));
-        self.snapshots_stalled.set(to_gauge(view.snapshots_stalled_seconds));
-        for holder in Holder::ALL {
-            let limits = view.limit.is_some_and(|hold| hold.holder == *holder);
-            self.limit.get_or_create(&HolderLabel { holder: holder.name() }).set(i64::from(limits));
-        }
-    }
-}
 
 #[derive(Debug, Default)]
 pub(super) struct State {
@@ -89,48 +50,48 @@ fn is_pruning_due(holds: &Holds, tip: Height, expects_snapshot: bool) -> bool {
     holds.held_blocks() > 0 && holds.limit().is_some_and(is_unusual)
 }
 
-impl Syncer {
-    pub(in crate::execution::syncer) fn report_retention(&mut self) {
+impl Keeper {
+    pub(super) fn report_retention(&mut self) {
         // The store reports its own failures.
         let Ok(holds) = self.holds() else { return };
-        let plan = self.retention.setup.snapshots.as_ref();
+        let plan = self.setup.parts.holds.snapshots.as_ref();
         let newest = plan.and_then(|plan| plan.snapshots.newest());
         let interval = plan.map_or(0, |plan| plan.every);
-        let pruned = self.reader.pruned();
-        let is_member = self.follow.is_none();
+        let pruned = self.setup.reader.pruned();
+        let is_member = self.is_member();
         let strands_members = is_member && plan.is_some() && holds::lacks_snapshot(newest, pruned);
-        let final_height = self.reader.da_progress().included;
+        let final_height = self.setup.reader.da_progress().included;
 
         let mut view = RetentionView::default();
-        view.floor = is_member.then(|| self.reader.floor());
-        view.first_block = self.reader.first_height_with_body();
+        view.floor = is_member.then(|| self.setup.reader.floor());
+        view.first_block = self.setup.reader.first_height_with_body();
         view.limit = holds.limit();
         view.held_blocks = holds.held_blocks();
         view.snapshot = newest;
-        view.import = self.snapshot.view();
-        view.missing = self.missing_source().map(|missing| missing.to_string());
+        view.import = self.sync.import;
+        view.missing = self.sync.missing.map(|missing| missing.to_string());
         view.snapshot_age_seconds = newest.and_then(|height| self.snapshot_age_seconds(height));
 
-        let state = &mut self.retention.report;
+        let state = &mut self.report;
         let first_final = *state.first_final.get_or_insert(final_height);
         let last = newest.unwrap_or(first_final);
         let is_late = strands_members || is_overdue(interval, last, final_height);
         view.snapshots_stalled_seconds = state.snapshots.seconds(last, is_late);
-        let is_due = is_pruning_due(&holds, self.reader.tip().height, interval > 0 && !is_late);
+        let is_due = is_pruning_due(&holds, self.setup.reader.tip().height, interval > 0 && !is_late);
         view.pruning_stalled_seconds = state.pruning.seconds(pruned, is_due);
 
-        self.retention.setup.metrics.show(&view);
-        self.retention.setup.feed.send_replace(view);
+        self.setup.parts.holds.metrics.show(&view);
+        self.setup.parts.holds.feed.send_replace(view);
     }
 
     /// Returns `None` while the snapshot's header is not stored.
     fn snapshot_age_seconds(&mut self, height: Height) -> Option<u64> {
-        let now = self.retention.setup.world.as_ref()?.wall();
-        let time = match self.retention.report.snapshot_time {
+        let now = self.setup.parts.holds.world.as_ref()?.wall();
+        let time = match self.report.snapshot_time {
             Some((known, time)) if known == height => time,
-            _ => self.reader.header(height).ok()??.time,
+            _ => self.setup.reader.header(height).ok()??.time,
         };
-        self.retention.report.snapshot_time = Some((height, time));
+        self.report.snapshot_time = Some((height, time));
         Some(now.max(time).distance(time).as_secs())
     }
 }

@@ -104,7 +104,7 @@ impl Inclusion {
     /// header.
     ///
     /// Returns the commands for the blocks below the first header that was seen. If there are none, marks pruned data.
-    pub(super) fn presume(
+    pub(crate) fn presume(
         &mut self,
         progress: &DaProgress,
         first: Height,
@@ -143,22 +143,22 @@ impl Inclusion {
     }
 
     /// Returns the DA height of the highest block's header that was seen, or zero.
-    pub(super) fn last_header_place(&self) -> DaHeight {
+    pub(crate) fn last_header_place(&self) -> DaHeight {
         self.seen.values().rev().find_map(|places| places.header).unwrap_or_default()
     }
 
     /// Returns the lowest DA height at which a header was seen.
-    pub(super) fn first_header_place(&self) -> Option<DaHeight> {
+    pub(crate) fn first_header_place(&self) -> Option<DaHeight> {
         self.seen.values().filter_map(|places| places.header).min()
     }
 
     /// Returns the DA height at which a block's header was seen.
-    pub(super) fn header_place(&self, height: Height) -> Option<DaHeight> {
+    pub(crate) fn header_place(&self, height: Height) -> Option<DaHeight> {
         self.seen.get(&height)?.header
     }
 
     /// Returns the DA height of a header above `height` that was seen below the DA height `unread`.
-    pub(super) fn header_above(&self, height: Height, unread: DaHeight) -> Option<DaHeight> {
+    pub(crate) fn header_above(&self, height: Height, unread: DaHeight) -> Option<DaHeight> {
         let places = self.seen.range(height.next()..).take(SCAN_LIMIT);
         // Data alone can fill the scan, because the two lanes are posted independently.
         let places = places.chain(self.seen.range(height.next()..).rev().take(SCAN_LIMIT));
@@ -200,7 +200,7 @@ impl Inclusion {
 }
 
 /// The DA height of a blob that was pruned before this node could see it.
-pub(super) const UNKNOWN: DaHeight = DaHeight(0);
+pub(crate) const UNKNOWN: DaHeight = DaHeight(0);
 
 /// Number of DA blocks after a header at which its data is no longer expected. A mempool keeps it for 36.
 const DATA_DELAY_BLOCKS: u64 = 48;

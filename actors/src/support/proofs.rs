@@ -1,18 +1,19 @@
-//! Fetches the blocks around a peer's snapshot that a full node needs to verify it, outside the order of the sync.
+//! Fetches blocks from peers outside the order of the sync: those that verify a snapshot, and old ones.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler, Recipient};
-use baton_messages::chain::{Block, Data, Header, SignedHeader};
-use baton_messages::cluster::FetchedBlock;
+use baton_messages::chain::{Block, Data, Header, SignedHeader, Signer};
 use baton_messages::history::GetEngineHistory;
 use baton_messages::p2p::{FetchData, FetchError, FetchHeaders, FromPeer, Offence, PeerId, ReportPeer};
 use baton_messages::snapshot::RequireTrial;
 use baton_messages::types::{Height, StateRoot};
+use baton_storage::Completion;
+use bytes::Bytes;
 
-use crate::support::rules::is_empty;
+use super::blocking::blocking;
+use super::rules::{is_empty, is_linked};
 
 /// Timeout for a fetch, which may try several peers.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(65);
@@ -21,11 +22,11 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(65);
 const MAX_FALSE_REPLIES: usize = 4;
 
 /// An unverified block, with the peers that have sent its parts.
-pub(super) struct SentBlock {
-    pub(super) signed: SignedHeader,
-    pub(super) header_peer: PeerId,
-    pub(super) data: Data,
-    pub(super) data_peer: PeerId,
+pub(crate) struct SentBlock {
+    pub(crate) signed: SignedHeader,
+    pub(crate) header_peer: PeerId,
+    pub(crate) data: Data,
+    pub(crate) data_peer: PeerId,
 }
 
 /// Links to the peers and the engine of a full node that downloads snapshots.
@@ -35,7 +36,7 @@ pub struct Proofs {
     data: Recipient<FetchData>,
     report: Recipient<ReportPeer>,
     history: Recipient<GetEngineHistory>,
-    pub(in crate::execution::syncer) require_trial: Recipient<RequireTrial>,
+    pub(crate) require_trial: Recipient<RequireTrial>,
 }
 
 impl Proofs {
@@ -56,24 +57,24 @@ impl Proofs {
     }
 
     /// Returns whether the engine's snapshots may hold records of blocks, which are outside the state root.
-    pub(in crate::execution::syncer) async fn needs_trial(&self) -> bool {
+    pub(crate) async fn needs_trial(&self) -> bool {
         !matches!(self.history.send(GetEngineHistory).timeout(REPLY_TIMEOUT).await, Ok(None))
     }
 
     /// Returns whether a trial of this header's block leaves nothing in the snapshot below it unverified.
-    pub(in crate::execution::syncer) async fn trial_proves_all(&self, header: &Header) -> bool {
+    pub(crate) async fn trial_proves_all(&self, header: &Header) -> bool {
         let history = self.history.send(GetEngineHistory).timeout(REPLY_TIMEOUT).await;
         history.is_ok_and(|history| history.is_none_or(|history| history.root_proves_records(header.time)))
     }
 
     /// Fetches the block of a trusted header, and the state root that the same key has signed after it.
-    pub(in crate::execution::syncer) async fn trial(&self, header: &Header) -> Option<RequireTrial> {
+    pub(crate) async fn trial(&self, header: &Header) -> Option<RequireTrial> {
         let root = self.root_after(header).await?;
         Some(RequireTrial::new(Block::shared(header.clone(), self.data_of(header).await?), root))
     }
 
     /// Returns whether the sources reply that they lack a block's data. A failed request is no such reply.
-    pub(in crate::execution::syncer) async fn denies(&self, height: Height) -> bool {
+    pub(crate) async fn denies(&self, height: Height) -> bool {
         match self.data.send(FetchData { from: height, count: 1 }).timeout(REPLY_TIMEOUT).await {
             Ok(Ok(items)) => items.is_empty(),
             Ok(Err(FetchError::NotFound { .. } | FetchError::NoPeers)) => true,
@@ -82,7 +83,7 @@ impl Proofs {
     }
 
     /// Fetches the blocks from `from` to `to`, in ascending order. Checks only that each one's data fits its header.
-    pub(super) async fn signed_blocks(&self, from: Height, to: Height) -> Option<Vec<SentBlock>> {
+    pub(crate) async fn signed_blocks(&self, from: Height, to: Height) -> Option<Vec<SentBlock>> {
         let mut blocks = vec![];
         let mut next = from;
         while next <= to {
@@ -113,27 +114,34 @@ impl Proofs {
         Some(blocks)
     }
 
-    /// Fetches the blocks from `to` down to `from` for a member, which checks them against its chain. `is_valid` returns
-    /// whether the check passes. If it fails, the next request prefers other peers.
-    pub(in crate::execution::syncer) async fn old_blocks(
+    /// Fetches and verifies the ancestors of `above`, newest first and down to `first`, with their signatures.
+    ///
+    /// A peer that sends a false block is demoted, or the fastest liar would answer every attempt.
+    pub(crate) async fn blocks_below(
         &self,
-        from: Height,
-        to: Height,
-        is_valid: impl FnOnce(&[FetchedBlock]) -> bool,
-    ) -> Option<Vec<FetchedBlock>> {
-        let mut peers = BTreeSet::new();
-        let mut blocks = vec![];
-        for SentBlock { signed, header_peer, data, data_peer } in
-            self.signed_blocks(from, to).await?.into_iter().rev()
-        {
-            peers.extend([header_peer, data_peer]);
-            let block = Block::shared(signed.header, data);
-            blocks.push(FetchedBlock { block, signature: Some(signed.signature), da: None });
-        }
-        if !is_valid(&blocks) {
-            peers.into_iter().for_each(|peer| self.demote_peer(peer));
-        }
-        Some(blocks)
+        mut above: Arc<Block>,
+        first: Height,
+        completion: Completion,
+    ) -> Option<Vec<(Arc<Block>, Bytes, Signer)>> {
+        let sent = self.signed_blocks(first, above.height().previous()).await?;
+        let verify = move || {
+            let mut blocks = vec![];
+            for SentBlock { signed, header_peer, data, data_peer } in sent.into_iter().rev() {
+                let is_parent = above.header().last_header_hash == signed.header.hash().0[..];
+                if !is_parent || signed.verify_signer().is_err() {
+                    return Err(header_peer);
+                }
+                let block = Block::shared(signed.header, data);
+                // A false link, even in an empty block, would make the true blocks below it look false.
+                if !is_linked(&block, &above) {
+                    return Err(data_peer);
+                }
+                above = Arc::clone(&block);
+                blocks.push((block, signed.signature, signed.signer));
+            }
+            Ok(blocks)
+        };
+        blocking(completion, verify).await.map_err(|peer| self.demote_peer(peer)).ok()
     }
 
     async fn root_after(&self, header: &Header) -> Option<StateRoot> {
@@ -168,7 +176,7 @@ impl Proofs {
     }
 
     /// Returns the chain's header at height `from`, proved by the parent hashes from a `descendant` downwards.
-    pub(super) async fn ancestor(&self, descendant: Header, from: Height) -> Option<Header> {
+    pub(crate) async fn ancestor(&self, descendant: Header, from: Height) -> Option<Header> {
         let count = descendant.height.0 - from.0;
         let fetched =
             self.headers.send(FetchHeaders { from, count }).timeout(REPLY_TIMEOUT).await.ok()?.ok()?;
@@ -185,7 +193,7 @@ impl Proofs {
     }
 
     /// Lowers a peer's rank. At a rotation or a fork the peer is honest, so it is not banned.
-    pub(super) fn demote_peer(&self, peer: PeerId) {
+    pub(crate) fn demote_peer(&self, peer: PeerId) {
         let reason = "a block that does not belong to the snapshot".to_owned();
         let report = ReportPeer { peer, offence: Offence::Useless, reason };
         // The first report only cancels the credit for the reply.

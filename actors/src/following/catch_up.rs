@@ -118,7 +118,7 @@ impl CatchUp {
     }
 
     /// Leaves the blocks up to a snapshot out of the rate and of the time left.
-    pub(super) fn skip_to(&mut self, tip: Height) {
+    pub(crate) fn skip_to(&mut self, tip: Height) {
         self.marks = None;
         if let Some(began) = &mut self.began {
             began.tip = tip;

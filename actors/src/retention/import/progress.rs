@@ -13,7 +13,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The progress of one import. It is readable while a step runs.
 #[derive(Debug)]
-pub(super) struct Tracker {
+pub(crate) struct Tracker {
     height: Height,
     chunks: u64,
     /// The time that the engine may take without a completed step.
@@ -27,7 +27,7 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    pub(super) fn new(manifest: &Manifest) -> Self {
+    pub(crate) fn new(manifest: &Manifest) -> Self {
         Self {
             height: manifest.height,
             chunks: manifest.chunks.len() as u64,
@@ -40,7 +40,7 @@ impl Tracker {
     }
 
     /// Records the position after a step.
-    pub(super) fn record(&mut self, phase: ImportPhase, done: u64) {
+    pub(crate) fn record(&mut self, phase: ImportPhase, done: u64) {
         let is_new_period = phase != self.phase || done < self.done;
         self.phase = phase;
         self.done = done;
@@ -50,11 +50,11 @@ impl Tracker {
     }
 
     /// Leaves the work so far out of the rate.
-    pub(super) fn restart_rate(&mut self) {
+    pub(crate) fn restart_rate(&mut self) {
         self.mark = (Instant::now(), self.done);
     }
 
-    pub(super) fn view(&self) -> ImportView {
+    pub(crate) fn view(&self) -> ImportView {
         let (since, from) = self.mark;
         let (done, steps) = match self.phase {
             ImportPhase::Download => (self.done, self.done),
@@ -72,7 +72,7 @@ impl Tracker {
         ImportView { height: self.height, phase: self.phase, done, chunks: self.chunks, seconds_left, steps }
     }
 
-    pub(super) fn log_if_due(&mut self) {
+    pub(crate) fn log_if_due(&mut self) {
         if self.logged.elapsed() < LOG_INTERVAL {
             return;
         }

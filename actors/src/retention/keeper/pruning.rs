@@ -4,71 +4,40 @@
 
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, Handler, Recipient, WrapFuture};
-use baton_messages::archive::LimitPruning;
+use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::engine::{EngineError, Prune};
 use baton_messages::holds::Need;
 use baton_messages::types::Height;
-use baton_storage::{Filler, QueueStore, Snapshots, StoreError};
+use baton_storage::{Filler, StoreError};
 use tracing::{debug, info, warn};
 
-use super::Syncer;
+use super::Keeper;
 
 /// Number of writes that delete headers in one round, and the pause between them, which leaves the store to blocks.
 const HEADER_STEPS: usize = 64;
 const HEADER_PAUSE: Duration = Duration::from_millis(10);
 
-/// Settings and dependencies for pruning.
-#[derive(Clone, Debug)]
-pub struct Links {
-    /// Number of recent blocks to keep.
-    pub keep: u64,
-    /// Removes block bodies from the store.
-    pub filler: Filler,
-    /// The transaction queue. The sequencer scans blocks to find out which queued transactions are committed,
-    /// so a block is kept until it has been scanned.
-    pub queue: QueueStore,
-    /// Prunes the engine's undo data and its records of old blocks.
-    pub engine: Option<Recipient<Prune>>,
-    /// The state snapshots on this node's disk. A new member imports the newest snapshot and executes the
-    /// blocks above it, so those blocks are kept. `None` if no members can join.
-    pub snapshots: Option<Snapshots>,
-    /// Whether pruning waits for the first complete snapshot.
-    pub needs_snapshot: bool,
-}
-
-impl Handler<LimitPruning> for Syncer {
-    type Result = ();
-
-    fn handle(&mut self, LimitPruning(limit): LimitPruning, ctx: &mut Context<Self>) {
-        // With a full disk no block becomes final, so nothing else would start the pruning.
-        if std::mem::replace(&mut self.prune_limit, limit).is_some() && limit.is_none() {
-            self.begin_pruning(ctx);
-        }
-    }
-}
-
-impl Syncer {
+impl Keeper {
     /// Prunes blocks beyond the retention limit. Called when the final height advances, and at intervals.
     pub(super) fn begin_pruning(&mut self, ctx: &mut Context<Self>) {
-        if self.pruning {
+        if self.is_pruning {
             return;
         }
-        let Some(links) = self.links.pruning.clone() else { return };
+        let Some(links) = self.setup.pruning.clone() else { return };
         let holds = match self.holds() {
             Ok(holds) => holds,
             Err(error) => return log_failure(&error),
         };
         let to = holds.prunable();
         let headers_to = holds.first(Need::Headers).unwrap_or_default().previous();
-        if to < self.reader.initial_height() {
+        if to < self.setup.reader.initial_height() {
             return;
         }
-        self.pruning = true;
-        let pruned = self.reader.pruned();
-        let deleted = self.reader.first_header().previous();
-        let within = self.config.reply_within;
-        let notes_rotations = self.prunes_headers && self.follow.is_none();
+        self.is_pruning = true;
+        let pruned = self.setup.reader.pruned();
+        let deleted = self.setup.reader.first_header().previous();
+        let within = self.setup.reply_within;
+        let notes_rotations = self.setup.parts.prunes_headers && self.is_member();
         let removed = async move {
             if notes_rotations {
                 links.filler.note_rotations().await?;
@@ -86,7 +55,7 @@ impl Syncer {
             Ok::<Height, StoreError>(to)
         };
         ctx.spawn(removed.into_actor(self).map(move |removed, this, _| {
-            this.pruning = false;
+            this.is_pruning = false;
             match removed {
                 Ok(to) if to > pruned => info!(up_to = to.0, "pruned old blocks"),
                 Ok(_) => {}
@@ -96,7 +65,7 @@ impl Syncer {
     }
 }
 
-/// Warns of a failed round, unless the node is stopping: a member's syncer outlasts its store.
+/// Warns of a failed round, unless the node is stopping: a member's keeper outlasts its store.
 fn log_failure(error: &StoreError) {
     if !error.is_closed() {
         warn!(%error, "failed to prune blocks");

@@ -138,7 +138,7 @@ pub struct Candidates {
 
 impl Candidates {
     /// Returns the lowest DA height of a piece that was dropped for lack of room, and will be read again.
-    pub(super) fn dropped_da(&self) -> Option<DaHeight> {
+    pub(crate) fn dropped_da(&self) -> Option<DaHeight> {
         self.dropped.map(|dropped| dropped.da)
     }
 
@@ -176,13 +176,13 @@ impl Candidates {
     }
 
     /// Returns the DA heights at which the buffered header and data of a block were seen.
-    pub(super) fn da_heights(&self, height: Height) -> (Option<DaHeight>, Option<DaHeight>) {
+    pub(crate) fn da_heights(&self, height: Height) -> (Option<DaHeight>, Option<DaHeight>) {
         let header = self.headers.get(&height).and_then(|header| header.da);
         (header, self.data.get(&height).into_iter().flatten().find_map(|data| data.da))
     }
 
     /// Returns the DA height of a buffered header or a dropped piece above `height`, if it is below `unread`.
-    pub(super) fn header_above(&self, height: Height, unread: DaHeight) -> Option<DaHeight> {
+    pub(crate) fn header_above(&self, height: Height, unread: DaHeight) -> Option<DaHeight> {
         let buffered = self.headers.range(height.next()..).filter_map(|(_, header)| header.da);
         let dropped = self.dropped.filter(|dropped| dropped.height > height).map(|dropped| dropped.da);
         buffered.chain(dropped).find(|place| *place < unread)
@@ -323,7 +323,7 @@ impl Candidates {
     }
 
     /// Adds block data above the tip. Data from DA that the proposer has not signed needs a buffered header.
-    pub(super) fn insert_data(
+    pub(crate) fn insert_data(
         &mut self,
         tip: Height,
         height: Height,
@@ -462,21 +462,21 @@ impl Candidates {
     }
 
     /// Returns the link in the data that the proposer has signed for this height, if its header is buffered.
-    pub(super) fn signed_link(&self, height: Height) -> Option<Bytes> {
+    pub(crate) fn signed_link(&self, height: Height) -> Option<Bytes> {
         self.headers.get(&height)?;
         let signed = self.data.get(&height)?.iter().find(|data| data.is_signed)?;
         Some(signed.data.metadata.as_ref()?.last_data_hash.clone())
     }
 
     /// Returns the block at this height with the given link, whichever link its buffered data has.
-    pub(super) fn ready_with_link(&self, height: Height, last_data_hash: &Bytes) -> Option<Ready> {
+    pub(crate) fn ready_with_link(&self, height: Height, last_data_hash: &Bytes) -> Option<Ready> {
         let mut ready = self.ready(height, last_data_hash).or_else(|| self.ready_unlinked(height))?;
         Arc::make_mut(&mut ready.data).metadata.as_mut()?.last_data_hash = last_data_hash.clone();
         Some(ready)
     }
 
     /// Returns the buffered headers that peers have sent.
-    pub(super) fn headers_of_peers(&self) -> Vec<Candidate> {
+    pub(crate) fn headers_of_peers(&self) -> Vec<Candidate> {
         let headers = self.headers.values().filter(|header| header.from.da().is_none());
         headers
             .map(|header| Candidate {
@@ -597,7 +597,7 @@ impl Candidates {
     }
 
     /// Returns whether the header at this height is buffered without the data that it needs.
-    pub(super) fn lacks_data(&self, height: Height) -> bool {
+    pub(crate) fn lacks_data(&self, height: Height) -> bool {
         let header = self.headers.get(&height);
         header.is_some_and(|header| !is_empty(&header.signed.header.data_hash))
             && !self.data.contains_key(&height)
@@ -657,7 +657,7 @@ fn displace(places: &mut BTreeMap<DaHeight, usize>, da: Option<DaHeight>) {
 }
 
 /// Returns whether the data matches the header's commitment, chain ID, height and time.
-pub(super) fn belongs(header: &Header, data: &Data, commitment: Hash) -> bool {
+pub(crate) fn belongs(header: &Header, data: &Data, commitment: Hash) -> bool {
     let matches_header = |metadata: &Metadata| {
         metadata.chain_id == header.chain_id
             && metadata.height == header.height

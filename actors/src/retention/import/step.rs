@@ -35,7 +35,7 @@ const MAX_FAILED_LOADS: u32 = 3;
 
 /// The reason why an import step failed.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::execution::syncer) enum Error {
+pub(crate) enum Error {
     #[error("no reply: {0}")]
     NoReply(#[from] MailboxError),
     #[error("the cluster has pruned the blocks after it")]
@@ -52,28 +52,28 @@ pub(in crate::execution::syncer) enum Error {
 
 impl Error {
     /// Returns whether the snapshot itself is invalid, so that a retry would fail too.
-    pub(super) const fn is_refusal(&self) -> bool {
+    pub(crate) const fn is_refusal(&self) -> bool {
         matches!(self, Self::Import(ImportError::Refused(_)) | Self::Files(SnapshotError::Wrong { .. }))
     }
 
     /// Returns whether a request to the engine failed or got no reply.
-    pub(super) const fn is_engine_error(&self) -> bool {
+    pub(crate) const fn is_engine_error(&self) -> bool {
         matches!(self, Self::Import(ImportError::Engine(_)) | Self::NoReply(_))
     }
 }
 
 /// A snapshot import in progress.
 #[derive(Clone, Debug)]
-pub(in crate::execution::syncer) struct Download {
-    pub(super) offer: Offer,
+pub(crate) struct Download {
+    pub(crate) offer: Offer,
     trial: Option<RequireTrial>,
-    pub(super) began: Instant,
+    pub(crate) began: Instant,
     /// Whether the offer is from the syncer's reserve.
-    pub(super) is_reserve: bool,
+    pub(crate) is_reserve: bool,
     /// The number of leading chunks that are on disk.
     stored: u32,
     /// The time at which a source last sent a chunk.
-    pub(super) last_fetch: Option<Instant>,
+    pub(crate) last_fetch: Option<Instant>,
     /// Whether the engine has received the manifest.
     begun: bool,
     /// The number of chunks that the engine has received.
@@ -83,14 +83,14 @@ pub(in crate::execution::syncer) struct Download {
     may_have_installed: bool,
     install_steps: u64,
     /// The number of failures since the last chunk.
-    pub(super) attempts: u32,
+    pub(crate) attempts: u32,
     /// Whether the store has recorded the block from which the chain will continue.
     expected: bool,
 }
 
 /// The outcome of one import step.
 #[derive(Debug)]
-pub(in crate::execution::syncer) enum StepOutcome {
+pub(crate) enum StepOutcome {
     /// No node offers a usable snapshot.
     NoOffer,
     /// The only usable snapshots are signed by keys that this node does not trust. Contains one such address.
@@ -108,21 +108,21 @@ pub(in crate::execution::syncer) enum StepOutcome {
 }
 
 /// One step of an import. Steps are short so that they do not delay a shutdown.
-pub(in crate::execution::syncer) struct Step {
-    pub(super) source: Source,
-    pub(super) reader: Reader,
+pub(crate) struct Step {
+    pub(crate) source: Source,
+    pub(crate) reader: Reader,
     /// Set unless a download is in progress.
-    pub(super) search: Option<Search>,
-    pub(super) download: Option<Box<Download>>,
+    pub(crate) search: Option<Search>,
+    pub(crate) download: Option<Box<Download>>,
     /// The store's writer, used to continue the chain from the snapshot's block. Only set on a node outside a
     /// cluster.
-    pub(super) writer: Option<Writer>,
-    pub(super) require_trial: Option<Recipient<RequireTrial>>,
-    pub(super) patience: Patience,
+    pub(crate) writer: Option<Writer>,
+    pub(crate) require_trial: Option<Recipient<RequireTrial>>,
+    pub(crate) patience: Patience,
 }
 
 impl Step {
-    pub(in crate::execution::syncer) async fn run(mut self) -> StepOutcome {
+    pub(crate) async fn run(mut self) -> StepOutcome {
         let Some(mut download) = self.download.take() else {
             let Some(search) = self.search.take() else { return StepOutcome::NoOffer };
             return match search.run().await {
@@ -293,17 +293,17 @@ struct Chunk {
 
 impl Download {
     /// Returns whether the engine has received all chunks.
-    pub(super) fn has_all_chunks(&self) -> bool {
+    pub(crate) fn has_all_chunks(&self) -> bool {
         self.begun && self.loaded as usize == self.offer.manifest.chunks.len()
     }
 
     /// Returns the number of chunks that are not on disk yet.
-    pub(super) fn left(&self) -> usize {
+    pub(crate) fn left(&self) -> usize {
         self.offer.manifest.chunks.len().saturating_sub(self.stored as usize)
     }
 
     /// Returns the phase, and the chunks or steps that it has completed.
-    pub(super) fn position(&self) -> (ImportPhase, u64) {
+    pub(crate) fn position(&self) -> (ImportPhase, u64) {
         if self.left() > 0 {
             (ImportPhase::Download, self.stored.into())
         } else if self.has_all_chunks() {
@@ -315,7 +315,7 @@ impl Download {
 
     /// Records a failed request to the engine, and returns whether to load the snapshot again. An engine that takes no
     /// chunk at all is down, and could not execute blocks either.
-    pub(super) fn may_load_again(&mut self, error: &Error) -> bool {
+    pub(crate) fn may_load_again(&mut self, error: &Error) -> bool {
         if self.loaded > 0 && matches!(error, Error::Import(_)) {
             self.failed_loads += 1;
         }
@@ -323,14 +323,14 @@ impl Download {
     }
 
     /// Makes the engine start over, with the chunks on disk.
-    pub(super) fn restart_loading(&mut self) {
+    pub(crate) fn restart_loading(&mut self) {
         self.begun = false;
         self.loaded = 0;
         self.install_steps = 0;
     }
 
     /// Returns whether the sources have been failing for less time than the download has taken, and than `longest`.
-    pub(super) fn is_worth_waiting(&self, longest: Duration) -> bool {
+    pub(crate) fn is_worth_waiting(&self, longest: Duration) -> bool {
         self.last_fetch.is_some_and(|last| last.elapsed() < last.duration_since(self.began).min(longest))
     }
 }

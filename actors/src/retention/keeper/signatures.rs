@@ -6,7 +6,7 @@
 //! the block unsigned. The fetching member thus gets the signature neither from the log nor with the block.
 //!
 //! A member needs the signature to post the block to DA (P7). Its peers need the signature to sync past the
-//! block (L1). The syncer therefore requests the signature from other members. If no member has it, the
+//! block (L1). The keeper therefore requests the signature from other members. If no member has it, the
 //! signer signs the header again.
 
 use std::sync::Arc;
@@ -24,8 +24,8 @@ use bytes::Bytes;
 use tokio::time::Instant;
 use tracing::{debug, info};
 
-use super::Syncer;
-use super::backfill::Source;
+use super::Keeper;
+use crate::retention::keeping::BackfillLinks;
 
 /// Number of blocks above an unsigned block that are searched for a later signature.
 const DEPTH: u64 = 64;
@@ -59,7 +59,7 @@ fn find_skipped_signature(
 }
 
 /// Returns the public key of a header's proposer, if this member knows it.
-fn signer_of(source: &Source, reader: &Reader, header: &Header) -> Option<Signer> {
+fn signer_of(source: &BackfillLinks, reader: &Reader, header: &Header) -> Option<Signer> {
     if source.signer.address == header.proposer_address {
         Some(source.signer.clone())
     } else {
@@ -72,7 +72,7 @@ fn signer_of(source: &Source, reader: &Reader, header: &Header) -> Option<Signer
 ///
 /// So does a new member for a key that it has not learnt yet. The sender is a member, or the archive's reader, which has
 /// verified the signature. Once the block is pruned and the key retired, nobody could supply it again.
-pub(super) fn is_valid(source: &Source, reader: &Reader, header: &Header, signature: &Bytes) -> bool {
+pub(super) fn is_valid(source: &BackfillLinks, reader: &Reader, header: &Header, signature: &Bytes) -> bool {
     source.signer.pub_key.is_empty()
         || signer_of(source, reader, header).is_none_or(|signer| {
             SignedHeader { header: header.clone(), signature: signature.clone(), signer }
@@ -190,7 +190,7 @@ impl SignatureRepair {
 
 /// A task that obtains and stores one missing signature.
 struct RepairTask {
-    source: Source,
+    source: BackfillLinks,
     reader: Reader,
     height: Height,
     hash: Hash,
@@ -262,22 +262,22 @@ impl RepairTask {
     }
 }
 
-impl Syncer {
+impl Keeper {
     /// Starts to repair the next missing signature, unless a repair is already running.
     pub(super) fn begin_signature_repair(&mut self, ctx: &mut Context<Self>) {
-        let Some(source) = self.links.source.clone() else { return };
-        if self.signature_repair.busy || !self.config.executes {
+        let Some(source) = self.setup.members.clone() else { return };
+        if self.signature_repair.busy || !self.has_engine() {
             return;
         }
-        let (height, hash, tries) = match self.signature_repair.next(&self.reader) {
+        let (height, hash, tries) = match self.signature_repair.next(&self.setup.reader) {
             Ok(Some(missing)) => missing,
             Ok(None) => return,
             Err(error) => return debug!(%error, "cannot check for missing signatures"),
         };
         self.signature_repair.busy = true;
-        let reader = self.reader.clone();
-        let reply_timeout = self.config.backfill.reply_within;
-        let pause = self.config.backfill.longest_pause * 2u32.pow(tries.min(MAX_DOUBLINGS));
+        let reader = self.setup.reader.clone();
+        let reply_timeout = self.setup.config.reply_within;
+        let pause = self.setup.config.longest_pause * 2u32.pow(tries.min(MAX_DOUBLINGS));
         let wanted = RepairTask { source, reader, height, hash, reply_timeout };
         ctx.spawn(wanted.get().into_actor(self).map(move |got, this, ctx| {
             this.signature_repair.busy = false;

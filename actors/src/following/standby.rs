@@ -45,7 +45,7 @@ struct Mark {
 }
 
 #[derive(Debug)]
-pub(super) struct Standby {
+pub(crate) struct Standby {
     max_items: usize,
     max_bytes: usize,
     items: BTreeMap<Key, Item>,
@@ -63,7 +63,7 @@ fn header_of(candidate: &Candidate) -> Option<&Header> {
 
 impl Standby {
     /// Creates a buffer with half the bytes of the main buffer, whose limits are `limits`.
-    pub(super) fn new(limits: Limits) -> Self {
+    pub(crate) fn new(limits: Limits) -> Self {
         Self {
             max_items: usize::try_from(limits.ahead.saturating_mul(2)).unwrap_or(usize::MAX),
             max_bytes: limits.bytes / 2,
@@ -75,12 +75,12 @@ impl Standby {
     }
 
     /// Returns the size of the buffered pieces, in bytes.
-    pub(super) const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// Adds a piece, and evicts the oldest pieces beyond the limits.
-    pub(super) fn insert(&mut self, candidate: Candidate, now: Timestamp) {
+    pub(crate) fn insert(&mut self, candidate: Candidate, now: Timestamp) {
         let (height, time, hash, bytes) = match &candidate.piece {
             Piece::Header(signed) | Piece::Checked(signed) => {
                 (signed.header.height, signed.header.time, signed.header.hash(), signed.weight())
@@ -150,19 +150,19 @@ impl Standby {
     }
 
     /// Returns the buffered headers at a height.
-    pub(super) fn headers_at(&self, height: Height) -> impl Iterator<Item = &Header> {
+    pub(crate) fn headers_at(&self, height: Height) -> impl Iterator<Item = &Header> {
         self.at(height).filter_map(|(_, item)| header_of(&item.candidate))
     }
 
     /// Returns the DA height of a buffered header above `height`, if it is below `unread`.
-    pub(super) fn header_above(&self, height: Height, unread: DaHeight) -> Option<DaHeight> {
+    pub(crate) fn header_above(&self, height: Height, unread: DaHeight) -> Option<DaHeight> {
         let above = self.items.range((height.next(), Hash::default(), None)..);
         let headers = above.filter(|(_, item)| header_of(&item.candidate).is_some());
         headers.filter_map(|(key, _)| key.2).find(|place| *place < unread)
     }
 
     /// Removes and returns the headers of a proposer, lowest first.
-    pub(super) fn take_headers(&mut self, proposer: &[u8]) -> Vec<Candidate> {
+    pub(crate) fn take_headers(&mut self, proposer: &[u8]) -> Vec<Candidate> {
         let is_wanted = |item: &Item| {
             header_of(&item.candidate).is_some_and(|header| header.proposer_address == proposer)
         };
@@ -171,7 +171,7 @@ impl Standby {
     }
 
     /// Removes and returns the data at a height that `is_wanted` selects.
-    pub(super) fn take_data(&mut self, height: Height, is_wanted: impl Fn(&Data) -> bool) -> Vec<Candidate> {
+    pub(crate) fn take_data(&mut self, height: Height, is_wanted: impl Fn(&Data) -> bool) -> Vec<Candidate> {
         let is_wanted =
             |item: &Item| matches!(&item.candidate.piece, Piece::Posted { data, .. } if is_wanted(data));
         let keys = self.at(height).filter(|(_, item)| is_wanted(item)).map(|(key, _)| *key).collect();
@@ -183,26 +183,26 @@ impl Standby {
     }
 
     /// Removes all pieces up to and including the tip.
-    pub(super) fn passed(&mut self, tip: Height) {
+    pub(crate) fn passed(&mut self, tip: Height) {
         while let Some(key) = self.items.keys().next().copied().filter(|key| key.0 <= tip) {
             self.remove(&key);
         }
     }
 
     /// Removes the lowest marks that no block needs after the one with this height and time.
-    pub(super) fn expire(&mut self, height: Height, time: Timestamp) {
+    pub(crate) fn expire(&mut self, height: Height, time: Timestamp) {
         while self.marks.values().next().is_some_and(|mark| mark.highest <= height || mark.expiry < time) {
             self.marks.pop_first();
         }
     }
 
     /// Returns the lowest DA height of a piece that may still be needed.
-    pub(super) fn lowest_da(&self) -> Option<DaHeight> {
+    pub(crate) fn lowest_da(&self) -> Option<DaHeight> {
         self.marks.keys().next().copied()
     }
 
     /// Returns the lowest DA height of an evicted header above the tip.
-    pub(super) fn evicted_headers(&self, tip: Height) -> Option<DaHeight> {
+    pub(crate) fn evicted_headers(&self, tip: Height) -> Option<DaHeight> {
         self.marks.iter().find(|(_, mark)| mark.evicted_headers > tip).map(|(da, _)| *da)
     }
 
@@ -213,7 +213,7 @@ impl Standby {
     }
 
     /// Returns whether data that may still be needed was evicted.
-    pub(super) fn has_evicted_data(&self) -> bool {
+    pub(crate) fn has_evicted_data(&self) -> bool {
         self.marks.values().any(|mark| mark.evicted_data.is_some())
     }
 }
@@ -223,7 +223,7 @@ impl Standby {
 /// The data was either evicted or is not read yet. The search therefore alternates between both directions, and
 /// doubles its radius each time. Its cost depends on the distance to the data, not on the length of a flood.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct DataSearch {
+pub(crate) struct DataSearch {
     wanted: Option<Height>,
     /// The read position at which the search began.
     centre: DaHeight,
@@ -235,7 +235,7 @@ impl DataSearch {
     const FIRST_RADIUS: u64 = 4;
 
     /// Returns the DA height from which to read again for the data of block `wanted`, if a reread is due.
-    pub(super) fn reread(
+    pub(crate) fn reread(
         &mut self,
         wanted: Option<Height>,
         read: DaRead,

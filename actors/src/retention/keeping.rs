@@ -1,0 +1,296 @@
+//! The keeper's dependencies, and the messages between it and the syncer that starts it.
+//!
+//! The syncer's `Links`, `Config` and `Metrics` contain the public types, and it re-exports them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Message, Recipient};
+use baton_messages::chain::Signer;
+use baton_messages::cluster::{FetchBlocks, GetCluster};
+use baton_messages::engine::Prune;
+use baton_messages::floor::{GetDurableHeight, ResumeBefore, ReviewFloor};
+use baton_messages::history::GetEngineHistory;
+use baton_messages::holds::{Holder, ImportView, RetentionView, Role};
+use baton_messages::signer::SignAgain;
+use baton_messages::types::Height;
+use baton_storage::{Filler, QueueStore, Reader, Snapshots, StoreError};
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use tokio::sync::watch;
+
+use crate::support::planner::Missing;
+use crate::support::proofs::Proofs;
+use crate::support::snapshot_plan::SnapshotPlan;
+use crate::world::World;
+
+/// Everything that a keeper needs.
+#[derive(Debug)]
+pub(crate) struct Setup {
+    pub(crate) role: Role,
+    pub(crate) reader: Reader,
+    pub(crate) parts: Parts,
+    pub(crate) config: BackfillConfig,
+    pub(crate) metrics: BackfillMetrics,
+    /// Timeout for requests to the engine and to Raft.
+    pub(crate) reply_within: Duration,
+    /// The time between two reports of [`Occasion::Interval`].
+    pub(crate) interval: Duration,
+    /// Minimum time for which the hold of a snapshot transfer outlasts its last request.
+    pub(crate) min_lease: Duration,
+    /// `None` outside a cluster.
+    pub(crate) members: Option<BackfillLinks>,
+    /// `None` if all blocks are kept.
+    pub(crate) pruning: Option<PruningLinks>,
+    /// `None` unless this is a restored sequencer with a source of blocks.
+    pub(crate) window: Option<Window>,
+    /// `None` unless this is a full node that checks forced inclusion.
+    pub(crate) released_by_forced_check: Option<Released>,
+    pub(crate) syncer: Recipient<BackfillEvent>,
+}
+
+/// Returns the highest block, at most the given one, that a check no longer reads.
+pub(crate) type Released = fn(&Reader, Height) -> Result<Height, StoreError>;
+
+/// The optional parts of the syncer's `Setup` that belong to the keeper.
+#[derive(Clone, Debug)]
+pub(crate) struct Parts {
+    pub(crate) floor: Option<FloorLinks>,
+    pub(crate) has_archive: bool,
+    pub(crate) prunes_headers: bool,
+    pub(crate) archive: Option<Recipient<FetchBlocks>>,
+    pub(crate) peers: Option<Proofs>,
+    pub(crate) holds: HoldSources,
+}
+
+impl Parts {
+    /// Returns the ports of a member's external engine.
+    pub(crate) fn external(&self) -> Option<&ExternalEngine> {
+        self.floor.as_ref()?.external.as_ref()
+    }
+}
+
+/// The last blocks, which a restored sequencer must store even below its snapshot. Without them, it could include a
+/// transaction a second time (P3).
+#[derive(Debug)]
+pub(crate) struct Window {
+    pub(crate) blocks: u64,
+    pub(crate) filler: Filler,
+}
+
+/// The syncer's state.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SyncState {
+    /// The engine's height. `None` until it has been checked against the store.
+    pub(crate) executed: Option<Height>,
+    /// The highest block that the node has seen.
+    pub(crate) highest: Height,
+    pub(crate) has_error: bool,
+    pub(crate) is_busy: bool,
+    /// The height of the snapshot that is being imported.
+    pub(crate) importing: Option<Height>,
+    pub(crate) import: Option<ImportView>,
+    pub(crate) missing: Option<Missing>,
+}
+
+/// The cause of a [`SyncReport`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Occasion {
+    /// The store may lack blocks.
+    Gap,
+    /// The syncer has found the engine's position.
+    Located,
+    /// More blocks are final.
+    Final,
+    /// The archive has set the highest block that pruning may remove.
+    Archived(Option<Height>),
+    Interval,
+    Shutdown,
+}
+
+/// Starts the keeper's work for an occasion. Sent by the syncer, so that pruning always begins with a current state.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct SyncReport(pub(crate) Occasion, pub(crate) SyncState);
+
+/// The success of the search for a member's missing blocks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Supply {
+    /// Whether no member has served the last request.
+    pub(crate) members_have_failed: bool,
+    /// Whether the next missing block has repeatedly been unavailable.
+    pub(crate) lacks_source: bool,
+}
+
+/// A change of the backfill. Sent by the keeper to the syncer.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) enum BackfillEvent {
+    Supply(Supply),
+    /// No block is missing any more.
+    Complete,
+    /// The store contradicts the committed chain.
+    Corrupt(String),
+}
+
+/// Backfill settings.
+#[derive(Clone, Debug)]
+pub struct BackfillConfig {
+    /// Maximum size of the blocks in one reply, in bytes.
+    pub max_bytes: usize,
+    /// Timeout for each request, without the time of a slow transfer.
+    pub reply_within: Duration,
+    /// Initial backoff after a failure. It doubles with each consecutive failure, up to `longest_pause`.
+    pub first_pause: Duration,
+    pub longest_pause: Duration,
+    /// Interval between progress logs.
+    pub log_every: Duration,
+}
+
+impl Default for BackfillConfig {
+    fn default() -> Self {
+        Self {
+            max_bytes: 1 << 20,
+            // Long enough to time out on one or two unresponsive members.
+            reply_within: Duration::from_secs(60),
+            first_pause: Duration::from_millis(100),
+            longest_pause: Duration::from_secs(5),
+            log_every: Duration::from_secs(5),
+        }
+    }
+}
+
+/// Dependencies of the backfill.
+#[derive(Clone, Debug)]
+pub struct BackfillLinks {
+    /// Fetches blocks from other members through the Raft actor.
+    pub fetch: Recipient<FetchBlocks>,
+    /// Stores the fetched blocks.
+    pub filler: Filler,
+    /// The signer of the chain's headers.
+    pub signer: Signer,
+    /// Signs a header again if no member has its signature.
+    pub sign_again: Recipient<SignAgain>,
+}
+
+/// Label for the cause of a failed attempt.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct Cause {
+    /// `no_reply`, `nobody_has_it`, `other_block` or `store`.
+    pub cause: &'static str,
+}
+
+crate::metrics! {
+    /// Backfill metrics.
+    pub struct BackfillMetrics {
+        prefix "backfill" {
+            pub left: Gauge => "left", "Missing block bodies";
+            pub blocks: Counter => "blocks", "Fetched block bodies";
+            pub failures: Family<Cause, Counter>
+                => "failures", "Failed attempts to fetch block bodies, by cause";
+        }
+    }
+}
+
+/// Settings and dependencies for pruning.
+#[derive(Clone, Debug)]
+pub struct PruningLinks {
+    /// Number of recent blocks to keep.
+    pub keep: u64,
+    /// Removes block bodies from the store.
+    pub filler: Filler,
+    /// The transaction queue. The sequencer scans blocks to find out which queued transactions are committed,
+    /// so a block is kept until it has been scanned.
+    pub queue: QueueStore,
+    /// Prunes the engine's undo data and its records of old blocks.
+    pub engine: Option<Recipient<Prune>>,
+    /// The state snapshots on this node's disk. A new member imports the newest snapshot and executes the
+    /// blocks above it, so those blocks are kept. `None` if no members can join.
+    pub snapshots: Option<Snapshots>,
+    /// Whether pruning waits for the first complete snapshot.
+    pub needs_snapshot: bool,
+}
+
+/// A member's dependencies for the floor.
+#[derive(Clone, Debug)]
+pub struct FloorLinks {
+    pub review: Recipient<ReviewFloor>,
+    pub filler: Filler,
+    pub queue: QueueStore,
+    /// `None` on a witness, and if the engine has snapshots.
+    pub external: Option<ExternalEngine>,
+}
+
+/// The ports of an engine whose state is outside the store.
+#[derive(Clone, Debug)]
+pub struct ExternalEngine {
+    pub durable_height: Recipient<GetDurableHeight>,
+    pub resume_before: Recipient<ResumeBefore>,
+}
+
+/// The sources of a node's holds beside its store, and the targets of their report.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct HoldSources {
+    pub metrics: RetentionMetrics,
+    /// Receives the status at intervals.
+    pub feed: watch::Sender<RetentionView>,
+    /// Returns whether the disk has room for blocks beyond the retention. Without it, the disk always has.
+    pub has_room: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
+    /// Returns the free space above the disk's minimum, in bytes, if it is measured.
+    pub free_bytes: Option<Arc<dyn Fn() -> Option<u64> + Send + Sync>>,
+    /// Reports whether a member's engine keeps records of old blocks.
+    pub history: Option<Recipient<GetEngineHistory>>,
+    /// The lowest block that a restored sequencer needs for its search of forced transactions, if it is not stored.
+    pub wanted: watch::Sender<Option<Height>>,
+    /// Whether the node is a sequencer that follows its chain until it takes over.
+    pub is_restoring: bool,
+    /// The node's snapshots and their schedule.
+    pub snapshots: Option<SnapshotPlan>,
+    /// The clock for the age of a snapshot.
+    pub world: Option<World>,
+    /// Reports the voters' executed heights to a witness.
+    pub cluster: Option<Recipient<GetCluster>>,
+    /// A full node's engine, if its state is outside the store.
+    pub durable_height: Option<Recipient<GetDurableHeight>>,
+}
+
+baton_ports::debug_with!(HoldSources { is_restoring });
+
+/// Label for a holder.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct HolderLabel {
+    /// The result of [`Holder::name`].
+    pub holder: &'static str,
+}
+
+crate::metrics! {
+    /// Metrics of pruning and snapshots.
+    pub struct RetentionMetrics {
+        prefix "retention" {
+            floor: Gauge => "floor", "Height from which the cluster has every block; 0 outside a cluster";
+            held: Gauge => "held_blocks", "Blocks that the settings would remove, and that a hold keeps";
+            limit: Family<HolderLabel, Gauge> => "limit", "1 for the holder that limits pruning";
+            pruning_stalled: Gauge => "pruning_stalled_seconds", "Time for which pruning has been due without progress";
+            snapshot_age: Gauge => "snapshot_age_seconds", "Age of the newest snapshot's block; 0 without a snapshot";
+            snapshots_stalled: Gauge => "snapshots_stalled_seconds", "Time for which a snapshot has been overdue";
+        }
+    }
+}
+
+impl RetentionMetrics {
+    pub(crate) fn show(&self, view: &RetentionView) {
+        let to_gauge = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+        self.floor.set(to_gauge(view.floor.unwrap_or_default().0));
+        self.held.set(to_gauge(view.held_blocks));
+        self.pruning_stalled.set(to_gauge(view.pruning_stalled_seconds));
+        self.snapshot_age.set(to_gauge(view.snapshot_age_seconds.unwrap_or(0)));
+        self.snapshots_stalled.set(to_gauge(view.snapshots_stalled_seconds));
+        for holder in Holder::ALL {
+            let limits = view.limit.is_some_and(|hold| hold.holder == *holder);
+            self.limit.get_or_create(&HolderLabel { holder: holder.name() }).set(i64::from(limits));
+        }
+    }
+}
