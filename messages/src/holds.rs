@@ -229,7 +229,7 @@ impl Facts {
             (Holder::Retention, Some(retention)),
             (Holder::Execution, has_engine.then_some(self.executed)),
             (Holder::EngineDisk, self.durable.map(|durable| self.window_below(durable))),
-            (Holder::Finality, Some(self.included)),
+            (Holder::Finality, Some(if planted(Mutation::PruneUnposted) { self.tip } else { self.included })),
             (Holder::Repost, self.repost_data.filter(|_| !planted(Mutation::PruneBeforeRepost))),
             (Holder::Queue, self.queue_checked.map(Height::next)),
             (Holder::Snapshot, snapshot),

@@ -214,13 +214,15 @@ mutations! {
         "The end of an execution error is not reported.";
     TransferHoldsForEver: "transfer holds for ever", "L1", "actors/src/retention/keeper/transfers.rs",
         "The hold of an ended snapshot transfer never expires.";
+    BackfillEndsForGood: "backfill ends for good", "E10", "actors/src/retention/keeper/backfill.rs",
+        "Once no block is missing, a later gap is not filled.";
     WaitBelowFloor: "wait below the floor", "L1", "actors/src/retention/keeper/floor.rs",
         "A member keeps waiting for blocks that the cluster has pruned.";
     ReleaseNothing: "release no block", "L1", "actors/src/retention/keeper/floor.rs",
         "A member that waits for the floor never releases a block.";
     KeepHalf: "keep half the blocks", "P15", "actors/src/retention/keeper/holds.rs",
         "A node keeps half of `node.keep_blocks`.";
-    PruneUnposted: "prune before finality", "P7", "actors/src/retention/keeper/holds.rs",
+    PruneUnposted: "prune before finality", "P7", "messages/src/holds.rs",
         "Blocks that DA does not have are pruned.";
     PruneUnarchived: "prune before the archive", "P15", "actors/src/retention/keeper/holds.rs",
         "Blocks that the archive does not have are pruned.";

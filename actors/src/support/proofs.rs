@@ -124,6 +124,7 @@ impl Proofs {
         completion: Completion,
     ) -> Option<Vec<(Arc<Block>, Bytes, Signer)>> {
         let sent = self.signed_blocks(first, above.height().previous()).await?;
+        let count = sent.len();
         let verify = move || {
             let mut blocks = vec![];
             for SentBlock { signed, header_peer, data, data_peer } in sent.into_iter().rev() {
@@ -141,7 +142,9 @@ impl Proofs {
             }
             Ok(blocks)
         };
-        blocking(completion, verify).await.map_err(|peer| self.demote_peer(peer)).ok()
+        // The peer may have earned credit for each header and each body.
+        let demote = |peer: PeerId| (0..=count).for_each(|_| self.demote_peer(peer.clone()));
+        blocking(completion, verify).await.map_err(demote).ok()
     }
 
     async fn root_after(&self, header: &Header) -> Option<StateRoot> {

@@ -135,18 +135,19 @@ pub(super) fn of(mutation: M) -> Directed {
         M::UnstampedForced => Themed(Theme::Floor, 90_000_008),
         M::OutageCheckUnbounded => Themed(Theme::Forgetful, 90_000_002),
         M::FinalWhenExecuted => Common(include_str!("calm.json")),
-        M::TroubleStays => Common(include_str!("catch-up-by-snapshot.json")),
+        M::TroubleStays | M::BackfillEndsForGood => Common(include_str!("catch-up-by-snapshot.json")),
         M::TransferHoldsForEver => Themed(Theme::Floor, 0),
-        M::WaitBelowFloor => Themed(Theme::Floor, 0),
-        M::ReleaseNothing => Themed(Theme::Floor, 0),
+        M::WaitBelowFloor => Themed(Theme::Floor, 38),
+        M::ReleaseNothing => Themed(Theme::Floor, 2),
         M::KeepHalf => Themed(Theme::Floor, 0),
-        M::PruneUnposted => Themed(Theme::Floor, 0),
-        M::PruneUnarchived => Themed(Theme::Floor, 0),
-        M::PruneAboveSnapshot => Themed(Theme::Floor, 0),
+        M::PruneUnarchived => Themed(Theme::Floor, 5),
+        M::PruneAboveSnapshot => Themed(Theme::Floor, 21),
         M::PruneHeadersUnasked => Themed(Theme::Floor, 0),
-        M::PruneBeforeRepost | M::WitnessIsNoVoter | M::ImportForSpeed | M::ImportOverHistory => {
-            Store(crate::worlds::first_broken)
-        }
+        M::PruneUnposted
+        | M::PruneBeforeRepost
+        | M::WitnessIsNoVoter
+        | M::ImportForSpeed
+        | M::ImportOverHistory => Store(crate::worlds::first_broken),
         M::SnapshotOvertakes => Store(|| (0..ORDER_ATTEMPTS).find_map(broken_order)),
         M::HeadWithoutSync => Store(unsynced_snapshot),
     }

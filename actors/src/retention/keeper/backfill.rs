@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::FetchBlocks;
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Hash, Height};
 use baton_ports::transport::progress::LONGEST_TRANSFER;
 use baton_storage::{Reader, StoreError};
@@ -235,6 +236,7 @@ impl Keeper {
     }
 
     fn finish_backfill(&mut self) {
+        self.backfill.is_busy = planted(Mutation::BackfillEndsForGood);
         self.backfill.origin = Origin::Members;
         self.backfill.failures = 0;
         self.report_supply();

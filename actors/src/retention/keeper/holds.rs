@@ -128,18 +128,16 @@ impl Keeper {
         }
         let is_disk_short = self.setup.parts.holds.has_room.as_ref().is_some_and(|has_room| !has_room());
         let unarchived = (self.lacks_archive() && !is_disk_short).then_some(Height(0));
-        let tip = self.setup.reader.tip().height;
-        let included = self.setup.reader.da_progress().included;
         Ok(Facts {
             role,
-            tip,
+            tip: self.setup.reader.tip().height,
             pruned: self.setup.reader.pruned(),
             keep_blocks: pruning
                 .map(|links| if planted(Mutation::KeepHalf) { links.keep / 2 } else { links.keep }),
             prunes_headers: self.setup.parts.prunes_headers || planted(Mutation::PruneHeadersUnasked),
             executed: self.sync.executed.unwrap_or_default(),
             durable,
-            included: if planted(Mutation::PruneUnposted) { tip } else { included },
+            included: self.setup.reader.da_progress().included,
             repost_data: self.first_to_repost(Lane::Data),
             repost_headers,
             queue_checked: queue.map(|queue| queue.needed()).transpose()?.flatten(),

@@ -94,28 +94,30 @@ async fn a_restore_without_a_peer_finds_the_forced_position() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_finds_a_forced_transaction_below_its_snapshot() {
-    let short = ["--sequencer.replay_window=2", "--snapshot.interval=10", "--snapshot.join_blocks=5"];
+    let short = ["--sequencer.replay_window=2", "--snapshot.interval=5", "--snapshot.join_blocks=5"];
     let site =
-        Site::made_with(&[&FAST[..], &FORCED, &short].concat(), &["--forced-inclusion-epoch=16"]).await;
+        Site::made_with(&[&FAST[..], &FORCED, &short].concat(), &["--forced-inclusion-epoch=40"]).await;
     let pass_epochs = async |count: usize| {
-        for _ in 0..count * 16 {
+        for _ in 0..count * 40 {
             site.empty_da_block().await;
         }
     };
     let node = site.started().await;
     back_up(&site).await;
-    let backed_up = site.height().await;
+    // A peer could serve pruned empty blocks from their headers.
+    assert_eq!(site.post("pruned=1", "executed").await.0, 200);
+    let posted = site.height().await;
     let flags = [&FAST[..2], &FORCED, &short, &["--node.keep_blocks=10"]].concat();
     let mut full = Follower::new(&site.home.genesis(), &site.da_url(), &flags).await;
     full.start();
     let retention = async |field: &str| full.get("/status").await?["retention"][field].as_u64();
     let has_pruned = || async {
         site.empty_da_block().await;
-        retention("first_block").await > Some(backed_up + 5)
+        retention("first_block").await > Some(posted)
     };
-    full.until("the pruning of the blocks after the backup", has_pruned).await;
+    full.until("the pruning of that transaction", has_pruned).await;
     let tail = site.da_height().await;
-    pass_epochs(3).await;
+    pass_epochs(2).await;
     site.da_call("dev.Prune", json!([tail])).await;
 
     site.force("forced", &["once=1"]).await;
@@ -127,7 +129,13 @@ async fn a_restore_finds_a_forced_transaction_below_its_snapshot() {
     node.kill().await;
     site.force("forced", &["outage=1"]).await;
 
-    let node = restore(&site, &["--p2p.peers", &full.peer_address()]).await;
+    // A restored backup takes no snapshot, so only its key and its genesis are used.
+    let (home, saved) = (site.home.root(), site.home.root().with_file_name("backup").join("config"));
+    fs::remove_dir_all(home).expect("the home exists");
+    let (genesis, peer) = (saved.join("genesis.json"), full.peer_address());
+    let init = ["--genesis", show(&genesis), "--signer-from", show(&saved), "--p2p.peers", &peer];
+    assert_eq!(site.command("init", &[&init[..], &["--node.catchup_timeout=2m"]].concat()).await, Some(0));
+    let node = start(home, &site.log());
     site.until("the transaction of the outage", || site.kv_has("outage")).await;
     assert_eq!((node.terminate().await, full.left_out().await), (Some(0), Some(0.0)));
     assert!(fs::read_to_string(site.log()).expect("a log").contains("imported a snapshot"));
