@@ -138,7 +138,7 @@ groups:
           description: "evnode_node_unready has the reasons."
       - alert: BatonMemberSick
         # A hand-over ends the symptoms, and the member stays ready.
-        expr: evnode_failover_ineligible{part=~"slow|refused|unproven|da|da_node|da_network|connections|majority"} == 1
+        expr: evnode_failover_ineligible{part=~"slow|refused|unproven|da|da_node|da_network|connections|inbound|majority"} == 1
         for: 2m
         labels: { severity: ticket }
         annotations:

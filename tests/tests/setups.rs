@@ -271,7 +271,14 @@ fn use_released_builders(wiring: &mut Wiring) {
 
 #[test]
 fn released_builders_give_the_same_digest() {
-    assert_eq!(digest_with_all_features(use_released_builders), digest_with_all_features(|_| ()));
+    // No released builder gives Raft the archiver, without which it writes no record of the archive to the log.
+    let without_record = digest_with_all_features(|wiring| {
+        wiring.replace_raft(|mut setup| {
+            setup.archive = None;
+            Raft::from_setup(setup)
+        });
+    });
+    assert_eq!(digest_with_all_features(use_released_builders), without_record);
     let history = History::of(SEED);
     let built_in = history.run_with(|_, wiring| enable_reaper(wiring));
     let released = history.run_with(|_, wiring| {

@@ -59,7 +59,7 @@ impl Keeper {
     /// Returns whether the chain has an archive that this member cannot read.
     fn lacks_archive(&self) -> bool {
         matches!(self.setup.role, Role::Member | Role::External)
-            && self.setup.parts.archive.is_none()
+            && !self.setup.parts.has_archive
             && self.setup.reader.has_archive().unwrap_or(self.holds.chain_has_archive)
     }
 

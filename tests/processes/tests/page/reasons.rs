@@ -43,7 +43,11 @@ fn cluster(reason: Option<String>) -> NodeStatus {
         told_ms_ago: Some(10),
         matched: None,
     };
-    let view = ClusterView { members: (1..=5).map(member).collect(), ..ClusterView::default() };
+    let view = ClusterView {
+        members: (1..=5).map(member).collect(),
+        silent_after_ms: 1_000,
+        ..ClusterView::default()
+    };
     NodeStatus { cluster: Some(view), ..NodeStatus::default() }
 }
 

@@ -53,12 +53,12 @@ pub(super) async fn review(services: &Services) -> Result<(), ChangeError> {
 }
 
 fn report(services: &Services, has_archive: bool) {
+    // A Raft actor from the builders of release 0.4 has neither this link nor the archiver's.
+    let Some(reasons) = services.registered.reasons.get() else { return };
     if has_archive {
         warn!("{UNREADABLE}");
     } else {
         info!("the chain's archive has ended");
     }
-    if let Some(reasons) = services.registered.reasons.get() {
-        reasons.do_send(Kind::Archive.found(has_archive.then(|| UNREADABLE.to_owned())));
-    }
+    reasons.do_send(Kind::Archive.found(has_archive.then(|| UNREADABLE.to_owned())));
 }
