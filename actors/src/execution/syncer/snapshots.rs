@@ -266,8 +266,13 @@ impl Syncer {
             self.snapshot.empty_searches = 0;
             self.snapshot.back_off(source.config.look_every);
         } else {
-            warn!(height = height.0, %error, "giving up a snapshot: executing blocks instead, and trying again later");
-            self.snapshot.next_search = Some(Instant::now() + source.config.look_every);
+            warn!(height = height.0, %error, "giving up a snapshot: searching again later");
+            // Sources that have removed a damaged snapshot soon offer another.
+            if lacks_source {
+                self.snapshot.back_off(source.config.look_every);
+            } else {
+                self.snapshot.next_search = Some(Instant::now() + source.config.look_every);
+            }
             if self.snapshot.failures.len() >= MAX_REFUSED {
                 self.snapshot.failures.pop_first();
             }

@@ -17,6 +17,7 @@ use crate::consensus::raft::proposing::confirmed;
 
 const UNREADABLE: &str = "the chain has an archive, but this member has no archive.url, so it neither uploads nor prunes: \
                           set archive.url, or archive.ended on all members";
+const ENDING: &str = "archive.ended is set: this member prunes again once a member with that setting has led";
 
 /// Reports an archive that this member lacks and, on the leader, updates the record.
 ///
@@ -55,10 +56,11 @@ pub(super) async fn review(services: &Services) -> Result<(), ChangeError> {
 fn report(services: &Services, has_archive: bool) {
     // A Raft actor from the builders of release 0.4 has neither this link nor the archiver's.
     let Some(reasons) = services.registered.reasons.get() else { return };
+    let cause = if services.registered.ends_archive.get() == Some(&true) { ENDING } else { UNREADABLE };
     if has_archive {
-        warn!("{UNREADABLE}");
+        warn!("{cause}");
     } else {
         info!("the chain's archive has ended");
     }
-    reasons.do_send(Kind::Archive.found(has_archive.then(|| UNREADABLE.to_owned())));
+    reasons.do_send(Kind::Archive.found(has_archive.then(|| cause.to_owned())));
 }
