@@ -178,8 +178,16 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
             da::move_chain(yes, &with_home(*node))
         }
         Command::Da(args) => serve_da(args, matches),
-        Command::Devnet(args) => {
+        Command::Devnet(mut args) => {
             log_from_env()?;
+            let is_given = |id: &str| {
+                let source = matches.subcommand_matches("devnet").and_then(|flags| flags.value_source(id));
+                source == Some(clap::parser::ValueSource::CommandLine)
+            };
+            if is_given(help::RESET) {
+                devnet::existing::reset(&args)?;
+            }
+            devnet::existing::adopt_shape(&mut args, is_given)?;
             block_on(devnet::run(args, &crate::app::names()))
         }
         Command::Load(args) => {

@@ -5,6 +5,8 @@
 //! the output.
 #![allow(clippy::disallowed_methods, reason = "a tool around processes, outside of the simulation")]
 
+#[doc(hidden)]
+pub mod existing;
 mod fleet;
 mod front;
 pub mod home;
@@ -44,11 +46,11 @@ pub const TIME_OVER: &str = "the time of --for is over";
 /// Starts a chain to try things out: a dev DA server and nodes, as child processes.
 #[derive(Clone, Debug, ClapArgs)]
 pub struct Args {
-    /// Nodes to start, from 1 to 7; all are voters of one cluster.
+    /// Nodes to start, from 1 to 7; all are voters of one cluster. An existing devnet keeps its number.
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub nodes: u16,
 
-    /// The app that executes the blocks: `kv`, `evm`, or another one in this program.
+    /// The app that executes the blocks: `kv`, `evm`, or another one in this program. An existing Ethereum devnet keeps `evm`.
     #[arg(long, value_name = "NAME", default_value = crate::engines::KV)]
     pub engine: String,
 
@@ -131,7 +133,9 @@ pub enum Error {
     #[error("--eth-chain-id, --standard-contracts and --proposer-admin need --engine evm")]
     NoEthereum,
     /// The devnet's directory holds a chain with another id than `--eth-chain-id`.
-    #[error("--eth-chain-id is {requested}, but the chain in {home} has id {found}: choose another --home")]
+    #[error(
+        "--eth-chain-id is {requested}, but the chain in {home} has id {found}: add --reset to delete it, or choose another --home"
+    )]
     OtherChainId {
         /// The value of the flag.
         requested: u64,
@@ -312,16 +316,9 @@ fn wish(args: &Args, engines: &[&str]) -> Result<Options, Error> {
             return Err(Error::NoTime(what));
         }
     }
-    let home = match &args.home {
-        Some(home) => home.clone(),
-        None => std::env::home_dir().ok_or(Error::NoHome)?.join(".baton-devnet"),
-    };
-    // Make the path absolute, so that printed commands work from any directory.
-    let home = std::path::absolute(&home)
-        .map_err(|source| Error::System { what: "cannot find the current directory", source })?;
     Ok(Options {
         nodes: args.nodes,
-        home,
+        home: directory(args)?,
         base_port: args.base_port,
         block_time: args.block_time,
         da_block_time: args.da_block_time,
@@ -333,6 +330,16 @@ fn wish(args: &Args, engines: &[&str]) -> Result<Options, Error> {
         proposer_admin: args.proposer_admin.clone(),
         node_flags: args.node_flags.clone(),
     })
+}
+
+/// Returns the devnet's directory. It is absolute, so that printed commands work from any directory.
+fn directory(args: &Args) -> Result<PathBuf, Error> {
+    let home = match &args.home {
+        Some(home) => home.clone(),
+        None => std::env::home_dir().ok_or(Error::NoHome)?.join(".baton-devnet"),
+    };
+    std::path::absolute(&home)
+        .map_err(|source| Error::System { what: "cannot find the current directory", source })
 }
 
 /// Checks that a resumed chain has the requested Ethereum chain id.

@@ -3,7 +3,8 @@
 use std::ffi::OsString;
 use std::fmt::Write;
 
-use clap::{ArgMatches, Command, CommandFactory};
+use clap::error::ErrorKind;
+use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory};
 
 use super::args::Cli;
 use crate::config::table;
@@ -18,6 +19,17 @@ const TASKS: [(&str, &[&str]); 6] = [
     ("Other", &["version", "completions"]),
 ];
 
+const BEGINNING: &str = "\
+Try it:       baton devnet --engine evm --nodes 3
+Deploy it:    baton cluster plan --help
+Look at it:   baton status --home DIR";
+
+const NO_RESTORE: &str = "there are several ways back: `baton backup restore` for a backup or an archive, \
+                          `baton cluster run restore` with a plan, and `baton snapshot restore` for the state of one node\n";
+
+/// The id of `baton devnet --reset`. The released type of that command's arguments cannot get another field.
+pub(super) const RESET: &str = "reset";
+
 /// The arguments of one example per line.
 const EXAMPLES: &str = include_str!("examples.txt");
 
@@ -30,17 +42,33 @@ const SETTINGS: &str = "\n\nEvery setting is also a flag of this command: see `b
 ///
 /// Returns the usage error, or the requested help.
 pub(super) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
-    unshaped().try_get_matches_from(words).or_else(|_| command().try_get_matches_from(words))
+    let mut words = words.to_vec();
+    let position = match words.get(1).and_then(|word| word.to_str()) {
+        Some("--home") => 3,
+        Some(word) if word.starts_with("--home=") => 2,
+        _ => 1,
+    };
+    match words.get(position).and_then(|word| word.to_str()) {
+        Some("status") => words.insert(position, "cluster".into()),
+        Some("restore") => return Err(clap::Error::raw(ErrorKind::InvalidSubcommand, NO_RESTORE)),
+        _ => {}
+    }
+    unshaped().try_get_matches_from(&words).or_else(|_| command().try_get_matches_from(&words))
 }
 
 pub(super) fn unshaped() -> Command {
-    let command = super::bundle::add_to(super::da_account::add_to(Cli::command()));
+    let reset = Arg::new(RESET)
+        .long(RESET)
+        .action(ArgAction::SetTrue)
+        .help("Delete the chain in --home, and start a new one");
+    let command = Cli::command().mut_subcommand("devnet", |devnet| devnet.arg(reset));
+    let command = super::bundle::add_to(super::da_account::add_to(command));
     super::operations::add_to(super::prove::add_to(super::roster::add_to(command)))
 }
 
 pub(super) fn command() -> Command {
     let command = unshaped();
-    let mut template = "{about}\n\nUsage: {usage}\n".to_owned();
+    let mut template = format!("{{about}}\n\n{BEGINNING}\n\nUsage: {{usage}}\n");
     for (task, names) in TASKS {
         let _ = writeln!(template, "\n{task} commands:");
         for one in names.iter().filter_map(|name| command.find_subcommand(name)) {
@@ -79,6 +107,17 @@ mod tests {
             let help = one.render_long_help().to_string();
             assert!(help.contains(&format!("Example:\n  {path}")), "{help}");
             assert_eq!(help.contains("--audit.keep"), path == "baton start", "{help}");
+        }
+    }
+
+    #[test]
+    fn status_works_and_restore_names_its_commands() {
+        let parse = |line: &str| parse(&line.split(' ').map(OsString::from).collect::<Vec<_>>());
+        for home in ["", "--home status ", "--home=h "] {
+            let matches = parse(&format!("baton {home}status --json")).unwrap();
+            assert_eq!(matches.subcommand_matches("cluster").unwrap().subcommand_name(), Some("status"));
+            let refusal = parse(&format!("baton {home}restore")).unwrap_err().to_string();
+            assert!(refusal.contains("`baton backup restore`") && !refusal.contains("recover"), "{refusal}");
         }
     }
 
