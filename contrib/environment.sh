@@ -7,12 +7,17 @@ exports_of() {
     # Before version 254, a backslash continues a comment too.
     version=254
     if grep -q '^[[:blank:]]*[#;].*[\]$' "$1"; then version=$(systemctl --version 2>/dev/null | awk '{ print $2; exit }'); fi
+    if [ -z "${is_environment_checked:-}" ] && command -v iconv >/dev/null &&
+        ! LC_ALL=C grep -av '^[[:blank:]]*[#;]' "$1" | iconv -f UTF-8 -t UTF-8 >/dev/null 2>&1; then
+        echo "warning: systemd ignores all of $1: save the file as UTF-8" >&2
+    fi
     LC_ALL=C awk -v version="${version:-254}" -v is_checked="${is_environment_checked:-}" '
         # The line itself may be part of a secret, so a warning has only its number.
         function warn(cause) {
             if (is_checked) return
-            print "warning: systemd ignores line " (NR + 1 - gsub(/\n/, "", statement)) " of " FILENAME ": " cause >"/dev/stderr"
+            print "warning: systemd ignores " place() ": " cause >"/dev/stderr"
         }
+        function place() { return "line " (NR + 1 - gsub(/\n/, "", statement)) " of " FILENAME }
         function take(pattern) {
             if (!match(rest, pattern)) return 0
             taken = substr(rest, 1, RLENGTH); rest = substr(rest, RLENGTH + 1)
@@ -30,6 +35,8 @@ exports_of() {
                 if (take("^\\\\[^\r\n]")) text = text substr(taken, 2)
                 else if (!take("^\\\\[\r\n]") && take("^.[^ \t\r\n\\\\]*")) text = text taken
             }
+            if (text ~ /(^|[ \t])#[ \t]/ && !is_checked)
+                print "warning: systemd adds the comment in " place() " to the value: move it to a line of its own" >"/dev/stderr"
             return text
         }
         function value(    text) {

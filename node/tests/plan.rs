@@ -286,6 +286,26 @@ fn a_plan_leaves_only_a_namespace_that_it_calls_former() {
 }
 
 #[test]
+fn advice_depends_on_whether_the_chain_is_launched() {
+    let plan = format!("{HEAD}{HOSTS}");
+    let site = Site::planned(&plan);
+    let next =
+        || site.run("sh", &["-c", "baton cluster plan out.yaml --insecure-fast-kdf 2>&1 | tail -1"]).unwrap();
+    let refusal = || {
+        let refusal = site.plan(&plan.replace("id: one", "id: two")).unwrap_err();
+        site.write(&plan);
+        refusal
+    };
+    assert!(
+        next().starts_with("next: `sh out/launch.sh")
+            && refusal().contains("delete out and run the plan again")
+    );
+    fs::write(site.path("out/chain/launched"), "").unwrap();
+    assert!(!next().contains("launch") && !refusal().contains("delete"));
+    assert!(site.operate("restore", "").contains("the chain forks"));
+}
+
+#[test]
 fn a_plan_that_contradicts_an_earlier_run_is_refused() {
     let plan = format!("{HEAD}{HOSTS}");
     let site = Site::planned(&plan);

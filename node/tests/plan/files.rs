@@ -181,7 +181,13 @@ fn each_line_that_systemd_ignores_gets_a_warning() {
             ". out/environment.sh; environment_files=env; check_environment; with_environment env >seen";
         site.run("sh", &["-ec", &format!("exec 2>&1; {script}")]).unwrap()
     };
-    assert_eq!(warnings("# export V=1\n\nV='a\nexport b'\r\n"), "");
+    assert_eq!(warnings("# export V=1\n\nV='a\nexport b # c'\r\nW=caf\u{e9}#1\n"), "");
+    let comment = warnings("A=1\nV=hunter2  # the token\n");
+    assert!(comment.contains("adds the comment in line 2") && !comment.contains("hunter2"), "{comment}");
+    fs::write(site.path("latin"), b"A=1\nV=caf\xe9\n").unwrap();
+    let latin =
+        site.run("sh", &["-ec", ". out/environment.sh; environment_files=latin; check_environment 2>&1"]);
+    assert!(latin.unwrap().contains("ignores all of latin"));
     for (text, line, remedy) in [
         ("\u{feff}V=hunter2\n", 1, "byte-order mark"),
         ("A='1\n2'\n\nexport V=hunter2\nB=1", 4, "`export V=`"),

@@ -227,6 +227,12 @@ fn next_steps(args: &PlanArgs, out: &Path, chain: &ChainFiles) -> String {
             )
         }
         Change::Changed | Change::Unchanged if chain.has_moved => format!("next: {upgrade} --move"),
+        // A chain that was launched by hand has no record of that.
+        Change::Changed | Change::Unchanged if !chain::is_launched(out) => {
+            format!(
+                "next: `{launch}`. If the chain runs already: `{upgrade}` for changed hosts, `{replace}` for new ones"
+            )
+        }
         Change::Changed | Change::Unchanged => {
             format!("next: `{upgrade}` for changed hosts, `{replace}` for new ones")
         }

@@ -38,6 +38,8 @@ const FIXED: &str = "fixed.json";
 const ADVICE: &str = "recommended.txt";
 /// The file with the members' highest `node.keep_blocks`, which a restore of version 0.3.0 may have written.
 pub(super) const KEEP_BLOCKS: &str = "keep_blocks";
+/// The file that the first complete operation writes.
+pub(super) const LAUNCHED: &str = "launched";
 /// The file with the `node.trusted_block` of the last theft or restore.
 pub(super) const TRUSTED_BLOCK: &str = "trusted_block";
 
@@ -103,16 +105,21 @@ pub(super) fn provide(
     }
     let has_moved = follow_move(&mut recorded, &fixed, &plan.chain.former_namespaces);
     if let Some((key, was, now)) = difference(&recorded, &fixed) {
+        let anew = if is_launched(out) {
+            String::new()
+        } else {
+            format!(". Before the launch, you can also delete {} and run the plan again", out.display())
+        };
         if NAMESPACES.contains(&key) {
             return Err(ExitError::config(format!(
                 "{key} is {now:?}, but the chain in {} uses {was:?}: restore the value, or add {was:?} to \
-                 chain.former_namespaces and run `upgrade.sh --move`",
+                 chain.former_namespaces and run `upgrade.sh --move`{anew}",
                 root.display()
             )));
         }
         return Err(ExitError::config(format!(
             "{key} is {now:?}, but the chain in {} was created with {was:?}: restore the value, or set --out to a new \
-             directory for another chain",
+             directory for another chain{anew}",
             root.display()
         )));
     }
@@ -139,6 +146,11 @@ pub(super) fn provide(
 
 pub(super) fn root(out: &Path) -> PathBuf {
     out.join(DIRECTORY)
+}
+
+/// Returns whether one of the plan's scripts has seen the chain run.
+pub(super) fn is_launched(out: &Path) -> bool {
+    root(out).join(LAUNCHED).exists()
 }
 
 /// Returns whether an earlier run has created the chain.

@@ -36,8 +36,6 @@ use crate::exit::ExitError;
 use crate::logging::{note, print};
 
 const HOST_SCRIPT: &str = include_str!("../../../../contrib/host.sh");
-/// The file in `chain` that records that the chain has run.
-const LAUNCHED: &str = "launched";
 
 /// Returns the name and the text of each script.
 pub(super) fn scripts() -> impl Iterator<Item = (&'static str, String)> {
@@ -150,7 +148,7 @@ pub fn run(operation: &Operation) -> Result<(), ExitError> {
         }
     }
     if is_recorded {
-        super::update(&chain::root(&run.out).join(LAUNCHED), b"")?;
+        super::update(&chain::root(&run.out).join(chain::LAUNCHED), b"")?;
         run.nodes.iter().try_for_each(|node| revisions::confirm(&node.directory))?;
         run.journal.close()?;
     }

@@ -46,7 +46,7 @@ pub enum Operation {
         #[command(flatten)]
         common: Common,
         /// Confirm that no old disk of a member will ever run again.
-        #[arg(long, required_unless_present = "dry_run")]
+        #[arg(long)]
         others_are_gone: bool,
         /// Begin with this backup instead of the archive.
         #[arg(long, value_name = "DIR")]
@@ -206,7 +206,7 @@ impl Operation {
             ));
         }
         match self {
-            Self::Launch(_) if chain::root(out).join(super::LAUNCHED).exists() => refuse(
+            Self::Launch(_) if chain::is_launched(out) => refuse(
                 "this chain was launched before, and a second launch would fork it: use upgrade.sh, replace.sh or restore.sh",
             ),
             Self::Launch(_)
@@ -226,6 +226,10 @@ impl Operation {
                     "the key of a kv chain is permanent: --keep-key changes the passphrase and revokes certificates",
                 )
             }
+            Self::Restore { others_are_gone: false, .. } if !common.dry_run => refuse(
+                "if an old disk of a member ever runs again, it and the restored chain both sign, and the chain forks: \
+                 make sure that none can, then add --others-are-gone",
+            ),
             Self::Restore { backup: None, .. } | Self::Drill { .. } if !has_archive => {
                 refuse("the plan has no archive.url: add it, or restore with --backup")
             }
