@@ -54,6 +54,7 @@ mod minting;
 mod namespaces;
 mod next_block;
 mod oracle;
+mod origin;
 mod otterscan;
 mod parameters;
 mod params;

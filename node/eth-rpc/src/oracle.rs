@@ -21,7 +21,7 @@ use super::Api;
 use super::error::RpcError;
 use super::history::PRUNED;
 
-/// The lowest suggestion, in wei. It is geth's default minimum tip.
+/// The lowest suggestion, in wei. It is geth's default minimum tip. It does not apply while the base fee is zero.
 const DEFAULT_TIP: u128 = 1_000_000;
 
 /// Number of recent blocks that are sampled. Matches geth.
@@ -84,9 +84,12 @@ impl Api {
         let latest = tips.first().copied().unwrap_or_default();
         tips.sort_unstable();
         let usual = tips.get(tips.len().saturating_sub(1) * PERCENTILE / 100).copied().unwrap_or_default();
+        // The users of a chain without a base fee may have no coins at all.
+        let (head, _) = self.header_with_state(None)?;
+        let lowest = if self.shared.chain.next_base_fee(&head) == 0 { 0 } else { DEFAULT_TIP };
         let tip = usual
             .max(latest)
-            .clamp(DEFAULT_TIP, MAX_SUGGESTED_TIP)
+            .clamp(lowest, MAX_SUGGESTED_TIP)
             .max(self.backlog_tip())
             .max(self.shared.pool.min_tip());
         self.shared.pool.record_suggested_tip(tip);

@@ -143,7 +143,10 @@ impl Server {
         if allowed.iter().any(|allowed| allowed == "*") {
             return Some(HeaderValue::from_static("*"));
         }
-        allowed.iter().any(|allowed| allowed.as_bytes() == origin.as_bytes()).then(|| origin.clone())
+        allowed
+            .iter()
+            .any(|allowed| crate::origin::matches(allowed, origin.as_bytes()))
+            .then(|| origin.clone())
     }
 
     fn with_cors(&self, headers: &HeaderMap, answer: impl IntoResponse) -> Response {

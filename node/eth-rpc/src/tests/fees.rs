@@ -42,6 +42,24 @@ async fn calls_accept_the_suggested_price_as_fees_fall_and_rise() {
 }
 
 #[tokio::test]
+async fn a_chain_without_fees_suggests_none() {
+    let genesis = super::genesis::new(super::CHAIN_ID, &super::funds());
+    let mut genesis: serde_json::Value = serde_json::from_str(&genesis).unwrap();
+    genesis["baseFeePerGas"] = json!("0x0");
+    let chain = super::Chain::read(&genesis.to_string()).unwrap();
+    let mut node = Node::of(std::sync::Arc::new(chain));
+    node.execute(vec![]);
+    for min_tip in [0, 5] {
+        node.shared.pool = Pool::new(pool::Config { min_tip, ..pool::Config::default() });
+        let api = node.reads();
+        assert_eq!(
+            (tip(&api).await, number(&get(&api, "eth_gasPrice", json!([])).await)),
+            (min_tip, min_tip)
+        );
+    }
+}
+
+#[tokio::test]
 async fn no_suggestion_is_below_the_pools_minimum_tip() {
     let mut node = Node::at(2);
     node.execute(vec![]);
