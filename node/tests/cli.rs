@@ -742,3 +742,21 @@ fn systemd_does_not_restart_after_errors_that_need_an_operator() {
     assert!(unit.contains("LoadCredential=passphrase:") && unit.contains("TimeoutStopSec="));
     assert!(unit.contains("Type=notify\n") && unit.contains("WatchdogSec="));
 }
+
+#[test]
+fn a_backup_fills_a_prepared_directory_without_replacing_it() {
+    use std::os::unix::fs::MetadataExt;
+
+    let node = Node::made();
+    let volume = node.dir.path().join("volume");
+    fs::create_dir_all(volume.join("lost+found")).unwrap();
+    let before = fs::metadata(&volume).unwrap().ino();
+    let target = volume.display().to_string();
+    let (code, _, message) = node.run(&["backup", "create", &target, DA]);
+    assert_eq!((code, fs::metadata(&volume).unwrap().ino()), (0, before), "{message}");
+    let mut names: Vec<_> = fs::read_dir(&volume).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    names.sort();
+    assert_eq!(names, ["config", "lost+found", "manifest.json", "store"]);
+    let (code, _, message) = run(&["backup", "verify", &target]);
+    assert_eq!(code, 0, "{message}");
+}

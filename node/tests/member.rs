@@ -256,3 +256,19 @@ fn admin_commands_exit_75_if_the_node_is_not_running() {
     assert_eq!(run(&["cluster", "add", "b", "--home", &home]).0, 64);
     assert_eq!(run(&["cluster", "promote", "--home", &home]).0, 64);
 }
+
+#[test]
+fn init_member_refuses_the_guard_of_another_chain() {
+    let site = TestDir::new();
+    site.first();
+    let passphrase = show(&site.passphrase());
+    assert_eq!(site.init("other", &["--signer.passphrase_file", &passphrase, "--chain_id", "two"]).0, 0);
+    let second = site.home("second");
+    fs::create_dir_all(second.root().join("config")).unwrap();
+    fs::copy(site.home("other").guard(), second.guard()).unwrap();
+    let (code, _, message) = site.member("second", &JOIN);
+    assert!(code == 78 && message.contains("records no block, so remove it"), "{code}: {message}");
+    fs::remove_file(second.guard()).unwrap();
+    let (code, _, message) = site.member("second", &JOIN);
+    assert_eq!(code, 0, "{message}");
+}

@@ -155,6 +155,12 @@ pub(super) fn remedy(path: &Path, file: &Facts, process: &Process) -> String {
             .to_owned()
     } else if file.owner == user {
         format!("run: chmod 600 '{path}'")
+    } else if user == 0 {
+        // A service may run as the owner, and could no longer read a file of root.
+        format!(
+            "run this command as its owner (`sudo -u '#{}' baton …`), or give root a copy with mode 0600",
+            file.owner
+        )
     } else {
         format!("run as root: chown {user} '{path}' && chmod 600 '{path}'")
     }
@@ -246,6 +252,8 @@ mod tests {
         assert_eq!(remedy(Path::new("/k"), &file(0o644, 1000, 1000), &user), "run: chmod 600 '/k'");
         let of_root = remedy(Path::new("/k"), &file(0o644, 0, 0), &user);
         assert_eq!(of_root, "run as root: chown 1000 '/k' && chmod 600 '/k'");
+        let to_root = remedy(Path::new("/k"), &file(0o600, 1000, 1000), &process(0, &[0]));
+        assert!(to_root.contains("sudo -u '#1000'") && !to_root.contains("chown"), "{to_root}");
         let mounted = Facts { read_only: true, ..file(0o644, 0, 0) };
         let advice = remedy(Path::new("/k"), &mounted, &user);
         assert!(!advice.contains("chmod") && advice.contains("defaultMode"), "{advice}");

@@ -4,6 +4,7 @@
 //! a temporary directory, opens the copy, writes the manifest, and gives the directory its name.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::files::{self, Overwrite};
@@ -11,7 +12,7 @@ use baton_runtime::backup::{CheckpointLock, sources};
 use baton_storage::{OpenError, Store};
 
 use super::CreateArgs;
-use super::manifest::{CONFIG, FORMAT, Listed, Manifest, SETTINGS};
+use super::manifest::{CONFIG, FORMAT, Listed, MANIFEST, Manifest, SETTINGS};
 use super::verify::Contents;
 use super::{rehearsal, transfer};
 use crate::admin::client;
@@ -40,10 +41,14 @@ pub(super) fn assemble(
     copy: impl FnOnce(&Path) -> Result<Copied, ExitError>,
 ) -> Result<(), ExitError> {
     let backup = std::path::absolute(backup).map_err(|error| ExitError::usage(format!("DIR: {error}")))?;
-    let (Some(name), true) = (backup.file_name(), transfer::names(&backup)?.is_empty()) else {
+    let is_empty = transfer::names(&backup)?.iter().all(|name| name == "lost+found");
+    let (Some(name), true) = (backup.file_name(), is_empty) else {
         return Err(ExitError::usage(format!("{} is not empty: name a new directory", backup.display())));
     };
-    let partial = backup.with_file_name(format!("{}.partial-{}", name.to_string_lossy(), std::process::id()));
+    let partial = format!("{}.partial-{}", name.to_string_lossy(), std::process::id());
+    // An existing directory may be a mount point, or the only place where this user can write.
+    let is_prepared = backup.is_dir();
+    let partial = if is_prepared { backup.join(partial) } else { backup.with_file_name(partial) };
     if partial.exists() {
         return Err(ExitError::usage(format!(
             "{} is left from an interrupted backup: remove it",
@@ -52,9 +57,11 @@ pub(super) fn assemble(
     }
     files::create_directory(&partial).map_err(ExitError::other)?;
     let created = jiff::Timestamp::now().to_string();
-    let written = copy(&partial)
-        .and_then(|copied| complete(&partial, created, copied))
-        .and_then(|written| transfer::rename(&partial, &backup).map(|()| written));
+    let written = copy(&partial).and_then(|copied| complete(&partial, created, copied)).and_then(|written| {
+        let moved =
+            if is_prepared { move_up(&partial, &backup) } else { transfer::rename(&partial, &backup) };
+        moved.map(|()| written)
+    });
     let (manifest, omissions) = written.inspect_err(|_| {
         // The first error is the one to report.
         let _ = transfer::remove(&partial);
@@ -63,6 +70,16 @@ pub(super) fn assemble(
     note(&format!("backed up {}: {bytes} bytes", manifest.summary));
     omissions.iter().for_each(|omission| note(omission));
     print(&format!("{}\n", backup.display()))
+}
+
+/// Moves a complete backup into the directory that contains it. The manifest goes last, so no part passes for a backup.
+fn move_up(partial: &Path, backup: &Path) -> Result<(), ExitError> {
+    // Only the owner can change the mode, and the files are private anyway.
+    let _ = std::fs::set_permissions(backup, std::fs::Permissions::from_mode(0o700));
+    let mut names = transfer::names(partial)?;
+    names.sort_by_key(|name| name == MANIFEST);
+    names.iter().try_for_each(|name| transfer::rename(&partial.join(name), &backup.join(name)))?;
+    transfer::remove(partial)
 }
 
 /// Writes the settings of the backup in `to`.

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -40,7 +41,31 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
         Ok(latency) => sync(&latency, limit(config)),
         Err(error) => unusable("disk sync", error),
     };
-    vec![space, sync]
+    let mut findings = vec![space, sync];
+    findings.extend(other_volumes(config));
+    findings
+}
+
+/// Checks the space on the other file systems to which a node writes. Production stops if one of them is full.
+fn other_volumes(config: &Config) -> Vec<Finding> {
+    let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
+    let mut seen = vec![device(config.files.data()), None];
+    let mut findings = vec![];
+    for file in [config.files.guard(), config.files.audit(), config.files.events()] {
+        let Some(directory) = file.parent().filter(|directory| !seen.contains(&device(directory))) else {
+            continue;
+        };
+        seen.push(device(directory));
+        if let Some(free) = free_bytes(directory).ok().filter(|free| *free < config.min_free_disk) {
+            let found = format!("only {} MiB are free for {}", free >> 20, file.display());
+            findings.push(Finding::warning(
+                "disk space",
+                found,
+                "free space there: production stops if that file cannot be written",
+            ));
+        }
+    }
+    findings
 }
 
 fn space(free: u64, min_free: u64) -> Finding {

@@ -119,6 +119,20 @@ fn refuse_used_key(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     )))
 }
 
+/// Refuses a reused home whose guard belongs to another chain, because that member could never sign.
+pub(super) fn refuse_foreign_guard(files: &Home, genesis: &Genesis) -> Result<(), ExitError> {
+    let guard = keys::show_guard(files)?;
+    if guard.genesis.is_none_or(|guarded| guarded == genesis.hash().to_string()) {
+        return Ok(());
+    }
+    let remedy =
+        if guard.hash.is_none() { "it records no block, so remove it" } else { "choose another --home" };
+    Err(ExitError::config(format!(
+        "the double-sign guard {} belongs to another chain: {remedy}",
+        guard.path.display()
+    )))
+}
+
 /// Reads the double-sign guard next to a key file. Returns `None` if the guard is missing or belongs to
 /// another chain.
 fn guard_of(signer: &Path, genesis: &Genesis) -> Result<Option<Guard>, ExitError> {
