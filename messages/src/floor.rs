@@ -45,13 +45,13 @@ pub type LostRange = (Lane, Height, Height);
 
 /// Publish this member's claim and, on the leader, move the floor.
 ///
-/// Sent by the syncer to Raft at intervals, so a timeout needs no action. The reply lists this member's lost ranges
+/// Sent by the keeper to Raft at intervals, so a timeout needs no action. The reply lists this member's lost ranges
 /// that the leader will not post again.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Vec<LostRange>")]
 pub struct ReviewFloor(pub Claim);
 
-/// Request the highest final block that an external engine reports as stored. Sent by the syncer to the engine.
+/// Request the highest final block that an external engine reports as stored. Sent by the keeper to the engine.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<Option<Height>, EngineError>")]
 pub struct GetDurableHeight;

@@ -9,7 +9,7 @@ use crate::writer::{Backfill, BackfillError, Writer};
 
 /// A handle that backfills and prunes the bodies of committed blocks and stores their signatures.
 ///
-/// On a cluster member, the Raft state machine holds the `Writer` and the syncer holds a `Filler`. Both use
+/// On a cluster member, the Raft state machine holds the `Writer` and the keeper holds a `Filler`. Both use
 /// the same locks, but a `Filler` cannot commit entries or install a snapshot.
 #[derive(Clone, Debug)]
 pub struct Filler {

@@ -66,7 +66,7 @@ pub(super) struct Resources {
     pub(super) member: Option<checks::Member>,
     pub(super) meter: Meter,
     pub(super) versions: Survey,
-    /// The syncer's report on pruning and snapshots.
+    /// The keeper's report on pruning and snapshots.
     pub(super) retention: retention::Setup,
     view: Option<View>,
     snapshot_files: Option<Snapshots>,

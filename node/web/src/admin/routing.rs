@@ -80,7 +80,7 @@ impl Control {
         Self { prove_key, ..self }
     }
 
-    /// Connects the syncer's report on pruning and snapshots.
+    /// Connects the keeper's report on pruning and snapshots.
     #[doc(hidden)]
     #[must_use]
     pub fn with_retention(self, feed: RetentionFeed) -> Self {

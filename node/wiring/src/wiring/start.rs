@@ -113,7 +113,7 @@ impl Builder {
         Some(snapshots::Source::of(config?, self.snapshots.as_ref()?, find, fetch, import))
     }
 
-    /// Adds the snapshots and the clock to the sources of the syncer's holds.
+    /// Adds the snapshots and the clock to the sources of the keeper's holds.
     pub(super) fn retention(&self, mut setup: retention::Setup) -> retention::Setup {
         setup.snapshots.clone_from(&self.snapshots);
         setup.world = Some(self.world.clone());

@@ -21,7 +21,7 @@ const ROTATIONS_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(crate) struct State {
-    /// `None` until the syncer has sent one.
+    /// `None` until the keeper has sent one.
     pub(crate) claim: Option<Claim>,
     /// Limits the leader's reports of members that hold the floor.
     pub(crate) throttle: LogThrottle,
