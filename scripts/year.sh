@@ -21,7 +21,7 @@ for variable in BATON_BIN BATON_OLD; do
 done
 cd "$root"
 
-last_release=45e7e7f1
+last_release=be040c8c
 usage="usage: $0 [features | pairs [--again|--failed] [STEP|FIRST:SECOND]… | known [STEP…] | endurance]"
 mode=${1:-seeds}
 shift || true
