@@ -275,8 +275,13 @@ impl Driver {
             }
         }
         self.until("a snapshot", |bucket| !bucket.head().snapshots.is_empty());
-        let pruned = self.cluster.up().map(|index| self.cluster.reader(index).pruned()).min();
-        assert!(pruned >= Some(Height(64)), "no progress: a member has pruned only to {pruned:?}");
+        // A member may still be catching up after the last fault.
+        let deadline = self.cluster.elapsed() + RECOVER_WITHIN;
+        let least_pruned = |cluster: &Cluster| cluster.up().map(|index| cluster.reader(index).pruned()).min();
+        while let Some(pruned) = least_pruned(&self.cluster).filter(|pruned| *pruned < Height(64)) {
+            assert!(self.cluster.elapsed() < deadline, "no progress: a member has pruned only to {pruned}");
+            self.pass(500);
+        }
     }
 }
 
