@@ -141,8 +141,6 @@ pub struct Import {
     pub highest: Height,
     /// Whether the node has at least `snapshot.join_blocks` blocks. A new node has less.
     pub has_history: bool,
-    /// Whether the check of forced inclusion must read the blocks that the snapshot would skip.
-    pub checks_every_block: bool,
     /// Whether no source serves the engine's next block.
     pub is_stranded: bool,
     /// Whether the node has served its state, so that clients may rely on its blocks, however few they are.
@@ -255,11 +253,11 @@ impl Facts {
         [(Holder::Floor, Some(self.floor)), (Holder::Queue, self.queue_checked.map(Height::next))]
     }
 
-    fn history(&self, import: Import) -> [(Holder, Option<Height>); 2] {
+    fn history(&self, import: Import) -> [(Holder, Option<Height>); 1] {
         let keeps_all = self.keep_blocks.is_none();
         let is_established = (import.has_state || import.has_history) && !planted(Mutation::ImportForSpeed);
         let is_retained = match self.role {
-            // A limited or short history is no reason to fall behind for good.
+            // Only a node that keeps all blocks, and has many, waits for a source.
             Role::Full if import.is_stranded => keeps_all && import.has_history,
             Role::Full => is_established,
             // A member's blocks stay in an import.
@@ -268,10 +266,7 @@ impl Facts {
             Role::Restoring => keeps_all && import.has_history && self.pruned == Height(0),
             Role::External | Role::Witness | Role::Light => false,
         };
-        [
-            (Holder::Retention, is_retained.then(|| self.window_below(import.highest))),
-            (Holder::ForcedCheck, import.checks_every_block.then_some(Height(0))),
-        ]
+        [(Holder::Retention, is_retained.then(|| self.window_below(import.highest)))]
     }
 }
 

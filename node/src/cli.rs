@@ -185,7 +185,7 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
                 source == Some(clap::parser::ValueSource::CommandLine)
             };
             if is_given(help::RESET) {
-                devnet::existing::reset(&args)?;
+                devnet::existing::reset(&args, &crate::app::names())?;
             }
             devnet::existing::adopt_shape(&mut args, is_given)?;
             block_on(devnet::run(args, &crate::app::names()))

@@ -298,10 +298,10 @@ fn advice_depends_on_whether_the_chain_is_launched() {
     };
     assert!(
         next().starts_with("next: `sh out/launch.sh")
-            && refusal().contains("delete out and run the plan again")
+            && refusal().contains("rename out and run the plan again")
     );
     fs::write(site.path("out/chain/launched"), "").unwrap();
-    assert!(!next().contains("launch") && !refusal().contains("delete"));
+    assert!(!next().contains("launch") && !refusal().contains("rename"));
     assert!(site.operate("restore", "").contains("the chain forks"));
 }
 

@@ -129,7 +129,7 @@ pub(crate) struct Supply {
 #[rtype(result = "()")]
 pub(crate) enum BackfillEvent {
     Supply(Supply),
-    /// No block is missing any more.
+    /// The store has all blocks again.
     Complete,
     /// The store contradicts the committed chain.
     Corrupt(String),

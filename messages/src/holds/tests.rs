@@ -126,7 +126,7 @@ fn headers_and_missing_blocks_have_their_own_holds() {
 
 #[test]
 fn an_import_gives_up_no_history_that_the_settings_keep() {
-    let (retention, forced) = (Some(Holder::Retention), Some(Holder::ForcedCheck));
+    let retention = Some(Holder::Retention);
     let behind = Import { highest: Height(1_100), has_history: true, ..Import::default() };
     let stranded = Import { is_stranded: true, ..behind };
     let young = Import { has_history: false, has_state: true, ..behind };
@@ -139,7 +139,6 @@ fn an_import_gives_up_no_history_that_the_settings_keep() {
         ("a short outage", full(), behind, retention),
         ("its blocks are due anyway", full(), Import { highest: Height(1_200), ..behind }, None),
         ("a limited history gives way", full(), stranded, None),
-        ("forced inclusion", full(), Import { checks_every_block: true, ..stranded }, forced),
         ("a few blocks that it has served", explorer, young, retention),
         ("they are no reason to wait", explorer, Import { is_stranded: true, ..young }, None),
         ("an engine without records", member(), behind, None),

@@ -85,8 +85,8 @@ impl Api {
         tips.sort_unstable();
         let usual = tips.get(tips.len().saturating_sub(1) * PERCENTILE / 100).copied().unwrap_or_default();
         // The users of a chain without a base fee may have no coins at all.
-        let (head, _) = self.header_with_state(None)?;
-        let lowest = if self.shared.chain.next_base_fee(&head) == 0 { 0 } else { DEFAULT_TIP };
+        let is_free = self.shared.newest().is_some_and(|head| self.shared.chain.next_base_fee(&head) == 0);
+        let lowest = if is_free { 0 } else { DEFAULT_TIP };
         let tip = usual
             .max(latest)
             .clamp(lowest, MAX_SUGGESTED_TIP)

@@ -1,6 +1,6 @@
 //! Histories whose network faults last: closed ports, and links that are cut, held or dead.
 //!
-//! A closed port refuses connections by who opens them, so the replies to the member's own calls still arrive.
+//! A closed port blocks only incoming connections, so the replies to the member's own calls still arrive.
 //!
 //! - **P16.** While a majority of the voters can call each other, a client behind the balancer is served.
 //! - A full node follows, although the peer-to-peer port of all members but one is closed.

@@ -79,7 +79,7 @@ pub(crate) struct Download {
     /// The number of chunks that the engine has received.
     loaded: u32,
     failed_loads: u32,
-    /// Whether the engine was ever told to replace its state. From then on, it may have no other state.
+    /// Whether the engine has received the request to replace its state. Its old state may then be gone.
     may_have_installed: bool,
     install_steps: u64,
     /// The number of failures since the last chunk.

@@ -1,6 +1,6 @@
 //! The loop that fetches wanted blocks: a member's gaps, and the last blocks of a restored sequencer.
 //!
-//! What is missing follows from the store, so the loop resumes after a restart.
+//! The missing blocks are derived from the store, so the loop resumes after a restart.
 
 use std::time::Duration;
 

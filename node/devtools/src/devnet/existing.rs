@@ -4,7 +4,7 @@ use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 
 use super::plan::{CHAIN_ID, EVM};
-use super::{Args, directory};
+use super::{Args, directory, wish};
 use crate::exit::ExitError;
 
 /// Returns the homes of the devnet's nodes, which are numbered from one.
@@ -45,9 +45,9 @@ pub fn adopt_shape(args: &mut Args, is_given: impl Fn(&str) -> bool) -> Result<(
 ///
 /// # Errors
 ///
-/// Returns an error if a node runs or belongs to another chain, or if a file cannot be removed.
-pub fn reset(args: &Args) -> Result<(), ExitError> {
-    let root = directory(args)?;
+/// Returns an error if a flag is invalid, if a node runs or belongs to another chain, or if a file cannot be removed.
+pub fn reset(args: &Args, engines: &[&str]) -> Result<(), ExitError> {
+    let root = wish(args, engines)?.home;
     let mut parts = node_homes(&root);
     for home in &parts {
         let genesis = fs::read(home.join("config/genesis.json")).ok();
@@ -119,13 +119,14 @@ mod tests {
         fs::write(root.path().join("notes"), "mine").unwrap();
         let lock = File::open(root.path().join("node2/config/guard.lock")).unwrap();
         lock.lock().unwrap();
-        assert!(reset(&args).unwrap_err().message.contains("stop it first"));
+        assert!(reset(&args, &["kv"]).unwrap_err().message.contains("stop it first"));
         lock.unlock().unwrap();
-        reset(&args).unwrap();
+        assert!(reset(&args, &["evm"]).is_err() && node_homes(root.path()).len() == 3, "an unknown engine");
+        reset(&args, &["kv"]).unwrap();
         assert_eq!(fs::read_dir(root.path()).unwrap().count(), 1);
 
         let (root, args) = devnet(&["genesis.json"]);
         fs::write(root.path().join("node3/config/genesis.json"), r#"{"chain_id":"real"}"#).unwrap();
-        assert!(reset(&args).is_err() && node_homes(root.path()).len() == 3);
+        assert!(reset(&args, &["kv"]).is_err() && node_homes(root.path()).len() == 3);
     }
 }

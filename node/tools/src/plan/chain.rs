@@ -108,7 +108,8 @@ pub(super) fn provide(
         let anew = if is_launched(out) {
             String::new()
         } else {
-            format!(". Before the launch, you can also delete {} and run the plan again", out.display())
+            // A chain that was launched by hand has no such record, and the directory has its key.
+            format!(". Before the launch, you can also rename {} and run the plan again", out.display())
         };
         if NAMESPACES.contains(&key) {
             return Err(ExitError::config(format!(
