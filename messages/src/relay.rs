@@ -66,6 +66,10 @@ pub struct ProposeQueue {
 #[rtype(result = "()")]
 pub struct HoldQueue(pub Duration);
 
+/// A pool's refusal of a transaction that it has stored before, under [`Repeats::Refuse`].
+#[doc(hidden)]
+pub const ALREADY_KNOWN: &str = "already known";
+
 /// The treatment of a transaction that is already pending or mined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Repeats {

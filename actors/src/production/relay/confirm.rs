@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
+use baton_messages::relay::ALREADY_KNOWN;
 use baton_messages::sequencer::{CheckQueued, FindTxs, Posted, Receipt, SubmitError};
 use baton_messages::types::{Hash, Height, LogIndex};
 use baton_storage::Reader;
@@ -35,6 +36,7 @@ impl Relay {
         self.confirming += count;
         // The transactions no longer count towards the relay's size limit.
         posts.iter_mut().for_each(|(waiting, _)| waiting.post.txs.clear());
+        accept_known_retries(&mut posts);
         let confirmed = async move {
             if posts.iter().any(|(_, result)| result.is_ok()) {
                 let confirm = async {
@@ -72,12 +74,27 @@ async fn reach(
     Some(())
 }
 
-/// Corrects refusals that only an earlier attempt of the same request has caused, such as "already known".
-async fn recognise_repeats(links: &Links, posts: &mut Decided) -> Option<()> {
+/// Returns the receipts of the posts that were sent more than once.
+fn retried_receipts(posts: &mut Decided) -> impl Iterator<Item = &mut Receipt> {
     let retried = posts.iter_mut().filter(|(waiting, _)| waiting.is_retry);
-    let receipts =
-        retried.filter_map(|(_, result)| result.as_mut().ok()).flat_map(|posted| &mut posted.receipts);
-    let refused = receipts.filter_map(|receipt| match *receipt {
+    retried.filter_map(|(_, result)| result.as_mut().ok()).flat_map(|posted| &mut posted.receipts)
+}
+
+/// Takes the leader's "already known" for the acceptance of an earlier attempt. This node cannot check that itself: it
+/// may lag, and the transaction may be replaced before it has caught up.
+fn accept_known_retries(posts: &mut Decided) {
+    for receipt in retried_receipts(posts) {
+        if let Receipt::Dropped(hash, reason) = receipt
+            && reason == ALREADY_KNOWN
+        {
+            *receipt = Receipt::Queued(*hash);
+        }
+    }
+}
+
+/// Corrects the other refusals that only an earlier attempt of the same request has caused, such as "nonce too low".
+async fn recognise_repeats(links: &Links, posts: &mut Decided) -> Option<()> {
+    let refused = retried_receipts(posts).filter_map(|receipt| match *receipt {
         Receipt::Dropped(hash, _) => Some((hash, receipt)),
         Receipt::Queued(_) | Receipt::InChain(..) => None,
     });

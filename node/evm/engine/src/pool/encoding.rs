@@ -13,7 +13,7 @@ const NONCE_USED: &str = "nonce too low: another transaction with this nonce was
 const EXPIRED: &str =
     "transaction expired: it waited too long for an earlier nonce, funds or a lower base fee";
 const EVICTED: &str = "evicted from the full pool";
-const KNOWN: &str = "already known";
+const KNOWN: &str = baton_messages::relay::ALREADY_KNOWN;
 
 impl Fate {
     /// Returns this fate's form in the log.

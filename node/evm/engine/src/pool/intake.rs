@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Addr, AsyncContext, Context, Handler, MailboxError, Message, MessageResult, ResponseFuture};
+use alloy_primitives::B256;
 use baton_messages::cluster::{ForwardError, ForwardedTxs};
 use baton_messages::relay::RelayedPost;
 use baton_messages::sequencer::{PostEach, PostTxs, Posted, Receipt, SubmitError, SubmitTxs};
@@ -34,7 +35,7 @@ type Verdict = Result<Vec<Result<(), Refusal>>, Refusal>;
 #[derive(Clone)]
 pub(super) struct Intake {
     pub(super) mempool: Addr<Mempool>,
-    pool: Pool,
+    pub(super) pool: Pool,
     pub(super) ledger: Rc<dyn Ledger>,
     queue: Option<Queue>,
     is_queue_down: Rc<Cell<bool>>,
@@ -224,6 +225,18 @@ impl Intake {
     }
 }
 
+/// Replaces "already known" by the fate of a transaction that has been dropped since, for example by a later one of the
+/// same batch. A client takes "already known" for pending.
+pub(super) fn name_fates(pool: &Pool, hashes: &[B256], results: &mut [Result<(), Refusal>]) {
+    for (result, hash) in results.iter_mut().zip(hashes) {
+        if *result == Err(Refusal::Known)
+            && let Status::Dropped(fate) = pool.status(hash)
+        {
+            *result = Err(Refusal::Other(fate.to_string()));
+        }
+    }
+}
+
 /// Merges the sequencer's receipts with the pool's refusals, in the order of the request.
 fn merge(receipts: Vec<Receipt>, refused: Vec<Option<(Hash, Refusal)>>) -> Vec<Receipt> {
     let mut receipts = receipts.into_iter();
@@ -281,14 +294,7 @@ impl Handler<Submit> for Mempool {
         };
         Box::pin(async move {
             let mut results = results.await;
-            // A client takes "already known" for pending. But the same batch may have evicted or replaced it.
-            for (result, hash) in results.iter_mut().zip(&hashes) {
-                if *result == Err(Refusal::Known)
-                    && let Status::Dropped(fate) = pool.status(hash)
-                {
-                    *result = Err(Refusal::Other(fate.to_string()));
-                }
-            }
+            name_fates(&pool, &hashes, &mut results);
             results
         })
     }

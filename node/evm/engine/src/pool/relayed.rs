@@ -15,7 +15,7 @@ use futures::{StreamExt, stream};
 
 use super::entry::Stage;
 use super::index::Origin;
-use super::intake::{Finish, Intake, no_reply};
+use super::intake::{Finish, Intake, name_fates, no_reply};
 use super::{Mempool, PendingTx};
 use crate::rules::tx::Refusal;
 
@@ -101,9 +101,14 @@ impl Intake {
     }
 
     async fn submit_step(self, decoded: Vec<Result<Arc<PendingTx>, Refusal>>) -> Vec<Result<(), Refusal>> {
-        let valid = decoded.iter().flatten().cloned().collect();
+        let valid: Vec<_> = decoded.iter().flatten().cloned().collect();
+        let hashes: Vec<_> = valid.iter().map(|tx| tx.hash).collect();
+        let pool = self.pool.clone();
         // A known transaction may be in this leader's local queue only.
-        let mut verdicts = self.submit(valid, Origin::Client, |_| true).await.into_iter();
+        let mut verdicts = self.submit(valid, Origin::Client, |_| true).await;
+        // The client's member never sees a transaction that was dropped before it reached the log.
+        name_fates(&pool, &hashes, &mut verdicts);
+        let mut verdicts = verdicts.into_iter();
         decoded.into_iter().map(|tx| tx.and_then(|_| verdicts.next().expect("one for each"))).collect()
     }
 }
