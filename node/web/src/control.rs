@@ -5,16 +5,13 @@
 //! The role is looked up for every request, so a withdrawal also ends the access of open connections.
 
 pub mod access_file;
-mod diagnostics;
+mod actions;
 mod dispatch;
 #[doc(hidden)]
 pub mod download;
 mod evnode;
-mod key_proof;
 mod methods;
 pub mod rate_limit;
-mod retention;
-mod roster;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -175,10 +172,7 @@ pub fn router_with_backups(
     home.map_or_else(Router::new, |home| {
         Router::new().route(download::PATH, download::route(api.clone(), home))
     })
-    .route(crate::admin::diagnostics::PATH, diagnostics::route())
-    .route(crate::admin::key_proof::PATH, key_proof::route(api.clone()))
-    .route(crate::admin::retention::PATH, retention::route(api.clone()))
-    .route(crate::admin::roster::PATH, roster::route(api.clone()))
+    .merge(actions::router(api.clone()))
     .route_service("/evnode.admin.v1.ControlService/{method}", by_role.clone())
     .route_service("/baton.admin.v1.AdminService/{method}", by_role)
     .fallback_service(fallback)

@@ -6,8 +6,9 @@ use baton_messages::status::NodeChanged;
 use serde::{Deserialize, Serialize};
 use tracing::{debug, info, warn};
 
-use crate::admin::access::authorise;
+use crate::admin::action::{self, Action, Outcome};
 use crate::admin::answer::{AdminService, MAX_TEXT_BYTES, OUTCOME_REQUESTED, check_limits};
+use crate::admin::diagnostics;
 use crate::admin::protocol::{Answer, Command, Kind, Refusal};
 
 /// Maximum length of a command in the audit log, in characters. It fits the ids of the largest drop.
@@ -60,37 +61,61 @@ impl AdminService {
     /// during execution. The second event records the outcome. If the first event cannot be written, a remote
     /// command is refused, but a local one runs: a full disk must not block a hand-off.
     pub async fn answer(&self, call: Call) -> Answer {
-        let allowed = authorise(&call.principal, &call.command, &call.options);
-        if let Err(refusal) = self.check_revocation(&call.principal).and(allowed) {
-            let answer = Answer::Refused(refusal);
-            self.audit(call.event(&answer.words())).await;
-            return answer;
+        let principal = call.principal.clone();
+        action::released(self.perform(Action::Command(Box::new(call)), &principal).await)
+    }
+
+    /// Authorises, audits and runs any action, as [`Self::answer`] describes.
+    pub(crate) async fn perform(&self, action: Action, principal: &Principal) -> Result<Outcome, Refusal> {
+        if let Err(refusal) = self.check_revocation(principal).and(action.authorise(principal)) {
+            let result = Err(refusal);
+            self.audit(action.event(principal, &action::words(&result))).await;
+            return result;
         }
-        let (event, mutating) = (call.event(OUTCOME_REQUESTED), call.command.is_mutating());
-        if mutating && !self.audit(event.clone()).await && call.principal.is_remote() {
+        if !action.is_mutating() {
+            return self.run(action, principal).await;
+        }
+        let event = action.event(principal, OUTCOME_REQUESTED);
+        if !self.audit(event.clone()).await && principal.is_remote() {
             let message = format!(
                 "{} cannot write its audit events: use another member, or the admin socket",
                 self.node
             );
-            return Answer::Refused(Refusal::new(Kind::Unrecorded, message));
+            return Err(Refusal::new(Kind::Unrecorded, message));
         }
-        let is_forced = mutating && call.via.is_none() && (call.command.is_forced() || call.options.force);
+        let is_forced = action.is_forced();
         if is_forced {
             self.count_forced(&event);
         }
-        let answer = match call.check_limits() {
-            Ok(()) => self.route(call).await.unwrap_or_else(Answer::Refused),
-            Err(refusal) => Answer::Refused(refusal),
-        };
-        if mutating {
-            // Invalidate the cached status before replying, so that the client's next query sees the change.
-            self.links.changed.do_send(NodeChanged);
-            self.audit(CommandAudited { outcome: answer.words(), ..event.clone() }).await;
-        }
-        if is_forced && answer == Answer::Stopping {
+        let result = self.run(action, principal).await;
+        // Invalidate the cached status before replying, so that the client's next query sees the change.
+        self.links.changed.do_send(NodeChanged);
+        self.audit(CommandAudited { outcome: action::words(&result), ..event.clone() }).await;
+        if is_forced && matches!(result, Ok(Outcome::Answer(Answer::Stopping))) {
             self.announce_forced_stop(event).await;
         }
-        answer
+        result
+    }
+
+    async fn run(&self, action: Action, principal: &Principal) -> Result<Outcome, Refusal> {
+        match action {
+            Action::Command(call) => {
+                call.check_limits()?;
+                match self.route(*call).await? {
+                    Answer::Refused(refusal) => Err(refusal),
+                    answer => Ok(Outcome::Answer(answer)),
+                }
+            }
+            Action::Roster(request) if request.roster.is_empty() => {
+                Ok(Outcome::Roster(self.roster().unwrap_or_default()))
+            }
+            Action::Roster(request) => {
+                self.publish_roster(request, principal.clone()).await.map(Outcome::Roster)
+            }
+            Action::ProveKey(request) => self.prove_key(request).await.map(Outcome::Proof),
+            Action::Retention => self.retention().map(Outcome::Retention),
+            Action::Diagnostics => diagnostics::report().await.map(Outcome::Diagnostics),
+        }
     }
 
     /// Audits a connection attempt by an unauthorised user.

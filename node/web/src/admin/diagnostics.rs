@@ -1,7 +1,6 @@
 //! Reports what only the running process knows, for `baton bundle`: its build, settings and latest warnings.
 //!
-//! The request is no `Command`, because other programs match that enum exhaustively. It involves no actor, so a node
-//! answers without a quorum and with a stalled store.
+//! It involves no actor, so a node answers without a quorum and with a stalled store.
 
 use std::sync::{Arc, OnceLock};
 
@@ -46,7 +45,7 @@ pub fn offer(source: Source) {
     SOURCE.get_or_init(|| source);
 }
 
-pub(crate) async fn report() -> Reply {
+pub(super) async fn report() -> Reply {
     let source = SOURCE.get().cloned();
     let source = source.ok_or_else(|| Refusal::new(Kind::Unavailable, "this process has no diagnostics"))?;
     let slot =

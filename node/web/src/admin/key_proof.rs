@@ -1,7 +1,4 @@
 //! Lets one of this member's keys sign the challenge of a rotation, for `baton keys rotate`.
-//!
-//! The request is no `Command`, because other programs match that enum exhaustively. Every role may send it: a proof
-//! has no effect without the admin's transaction.
 
 use std::time::Duration;
 
@@ -27,7 +24,7 @@ pub struct Request {
 pub type Reply = Result<KeyProof, Refusal>;
 
 impl AdminService {
-    pub(crate) async fn prove_key(&self, Request { prove }: Request) -> Reply {
+    pub(super) async fn prove_key(&self, Request { prove }: Request) -> Reply {
         let unable = |reason: String| {
             Refusal::new(
                 Kind::Unavailable,

@@ -1,6 +1,4 @@
 //! Reports this member's floor, newest snapshot and limiting hold, for `baton cluster status`.
-//!
-//! The request is no `Command` and the reply no part of `Status`, because other programs match both exhaustively.
 
 use baton_messages::holds::{Holder, RetentionView};
 use serde::{Deserialize, Serialize};
@@ -33,7 +31,7 @@ pub struct Report {
 pub type Reply = Result<Report, Refusal>;
 
 impl AdminService {
-    pub(crate) fn retention(&self) -> Reply {
+    pub(super) fn retention(&self) -> Reply {
         let feed = self.links.control.as_ref().and_then(|control| control.retention.as_ref());
         let feed = feed.ok_or_else(|| Refusal::new(Kind::Unavailable, "this node reports no holds"))?;
         let retention = feed.borrow().clone();

@@ -1,15 +1,13 @@
-//! Shows and edits the roster: authorise, audit, forward to the leader, compare-and-set.
-//!
-//! The request is no `Command`, because other programs match that enum exhaustively. A repeat changes nothing, so it
-//! needs no idempotency key.
+//! Shows and edits the roster: forward to the leader, compare-and-set. A repeat changes nothing, so a request needs no
+//! idempotency key.
 
 use baton_messages::cluster::CommandAudited;
-use baton_messages::control::{AccessRole, KeyEntry, Principal};
+use baton_messages::control::{KeyEntry, Principal};
 use baton_messages::roster::Roster;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::answer::{AdminService, OUTCOME_REQUESTED};
-use crate::admin::call::MAX_AUDITED_CHARS;
+use crate::admin::action::Action;
+use crate::admin::answer::AdminService;
 use crate::admin::protocol::{Kind, Refusal};
 
 /// The route on the control API.
@@ -41,23 +39,6 @@ pub(super) struct Edit {
     via: String,
 }
 
-impl Edit {
-    fn event(&self, outcome: &str) -> CommandAudited {
-        let Request { roster, reason } = &self.request;
-        let separator = if reason.is_empty() { "" } else { ": " };
-        CommandAudited {
-            command: format!("roster {}{separator}{reason}", roster.join("; "))
-                .chars()
-                .take(MAX_AUDITED_CHARS)
-                .collect(),
-            principal: self.principal.clone(),
-            via: None,
-            requester: String::new(),
-            outcome: outcome.to_owned(),
-        }
-    }
-}
-
 impl AdminService {
     /// Returns the roster in force on this member.
     #[must_use]
@@ -81,43 +62,14 @@ impl AdminService {
         }
     }
 
-    /// Serves an operator's request.
-    pub(crate) async fn answer_roster(&self, request: Request, principal: Principal) -> Reply {
-        if request.roster.is_empty() {
-            return Ok(self.roster().unwrap_or_default());
-        }
-        let edit = self.edit(request, principal);
-        let reply = if edit.principal.role() < AccessRole::Admin {
-            Err(Refusal::new(Kind::Forbidden, "a change of the roster requires the role admin"))
-        } else if !self.audit(edit.event(OUTCOME_REQUESTED)).await && edit.principal.is_remote() {
-            Err(Refusal::new(Kind::Unrecorded, format!("{} cannot write its audit events", self.node)))
-        } else {
-            self.route_edit(&edit).await
-        };
-        let outcome = match &reply {
-            Ok(roster) => format!("in force: revision {}", roster.revision),
-            Err(refusal) => format!("refused: {}", refusal.message),
-        };
-        self.audit(edit.event(&outcome)).await;
-        reply
-    }
-
     /// Puts this member's first roster into the log unless that has one, and applies the request.
     ///
     /// # Errors
     ///
     /// Returns an error if there is no leader, or if the leader refuses the roster.
     pub async fn publish_roster(&self, request: Request, user: Principal) -> Reply {
-        self.route_edit(&self.edit(request, user)).await
-    }
-
-    fn edit(&self, request: Request, principal: Principal) -> Edit {
-        Edit {
-            request,
-            first: self.roster().filter(|it| it.revision == 0),
-            principal,
-            via: self.node.clone(),
-        }
+        let first = self.roster().filter(|roster| roster.revision == 0);
+        self.route_edit(&Edit { request, first, principal: user, via: self.node.clone() }).await
     }
 
     /// Edits the roster on the leader. It writes even an unchanged roster, because its own copy may be outdated.
@@ -140,7 +92,8 @@ impl AdminService {
                 roster.edited(&edit.request.roster).map_err(|it| Refusal::new(Kind::BadRequest, it))?;
             if self.write_key_here(KeyEntry::next_roster(roster.clone())).await?.is_none() {
                 roster.revision += 1;
-                let event = edit.event(&format!("recorded: revision {}", roster.revision));
+                let outcome = format!("recorded: revision {}", roster.revision);
+                let event = Action::Roster(edit.request.clone()).event(&edit.principal, &outcome);
                 self.audit(CommandAudited { via: Some(edit.via.clone()), ..event }).await;
                 return Ok(roster);
             }

@@ -19,13 +19,12 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
+use crate::admin::action::{self, Action, Outcome};
 use crate::admin::answer::AdminService;
-use crate::admin::call::Call;
 use crate::admin::diagnostics;
-use crate::admin::protocol::{Answer, Kind, MAX_LINE_BYTES, Refusal, Request, Response, VERSION};
+use crate::admin::protocol::{Answer, Kind, MAX_LINE_BYTES, Refusal, Response, VERSION};
 use crate::admin::queue::MAX_TXS_LINE_BYTES;
 use crate::admin::restoring;
-use crate::admin::retention;
 
 /// Maximum length of a Unix socket path, slightly below the operating system's limit.
 const MAX_PATH_BYTES: usize = 100;
@@ -188,46 +187,28 @@ async fn handle_connection(
             }
             Ok(Err(error)) => return Err(error),
         };
-        if let Ok(request) = serde_json::from_slice(&line) {
-            let reply = match service {
-                Service::Member(desk) => desk.answer_roster(request, principal.clone()).await,
-                Service::Restoring(board) => Err(restoring::refusal(board).await),
-            };
-            write_line(&mut writing, serde_json::to_vec(&reply)?, config.line_within).await?;
-            continue;
-        }
-        if let (Ok(request), Service::Member(desk)) = (serde_json::from_slice(&line), service) {
-            let reply = desk.prove_key(request).await;
-            write_line(&mut writing, serde_json::to_vec(&reply)?, config.line_within).await?;
-            continue;
-        }
-        if let (Ok(retention::Request::Retention(())), Service::Member(desk)) =
-            (serde_json::from_slice(&line), service)
-        {
-            write_line(&mut writing, serde_json::to_vec(&desk.retention())?, config.line_within).await?;
-            continue;
-        }
-        if let Ok(diagnostics::Request::Diagnostics(())) = serde_json::from_slice(&line) {
-            let reply = diagnostics::report().await;
-            write_line(&mut writing, serde_json::to_vec(&reply)?, config.line_within).await?;
-            continue;
-        }
-        let request = read(&line);
-        let is_mutating = request.as_ref().is_ok_and(|request| request.command.is_mutating());
-        let answer = match (request, service) {
-            (Ok(Request { command, options, .. }), Service::Member(desk)) => {
-                desk.answer(Call { command, options, principal: principal.clone(), via: None }).await
+        let action = Action::parse(&line, &principal);
+        let is_released = matches!(action, Ok(Action::Command(_)) | Err(_));
+        let is_mutating = action.as_ref().is_ok_and(Action::is_mutating);
+        let result = match (action, service) {
+            (Ok(action), Service::Member(desk)) => desk.perform(action, &principal).await,
+            (Ok(Action::Diagnostics), Service::Restoring(_)) => {
+                diagnostics::report().await.map(Outcome::Diagnostics)
             }
-            (Ok(_), Service::Restoring(board)) => Answer::Refused(restoring::refusal(board).await),
-            (Err(refusal), _) => Answer::Refused(refusal),
+            (Ok(_), Service::Restoring(board)) => Err(restoring::refusal(board).await),
+            (Err(refusal), _) => Err(refusal),
         };
-        match &answer {
-            Answer::Refused(_) => metrics.refused.inc(),
-            Answer::LogLevel { .. } => 0,
-            _ => metrics.done.inc_by(u64::from(is_mutating)),
+        match &result {
+            Err(_) => metrics.refused.inc(),
+            Ok(Outcome::Answer(Answer::LogLevel { .. })) => 0,
+            Ok(_) => metrics.done.inc_by(u64::from(is_mutating)),
         };
-        let stops = answer == Answer::Stopping;
-        let written = write(&mut writing, answer, config.line_within).await;
+        let stops = matches!(result, Ok(Outcome::Answer(Answer::Stopping)));
+        let written = if is_released {
+            write(&mut writing, action::released(result), config.line_within).await
+        } else {
+            write_line(&mut writing, serde_json::to_vec(&result)?, config.line_within).await
+        };
         if stops && let Service::Member(desk) = service {
             desk.links.stop.notify_one();
             // Keep the connection open until the process exits, so that the client can detect the exit.
@@ -265,23 +246,6 @@ async fn read_line(from: &mut (impl AsyncBufReadExt + Unpin)) -> io::Result<Opti
             "the request is incomplete: it does not end with a line feed",
         )),
     }
-}
-
-fn read(line: &[u8]) -> Result<Request, Refusal> {
-    let bad = |message: String| Refusal::new(Kind::BadRequest, message);
-    // Check the version first, because other versions may have different commands.
-    let value: serde_json::Value =
-        serde_json::from_slice(line).map_err(|error| bad(format!("invalid request: {error}")))?;
-    match value.get("v").and_then(serde_json::Value::as_u64) {
-        Some(version) if version == u64::from(VERSION) => {}
-        Some(version) => {
-            return Err(bad(format!(
-                "version {version} of the admin protocol is not supported, this node uses {VERSION}"
-            )));
-        }
-        None => return Err(bad("the request has no protocol version \"v\"".to_owned())),
-    }
-    serde_json::from_value(value).map_err(|error| bad(format!("invalid request: {error}")))
 }
 
 async fn write(to: &mut (impl AsyncWriteExt + Unpin), answer: Answer, within: Duration) -> io::Result<()> {

@@ -32,6 +32,21 @@ async fn a_revocation_holds_on_every_member_and_ends_connections() {
         members.until("a refusal", || async { status("operator", number).await.1.contains("revoked") }).await;
     }
 
+    let counted = async || {
+        let (_, metrics) = members.answer(0, "/metrics").await.expect("metrics");
+        metrics
+            .lines()
+            .find(|line| line.starts_with("evnode_admin_commands_total"))
+            .expect("the metric")
+            .to_owned()
+    };
+    for (words, count) in
+        [(&["cluster", "roster"][..], " 0"), (&["cluster", "roster", "maintenance", "on"], " 1")]
+    {
+        expect(members.command(0, words).await, 0, "maintenance on");
+        assert!(counted().await.ends_with(count), "{words:?}");
+    }
+
     let fingerprint = "ab".repeat(32);
     site.set_access(&format!("revoked {fingerprint}\n"));
     members.until("the file's line", || async { roster("viewer", &[]).await.1.contains(&fingerprint) }).await;
