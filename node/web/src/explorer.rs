@@ -7,6 +7,7 @@
 mod chain;
 pub mod kv;
 mod minute;
+mod recent;
 mod routes;
 mod search;
 

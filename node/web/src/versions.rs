@@ -17,7 +17,7 @@ pub const KEY: &str = "version";
 
 /// Minimum time between two surveys, and the timeout of one.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(5);
-/// Time for which `/status` waits for a survey. The page takes a node that needs a second for silent.
+/// Time for which `/status` waits for a survey. It is short, because the page reports a slow node as silent.
 const WAIT: Duration = Duration::from_millis(250);
 
 /// The versions by member name. A member whose version is unknown has no entry.

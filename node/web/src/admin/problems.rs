@@ -25,6 +25,8 @@ pub struct Problem {
     pub text: String,
     /// The section of the manual that has the remedy, as in an alert's annotation.
     pub runbook: Option<&'static str>,
+    /// The first step of that section, as a sentence with its command.
+    remedy: Option<&'static str>,
 }
 
 /// Returns the problems, the gravest first. A member is silent if its last report is older than `silent_after_ms`.
@@ -41,6 +43,7 @@ pub fn all(status: &Status, silent_after_ms: u64) -> Vec<Problem> {
         reason: None,
         text: format!("DA takes no blocks: {trouble}"),
         runbook: Some(runbooks::DA),
+        remedy: runbooks::remedy(runbooks::DA),
     }));
     // The vote record has notes of its own.
     for line in status.members.iter().filter(|line| line.role != "record") {
@@ -55,6 +58,7 @@ pub fn all(status: &Status, silent_after_ms: u64) -> Vec<Problem> {
                 reason: None,
                 text,
                 runbook: Some(silent_runbook),
+                remedy: runbooks::remedy(silent_runbook),
             });
         }
     }
@@ -87,6 +91,7 @@ pub(super) fn of_member(line: &Line) -> Vec<Problem> {
             reason: Some(reason.clone()),
             text,
             runbook: runbooks::of_reason(kind),
+            remedy: runbooks::of_reason(kind).and_then(runbooks::remedy),
         })
     };
     line.reasons.iter().chain(&line.notes).filter_map(problem).collect()
@@ -97,7 +102,9 @@ fn of_note(note: &Note) -> Problem {
         Note::Waits { .. } | Note::Idle { .. } | Note::Alone { .. } | Note::NoQuorum(_) => Severity::Failure,
         _ => Severity::Warning,
     };
-    Problem { severity, member: None, reason: None, text: note.to_string(), runbook: runbooks::of_note(note) }
+    let runbook = runbooks::of_note(note);
+    let remedy = runbook.and_then(runbooks::remedy);
+    Problem { severity, member: None, reason: None, text: note.to_string(), runbook, remedy }
 }
 
 #[cfg(test)]

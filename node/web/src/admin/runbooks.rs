@@ -66,9 +66,85 @@ pub(super) fn of_note(note: &Note) -> Option<&'static str> {
     })
 }
 
+/// Returns the first step of a section, as a sentence with its command.
+pub(super) fn remedy(runbook: &str) -> Option<&'static str> {
+    Some(match runbook.split_once('#')?.1 {
+        "a-clock-is-wrong" => "Correct that machine's clock: `timedatectl set-ntp true`.",
+        "a-disk-fills-up" => {
+            "Add or free space, but delete nothing in the store. `baton doctor` there shows the need."
+        }
+        "a-disk-hangs-or-fails" => "Repair that disk or its mount, and test it with `baton doctor`.",
+        "a-link-is-cut" => "Open that port in every firewall, and run `baton doctor` on both machines.",
+        "a-majority-fails" => {
+            "Start the missing voters with `systemctl start baton`, or repair their network."
+        }
+        "a-member-cannot-connect" => {
+            "Run `baton doctor` on that machine, which checks its ports and certificates."
+        }
+        "a-member-is-sick" => {
+            "Run `baton doctor` on that machine, and repair what it names. A restart does not help."
+        }
+        "a-minority-of-followers-fails" => {
+            "Start that node with `systemctl start baton`, and stop no other member."
+        }
+        "a-node-is-not-ready" => "Run `baton doctor` on this machine.",
+        "a-removed-member-still-runs" => {
+            "Run `baton status` on that node. If it was removed, run `baton stop` there."
+        }
+        "a-slow-or-unavailable-signer" => {
+            "Run `baton doctor` on that machine, which tests its keys and its signer."
+        }
+        "backfill" => "Wait for the download. `baton status` shows its progress, or the missing source.",
+        "da-fails" => "Repair the DA node or add funds. `baton doctor` on the leader tests both.",
+        "deadlines" => {
+            "Renew or refill it in time. `baton doctor` on that machine names the file or account."
+        }
+        "if-pruning-or-snapshots-stand-still" => {
+            "Run `baton status` on that node, and repair what holds its blocks."
+        }
+        "maintenance-is-still-on" => "When the work is finished, run `baton cluster roster maintenance off`.",
+        "move-the-chain" => "Finish the move on every host: `sh cluster/upgrade.sh cluster.yaml --move`.",
+        "only-two-voters-are-left" => "Add a host to the plan, and run `sh cluster/replace.sh cluster.yaml`.",
+        "resuming-a-paused-chain" => "Read the reason before you run `baton resume` again.",
+        "settings-differ" => "Correct the plan, and run `sh cluster/upgrade.sh cluster.yaml`.",
+        "symptoms-and-remedy" => {
+            "Blocks are smaller until DA catches up. `baton doctor` on the leader tests the DA node."
+        }
+        "the-archive-fails" => "Repair the bucket or its credentials, and test them with `baton doctor`.",
+        "the-chain-is-paused" => "If the reason no longer applies, run `baton resume`.",
+        "the-chain-makes-no-blocks" => {
+            "Run `baton status` on the leader, and repair the reason that it lists."
+        }
+        "the-engine-fails" => {
+            "Restart an external engine. Otherwise delete nothing, and collect `baton bundle`."
+        }
+        "the-guard-refuses" => "Delete nothing. Run `baton keys guard` there, and follow the manual.",
+        "the-key-signed-two-blocks" => {
+            "Stop every other program that has the key, and collect `baton bundle`."
+        }
+        "the-last-block-is-not-confirmed" => {
+            "Make DA and the full nodes reachable. `baton doctor` there tests them."
+        }
+        "the-leader-makes-no-blocks" => {
+            "Repair what the leader waits for. If it names nothing, collect `baton bundle`."
+        }
+        "when-something-is-wrong" => "Stop no member. `baton doctor` tests the vote record.",
+        _ => return None,
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_section_has_a_remedy_with_a_command() {
+        let links = include_str!("runbooks.rs").split('"').filter(|text| text.starts_with("docs/"));
+        // Only a bundle refers to the slow link.
+        for link in links.filter(|link| link.contains('#') && *link != SLOW_LINK) {
+            assert!(remedy(link).is_some_and(|remedy| remedy.contains('`')), "{link}");
+        }
+    }
 
     #[test]
     fn every_reason_leads_to_its_remedy() {

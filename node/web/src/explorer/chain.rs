@@ -321,7 +321,7 @@ impl Source {
 }
 
 /// Lists a block's transactions with their raw content.
-fn plain(block: &Block, from: usize) -> Part {
+pub(super) fn plain(block: &Block, from: usize) -> Part {
     let row = |(index, tx): (usize, &Tx)| {
         let link = format!("tx/{}/{index}", block.height());
         vec![

@@ -8,9 +8,10 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use percent_encoding::percent_decode_str;
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, Semaphore};
 
 use super::minute::Minute;
+use super::recent::Recent;
 use super::{Source, reading};
 
 /// Maximum number of sheets built concurrently. Further requests wait for their turn, or until they time out.
@@ -20,11 +21,16 @@ const MAX_CONCURRENT_SHEETS: usize = 2;
 struct ExplorerState {
     source: Source,
     permits: Arc<Semaphore>,
+    recent: Arc<Mutex<Recent>>,
 }
 
 /// Builds the explorer's routes.
 pub fn router(source: Source) -> Router {
-    let state = ExplorerState { source, permits: Arc::new(Semaphore::new(MAX_CONCURRENT_SHEETS)) };
+    let state = ExplorerState {
+        source,
+        permits: Arc::new(Semaphore::new(MAX_CONCURRENT_SHEETS)),
+        recent: Arc::default(),
+    };
     Router::new().route("/explorer/{*path}", get(answer)).with_state(state)
 }
 
@@ -42,6 +48,13 @@ async fn answer(State(state): State<ExplorerState>, uri: Uri) -> Response {
             let reader = state.source.reader.clone();
             let minute = reading(move || Minute::read(&reader, second)).await;
             minute.map(|minute| Some(Json(minute).into_response()))
+        }
+        None if uri.path() == "/explorer/latest/txs" => {
+            let (mut recent, reader) = (state.recent.lock_owned().await, state.source.reader.clone());
+            match reading(move || recent.advance(&reader)).await {
+                Ok(blocks) => Ok(Some(Json(state.source.latest_txs(&blocks).await).into_response())),
+                Err(error) => Err(error),
+            }
         }
         None => state.source.sheet(&path).await.map(|sheet| sheet.map(|sheet| Json(sheet).into_response())),
     };

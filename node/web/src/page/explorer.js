@@ -101,8 +101,9 @@ async function explore(isNew) {
   document.body.classList.toggle('exploring', wanted !== '');
   const isSeen = !document.hidden && !isOld();
   let sheet = null;
+  let txs = null;
   try {
-    if (isNew || isSeen) sheet = await ask(wanted || 'latest');
+    if (isNew || isSeen) [sheet, txs] = await Promise.all([ask(wanted || 'latest'), wanted ? null : ask('latest/txs')]);
   } catch {
     // The first sentence says that the node does not answer.
   }
@@ -113,6 +114,10 @@ async function explore(isNew) {
   }
   if (sheet && wanted) show(sheet, wanted.split('/')[0]);
   else if (sheet) tables($('latest'), sheet.tables.map((table) => ({ ...table, more: null })));
+  if (txs?.tables.length) {
+    $('transactions').hidden = txs.tables[0].rows.length === 0;
+    tables($('latest-txs'), txs.tables);
+  }
   if (isNew && wanted) {
     $('sheet-title').focus({ preventScroll: true });
     scrollTo(0, 0);

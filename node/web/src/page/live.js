@@ -3,13 +3,13 @@
 /** Milliseconds between two requests, and while nobody looks at the page. */
 const POLL = 500;
 const POLL_HIDDEN = 5000;
-/** After so long without an answer, or at once when the connection is refused, the page says that it is old. */
-const SILENT = 1000;
+/** A reply may be this late before the page reports the node as silent. */
+const SILENT = 3000;
 /** A slow node is better than none: the answer counts when it comes. */
 const GIVE_UP = 10000;
 const DAY = 86400000;
 
-const known = { status: null, submissions: [], events: [], isRefused: false };
+const known = { status: null, submissions: [], events: [], failures: 0, interval: POLL };
 let timer = 0;
 
 async function poll() {
@@ -22,25 +22,27 @@ async function poll() {
     if (!answer.ok) throw new Error(answer.statusText);
     take(await answer.json());
   } catch {
-    known.isRefused = true;
+    known.failures += 1;
   }
   // A request that began when the page was shown again may have ended first.
   clearTimeout(timer);
-  timer = setTimeout(poll, Math.max((document.hidden ? POLL_HIDDEN : POLL) - since(begun), 50));
+  known.interval = document.hidden ? POLL_HIDDEN : POLL;
+  timer = setTimeout(poll, Math.max(known.interval - since(begun), 50));
   render();
 }
 
 function take(status) {
   node.now = status.now / 1e6;
   node.at = moment();
-  known.isRefused = false;
+  known.failures = 0;
   known.submissions = status.da.submissions ?? known.submissions;
   known.events = status.events ?? known.events;
   known.status = status;
   chart();
 }
 
-const isOld = () => known.isRefused || since(node.at) > SILENT;
+/** One failed or late request is no outage. */
+const isOld = () => known.failures > 1 || since(node.at) > known.interval + SILENT;
 
 /** A member's name: before the membership is known, a leader is recorded by its id. */
 const called = (id) => known.status.cluster?.members.find((member) => member.id === id)?.name ?? id;
@@ -82,8 +84,9 @@ function render() {
 }
 
 function sentence(s) {
-  if (!s) return { level: 'wait', before: known.isRefused ? 'The node does not answer' : 'Asking the node…', spoken: '' };
-  if (!isOld()) return judge(s, nodeNow() - s.tip.time / 1e6);
+  if (!s) return { level: 'wait', before: known.failures > 0 ? 'The node does not answer' : 'Asking the node…', spoken: '' };
+  // A late reply must not make the last block look overdue.
+  if (!isOld()) return judge(s, Math.min(nodeNow(), node.now + POLL) - s.tip.time / 1e6);
   const before = `${s.node_id} has not answered for ${span(since(node.at))}. Last known: `;
   return { level: 'bad', before, height: s.tip.height, after: '', spoken: `${s.node_id} does not answer.` };
 }
@@ -99,7 +102,7 @@ const stateOf = (problem) => (problem.severity === 'warning' ? 'warns' : 'failed
 
 function listProblems(s) {
   $('problems').hidden = problems(s).length === 0;
-  rows($('problem-list'), problems(s).map((problem) => [{ text: problem.text, state: stateOf(problem) }, { text: problem.runbook ?? '', code: true }]));
+  rows($('problem-list'), problems(s).map((problem) => [{ text: problem.text, state: stateOf(problem) }, { text: problem.remedy ?? '', title: problem.runbook }]));
 }
 
 function leads(s) {
@@ -183,7 +186,7 @@ function da({ da: { backlog, max_backlog, trouble, headers, data, included, limi
   put($('da-included'), count(included));
   put($('da-backlog'), max_backlog ? `${count(backlog)} of at most ${count(max_backlog)}` : count(backlog));
   $('da-backlog').className = max_backlog && backlog > max_backlog / 2 ? 'odd' : '';
-  $('posted').hidden = known.submissions.length === 0;
+  $('folded').hidden = known.submissions.length === 0;
   rows($('submissions'), known.submissions.slice(0, 6).map((one) => {
     const times = one.attempts > 1 ? ` (${one.attempts} times)` : '';
     return [

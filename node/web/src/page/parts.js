@@ -14,7 +14,7 @@ function attribute(place, name, value) {
   else if (place.getAttribute(name) !== String(value)) place.setAttribute(name, value);
 }
 
-/** Puts a cell into a place: `text`, `link` (a sheet of the explorer), `href`, `time`, `state`, `code`, `name` (a class). */
+/** Puts a cell into a place: `text`, `link` (a sheet of the explorer), `href`, `time`, `state`, `code`, `title`, `name` (a class). */
 function fill(place, cell) {
   const tag = cell.link || cell.href ? 'A' : 'SPAN';
   let inner = place.firstElementChild;
@@ -24,6 +24,7 @@ function fill(place, cell) {
   }
   attribute(inner, 'href', cell.link ? `#/${cell.link}` : cell.href);
   attribute(inner, 'data-time', cell.time ? cell.time / 1e6 : null);
+  if (!cell.time) attribute(inner, 'title', cell.title);
   if (cell.time) age(inner);
   else put(inner, cell.text);
   const names = [cell.state, cell.code && 'code', cell.name].filter(Boolean).join(' ');

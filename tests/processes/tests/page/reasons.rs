@@ -16,7 +16,7 @@ use sim::process::Browser;
 const SHOW: &str = r"(changes) => {
     const real = known.status;
     known.status = { ...real, tip: { ...real.tip, time: real.now }, da: { ...real.da, trouble: null, backlog: 0 }, ...changes };
-    known.isRefused = false;
+    known.failures = 0;
     node.at = moment();
     render();
     const cells = $('members').rows[1].cells;
@@ -87,6 +87,13 @@ pub(super) async fn every_reason_has_its_colour(browser: &mut Browser) {
     silent.cluster.as_mut().expect("it has a view").members[1].told_ms_ago = Some(60_000);
     let shown = show(browser, &silent, Value::Null).await;
     assert!(shown["level"] == "warn" && contains(&shown, "sentence", "n2 does not answer"), "{shown}");
+    assert!(
+        contains(&shown, "problems", "systemctl start") && !contains(&shown, "problems", ".md"),
+        "{shown}"
+    );
+
+    let late = "(() => { known.failures = 1; node.at = moment(); node.at.wall -= 2500; return isOld(); })()";
+    assert_eq!(browser.evaluate(late).await, false, "one failed or late reply is no outage");
 }
 
 /// Checks an open overview.

@@ -52,6 +52,27 @@ async fn a_block_and_its_transaction_have_sheets() {
 }
 
 #[tokio::test]
+async fn the_latest_transactions_skip_empty_blocks() {
+    Setup::new(log())
+        .run(async |node| {
+            let all = blocks();
+            let heights =
+                all.iter().rev().flat_map(|block| block.txs().iter().map(|_| block.height().to_string()));
+            let expected: Vec<_> = heights.collect();
+            assert!(!expected.is_empty() && all.iter().any(|block| block.txs().is_empty()));
+            for _ in 0..2 {
+                let list = sheet(&node, "latest/txs").await;
+                let rows = list["tables"][0]["rows"].as_array().unwrap();
+                assert_eq!(
+                    rows.iter().map(|row| row[0]["text"].as_str().unwrap()).collect::<Vec<_>>(),
+                    expected
+                );
+            }
+        })
+        .await;
+}
+
+#[tokio::test]
 async fn wallets_links_get_the_page() {
     Setup::new(log())
         .run(async |node| {

@@ -122,7 +122,8 @@ async fn status_lists_the_problems_of_the_members() {
             let runbook = "docs/operate/failures.md#the-archive-fails";
             assert_eq!(
                 problems[1],
-                json!({ "severity": "warning", "member": member, "reason": "archive: away", "text": text, "runbook": runbook })
+                json!({ "severity": "warning", "member": member, "reason": "archive: away", "text": text, "runbook": runbook,
+                        "remedy": "Repair the bucket or its credentials, and test them with `baton doctor`." })
             );
         })
         .await;
