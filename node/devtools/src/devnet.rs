@@ -5,6 +5,8 @@
 //! the output.
 #![allow(clippy::disallowed_methods, reason = "a tool around processes, outside of the simulation")]
 
+#[cfg(feature = "evm")]
+mod accounts;
 #[doc(hidden)]
 pub mod existing;
 mod fleet;

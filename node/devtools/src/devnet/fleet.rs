@@ -223,6 +223,12 @@ impl Fleet {
         let runs = self.running.iter().any(|running| running.ready == Some(true));
         if runs && matches!(self.sample, Sample::Done) && !self.showed_next_step {
             self.showed_next_step = true;
+            #[cfg(feature = "evm")]
+            if let Some(chain_id) =
+                self.running.iter().find_map(|running| home::eth_chain_id(&running.member))
+            {
+                self.printer.note(&super::accounts::text(&http_url(self.front.port), chain_id));
+            }
             self.printer.note(&next_step_text(&http_url(self.front.port)));
         }
     }
@@ -311,7 +317,14 @@ impl Fleet {
             }
             Change::Ended { pid, ending } => {
                 let tail = process::tail(&member.log, TAIL_LINES);
-                let event = Event::ended(printer::now(), member, &self.executable, pid, ending, tail);
+                let mut event = Event::ended(printer::now(), member, &self.executable, pid, ending, tail);
+                // Programs get the whole command line.
+                if let Detail::Ended { restart, .. } = &mut event.detail
+                    && !self.printer.is_json()
+                    && let Ok(short) = home::write_start_script(&self.executable, member)
+                {
+                    *restart = short;
+                }
                 self.printer.print(&event);
                 Ok(())
             }

@@ -66,6 +66,13 @@ pub fn eth_chain_id(member: &Member) -> Option<u64> {
     serde_json::from_slice::<serde_json::Value>(&text).ok()?["config"]["chainId"].as_u64()
 }
 
+/// Writes a script that starts a process again, and returns the command that runs it.
+pub(super) fn write_start_script(executable: &Path, member: &Member) -> std::io::Result<String> {
+    let path = member.home.join("start.sh");
+    fs::write(&path, format!("exec {}\n", member.command_line(executable)))?;
+    Ok(super::plan::command_line(Path::new("sh"), &[path.display().to_string()]))
+}
+
 /// Creates the CA and the node's certificate if they are missing. Does nothing without TLS.
 pub async fn certify(executable: &Path, member: &Member) -> Result<(), Error> {
     let Some(TlsPlace { authority, own }) = &member.tls else { return Ok(()) };

@@ -52,6 +52,10 @@ impl<W: Write> Printer<W> {
         self.closed
     }
 
+    pub(super) fn is_json(&self) -> bool {
+        self.style == Style::Json
+    }
+
     /// Prints that a process is listening.
     pub fn listening(&mut self, listening: &Listening) {
         match self.style {

@@ -175,7 +175,7 @@ pub fn listening_text(listening: &Listening) -> String {
 pub(super) fn next_step_text(url: &str) -> String {
     format!(
         "\nthe chain is running: open {url} to see its blocks; Ctrl-C stops it\n\
-         next, create a chain of your own: docs/start/first-chain.md"
+         next, run a chain on three machines: `baton cluster new --help`, or docs/start/first-chain.md"
     )
 }
 
@@ -185,14 +185,6 @@ pub(super) fn readiness_text(name: &str, reasons: &[String]) -> String {
         [] => format!("{name} is ready"),
         _ => format!("{name} is not ready: {}", reasons.join("; ")),
     }
-}
-
-/// Returns the wallet setup instructions for an Ethereum chain.
-fn wallets_text(chain_id: u64) -> String {
-    format!(
-        "wallets: the same URL, chain id {chain_id}; the accounts of the mnemonic \"test test test \
-         test test test test test test test test junk\" have 10 000 ether each; their keys are public"
-    )
 }
 
 /// Returns whether an event is part of every start, and only of interest to programs.
@@ -235,15 +227,15 @@ pub fn event_text(event: &Event) -> String {
                 "{name} took over from {from} in term {term}: {gap_ms} ms between two blocks, height {height}"
             )
         }
-        Detail::Sample { tx, height, da_height, curl, receipt, chain_id, kill } => {
-            let next = match receipt.as_ref().zip(*chain_id) {
+        Detail::Sample { tx, height, da_height, curl, receipt, kill, .. } => {
+            let next = match receipt {
                 None => format!("post a transaction with\n    {curl}"),
-                Some((receipt, chain_id)) => {
+                Some(receipt) => {
                     let gas = receipt["gasUsed"]
                         .as_str()
                         .and_then(|gas| u64::from_str_radix(gas.get(2..)?, 16).ok());
                     let gas = gas.unwrap_or_default();
-                    format!("gas used {gas}; get the receipt with\n    {curl}\n{}", wallets_text(chain_id))
+                    format!("gas used {gas}; get the receipt with\n    {curl}")
                 }
             };
             let kill = kill.iter().map(|kill| format!("\nto see a failover, kill the leader:\n    {kill}"));
