@@ -83,7 +83,12 @@ bad_values_are_refused() {
     "${render[@]}" --set settings.signer.signer_type=vault,members.serviceAccountAnnotations.role=signer >"$work/signer.yaml"
     grep -q '"BATON_SIGNER_SIGNER_TYPE", value: "vault"' "$work/signer.yaml" || die "the members lack the signer's settings"
     grep -q '{"role":"signer"}' "$work/signer.yaml" || die "the service account lacks its annotation"
+    grep -q 'resource: requests.memory' "$work/signer.yaml" || die "the store is not sized by the pod's request"
     local values message
+    for values in settings.node.memory=1GiB members.resources.limits.memory=4Gi image.tag=0.4.0; do
+        "${render[@]}" --set "$values" >"$work/sized.yaml"
+        if grep -q 'resource: requests.memory' "$work/sized.yaml"; then die "the request overrides $values"; fi
+    done
     while read -r values message; do refused "$message" "${render[@]}" --set "$values"; done <<END
 settings.node.blok_time=1s unknown setting node.blok_time
 members.settings.nod.block_time=1s unknown setting nod.block_time

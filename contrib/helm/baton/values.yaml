@@ -71,6 +71,7 @@ members:
     className: ""
   # Settings of the members only.
   settings: {}
+  # The store sizes its cache by the memory limit, or else by the request.
   resources:
     requests: { cpu: 500m, memory: 2Gi }
   nodeSelector: {}
