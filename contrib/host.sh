@@ -29,8 +29,8 @@ END
 out=$(cd "$(dirname "$0")" && pwd)
 host=$1 verb=$2 from=$out/hosts/$1
 shift 2
-login_of() { NAME=$1 awk '$1 "" == ENVIRON["NAME"] "" { print $2; exit }' "$out/logins"; }
-user=$(login_of "$host")
+login_of() { NAME=$1 awk -v column="${2:-2}" '$1 "" == ENVIRON["NAME"] "" { print $column; exit }' "$out/logins"; }
+user=$(login_of "$host") address=$(login_of "$host" 3)
 [ -n "$user" ] || [ -d "$from" ] || { echo "host.sh: the plan has no host $host" >&2; exit 64; }
 [ -n "$user" ] || user=$(login_of '*')
 
@@ -79,7 +79,7 @@ remote() { # script, arguments
         code=0
         # shellcheck disable=SC2029  # the words are quoted above
         ssh -o ConnectTimeout=10 -o ServerAliveInterval=10 -o RequestTTY=no -o ControlMaster=auto -o ControlPersist=60 \
-            -o "ControlPath=$socket" "$user@$host" "$line" || code=$?
+            -o "ControlPath=$socket" "$user@${address:-$host}" "$line" || code=$?
         echo $code >"$work/code"
     } | (after_marker) || return
     read -r code <"$work/code"
@@ -139,6 +139,8 @@ with_directory() { # script, flags of install.sh
     cat "$work/tar" >&2
 }
 install_with() { # flags of install.sh
+    # From now on, the plan's chain may have blocks.
+    rm -f "$out/chain/draft"
     stage_program
     with_directory 'briefly sh $d/install.sh "$@"' "$@"
 }

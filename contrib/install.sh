@@ -61,6 +61,8 @@ done
 [ -z "$move" ] || [ -z "$new_chain$backup$certificates$if_empty" ] || usage
 [ -z "$check" ] || [ -z "$certificates$if_empty" ] || usage
 [ -z "$drill" ] || { [ -n "$backup" ] && [ -z "$system" ]; } || usage
+# From now on, the plan's chain may have blocks.
+if [ -z "$check" ] && [ -w "$from/../../chain/draft" ]; then rm -f "$from/../../chain/draft" || true; fi
 # Only voters have this file.
 if [ -n "$new_chain" ] && [ -e "$from/new-chain.yaml" ]; then settings=$from/new-chain.yaml; fi
 

@@ -2,6 +2,7 @@
 //!
 //! Commands write data to stdout and all other output to stderr.
 
+mod added;
 pub mod args;
 mod bundle;
 pub mod cluster;
@@ -11,7 +12,6 @@ pub mod force;
 mod help;
 mod members;
 pub mod net_info;
-mod operations;
 mod owner;
 mod profile;
 mod prove;
@@ -36,6 +36,7 @@ use baton_core::{start, this_thread};
 use clap::FromArgMatches;
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::cli::added::Added;
 use crate::cli::args::{Cli, Command, DaArgs, KeysCommand, NodeArgs, StoreCommand};
 use crate::cli::cluster::{ClusterArgs, ClusterCommand};
 use crate::cli::da::DaCommand;
@@ -53,13 +54,9 @@ use crate::{
 pub fn main() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().map(expand_tilde).collect();
     let matches = help::parse(&words);
-    let ended = matches.and_then(|matches| match roster::args(&matches) {
-        Some(args) => Ok(run_client(roster::run(args))),
-        None => operations::run(&matches)
-            .or_else(|| da_account::run(&matches).map(Ok))
-            .or_else(|| bundle::run(&matches).map(Ok))
-            .or_else(|| prove::run(&matches).map(Ok))
-            .unwrap_or_else(|| Ok(run(Cli::from_arg_matches(&matches)?, &matches))),
+    let ended = matches.and_then(|matches| match Added::of(&matches)? {
+        Some(command) => Ok(command.run(matches.get_one("home_before").cloned())),
+        None => Ok(run(Cli::from_arg_matches(&matches)?, &matches)),
     });
     let ended = match ended {
         Ok(ended) => ended,

@@ -261,6 +261,25 @@ fn an_evm_chain_needs_funded_accounts_and_its_genesis_file() {
     assert!(code == 78 && message.contains("config/eth-genesis.json"), "{code} {message}");
 }
 
+#[cfg(feature = "evm")]
+#[test]
+fn an_import_warns_of_ether_under_public_keys() {
+    let public = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266";
+    let other = format!("0x{}", "12".repeat(20));
+    for (fund, warns) in [(format!("{other}=1"), true), (format!("{public}=0"), false)] {
+        let node = Node::new();
+        let dump = node.write(
+            "dump",
+            &format!(r#"{{"{public}": {{"balance": "0x5"}}, "{other}": {{"balance": "0x5"}}}}"#),
+        );
+        let mut init = baton(&["init", "--insecure-fast-kdf", "--engine.kind", "evm", "--fund", &fund]);
+        init.current_dir(&node.dir).args(["--home", "home", "--signer.passphrase_file", "passphrase"]);
+        let output = init.arg("--import-accounts").arg(dump).output().unwrap();
+        let shown = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && shown.contains("keys are public") == warns, "{shown}");
+    }
+}
+
 #[test]
 fn an_engine_in_another_process_needs_its_address() {
     let grpc = &["--engine.kind", "grpc"][..];

@@ -8,6 +8,8 @@ mod files;
 mod findings;
 #[cfg(feature = "evm")]
 mod public_url;
+#[cfg(feature = "evm")]
+mod starter;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -53,10 +55,11 @@ impl Site {
             .unwrap();
     }
 
-    /// Creates a directory, and runs the plan in it.
+    /// Creates a directory, runs the plan in it, and makes its chain permanent, as an installation does.
     fn planned(plan: &str) -> Self {
         let site = Self::new();
         site.plan(plan).unwrap();
+        fs::remove_file(site.path("out/chain/draft")).unwrap();
         site
     }
 
@@ -347,6 +350,7 @@ fn an_ethereum_plan_connects_balancer_members_and_full_nodes() {
     site.plan(&plan(&format!("{fund}\n  eth_chain_id: 77\n  proposer_admin: {admin}"))).unwrap();
     let written = fs::read_to_string(site.path("out/hosts/b/home/config/eth-genesis.json")).unwrap();
     assert!(written.contains(&format!(r#""proposerControlAdmin": "{admin}""#)));
+    site.install("w", "w", &[]).unwrap();
     site.refuses(
         &plan(&format!("{fund}\n  eth_chain_id: 77")),
         &["chain.proposer_admin", "was created with"],
@@ -400,6 +404,7 @@ fn a_plan_takes_the_fees_and_admins_of_init() {
         "strictPrecompiles": true, "batchTransactions": false,
     });
     assert_eq!((&written["config"]["evolve"], written["gasLimit"].as_str()), (&rules, Some("0x1c9c380")));
+    site.install("w", "w", &[]).unwrap();
     site.refuses(&plan("gas_limit: 30000000"), &["chain.min_base_fee", "was created with"]);
 }
 
@@ -623,7 +628,9 @@ fn dry_runs_and_refused_operations_change_nothing() {
 #[test]
 fn a_resumed_restore_starts_no_second_sequencer() {
     let site = Site::planned(&format!("{HEAD}{HOSTS}archive.url: /mnt/archive\n"));
-    let restore = |flags: &str| site.operate("restore", &format!("--others-are-gone {flags}"));
+    let restore = |flags: &str| {
+        site.operate("restore", &format!("--others-are-gone --archive.restore_without_peers {flags}"))
+    };
     let refuses = |flags: &str, words: &str| {
         let shown = restore(flags);
         assert!(shown.contains(words) && !site.path("fake/b.store").exists(), "{flags}: {shown}");
@@ -642,6 +649,35 @@ fn a_resumed_restore_starts_no_second_sequencer() {
     }
     let shown = restore("--skip a");
     assert!(site.path("fake/b.store").exists() && !shown.contains("(done)"), "{shown}");
+}
+
+#[test]
+fn a_restore_without_full_nodes_asks_before_its_first_step() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}archive.url: /mnt/archive\n"));
+    let before = site.files("out/ca");
+    let shown = site.operate("restore", "--others-are-gone");
+    assert!(shown.contains("add --archive.restore_without_peers") && !shown.contains("[1/"), "{shown}");
+    assert!(site.files("out/ca") == before);
+    // The plan of an earlier release may rely on a full node that connects by itself.
+    fs::remove_file(site.path("out/chain/recommended.txt")).unwrap();
+    let shown = site.operate("restore", "--others-are-gone");
+    assert!(
+        shown.contains("warning: a restore waits") && shown.contains("restore the chain on a"),
+        "{shown}"
+    );
+}
+
+#[test]
+fn a_full_node_that_keeps_everything_executes_the_archive() {
+    let full = "  f: { address: 10.0.0.9, role: full, settings: { node.keep_blocks: 0 } }\n";
+    let plan = format!("{HEAD}{HOSTS}{full}archive.url: /mnt/archive\nnode.keep_blocks: 5000\n");
+    let site = Site::planned(&plan);
+    let takes_snapshot =
+        |host| site.setting(&format!("out/hosts/{host}/home"), "snapshot.join_blocks") != "0";
+    assert!(!takes_snapshot("f") && takes_snapshot("a"));
+    fs::remove_file(site.path("out/chain/recommended.txt")).unwrap();
+    site.plan(&plan).unwrap();
+    assert!(takes_snapshot("f"), "the plan of an earlier release keeps its settings");
 }
 
 #[test]
@@ -688,7 +724,7 @@ fn an_old_copy_cannot_reinstall_a_former_authority() {
     let site = Site::planned(&format!("{HEAD}{HOSTS}archive.url: /mnt/archive\n"));
     site.run("cp", &["-Rp", "out", "old"]).unwrap();
     site.install("w", "w", &[]).unwrap();
-    site.operate("restore", "--others-are-gone");
+    site.operate("restore", "--others-are-gone --archive.restore_without_peers");
     site.install("a", "a", &[]).unwrap();
     site.install("w", "w", &["--certificates"]).unwrap();
     for (host, flags) in [("a", ""), ("w", ""), ("w", "--certificates")] {

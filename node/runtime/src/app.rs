@@ -91,6 +91,22 @@ pub trait App: Send + Sync + 'static {
         self.open_with_reader(site, reader)
     }
 
+    /// Like [`App::open_with_world`], for the built-in apps, whose servers take part in the node's stop.
+    ///
+    /// # Errors
+    ///
+    /// Returns the errors of [`App::open`].
+    #[doc(hidden)]
+    fn open_with_stop(
+        &self,
+        site: &Site<'_>,
+        reader: Option<Reader>,
+        world: World,
+        _stop: ServerStop,
+    ) -> Result<Opened, ExitError> {
+        self.open_with_world(site, reader, world)
+    }
+
     /// Opens only the engine, for a command on a stopped node such as `baton rollback`. Unlike `open`, it should
     /// accept a state that a rollback can repair.
     ///
@@ -309,16 +325,35 @@ pub struct Intake {
     pub reader: Reader,
 }
 
-/// Moves the clients' state from a built-in app's server to other members. Raft must still be running.
-pub(crate) async fn hand_over() {
+/// The steps that an app's server takes when its node stops. Its routes have no way to learn of that.
+#[doc(hidden)]
+#[derive(Clone, Default)]
+pub struct ServerStop {
+    /// The Ethereum server and its runtime, once it runs.
     #[cfg(feature = "evm")]
-    eth_server::hand_over().await;
+    ethereum: Arc<OnceLock<(baton_eth_rpc::Server, tokio::runtime::Handle)>>,
 }
 
-/// Closes the web sockets of a built-in app's server. They outlive its listener.
-pub(crate) async fn close_sockets() {
-    #[cfg(feature = "evm")]
-    eth_server::close_sockets().await;
+baton_ports::debug_with!(ServerStop {});
+
+impl ServerStop {
+    /// Moves the clients' filters to other members. Raft must still be running.
+    pub(crate) async fn hand_over(&self) {
+        #[cfg(feature = "evm")]
+        if let Some((server, runtime)) = self.ethereum.get() {
+            // The caller is on the actors' thread, which must not encode thousands of filters.
+            let server = server.clone();
+            let _ = runtime.spawn(async move { server.hand_over_filters().await }).await;
+        }
+    }
+
+    /// Closes the web sockets, which outlive their listener, and waits for their end.
+    pub(crate) async fn close_sockets(&self) {
+        #[cfg(feature = "evm")]
+        if let Some((server, _)) = self.ethereum.get() {
+            server.close_sockets().await;
+        }
+    }
 }
 
 /// The registered apps.

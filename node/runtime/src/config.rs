@@ -25,6 +25,8 @@ pub(crate) mod scope;
 pub mod settings;
 #[doc(hidden)]
 pub mod signer;
+#[doc(hidden)]
+pub mod similar;
 pub mod table;
 pub mod template;
 pub mod text;
@@ -386,7 +388,7 @@ pub enum ConfigError {
         reason: String,
     },
     /// The key is unknown.
-    #[error("unknown key {key} ({from}); `baton config reference` lists all keys")]
+    #[error("unknown key {key} ({from}){}; `baton config reference` lists all keys", similar::hint(key, &[]))]
     UnknownKey { key: String, from: Source },
     /// A value violates its rule.
     #[error("{key} = {value:?} ({from}): {rule}")]

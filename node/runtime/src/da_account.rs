@@ -1,7 +1,6 @@
 //! The node's own account on Celestia, which signs its submissions if `da.tx_signer.enabled` is set.
 
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::signing::signer::key_file::{Kdf, Passphrase, account};
@@ -9,16 +8,12 @@ pub use baton_celestia::address::Address;
 pub use baton_celestia::key::AccountKey;
 use baton_celestia::poster::Poster;
 
-use crate::config::tx_signer::poster_config;
+use crate::config::tx_signer::{Unlocked, poster_config};
 use crate::config::{Settings, table, text};
 use crate::exit::ExitError;
 use crate::keys::{read_passphrase, system_random};
 
 const DEFAULT_KEY_NAME: &str = "celestia";
-
-/// The key that a start has decrypted. A passphrase from a pipe can be read only once, and `Start` cannot carry the
-/// key, because other programs build that struct.
-static UNLOCKED: OnceLock<AccountKey> = OnceLock::new();
 
 /// Returns the path of the account file for the home at `root`.
 #[must_use]
@@ -90,7 +85,7 @@ pub fn import(
     Ok(address)
 }
 
-/// Reads the passphrase and decrypts the key, unless the start of this process has done so.
+/// Reads the passphrase and decrypts the key, unless the start with these settings has done so.
 ///
 /// # Errors
 ///
@@ -98,8 +93,8 @@ pub fn import(
 pub fn open(root: &Path, settings: &Settings) -> Result<AccountKey, ExitError> {
     let file = file(root, settings);
     let address = address(&file)?;
-    match UNLOCKED.get().filter(|key| key.address() == address) {
-        Some(key) => Ok(key.clone()),
+    match settings.da_account.as_ref().filter(|Unlocked(key)| key.address() == address) {
+        Some(Unlocked(key)) => Ok(key.clone()),
         None => decrypt(&file, &read_passphrase(&passphrase_file(root, settings)?)?),
     }
 }
@@ -118,7 +113,7 @@ pub fn attach(client: Celestia, root: &Path, settings: &Settings) -> Result<Cele
 /// A rehearsal does not read stdin, and keeps no key.
 pub(crate) fn unlock(
     root: &Path,
-    settings: &Settings,
+    settings: &mut Settings,
     of_signer: Option<&Passphrase>,
     is_rehearsal: bool,
 ) -> Result<(), ExitError> {
@@ -137,7 +132,7 @@ pub(crate) fn unlock(
     };
     if !is_rehearsal {
         tracing::info!(%address, "opened the DA account");
-        UNLOCKED.get_or_init(|| key);
+        settings.da_account = Some(Unlocked(key));
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! The files and services in a node's settings that have deadlines. A running node and `baton doctor` read them.
 
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use baton_celestia::endpoint::Target;
@@ -26,6 +27,22 @@ use crate::record;
 pub const OPERATORS_FILE: &str = "config/operators.pem";
 
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Returns a directory on each file system, other than the store's, to which a node writes. Production stops if one of
+/// them is full.
+#[must_use]
+pub fn other_volumes(config: &Config) -> Vec<PathBuf> {
+    let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
+    let mut seen = vec![device(config.files.data()), None];
+    let mut directories = vec![];
+    for file in [config.files.guard(), config.files.audit(), config.files.events()] {
+        if let Some(directory) = file.parent().filter(|directory| !seen.contains(&device(directory))) {
+            seen.push(device(directory));
+            directories.push(directory.to_owned());
+        }
+    }
+    directories
+}
 
 /// A file or service with deadlines.
 pub struct Source(Place);

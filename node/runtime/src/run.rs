@@ -53,6 +53,8 @@ use control::ControlPort;
 use newcomer::Newcomer;
 use opening::{Member, OpenHome, Role};
 use ports::Servers;
+#[doc(hidden)]
+pub use ports::is_intake_optional;
 use resources::{Resources, Running};
 use settings::settings;
 use shutdown::{Alarm, Signals, close, hand_over_and_stop, stop};
@@ -286,6 +288,7 @@ async fn serve(
         disk: node.disk.clone(),
         engine_metrics,
     };
+    let server_stop = outside.server_stop.clone();
     let reports = outside.serve(ports, running, &mut servers);
     if let Some(port) = control_port {
         port.serve(desk, &mut servers);
@@ -296,7 +299,7 @@ async fn serve(
     reports.stop();
     servers.close();
     if ended.is_ok() {
-        hand_over_and_stop(&node.shutdown).await;
+        hand_over_and_stop(&server_stop, &node.shutdown).await;
     } else {
         stop(&node.shutdown).await;
     }

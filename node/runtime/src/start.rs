@@ -131,22 +131,22 @@ pub(crate) fn read_inputs(mut config: Config, mode: &Mode) -> Result<Start, Exit
     }
     let genesis = assumed::load_genesis(&mut config)?;
     let has_keys = config.node.aggregator && !config.raft.witness;
-    let keys = if has_keys { open_keys(&config, &genesis, mode)? } else { vec![] };
+    let keys = if has_keys { open_keys(&mut config, &genesis, mode)? } else { vec![] };
     Ok(Start { config, genesis, keys })
 }
 
-fn open_keys(config: &Config, genesis: &Genesis, mode: &Mode) -> Result<Vec<Box<dyn Key>>, ExitError> {
+fn open_keys(config: &mut Config, genesis: &Genesis, mode: &Mode) -> Result<Vec<Box<dyn Key>>, ExitError> {
     let ring = Keyring::of(&config.files, &config.settings)?;
     ring.check(genesis)?;
     let passphrase_file = if ring.needs_passphrase() { config.passphrase_file.as_deref() } else { None };
     // Stdin can be read only once, and a start that follows the check needs it.
     if !mode.is_real() && passphrase_file == Some(Path::new("-")) {
-        da_account::unlock(config.files.root(), &config.settings, None, true)?;
+        da_account::unlock(config.files.root(), &mut config.settings, None, true)?;
         return ring.external().map(|entry| entry.open(None)).collect();
     }
     let passphrase = passphrase_file.map(read_passphrase).transpose()?;
     let keys = ring.open_with(passphrase.as_ref())?;
-    da_account::unlock(config.files.root(), &config.settings, passphrase.as_ref(), !mode.is_real())?;
+    da_account::unlock(config.files.root(), &mut config.settings, passphrase.as_ref(), !mode.is_real())?;
     if mode.is_real() {
         ring.remember()?;
     }

@@ -1,7 +1,6 @@
 //! `baton bundle`: `collect from each node -> remove secrets -> timeline and summary -> one tar file`.
 //!
 //! It only reads, and needs neither a leader nor a running node. A part that is missing is named in the summary.
-//! It is no `Command`, because other programs match that enum exhaustively.
 
 mod collect;
 mod home;
@@ -19,7 +18,7 @@ use std::time::SystemTime;
 
 use baton_base::secrets::Secrets;
 use baton_runtime::diagnostics;
-use clap::{ArgMatches, Args, FromArgMatches};
+use clap::Args;
 
 use self::node::{Collection, Node};
 use crate::cli::place::{self, NodeArgs};
@@ -33,7 +32,7 @@ use crate::logging::{note, print};
 const MAX_REPEATS: usize = 32;
 
 #[derive(Clone, Debug, Args)]
-struct BundleArgs {
+pub(super) struct BundleArgs {
     /// The file to create, or - for stdout [default: baton-bundle-TIME.tar].
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
@@ -53,20 +52,8 @@ struct BundleArgs {
     remote: RemoteArgs,
 }
 
-/// Adds the command to `baton`.
-pub(super) fn add_to(baton: clap::Command) -> clap::Command {
-    let about = "Collect status, events, warnings and settings of all nodes into one file, without secrets";
-    baton.subcommand(BundleArgs::augment_args(clap::Command::new("bundle")).about(about))
-}
-
-/// Runs the command, if it is this one.
-pub(super) fn run(matches: &ArgMatches) -> Option<Result<(), ExitError>> {
-    let mut args = BundleArgs::from_arg_matches(matches.subcommand_matches("bundle")?).ok()?;
-    args.node.home = args.node.home.or_else(|| matches.get_one("home_before").cloned());
-    Some(super::run_client(create(args)))
-}
-
-async fn create(args: BundleArgs) -> Result<(), ExitError> {
+pub(super) async fn run(mut args: BundleArgs, before: Option<PathBuf>) -> Result<(), ExitError> {
+    args.node.home = args.node.home.or(before);
     if args.rpc_urls.len().max(args.log_files.len()) > MAX_REPEATS {
         return Err(ExitError::usage(format!("--rpc and --log each take at most {MAX_REPEATS} values")));
     }

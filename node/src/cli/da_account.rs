@@ -1,4 +1,4 @@
-//! `baton da account`. It is no `DaCommand`, because other programs match that enum exhaustively.
+//! `baton da account`.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use baton_actors::signing::signer::files;
 use baton_actors::signing::signer::key_file::Kdf;
 use baton_runtime::da_account::{self, AccountKey};
 use baton_runtime::keys::record_for_account;
-use clap::{ArgMatches, Args, FromArgMatches, Subcommand};
+use clap::{Args, Subcommand};
 use zeroize::Zeroizing;
 
 use crate::cli::owner;
@@ -20,7 +20,7 @@ use crate::logging::print;
 const MAX_INPUT_BYTES: u64 = 4096;
 
 #[derive(Debug, Subcommand)]
-enum AccountCommand {
+pub(super) enum AccountCommand {
     /// Generate a key, store it encrypted, and print the address to fund.
     Create {
         /// If the account exists, print its address instead of failing.
@@ -44,7 +44,7 @@ enum AccountCommand {
 }
 
 #[derive(Debug, Args)]
-struct NewAccount {
+pub(super) struct NewAccount {
     /// Use a fast, insecure key derivation. For tests only.
     #[arg(long)]
     insecure_fast_kdf: bool,
@@ -58,29 +58,18 @@ impl NewAccount {
     }
 }
 
-/// Adds the command to `baton da`.
-pub(super) fn add_to(baton: clap::Command) -> clap::Command {
-    let account = AccountCommand::augment_subcommands(clap::Command::new("account"))
-        .about("Create, import, show or export the Celestia account with which this node signs")
-        .subcommand_required(true);
-    baton.mut_subcommand("da", |da| da.subcommand(account))
-}
-
-/// Runs the command, if it is this one.
-pub(super) fn run(matches: &ArgMatches) -> Option<Result<(), ExitError>> {
-    let own = matches.subcommand_matches("da")?.subcommand_matches("account")?;
-    let mut command = AccountCommand::from_arg_matches(own).ok()?;
+pub(super) fn run(mut command: AccountCommand, before: Option<PathBuf>) -> Result<(), ExitError> {
     let node = match &mut command {
         AccountCommand::Create { new, .. } | AccountCommand::Import { new, .. } => &mut new.node,
         AccountCommand::Show(node) | AccountCommand::Export(node) => node,
     };
-    node.home = node.home.take().or_else(|| matches.get_one("home_before").cloned());
-    Some(match command {
+    node.home = node.home.take().or(before);
+    match command {
         AccountCommand::Create { if_missing, new } => create(if_missing, &new),
         AccountCommand::Import { key_file, new } => import(key_file.as_deref(), &new),
         AccountCommand::Show(node) => show(&node),
         AccountCommand::Export(node) => export(&node),
-    })
+    }
 }
 
 fn create(if_missing: bool, new: &NewAccount) -> Result<(), ExitError> {

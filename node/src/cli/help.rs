@@ -6,6 +6,7 @@ use std::fmt::Write;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory};
 
+use super::added::Added;
 use super::args::Cli;
 use crate::config::table;
 
@@ -21,7 +22,7 @@ const TASKS: [(&str, &[&str]); 6] = [
 
 const BEGINNING: &str = "\
 Try it:       baton devnet --engine evm --nodes 3
-Deploy it:    baton cluster plan --help
+Deploy it:    baton cluster new --owner 0xYOUR_ADDRESS 10.0.0.1 10.0.0.2 10.0.0.3
 Look at it:   baton status --home DIR";
 
 const NO_RESTORE: &str = "there are several ways back: `baton backup restore` for a backup or an archive, \
@@ -61,9 +62,7 @@ pub(super) fn unshaped() -> Command {
         .long(RESET)
         .action(ArgAction::SetTrue)
         .help("Delete the chain in --home, and start a new one");
-    let command = Cli::command().mut_subcommand("devnet", |devnet| devnet.arg(reset));
-    let command = super::bundle::add_to(super::da_account::add_to(command));
-    super::operations::add_to(super::prove::add_to(super::roster::add_to(command)))
+    Added::add_to(Cli::command().mut_subcommand("devnet", |devnet| devnet.arg(reset)))
 }
 
 pub(super) fn command() -> Command {

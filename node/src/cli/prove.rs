@@ -1,7 +1,9 @@
-//! `baton keys prove`. It is no `KeysCommand`, because other programs match that enum exhaustively.
+//! `baton keys prove`.
+
+use std::path::PathBuf;
 
 use baton_messages::types::Hash;
-use clap::{ArgMatches, Args, FromArgMatches};
+use clap::Args;
 
 use crate::cli::place::NodeArgs;
 use crate::exit::ExitError;
@@ -22,20 +24,9 @@ pub(super) struct ProveArgs {
     node: NodeArgs,
 }
 
-/// Adds the command to `baton keys`.
-pub(super) fn add_to(baton: clap::Command) -> clap::Command {
-    let about =
-        "Print the call with which another operator's admin hands the chain over to a key of this home";
-    let prove = ProveArgs::augment_args(clap::Command::new("prove")).about(about);
-    baton.mut_subcommand("keys", |keys| keys.subcommand(prove))
-}
-
-/// Runs the command, if it is this one.
-pub(super) fn run(matches: &ArgMatches) -> Option<Result<(), ExitError>> {
-    let mut args =
-        ProveArgs::from_arg_matches(matches.subcommand_matches("keys")?.subcommand_matches("prove")?).ok()?;
-    args.node.home = args.node.home.or_else(|| matches.get_one("home_before").cloned());
-    Some(prove(&args))
+pub(super) fn run(mut args: ProveArgs, before: Option<PathBuf>) -> Result<(), ExitError> {
+    args.node.home = args.node.home.or(before);
+    prove(&args)
 }
 
 #[cfg(feature = "evm")]

@@ -1,4 +1,4 @@
-//! `baton cluster roster`. It is no `ClusterCommand`, because other programs match that enum exhaustively.
+//! `baton cluster roster`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use baton_messages::roster::{Roster, STATEMENTS};
 use baton_ports::signer::files;
 use baton_web::admin::roster::{PATH, Reply, Request};
 use baton_web::control::access_file::AccessList;
-use clap::{ArgMatches, Args, FromArgMatches};
+use clap::Args;
 
 use crate::admin::protocol::{MAX_LINE_BYTES, Response};
 use crate::cli::place::{NodeArgs, StoppedNode};
@@ -40,22 +40,8 @@ pub(super) struct RosterArgs {
     remote: RemoteArgs,
 }
 
-/// Adds the command to `baton cluster`.
-pub(super) fn add_to(baton: clap::Command) -> clap::Command {
-    let about = "Show or change the named members, self-repair, preferred leaders and revoked certificates";
-    let roster = RosterArgs::augment_args(clap::Command::new("roster")).about(about);
-    baton.mut_subcommand("cluster", |cluster| cluster.subcommand(roster))
-}
-
-/// Returns the arguments if the command is this one.
-pub(super) fn args(matches: &ArgMatches) -> Option<RosterArgs> {
-    let args =
-        RosterArgs::from_arg_matches(matches.subcommand_matches("cluster")?.subcommand_matches("roster")?)
-            .ok()?;
-    Some(RosterArgs { home: args.home.or_else(|| matches.get_one("home_before").cloned()), ..args })
-}
-
-pub(super) async fn run(args: RosterArgs) -> Result<(), ExitError> {
+pub(super) async fn run(mut args: RosterArgs, before: Option<PathBuf>) -> Result<(), ExitError> {
+    args.home = args.home.or(before);
     let text = match &args.file {
         Some(path) => {
             let bytes = files::read_public(path, MAX_LINE_BYTES as u64).map_err(ExitError::usage)?;

@@ -20,6 +20,7 @@
 mod accounts;
 mod certificates;
 mod chain;
+mod draft;
 mod file;
 mod genesis;
 mod hosts;
@@ -32,6 +33,8 @@ mod revisions;
 mod secrets;
 mod services;
 mod spelling;
+#[doc(hidden)]
+pub mod starter;
 mod stored;
 
 use std::collections::BTreeSet;
@@ -54,7 +57,7 @@ use nodes::PeerIds;
 /// Arguments of `cluster plan`.
 #[derive(Clone, Debug, Args)]
 pub struct PlanArgs {
-    /// The description of the cluster, in YAML: see docs/operate/cluster-plan.md.
+    /// The description of the cluster, in YAML. `baton cluster new` writes one.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
 
@@ -111,6 +114,10 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
     let created: Vec<_> = out.ancestors().take_while(|directory| !directory.exists()).collect();
     files::create_directory(&out).map_err(ExitError::other)?;
     let _lock = lock(&out)?;
+    let is_draft = draft::is_draft(&out);
+    if is_draft {
+        nodes.iter().try_for_each(draft::forget_former_host)?;
+    }
     nodes.iter().try_for_each(hosts::check_role)?;
     warnings.extend(hosts::check_batching(&nodes)?);
     warnings.extend(accounts::provider_warning(&nodes));
@@ -160,13 +167,14 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
     let (roster, statements) = (out.join("roster"), plan.roster().join("\n"));
     if update(&roster, format!("{}{statements}\n", hosts::GENERATED).as_bytes())? != Change::Unchanged
         && chain.change != Change::New
+        && !is_draft
     {
         advice.push(format!(
             "to put the plan's roster into force, run `baton cluster roster --file {}`",
             roster.display()
         ));
     }
-    for name in hosts::unlisted(&out, &nodes) {
+    for name in hosts::unlisted(&out, &nodes).into_iter().filter(|_| !is_draft) {
         let script = script(args, &out, "replace");
         advice.push(format!(
             "{name} is no longer in the plan: take it out of the cluster with `{script} {name}`"
@@ -227,6 +235,7 @@ fn next_steps(args: &PlanArgs, out: &Path, chain: &ChainFiles) -> String {
             )
         }
         Change::Changed | Change::Unchanged if chain.has_moved => format!("next: {upgrade} --move"),
+        Change::Changed | Change::Unchanged if draft::is_draft(out) => format!("next: {launch}"),
         // A chain that was launched by hand has no record of that.
         Change::Changed | Change::Unchanged if !chain::is_launched(out) => {
             format!(

@@ -137,6 +137,28 @@ fn assert_no_torn_line(small: &Small) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_announces_that_its_home_is_nearly_full() {
+    let small = match Small::mount() {
+        Ok(small) => small,
+        Err(reason) => return sim::skip("a_node_announces_that_its_home_is_nearly_full", "mount", &reason),
+    };
+    let store = tempfile::tempdir().expect("a temporary directory");
+    let site = Site::new(&[&BLOCKS[..], &["--db_path", &store.path().display().to_string()]].concat()).await;
+    let moved = small.path().join("home");
+    assert!(Command::new("mv").arg(site.home.root()).arg(&moved).status().expect("mv runs").success());
+    std::os::unix::fs::symlink(moved, site.home.root()).expect("a link");
+    let _node = site.started().await;
+    let is_announced = || async {
+        site.status()
+            .await
+            .is_some_and(|status| status["deadlines"].to_string().contains("home has run out of space"))
+    };
+    assert!(!is_announced().await);
+    small.fill(2 << 20);
+    site.until("the warning", is_announced).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_full_file_system_stops_production_and_loses_nothing() {
     let small = match Small::mount() {
         Ok(small) => small,

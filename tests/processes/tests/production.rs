@@ -89,6 +89,48 @@ fn three_commands_give_three_hosts_a_cluster() {
 }
 
 #[test]
+fn the_first_guide_gives_three_machines_a_chain() {
+    if Apart::of("production::the_first_guide_gives_three_machines_a_chain") == Apart::Done {
+        return;
+    }
+    let stage = Stage::new();
+    // The guide starts its own DA server, and a reader is slower than that start.
+    stage.write(
+        "before.sh",
+        r#"kill $! && wait $!
+        section() { if [ "$1" = '3. Launch' ]; then until_true curl -s -o /dev/null "$DA"; fi; }"#,
+    );
+    stage.write(
+        "after.sh",
+        r#"until_true curl -fsS -H 'content-type: application/json' http://10.0.0.3:8545 >balance.json \
+            -d "{\"jsonrpc\": \"2.0\", \"id\": 1, \"method\": \"eth_getBalance\", \"params\": [\"$OWNER\", \"latest\"]}""#,
+    );
+    let shown = stage.follow("../start/first-chain.md", "");
+    assert!(shown.contains("wallets  http://10.0.0.1:8545") && shown.contains("producing"), "{shown}");
+    assert_eq!(stage.json("balance.json")["result"], "0xd3c21bcecceda1000000");
+}
+
+#[test]
+fn an_ethereum_node_starts_beside_prometheus() {
+    if Apart::offline("production::an_ethereum_node_starts_beside_prometheus", &[]) == Apart::Done {
+        return;
+    }
+    let _prometheus = std::net::TcpListener::bind("127.0.0.1:9090").expect("a free port");
+    let script = r#"umask 077; echo secret >passphrase
+        "$0" init --insecure-fast-kdf --engine.kind evm --fund-dev-accounts --signer.passphrase_file passphrase
+        export BATON_DA_ADDRESS=http://127.0.0.1:1 BATON_NODE_CONFIRM_TIP=off
+        "$0" start --kv.listen 127.0.0.1:9090 || [ $? = 75 ]
+        "$0" start & trap "kill $!" EXIT
+        curl -fsS --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:8545/health/live"#;
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", script]).arg(baton()).current_dir(&directory).env("BATON_HOME", "home");
+    let output = shell.output().expect("a shell runs");
+    let log = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && log.contains("continuing without POST /tx"), "{log}");
+}
+
+#[test]
 fn five_commands_give_three_namespaces_a_cluster() {
     if Apart::of("production::five_commands_give_three_namespaces_a_cluster") == Apart::Done {
         return;

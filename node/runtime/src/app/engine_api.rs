@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
 use baton_actors::signing::signer::files::{read_public, utf8};
-use baton_actors::world::Clock;
+use baton_actors::world::{Clock, World};
 use baton_eth_rpc::gateway::Gateway;
 use baton_eth_rpc::{self as rpc, Server};
 use baton_evm_engine::remote::client::Client;
@@ -17,6 +17,7 @@ use baton_evm_engine::remote::{self, Dialect, Remote, RemoteHandle};
 use baton_evm_engine::rules::senders::Senders;
 use baton_messages::settings::Rules;
 use baton_messages::types::Tx;
+use baton_storage::Reader;
 
 use super::{App, EngineProbe, Opened, Serve, Site, pool};
 use crate::clock::SystemClock;
@@ -132,6 +133,7 @@ fn serve(
     metrics: rpc::Metrics,
     shared: RemoteHandle,
     queued: Vec<Tx>,
+    stop: super::ServerStop,
 ) -> Serve {
     let client = Client::new(&config.eth_url, None, Gateway::TIMEOUT);
     Box::new(move |intake| {
@@ -139,7 +141,7 @@ fn serve(
         let gateway = Gateway::new(rpc::Config { reads: intake.reads.clone(), ..rpc }, client, shared);
         tokio::spawn(gateway.clone().refill(queued));
         let server = submissions.apply(Server::External(gateway)).with_metrics(metrics);
-        super::eth_server::router(server, intake)
+        super::eth_server::router(server, intake, &stop)
     })
 }
 
@@ -202,6 +204,16 @@ impl App for EngineApi {
     }
 
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {
+        self.open_with_stop(site, None, World::new(Arc::new(SystemClock(0)), 0), super::ServerStop::default())
+    }
+
+    fn open_with_stop(
+        &self,
+        site: &Site<'_>,
+        _reader: Option<Reader>,
+        _world: World,
+        stop: super::ServerStop,
+    ) -> Result<Opened, ExitError> {
         let Site { files, settings, genesis, store, queued } = site;
         if genesis.initial_height.0 != 1 {
             return Err(ExitError::config(format!(
@@ -224,7 +236,7 @@ impl App for EngineApi {
         let submissions = super::eth_server::Submissions::of(settings);
         let metrics = rpc::Metrics::default();
         let server = server.map(|address| {
-            (address, serve(&config, rpc, submissions, metrics.clone(), shared.clone(), queued.clone()))
+            (address, serve(&config, rpc, submissions, metrics.clone(), shared.clone(), queued.clone(), stop))
         });
         let engine = Remote::new(config, Arc::clone(store), shared).map_err(ExitError::retry_later)?;
         let engine = engine.with_record_pruning(settings.value(table::NODE_PRUNE_HEADERS));

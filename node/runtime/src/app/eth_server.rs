@@ -1,6 +1,5 @@
 //! The settings and routes of the Ethereum JSON-RPC server that apply to both of its back ends.
 
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use axum::Router;
@@ -10,13 +9,10 @@ use baton_messages::types::MemberId;
 use baton_storage::Reader;
 use tokio::runtime::Handle;
 
-use super::Intake;
+use super::{Intake, ServerStop};
 use crate::config::key::TypedKey;
 use crate::config::{Settings, table};
 use crate::exit::ExitError;
-
-/// The server of this process's node, and its runtime. An app gives the node only routes, which have no way to stop.
-static RUNNING: OnceLock<(Server, Handle)> = OnceLock::new();
 
 /// Builds the server's configuration.
 ///
@@ -74,35 +70,20 @@ impl Submissions {
 
 /// Returns the routes of the Ethereum port. Neither `eth.hosts` nor the limits per client apply to the health
 /// checks.
-pub(super) fn router(server: Server, intake: &Intake) -> Router {
+pub(super) fn router(server: Server, intake: &Intake, stop: &ServerStop) -> Router {
     tokio::spawn(server.track_elections(intake.status.clone()));
     tokio::spawn(server.track_stalls(intake.status.clone()));
     let reader = intake.reader.clone();
     let server =
         server.sharing_filters_among(intake.app_calls.clone(), move || members_with_engines(&reader));
     tokio::spawn(server.maintain_filters());
-    RUNNING.get_or_init(|| (server.clone(), Handle::current()));
+    stop.ethereum.get_or_init(|| (server.clone(), Handle::current()));
     server.router().merge(intake.probes.clone())
 }
 
 fn members_with_engines(reader: &Reader) -> Vec<MemberId> {
     let stored = reader.membership();
     stored.membership().nodes().filter(|(_, member)| !member.witness).map(|(id, _)| *id).collect()
-}
-
-/// Moves the server's filters to other members.
-pub(super) async fn hand_over() {
-    if let Some((server, runtime)) = RUNNING.get() {
-        // The caller is on the actors' thread, which must not encode thousands of filters.
-        let _ = runtime.spawn(server.hand_over_filters()).await;
-    }
-}
-
-/// Closes the server's web sockets, and waits for their end.
-pub(super) async fn close_sockets() {
-    if let Some((server, _)) = RUNNING.get() {
-        server.close_sockets().await;
-    }
 }
 
 #[cfg(test)]

@@ -77,6 +77,16 @@ impl App for EvmApp {
         record: Option<Reader>,
         world: World,
     ) -> Result<Opened, ExitError> {
+        self.open_with_stop(site, record, world, super::ServerStop::default())
+    }
+
+    fn open_with_stop(
+        &self,
+        site: &Site<'_>,
+        record: Option<Reader>,
+        world: World,
+        stop: super::ServerStop,
+    ) -> Result<Opened, ExitError> {
         let Site { files, settings, genesis, store, .. } = site;
         let path = genesis::path(files, settings);
         let chain = Arc::new(genesis::load(&path, store.as_ref())?);
@@ -203,7 +213,7 @@ impl App for EvmApp {
                 tokio::spawn(api.maintain_address_index());
                 tokio::spawn(api.maintain_bloom_index());
                 let server = submissions.apply(rpc::Server::Embedded(api)).with_metrics(metrics);
-                super::eth_server::router(server, intake)
+                super::eth_server::router(server, intake, &stop)
             })
         };
         let server = server.map(|address| (address, serve(Arc::clone(store), metrics.clone())));

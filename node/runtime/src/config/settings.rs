@@ -123,6 +123,8 @@ pub struct Settings {
     pub(super) is_engine_inferred: bool,
     /// Whether ev-node wrote the file. It lists all its keys, also those that nobody has set.
     pub(super) is_from_evnode: bool,
+    /// The key that `da.tx_signer` names, once a start has decrypted it.
+    pub(crate) da_account: Option<super::tx_signer::Unlocked>,
 }
 
 impl Settings {
@@ -178,6 +180,7 @@ impl Settings {
             empty_file: None,
             is_engine_inferred: false,
             is_from_evnode: false,
+            da_account: None,
         }
     }
 

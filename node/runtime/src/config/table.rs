@@ -252,7 +252,7 @@ settings! {
     // kv
     KV_LISTEN = own("kv.listen", Text, "127.0.0.1:9090")
         .rule(Rule::ListenOrOff)
-        .doc("HTTP address for `POST /tx` with any engine, and of the key-value app; empty: off. Also `--kv-endpoint`.");
+        .doc("HTTP address for `POST /tx` with any engine, and of the key-value app; empty: off. An Ethereum node does without the default port if that is taken. Also `--kv-endpoint`.");
     KV_ADVERTISE = own("kv.advertise", Text, "").rule(Rule::ListenOrOff).doc("Like `rpc.advertise`, for `kv.listen`.");
     // engine
     ENGINE_KIND = own("engine.kind", Text, "kv").rule(Rule::NotEmpty).doc("What executes blocks, fixed for a chain: `kv` (key-value app), `evm` (built-in Ethereum), `engine-api` (an Ethereum client), `grpc` (your engine in any language), or a compiled-in app. If unset, it is inferred from the `evm` settings or the Ethereum genesis."),

@@ -9,6 +9,12 @@ use super::rules::submit_options;
 use super::settings::contradiction;
 use super::{ConfigError, Settings, Warning, table};
 
+/// The key that a start has decrypted, because a passphrase from a pipe can be read only once.
+#[derive(Clone)]
+pub(crate) struct Unlocked(pub(crate) baton_celestia::key::AccountKey);
+
+baton_ports::debug_with!(Unlocked {});
+
 /// Returns the poster's configuration, or `None` if the DA node signs.
 ///
 /// # Errors

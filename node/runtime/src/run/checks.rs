@@ -24,8 +24,8 @@ use tracing::{debug, warn};
 pub(super) use self::takeover::Member;
 use crate::clock::SystemClock;
 use crate::config::Config;
-use crate::deadlines::{Source, sources};
-use crate::disk::GrowthMetrics;
+use crate::deadlines::{Source, other_volumes, sources};
+use crate::disk::{GrowthMetrics, free_bytes};
 use crate::expiry::{Trend, forecast};
 use crate::failpoints;
 
@@ -35,6 +35,9 @@ const READINGS_PER_LIFETIME: i64 = 60;
 const MAX_READ_INTERVAL_SECS: i64 = 60;
 /// The longest interval while a source fails or a deadline is near, so that a repair shows soon.
 const RETRY_INTERVAL_SECS: i64 = 10;
+
+/// Free space below which the volume of the guard or an audit file counts as full.
+const HOME_RESERVE_BYTES: u64 = 4 << 20;
 
 /// Starts the checks, and returns the result of the one of `eth.forward`.
 pub(super) fn start(
@@ -62,7 +65,7 @@ pub(super) fn start(
             let checks = Checks { world, known, failing: RefCell::default() };
             futures::join!(
                 join_all(sources.into_iter().enumerate().map(|(index, source)| checks.follow(index, source))),
-                checks.publish(&metrics, &disk, member.as_ref()),
+                checks.publish(&config, &metrics, &disk, member.as_ref()),
                 OptionFuture::from(member.as_ref().map(|member| member.check(&config))),
                 OptionFuture::from(member.as_ref().map(|member| spares::publish(member, &metrics))),
             );
@@ -112,11 +115,24 @@ impl Checks {
         }
     }
 
-    async fn publish(&self, metrics: &Metrics, disk: &GrowthMetrics, member: Option<&Member>) {
+    async fn publish(
+        &self,
+        config: &Config,
+        metrics: &Metrics,
+        disk: &GrowthMetrics,
+        member: Option<&Member>,
+    ) {
         let (mut balance, mut funds) = (Trend::default(), None);
+        let mut volumes: Vec<_> =
+            other_volumes(config).into_iter().map(|path| (path, Trend::default())).collect();
         loop {
             let (now, mut all) = (unix_time(&self.world), self.known.borrow().concat());
             all.extend(disk.time_left().map(|left| forecast(Kind::Space, "disk", now, left.as_secs_f64())));
+            for (directory, trend) in &mut volumes {
+                let Ok(free) = free_bytes(directory) else { continue };
+                let left = trend.seconds_left(now, free.saturating_sub(HOME_RESERVE_BYTES) as f64);
+                all.extend(left.map(|left| forecast(Kind::Space, "home", now, left)));
+            }
             if let Some(feed) = member.and_then(|member| member.spending.as_ref()) {
                 let spending = feed.borrow().clone();
                 let computed = spending.days_left.and_then(|days| Some(days.as_f64()? * 86_400.0));

@@ -6,7 +6,7 @@ use baton_actors::world::World;
 use baton_messages::genesis::Genesis;
 use baton_storage::Store;
 
-use crate::app::{self, Opened, Site};
+use crate::app::{self, Opened, ServerStop, Site};
 use crate::config::{Config, table};
 use crate::exit::ExitError;
 use crate::wiring::Make;
@@ -21,6 +21,7 @@ pub(super) struct Engine {
     /// The registered app; `None` if the engine is the key-value app. The app's engine factory has been moved
     /// to `execution`.
     pub(super) app: Option<Opened>,
+    pub(super) server_stop: ServerStop,
 }
 
 impl Engine {
@@ -41,7 +42,7 @@ impl Engine {
             let kv = Kv::open(store.backend(), kv_config(config))?;
             let view = Some(kv.view());
             let execution: Make<Box<dyn Execution>> = Box::new(move || Box::new(kv));
-            return Ok(Self { execution: Some(execution), view, app: None });
+            return Ok(Self { execution: Some(execution), view, ..Self::default() });
         };
         let queued = store.queue().load()?.into_iter().map(|(_, tx)| tx).collect();
         let site = Site {
@@ -51,10 +52,11 @@ impl Engine {
             store: store.backend(),
             queued,
         };
-        let mut app = app.open_with_world(&site, Some(store.reader()), world.clone())?;
+        let server_stop = ServerStop::default();
+        let mut app = app.open_with_stop(&site, Some(store.reader()), world.clone(), server_stop.clone())?;
         let taken: Make<Box<dyn Execution>> = Box::new(|| unreachable!("the engine is made once"));
         let execution = Some(std::mem::replace(&mut app.engine, taken));
-        Ok(Self { execution, view: None, app: Some(app) })
+        Ok(Self { execution, view: None, app: Some(app), server_stop })
     }
 }
 

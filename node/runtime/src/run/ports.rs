@@ -13,7 +13,7 @@ use baton_web::versions::Survey;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::app::{Intake, Opened};
 use crate::config::{Config, table};
@@ -69,9 +69,16 @@ impl Ports {
         let threads =
             if config.node.aggregator { member_threads(cores()) } else { follower_threads(cores()) };
         let kv = match &config.kv.listen {
-            Some(address) => Some(
-                bind_on_own_threads("intake", threads, table::KV_LISTEN.name, address, limits, kv).await?,
-            ),
+            Some(address) => {
+                match bind_on_own_threads("intake", threads, table::KV_LISTEN.name, address, limits, kv).await
+                {
+                    Err(error) if is_intake_optional(config) => {
+                        warn!(%error, "continuing without POST /tx, which wallets do not use: set kv.listen to get it");
+                        None
+                    }
+                    bound => Some(bound?),
+                }
+            }
             None => None,
         };
         let rpc = Listener::bind(&config.rpc.address, limits, rpc.connections())
@@ -149,16 +156,22 @@ impl Ports {
             let router = serve(intake);
             let listener = listener.with_fair_shares().with_short_send_queues().with_health_checks();
             servers.add(|closed| listener.serve(router, closed));
-            servers.add(|closed| async move {
-                closed.await;
-                crate::app::close_sockets().await;
-            });
         }
         if let Some((listener, limits)) = self.metrics {
             let server = rpc::Server::for_metrics(listener, scraped, limits);
             servers.add(|closed| server.serve(closed));
         }
     }
+}
+
+/// Returns whether a node starts even if `kv.listen` is taken: it is an Ethereum node, and has the default, which is
+/// also Prometheus' port.
+#[doc(hidden)]
+#[must_use]
+pub fn is_intake_optional(config: &Config) -> bool {
+    let settings = &config.settings;
+    matches!(settings.value(table::ENGINE_KIND).as_str(), "evm" | "engine-api")
+        && !settings.setting(table::KV_LISTEN).is_set()
 }
 
 pub(super) fn cores() -> usize {

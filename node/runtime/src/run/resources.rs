@@ -60,6 +60,7 @@ pub(super) struct Resources {
     pub(super) journal: Addr<Journal>,
     /// The app that executes blocks. `None` if the node runs the built-in key-value app or has no engine.
     pub(super) app: Option<Opened>,
+    pub(super) server_stop: crate::app::ServerStop,
     pub(super) registry: metrics::Builder,
     pub(super) publisher: Arc<Publisher>,
     /// The subject of the checks for a takeover. `None` on a full or light node.
@@ -111,7 +112,7 @@ impl Resources {
     /// Returns an error if a resource is misconfigured, damaged or in use.
     pub(super) async fn open(home: OpenHome, limits: Limits) -> Result<(Self, ForActors), ExitError> {
         let OpenHome { config, genesis, store, signer, world, engine, snapshots, publisher } = home;
-        let Engine { execution, view, mut app } = engine;
+        let Engine { execution, view, mut app, server_stop } = engine;
         let limits = Limits { idle: config.settings.value(table::RPC_IDLE_TIMEOUT), ..limits };
         let now: journal::Now = Arc::new(move || world.wall());
         let mut registry = metrics::Builder::new(&genesis.chain_id, &config.metrics_namespace);
@@ -141,6 +142,7 @@ impl Resources {
         }
         let outside = Self {
             limits,
+            server_stop,
             snapshot_files,
             publisher,
             member: None,
@@ -255,6 +257,11 @@ impl Resources {
         let extensions =
             (deadlines.list, self.meter, self.versions, self.retention.feed.subscribe(), forwarding);
         ports.serve(rpc_parts, extensions, kv, app, &intake, servers);
+        let server_stop = self.server_stop;
+        servers.add(|closed| async move {
+            closed.await;
+            server_stop.close_sockets().await;
+        });
         let watch = disk::Config {
             relief: self.snapshot_files.map(snapshots::relief),
             directory: config.files.data().to_owned(),

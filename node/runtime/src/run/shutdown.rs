@@ -9,6 +9,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, oneshot};
 use tracing::{error, info, warn};
 
+use crate::app::ServerStop;
 use crate::exit::ExitError;
 use crate::failpoints;
 
@@ -96,9 +97,9 @@ pub(super) async fn stop(parts: &[Recipient<Shutdown>]) {
 }
 
 /// Like `stop`, but the app's server first hands its clients' state to the other members.
-pub(super) async fn hand_over_and_stop(parts: &[Recipient<Shutdown>]) {
+pub(super) async fn hand_over_and_stop(server: &ServerStop, parts: &[Recipient<Shutdown>]) {
     let until = tokio::time::Instant::now() + PARTS_WITHIN;
-    if tokio::time::timeout(APP_WITHIN, crate::app::hand_over()).await.is_err() {
+    if tokio::time::timeout(APP_WITHIN, server.hand_over()).await.is_err() {
         info!("filters were not handed over in time: they continue from their copies");
     }
     stop_before(until, parts).await;

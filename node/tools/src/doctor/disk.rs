@@ -2,7 +2,6 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -46,23 +45,14 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
     findings
 }
 
-/// Checks the space on the other file systems to which a node writes. Production stops if one of them is full.
+/// Checks the space on the other file systems to which a node writes.
 fn other_volumes(config: &Config) -> Vec<Finding> {
-    let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
-    let mut seen = vec![device(config.files.data()), None];
     let mut findings = vec![];
-    for file in [config.files.guard(), config.files.audit(), config.files.events()] {
-        let Some(directory) = file.parent().filter(|directory| !seen.contains(&device(directory))) else {
-            continue;
-        };
-        seen.push(device(directory));
-        if let Some(free) = free_bytes(directory).ok().filter(|free| *free < config.min_free_disk) {
-            let found = format!("only {} MiB are free for {}", free >> 20, file.display());
-            findings.push(Finding::warning(
-                "disk space",
-                found,
-                "free space there: production stops if that file cannot be written",
-            ));
+    for directory in baton_runtime::deadlines::other_volumes(config) {
+        if let Some(free) = free_bytes(&directory).ok().filter(|free| *free < config.min_free_disk) {
+            let found = format!("only {} MiB are free in {}", free >> 20, directory.display());
+            let remedy = "free space there: production stops if the guard or an audit file cannot be written";
+            findings.push(Finding::warning("disk space", found, remedy));
         }
     }
     findings

@@ -32,6 +32,9 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
                 listeners.insert(key, listener);
                 Finding::ok(CHECK, format!("{key} {address} is free"))
             }
+            Err(_) if key == table::KV_LISTEN.name && baton_runtime::run::is_intake_optional(config) => {
+                Finding::ok(CHECK, format!("{key} {address} is taken, so the node will not serve POST /tx"))
+            }
             Err(error) => Finding::failure(CHECK, format!("{key} {address}: {error}"), remedy(key, &error)),
         });
     }

@@ -45,6 +45,12 @@ pub(super) fn missing(nodes: &[Node<'_>]) -> Vec<String> {
         .collect()
 }
 
+/// Returns whether a host has a certificate for another address.
+pub(super) fn lacks_address(node: &Node<'_>) -> bool {
+    let path = node.config.files.root().join(TLS_DIRECTORY).join("node.pem");
+    files::read_public(&path, MAX_BYTES).is_ok_and(|pem| !names(&pem, &node.host.address))
+}
+
 /// Checks that the existing certificates fit the plan, and that the missing ones can be issued.
 pub(super) fn check(out: &Path, nodes: &[Node<'_>], operators: &Operators) -> Result<(), ExitError> {
     let authority = out.join("ca");

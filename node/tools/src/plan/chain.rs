@@ -1,11 +1,12 @@
 //! The part of the output that all hosts share: genesis files, sequencer key and passphrase.
 //!
-//! The directory gets its name once it is complete. After that it is only checked against the plan.
+//! The directory gets its name once it is complete. After that it is only checked against the plan, unless that is a
+//! [draft](super::draft).
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files;
+use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_actors::signing::signer::key_file::Kdf;
 use baton_runtime::backup::failed;
 use zeroize::Zeroizing;
@@ -14,7 +15,7 @@ use super::file::{Plan, Role};
 use super::hosts::GENERATED;
 use super::nodes::Node;
 use super::secrets::{self, PASSPHRASE};
-use super::{Change, accounts, names_in, update};
+use super::{Change, accounts, draft, names_in, update};
 use crate::advice::Edition;
 use crate::config::recommended::RECOMMENDED;
 use crate::config::template::partial_template;
@@ -99,11 +100,16 @@ pub(super) fn provide(
     let recorded = files::read_public(&root.join(FIXED), MAX_BYTES).map_err(lost)?;
     let mut recorded: Values = serde_json::from_slice(&recorded)
         .map_err(|error| ExitError::config(format!("{}: {error}", root.join(FIXED).display())))?;
+    let has_moved = follow_move(&mut recorded, &fixed, &plan.chain.former_namespaces);
+    let is_draft = draft::is_draft(out);
+    if is_draft && recorded != fixed {
+        redraft(plan, member, out, &fixed)?;
+        recorded.clone_from(&fixed);
+    }
     // Chains of earlier versions, and those from a genesis file, got none of these from the plan.
-    for (key, _) in plan.chain.options() {
+    for (key, _) in plan.chain.options().into_iter().filter(|_| !is_draft) {
         recorded.entry(key.to_owned()).or_default();
     }
-    let has_moved = follow_move(&mut recorded, &fixed, &plan.chain.former_namespaces);
     if let Some((key, was, now)) = difference(&recorded, &fixed) {
         let anew = if is_launched(out) {
             String::new()
@@ -130,7 +136,7 @@ pub(super) fn provide(
     let kdf = if insecure_fast_kdf { Kdf::INSECURE } else { Kdf::EVNODE };
     secrets::complete_change(&home, &settings, kdf)?;
     let mut key = key_files(&home, &settings, lost)?;
-    let engine_file = engine_file(plan, member, &home)?;
+    let engine_file = engine_file(plan, member, &home, is_draft)?;
     if nodes.iter().any(accounts::signs) {
         accounts::provide_passphrase(&root)?;
         key.passphrase = Some(files::read_private(&root.join(PASSPHRASE), MAX_BYTES).map_err(lost)?);
@@ -163,6 +169,8 @@ fn advised() -> impl Iterator<Item = &'static str> {
     let derived = [
         table::RAFT_ROSTER.name,
         table::NODE_PRUNE_HEADERS.name,
+        table::SNAPSHOT_JOIN_BLOCKS.name,
+        table::ARCHIVE_RESTORE_WITHOUT_PEERS.name,
         super::listen::IPV6,
         Edition::NEWEST.name(),
     ];
@@ -253,10 +261,9 @@ pub(super) fn at(root: &Path, member: &Config) -> Result<Config, ExitError> {
     Ok(Config { passphrase_file: Some(root.join(PASSPHRASE)), ..rules::build(root, settings)?.0 })
 }
 
-/// Runs the steps of `baton init` that create a chain, without those that create a guard and a store.
-fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool) -> Result<(), ExitError> {
-    let (home, chain) = (&config.files, &plan.chain);
-    let args = InitArgs {
+fn init_args(plan: &Plan, home: &Home, insecure_fast_kdf: bool) -> InitArgs {
+    let chain = &plan.chain;
+    InitArgs {
         chain_id: Some(chain.id.clone()),
         member: false,
         genesis: None,
@@ -270,14 +277,26 @@ fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool)
         insecure_fast_kdf,
         ethereum: chain.flags(),
         node: NodeArgs { home: Some(home.root().to_owned()), flags: Flags::default() },
-    };
-    if let Some((kind, app)) = chain_file(config).zip(app::find(&config.settings.value(table::ENGINE_KIND))) {
-        if let Some(own) = &chain.eth_genesis {
-            update(&kind.path(home, &config.settings), &read_checked(kind, own)?)?;
-        }
-        app.init(home, &config.settings, &args)
-            .map_err(|error| ExitError::config(chain.with_keys(error.message)))?;
     }
+}
+
+/// Creates the engine's own genesis, if it has one.
+fn create_engine_file(plan: &Plan, config: &Config, args: &InitArgs) -> Result<(), ExitError> {
+    let (home, settings) = (&config.files, &config.settings);
+    let Some((kind, app)) = chain_file(config).zip(app::find(&settings.value(table::ENGINE_KIND))) else {
+        return Ok(());
+    };
+    if let Some(own) = &plan.chain.eth_genesis {
+        update(&kind.path(home, settings), &read_checked(kind, own)?)?;
+    }
+    app.init(home, settings, args).map_err(|error| ExitError::config(plan.chain.with_keys(error.message)))
+}
+
+/// Runs the steps of `baton init` that create a chain, without those that create a guard and a store.
+fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool) -> Result<(), ExitError> {
+    let home = &config.files;
+    let args = init_args(plan, home, insecure_fast_kdf);
+    create_engine_file(plan, config, &args)?;
     if !keys::is_external(&config.settings) {
         secrets::create_passphrase(&home.root().join(PASSPHRASE))?;
     }
@@ -286,6 +305,32 @@ fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool)
     std::fs::remove_dir_all(home.data()).map_err(failed("remove", home.data()))?;
     let advice: String = advised().flat_map(|key| [key, "\n"]).collect();
     update(&home.root().join(ADVICE), advice.as_bytes())?;
+    update(&home.root().join(draft::MARKER), b"")?;
+    record_fixed(home.root(), fixed)
+}
+
+/// Gives a draft's genesis files the plan's values.
+fn redraft(plan: &Plan, member: &Config, out: &Path, fixed: &Values) -> Result<(), ExitError> {
+    let (home, scratch) = (Home::new(root(out)), at(&out.join(UNFINISHED), member)?);
+    layout::remove(scratch.files.root())?;
+    let created = create_engine_file(plan, &scratch, &init_args(plan, &scratch.files, false));
+    let read =
+        |kind: &dyn profile::ChainFile| read_checked(kind, &kind.path(&scratch.files, &scratch.settings));
+    let engine_file = created.and_then(|()| chain_file(member).map(read).transpose());
+    layout::remove(scratch.files.root())?;
+    let engine_file = engine_file?;
+    // After an interruption, the next run finds a difference, and repeats these steps.
+    record_fixed(home.root(), &Values::new())?;
+    if let Some((kind, bytes)) = chain_file(member).zip(engine_file) {
+        update(&kind.path(&home, &member.settings), &bytes)?;
+    }
+    let mut changed = genesis::load(&home.genesis())?;
+    changed.chain_id.clone_from(&plan.chain.id);
+    changed.da_epoch_forced_inclusion = epoch(plan);
+    genesis::write(&home.genesis(), &changed, Overwrite::Replace)?;
+    note(
+        "changed the chain, which is not launched yet. If you have launched it by hand, restore the former values",
+    );
     record_fixed(home.root(), fixed)
 }
 
@@ -308,13 +353,18 @@ fn follow_move(recorded: &mut Values, planned: &Values, former: &[String]) -> bo
 }
 
 /// Reads the engine's genesis. The plan's own file replaces the chain's if the two differ in future forks only.
-fn engine_file(plan: &Plan, member: &Config, home: &Home) -> Result<Option<Vec<u8>>, ExitError> {
+fn engine_file(
+    plan: &Plan,
+    member: &Config,
+    home: &Home,
+    is_draft: bool,
+) -> Result<Option<Vec<u8>>, ExitError> {
     let Some(kind) = chain_file(member) else { return Ok(None) };
     let path = kind.path(home, &member.settings);
     let current = read_checked(kind, &path)?;
     let Some(own) = &plan.chain.eth_genesis else { return Ok(Some(current)) };
     let bytes = read_checked(kind, own)?;
-    if let Some(difference) = kind.difference(&bytes, &current) {
+    if let Some(difference) = kind.difference(&bytes, &current).filter(|_| !is_draft) {
         return Err(ExitError::config(format!("chain.eth_genesis {} {difference}", own.display())));
     }
     update(&path, &bytes)?;

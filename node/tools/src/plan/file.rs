@@ -16,13 +16,27 @@ use super::services::SshName;
 use super::{spelling, stored};
 use crate::config::cluster::{is_dialled, is_loopback, is_name};
 use crate::config::file::{File, read_yaml};
-use crate::config::{ConfigError, Settings, Source, Warning, table};
+use crate::config::{ConfigError, Settings, Source, Warning, similar, table};
 use crate::exit::ExitError;
 use crate::profile::keys::{Binding, KEYS};
 use crate::tls_tool::is_host_name;
 
 /// Maximum number of hosts.
 const MAX_HOSTS: usize = 64;
+
+/// The keys that are no settings.
+const OWN_KEYS: [&str; 10] = [
+    "chain",
+    "hosts",
+    "balancer",
+    "operators",
+    "revoked",
+    "include",
+    "repair_after",
+    "prefer_after",
+    "ssh_user",
+    "ssh_by",
+];
 
 /// Settings that follow from the hosts and their roles, or that the unit and `install.sh` rely on.
 const DERIVED: [&str; 18] = [
@@ -56,6 +70,7 @@ pub(super) struct Plan {
     pub(super) operators: Operators,
     /// The login on all hosts and balancers, unless it is root.
     pub(super) ssh_user: Option<SshName>,
+    pub(super) ssh_by: SshBy,
     /// The path of the included file.
     pub(super) include: Option<PathBuf>,
     /// The roster's statements for `repair_after` and `prefer_after`, as far as the plan has these keys.
@@ -69,6 +84,15 @@ pub(super) struct Plan {
     pub(super) stolen: BTreeSet<String>,
     /// The settings of all hosts.
     pub(super) settings: Settings,
+}
+
+/// The destination that `ssh` gets for a host.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum SshBy {
+    #[default]
+    Name,
+    Address,
 }
 
 /// The load balancer that provides the public URL.
@@ -162,6 +186,7 @@ impl Plan {
         let (balancer, include) = (take("balancer"), take("include"));
         let (operators, revoked) = (take("operators"), take("revoked"));
         let ssh_user = take("ssh_user").map(|yaml| typed(file, "ssh_user", yaml)).transpose()?;
+        let ssh_by = take("ssh_by").map(|yaml| typed(file, "ssh_by", yaml)).transpose()?.unwrap_or_default();
         let mut times = vec![];
         for key in ["repair_after", "prefer_after"] {
             let Some(time) = take(key) else { continue };
@@ -224,6 +249,7 @@ impl Plan {
             balancer,
             operators,
             ssh_user,
+            ssh_by,
             include,
             times,
             misread,
@@ -484,9 +510,10 @@ fn settings(file: File<'_>, yaml: &Yaml) -> Result<Settings, ExitError> {
     let mut settings = Settings::defaults();
     settings.add_part(&file, yaml).map_err(|error| match error {
         ConfigError::UnknownKey { key, from } => ExitError::config(format!(
-            "unknown key {}{key} ({from}): a plan has chain, hosts, balancer, operators, revoked, include, repair_after, \
-             prefer_after, ssh_user, and the settings that `baton config reference` lists",
-            file.prefix
+            "unknown key {}{key} ({from}){}; a plan has {}, and the settings that `baton config reference` lists",
+            file.prefix,
+            similar::hint(&key, &OWN_KEYS),
+            OWN_KEYS.join(", ")
         )),
         error => error.into(),
     })?;

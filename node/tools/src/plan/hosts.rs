@@ -23,23 +23,25 @@ pub(super) const GENERATED: &str = "# Written by `baton cluster plan`. Change th
 
 /// Refuses a host whose directory was written for another role. Its store would not fit the new one.
 pub(super) fn check_role(node: &Node<'_>) -> Result<(), ExitError> {
-    let path = node.config.files.config();
-    if !path.exists() {
-        return Ok(());
-    }
-    let earlier = Settings::gather(Some(&path), &Flags::default(), &Env::default())?;
-    let role = match (earlier.value(table::NODE_AGGREGATOR), earlier.value(table::RAFT_WITNESS)) {
-        (false, _) => Role::Full,
-        (true, true) => Role::Witness,
-        (true, false) => Role::Member,
-    };
-    if role == node.host.role {
-        return Ok(());
-    }
+    let Some(role) = earlier_role(node)?.filter(|role| *role != node.host.role) else { return Ok(()) };
     let now = node.host.role;
     Err(node
         .host
         .refused(&format!("had the role {role}, which cannot change to {now}: add a host with a new name")))
+}
+
+/// Returns the role that an earlier run has given a host.
+pub(super) fn earlier_role(node: &Node<'_>) -> Result<Option<Role>, ExitError> {
+    let path = node.config.files.config();
+    if !path.exists() {
+        return Ok(None);
+    }
+    let earlier = Settings::gather(Some(&path), &Flags::default(), &Env::default())?;
+    Ok(Some(match (earlier.value(table::NODE_AGGREGATOR), earlier.value(table::RAFT_WITNESS)) {
+        (false, _) => Role::Full,
+        (true, true) => Role::Witness,
+        (true, false) => Role::Member,
+    }))
 }
 
 /// Returns a warning if the members lack the recommended batching because `da.block_time` is that of a development

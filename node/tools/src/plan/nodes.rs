@@ -217,6 +217,16 @@ impl<'a> Draft<'a> {
         if is_public && draft.settings.value(table::NODE_KEEP_BLOCKS) == 0 {
             draft.or_set(table::SNAPSHOT_JOIN_BLOCKS, "0")?;
         }
+        // Below a snapshot, a full node can fetch only what its peers have. It executes the archive's blocks instead.
+        if advice.contains(&table::SNAPSHOT_JOIN_BLOCKS.name)
+            && host.role == Role::Full
+            && draft.settings.value(table::NODE_KEEP_BLOCKS) == 0
+            && plan.settings.value(table::NODE_KEEP_BLOCKS) > 0
+            && draft.settings.non_empty(table::ARCHIVE_URL).is_some()
+            && !host.settings.setting(table::SNAPSHOT_JOIN_BLOCKS).is_set()
+        {
+            draft.set(table::SNAPSHOT_JOIN_BLOCKS.name, "0")?;
+        }
         // Only the operator knows whether an external engine keeps its state.
         if advice.contains(&table::NODE_PRUNE_HEADERS.name)
             && draft.settings.value(table::NODE_KEEP_BLOCKS) > 0

@@ -29,7 +29,7 @@ use self::preview::Comparison;
 use self::scratch::Scratch;
 use super::file::{Plan, Role};
 use super::nodes::{self, Node, PeerIds};
-use super::{PlanArgs, accounts, chain, hosts, revisions};
+use super::{PlanArgs, accounts, chain, draft, hosts, revisions};
 use crate::admin::status::Status;
 use crate::config::{Env, Flags, Settings, config_file, table};
 use crate::exit::ExitError;
@@ -98,6 +98,10 @@ pub fn run(operation: &Operation) -> Result<(), ExitError> {
     scratch::sweep(&out);
     let copy = (!is_recorded).then(|| Scratch::copy_of(&out)).transpose()?;
     let files = copy.as_ref().map_or_else(|| out.clone(), Scratch::plan);
+    // The other operations take the chain for launched, perhaps by hand.
+    if !matches!(operation, Operation::Launch(_)) {
+        draft::end(&files)?;
+    }
     let report =
         super::write(&PlanArgs { out: Some(files.clone()), ..common.plan.clone() }).map_err(|error| {
             ExitError::new(
@@ -182,6 +186,7 @@ impl Run<'_> {
         if let Operation::Launch(_) = self.operation {
             self.check_founders()?;
         } else if let Operation::Restore { .. } = self.operation {
+            self.check_peers()?;
             if self.continues_restore(&first)? {
                 self.journal.resume_restore();
             } else {
@@ -219,6 +224,32 @@ impl Run<'_> {
         }
         let Journal { joining, undisturbed, .. } = &self.journal;
         Ok(steps::list(self.operation, &hosts, &first, joining, undisturbed, can_restart))
+    }
+
+    /// Stops a restore from the archive that would wait for a full node, although it knows none. One outside the plan
+    /// may still connect, so the plans of earlier releases only get a warning.
+    fn check_peers(&self) -> Result<(), ExitError> {
+        let Operation::Restore { backup: None, flags, common, .. } = self.operation else { return Ok(()) };
+        let member = self.first_member()?;
+        let is_given = |name: &str| {
+            flags.0.contains_key(name)
+                || self.plan.settings.get(name).is_set()
+                || member.host.settings.get(name).is_set()
+        };
+        let flag = table::ARCHIVE_RESTORE_WITHOUT_PEERS.name;
+        let has_full_node = self.nodes.iter().any(|node| node.host.role == Role::Full);
+        if has_full_node || is_given(flag) || is_given(table::P2P_PEERS.name) {
+            return Ok(());
+        }
+        let text = format!(
+            "a restore waits for a full node, which may have later blocks than the archive, but this one knows none: \
+             name one with --p2p.peers or, if the chain has none, add --{flag}"
+        );
+        if common.dry_run || !chain::advice(&self.out)?.contains(&flag) {
+            note(&format!("warning: {text}"));
+            return Ok(());
+        }
+        Err(ExitError::usage(text))
     }
 
     /// Refuses to continue a launch on a voter that has lost its store, because it would found the chain again.
@@ -325,10 +356,21 @@ impl Run<'_> {
         Hash::of(text.as_bytes()).to_string()
     }
 
+    /// Returns the lines that show a new chain's URLs, and the command for its status.
+    fn ways_in(&self) -> String {
+        let url = |key| Some(format!("http://{}", self.members().next()?.dial(key)?));
+        let operator = self.plan.operators.roles.keys().next();
+        let status =
+            operator.map(|name| format!(". {}/operators/{name}/env && baton status", self.out.display()));
+        let lines =
+            [("wallets", url(table::ETH_ADDRESS)), ("page", url(table::RPC_ADDRESS)), ("status", status)];
+        lines.into_iter().filter_map(|(name, text)| Some(format!("{name:<8} {}\n", text?))).collect()
+    }
+
     fn closing_words(&self) -> String {
         let (out, services) = (self.out.display(), "install haproxy.cfg and prometheus.yml again");
         let mut words = match self.operation {
-            Operation::Launch(_) => format!("the chain runs; update your copies of {out}"),
+            Operation::Launch(_) => format!("{}the chain runs; update your copies of {out}", self.ways_in()),
             Operation::Upgrade { moves: true, .. } => {
                 format!("the chain has moved, and posts its stored blocks again; update your copies of {out}")
             }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use serde::Deserialize;
 
-use super::file::{Host, Plan, Role};
+use super::file::{Host, Plan, Role, SshBy};
 use super::hosts::GENERATED;
 use super::listen::IPV6;
 use super::nodes::{ETH_PORT, Node};
@@ -46,12 +46,16 @@ pub(super) fn files(plan: &Plan, nodes: &[Node<'_>], advice: &[&str]) -> [(&'sta
     ]
 }
 
-/// Returns the lines `HOST USER` for `host.sh`. The host `*` stands for all others.
+/// Returns the lines `HOST USER [ADDRESS]` for `host.sh`. The host `*` stands for all others.
 fn logins(plan: &Plan) -> String {
     let user = plan.ssh_user.as_ref().map_or("root", |user| &user.0);
     let mut text = GENERATED.to_owned();
     for host in &plan.hosts {
-        text.extend(host.ssh_user.iter().map(|own| format!("{} {}\n", host.name, own.0)));
+        let own = host.ssh_user.as_ref().map(|own| own.0.as_str());
+        match plan.ssh_by {
+            SshBy::Name => text.extend(own.map(|own| format!("{} {own}\n", host.name))),
+            SshBy::Address => text += &format!("{} {} {}\n", host.name, own.unwrap_or(user), host.address),
+        }
     }
     text.extend(plan.balancer.hosts.iter().map(|balancer| format!("{} {user}\n", balancer.0)));
     format!("{text}* {user}\n")

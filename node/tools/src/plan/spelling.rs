@@ -72,8 +72,6 @@ pub(super) fn empty_accounts(chain: &Yaml) -> impl Iterator<Item = String> {
         ("base_fee_sink", "it counts as unset"),
     ];
     effects.into_iter().filter(|(key, _)| chain.get(*key).is_some_and(Yaml::is_null)).map(|(key, effect)| {
-        format!(
-            "chain.{key} is empty, so {effect}: remove the key or, before the launch, name an address and use a new --out"
-        )
+        format!("chain.{key} is empty, so {effect}: remove the key or, before the launch, name an address")
     })
 }

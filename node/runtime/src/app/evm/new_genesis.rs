@@ -193,6 +193,20 @@ fn import(alloc: &mut Value, paths: &[PathBuf], funds: &[Fund]) -> Result<bool, 
             *entry = account;
         }
     }
+    let is_imported_with_ether = |fund: &&Fund| {
+        let balance = alloc[fund.address.to_string()]["balance"].as_str();
+        seen.contains_key(&fund.address) && balance.is_some_and(|balance| balance != "0x0")
+    };
+    let public = genesis::dev_accounts();
+    let public: Vec<_> = public.iter().filter(is_imported_with_ether).collect();
+    if let Some(first) = public.first() {
+        note(&format!(
+            "warning: the import funds {} development accounts of anvil and Hardhat, such as {}. Their keys are public, \
+             so anyone can take that ether: remove them from the file, or add --fund ADDRESS=0 for each",
+            public.len(),
+            first.address
+        ));
+    }
     dumps.check().map_err(|error| ExitError::usage(format!("--import-accounts: {error}")))?;
     Ok(has_funds)
 }
