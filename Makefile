@@ -62,5 +62,5 @@ bench-failover: ## Time the failover from a vanished machine and count false ele
 	@scripts/cargo.sh ci build --bin baton
 	@python3 -B benches/failover/main.py "$${CARGO_TARGET_DIR:-target}/ci/baton" $(ARGS)
 
-bench-peers: ## Compare Baton with geth and ev-node (BATON_BASELINE, BATON_GETH, BATON_EVNODE, ROUNDS=3, PARTS="workloads overload"; see docs/reference/benchmarks.md)
+bench-peers: ## Compare Baton with geth and ev-node (BATON_BASELINE, BATON_GETH, BATON_EVNODE, ROUNDS=3, PARTS="workloads overload"; see benches/README.md)
 	@scripts/bench-peers.sh

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the parts of `make bench-peers` that PARTS names. docs/reference/benchmarks.md describes them and their variables.
+# Runs the parts of `make bench-peers` that PARTS names. benches/README.md describes them and their variables.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"

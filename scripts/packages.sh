@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the packages into target/packages: for each architecture a tarball, a .deb and an image, then the Helm chart,
-# the third-party licences and SHA256SUMS. docs/reference/packages.md lists the variables.
+# the third-party licences and SHA256SUMS. docs/internals/packages.md lists the variables.
 #
 # Each architecture has a directory in target/packaging. Its `files` are the contents of /usr/local, which every kind of
 # package shares.

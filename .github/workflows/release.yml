@@ -60,4 +60,4 @@ jobs:
         run: |
           sha256sum --check SHA256SUMS
           gh release create "$GITHUB_REF_NAME" ./* --draft --verify-tag --title "Baton ${GITHUB_REF_NAME#v}" \
-            --notes "See CHANGELOG.md for changes, docs/operate/release-notes.md for upgrade notes, and docs/operate/install.md for the installation."
+            --notes "See CHANGELOG.md for changes, docs/operate/upgrade.md for the upgrade steps, and docs/operate/install.md for the installation."

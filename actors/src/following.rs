@@ -1,6 +1,6 @@
 //! Serves blocks to nodes outside the cluster, and finds them on such nodes.
 //!
-//! - [`p2p`]: gossip and requests between peers. It is the only actor here that also runs on members.
+//! - [`p2p`]: gossip and requests between peers. It also runs on members, as does `archive_source`.
 //! - [`peer_sync`], [`da_retriever`], `archive_source`: fetch blocks from peers, the DA layer and an archive.
 //! - `candidates`, `standby`: buffer received headers and data until they can be stored.
 //! - `inclusion`, `catch_up`: track which stored blocks are on DA, and how far the node is behind.

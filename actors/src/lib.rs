@@ -1,7 +1,7 @@
 //! Baton's actors: a cluster of them sequences one chain, and never signs two blocks for one height.
 //!
-//! A *member* is a node of the cluster. The *engine* executes transactions, for example the EVM. P1 to P15 are the
-//! promises in `docs/concepts/promises.md`.
+//! A *member* is a node of the cluster. The *engine* executes transactions, for example the EVM. P1 to P16 are the
+//! promises in `docs/internals/promises.md`.
 //!
 //! # The six core actors
 //!

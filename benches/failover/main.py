@@ -2,7 +2,7 @@
 """Measures the failover from a vanished leader, and counts the elections in clusters whose members all run.
 
 Each trial runs two clusters side by side: the baseline, and one with raft.detect_silence. Needs root and Python 3.11.
-docs/reference/benchmarks.md describes the trials.
+benches/README.md describes the trials.
 """
 
 import argparse

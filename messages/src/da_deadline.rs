@@ -1,4 +1,4 @@
-//! The log's records of a lane's open submission: the DA height at which it ends (ADR 79), and its transaction (ADR 91).
+//! The log's records of a lane's open submission: the DA height at which it ends, and its transaction (ADR 79).
 //!
 //! A record is an idempotency key, so every release applies it. It counts only beside the note that announces the
 //! same submission. A leader that writes no records therefore cannot seem to have a deadline.

@@ -1,6 +1,6 @@
 //! The proof that a key exists, which a rotation needs on a chain with `provenRotations`.
 //!
-//! The chain sets a *challenge*, and the new key signs it. See `docs/adr/0069-proven-rotations.md`.
+//! The chain sets a *challenge*, and the new key signs it. See `docs/adr/0056-checked-rotations.md`.
 
 use actix::Message;
 use ed25519_dalek::{Signature, VerifyingKey};

@@ -1,7 +1,7 @@
 //! Chain types, wire formats and the messages that Baton's actors exchange.
 //!
 //! This crate defines the messages, with one module per protocol. Their handlers are in the `actors` crate.
-//! Codes in parentheses refer to the promises in `docs/concepts/promises.md` and to the failure modes
+//! Codes in parentheses refer to the promises in `docs/internals/promises.md` and to the failure modes
 //! in `docs/internals/hazards.md` (such as A6).
 
 pub mod app_calls;

@@ -1,4 +1,4 @@
-//! DA notes: records of pending DA submissions and of heights that must be reposted (ADR 22).
+//! DA notes: records of pending DA submissions and of heights that must be reposted (ADR 79).
 //!
 //! Headers and data are posted in separate *lanes*, each with its own notes. Notes have no log entry type of
 //! their own, so they reuse `Submitted`. A `Submitted` entry normally records a newly posted range of blocks.

@@ -169,7 +169,7 @@ worst_day() { # what is lost: members or everything
 
     (set +x && send_printed_call) >"$STAGE/admin.log" 2>&1 &
     admin=$!
-    runbook keys.md
+    runbook stolen-key.md
     wait $admin
     also_stolen=()
     grep 'send this calldata to 0x' rotate.out
@@ -201,7 +201,7 @@ worst_day() { # what is lost: members or everything
     old_key_restores_nothing
     until_true test -e load-failed
     : >loads
-    runbook recovery.md
+    runbook lost-cluster.md
     lacks 'no running node found' restore.out
     until_true grep -q '"mined":[1-9]' loads
     touch load-ends
@@ -223,10 +223,10 @@ lost_majority() {
     # A leader has the longest log.
     until_true baton handoff --to $KEEP
     lose node1 node{4..6}
-    runbook_step recovery.md 'A majority is lost' 1
+    runbook_step lost-majority.md 'Recover one member' 1
     kept=$(full_block latest)
     HEIGHT=$(($(field number <<<"$kept")))
-    for step in 2 3 4; do runbook_step recovery.md 'A majority is lost' $step; done
+    for step in 2 3 4; do runbook_step lost-majority.md 'Recover one member' $step; done
     until_true has_voters node{1..5}
     [ "$(rpc eth_getBlockByNumber "\"$(printf 0x%x $HEIGHT)\", false" | field hash)" = "$(field hash <<<"$kept")" ]
     full_node_follows

@@ -197,7 +197,8 @@ theft() {
     kill "$thief"
 }
 
-# Takes the steps of "Prune old blocks" in deploy.md. The URL must keep an early receipt, also without one full node.
+# Takes the steps of "Removing old blocks" in snapshots.md. The URL must keep an early receipt, also without one
+# full node.
 pruned_members() {
     local host method hash
     for host in full1 node7 front; do make_host $host; done

@@ -2,7 +2,7 @@
 //!
 //! Each node runs on its own simulated host, and a crash drops all tasks of that host. The actors, openraft
 //! and the storage logic are real. The disk and the network are fakes: the disk can lose unsynced writes, and
-//! the network can delay or drop messages. Baton's promises (`docs/concepts/promises.md`) are checked
+//! the network can delay or drop messages. Baton's promises (`docs/internals/promises.md`) are checked
 //! on all nodes at every step.
 //!
 //! ```

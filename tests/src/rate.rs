@@ -1,6 +1,6 @@
 //! Simulates clocks that run fast or slow.
 //!
-//! All hosts share one virtual clock (ADR 14), so their timers cannot run at different speeds. However,
+//! All hosts share one virtual clock (ADR 8), so their timers cannot run at different speeds. However,
 //! nearly all timeouts and intervals come from settings. A clock that is 10 % fast is therefore simulated by
 //! shortening the node's configured durations accordingly, and by letting its wall clock gain 10 %.
 //!

@@ -132,7 +132,7 @@ pub fn needs_repair(reason: &str) -> bool {
     kind.is_obstacle() && kind.row().ends == Ends::OnRepair
 }
 
-/// A periodic test of something that a takeover needs, but that a follower does not use (ADR 60).
+/// A periodic test of something that a takeover needs, but that a follower does not use (ADR 67).
 ///
 /// Unlike a [`Part`], it never ends a grant or affects readiness, because all members may fail it together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

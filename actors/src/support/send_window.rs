@@ -1,4 +1,4 @@
-//! Decides when a request may follow others that have no reply yet. See `docs/adr/0099-pipelining.md`.
+//! Decides when a request may follow others that have no reply yet. See `docs/adr/0065-shared-rounds.md`.
 //!
 //! On a fast link, a request waits for the previous reply, because larger batches save CPU time. On a distant link,
 //! requests are spread evenly over a round trip, within limits on their number and size.

@@ -1,6 +1,6 @@
 //! Benchmarks Ethereum chains of Baton and geth as local processes, over JSON-RPC: `make bench-peers`.
 //!
-//! Each part prints Markdown tables to stdout, and its progress to stderr. `docs/reference/benchmarks.md` describes the
+//! Each part prints Markdown tables to stdout, and its progress to stderr. `benches/README.md` describes the
 //! method and the environment variables. A failed measurement panics.
 
 #![allow(clippy::disallowed_methods, reason = "a client of real processes, outside of the simulation")]

@@ -3,7 +3,7 @@
 //! Baton is compared with two references. The first is testapp, ev-node's example application. The second is
 //! the *floor*: the cost of the bare system calls on this machine.
 //!
-//! `docs/reference/benchmarks.md` describes the method and the environment variables. A failed measurement panics.
+//! `benches/README.md` describes the method and the environment variables. A failed measurement panics.
 
 #![allow(clippy::disallowed_methods, reason = "a client of real processes, outside of the simulation")]
 

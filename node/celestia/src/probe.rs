@@ -1,4 +1,4 @@
-//! Tests a consensus node with a broadcast that no node can accept, and that therefore costs nothing (ADR 91).
+//! Tests a consensus node with a broadcast that no node can accept, and that therefore costs nothing (ADR 79).
 //!
 //! A broadcast passes the proxies' and the node's size limits, then its minimum gas price, and only then the checks of
 //! the account and the signature. A probe has a random key and is signed for another network, so it fails at the end.

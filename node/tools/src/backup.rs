@@ -6,7 +6,8 @@
 //! store/           a checkpoint of the store
 //! ```
 //!
-//! A restored home never continues as the member that was backed up: see `docs/adr/0033-restoring-a-backup.md`.
+//! A restored home never continues as the member that was backed up:
+//! see `docs/adr/0017-catching-up-before-producing.md`.
 
 mod account;
 mod archived;

@@ -89,7 +89,7 @@ impl Driver {
         guard.fail(false);
     }
 
-    /// Checks that blocks still reach DA if only the leader loses its connection to DA (L3, ADR 19).
+    /// Checks that blocks still reach DA if only the leader loses its connection to DA (L3, ADR 67).
     fn loses_da(&mut self, leader: usize) {
         if self.successor(leader).is_none() {
             return;

@@ -140,7 +140,7 @@ impl Lasting {
             matches!(step, Step::DeadConnections | Step::Transfer | Step::Kill | Step::Change { .. })
                 || (leader == self.victim && self.is_victim_worse);
         let cluster = &self.service.sim.cluster;
-        // Only a submission tests a member's account and token, so each other member gets one turn (ADR 19).
+        // Only a submission tests a member's account and token, so each other member gets one turn (ADR 67).
         let turns = if matches!(step, Step::AllDaNodesFail(DaCall::Submit)) { cluster.len() - 1 } else { 0 };
         let moves = cluster.node(leader).vote().map_or(0, |vote| vote.leader_id.term) - term;
         if !may_move && moves > turns as u64 {

@@ -13,7 +13,7 @@ const webSocket = (url) => url.replace(/^http/, "ws");
 
 /** Imports the recipe from the manual's page, so that the page itself is tested. */
 function importRecipe() {
-    const page = readFileSync(`${process.env.BATON_DOCS}/ethereum/events.md`, "utf8");
+    const page = readFileSync(`${process.env.BATON_DOCS}/ethereum/chain.md`, "utf8");
     writeFileSync("recipe.mjs", page.match(/```js\n(export function followLogs.*?)```/s)[1]);
     return import("./recipe.mjs");
 }

@@ -1,4 +1,4 @@
-//! Beacons, and the silence that shows their absence. See `docs/adr/0084-silent-leader.md`.
+//! Beacons, and the silence that shows their absence. See `docs/adr/0024-election-without-time-out.md`.
 
 use std::time::Duration;
 

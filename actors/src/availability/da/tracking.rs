@@ -1,4 +1,4 @@
-//! Reports the ids, the outcomes and the fees of the transactions that the DA layer signs (ADR 91).
+//! Reports the ids, the outcomes and the fees of the transactions that the DA layer signs (ADR 79).
 //!
 //! Fees are counted here because this actor outlives every grant, and also posts trials and markers.
 

@@ -1,4 +1,4 @@
-//! Derives the timeout and the size of a submission from the outcomes of earlier ones (ADR 91).
+//! Derives the timeout and the size of a submission from the outcomes of earlier ones (ADR 79).
 //!
 //! `timeout = max(minimum, 2 x observed inclusion) + 2 x upload`, in DA blocks. After an expiry, the next
 //! submission of the same [`Series`] gets twice the blocks for half the bytes.

@@ -1,4 +1,4 @@
-//! Records the id of a submission's transaction in the log, so that any leader can request its status (ADR 91).
+//! Records the id of a submission's transaction in the log, so that any leader can request its status (ADR 79).
 //!
 //! Only an inclusion is evidence. Without an id, or with any other status, the lane searches DA.
 

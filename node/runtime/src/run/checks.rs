@@ -1,4 +1,4 @@
-//! Runs the periodic checks: `sources -> list of deadlines`, and on a member `checks -> supervisor` (ADR 60).
+//! Runs the periodic checks: `sources -> list of deadlines`, and on a member `checks -> supervisor` (ADR 67).
 //!
 //! They have a thread of their own, because they read files and make TLS handshakes.
 

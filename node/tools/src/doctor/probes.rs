@@ -1,4 +1,4 @@
-//! Tries the path of a submission at the real size and gas price. Each probe is invalid, and so costs nothing (ADR 91).
+//! Tries the path of a submission at the real size and gas price. Each probe is invalid, and so costs nothing (ADR 79).
 
 use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::{self, Celestia};

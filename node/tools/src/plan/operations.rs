@@ -1,4 +1,4 @@
-//! `baton cluster run`: carries a plan out on its hosts (`docs/adr/0068-operations-of-a-plan.md`).
+//! `baton cluster run`: carries a plan out on its hosts (`docs/adr/0038-cluster-plan.md`).
 //!
 //! Write the plan -> look at the cluster -> list the steps (`steps`) -> show the changes (`preview`) -> run the steps
 //! that the journal lacks (`perform`). A dry run and a drill write to a copy of the plan's directory.

@@ -48,7 +48,7 @@ async fn shows(members: &Members, number: usize, stage: Stage) -> Result<(), Str
     .await
 }
 
-/// Restarts a member with the binary under test and the new settings, as in `docs/operate/upgrade.md`.
+/// Restarts a member with the binary under test and the new settings, as in `docs/operate/by-hand.md`.
 async fn upgrade(cluster: &mut EthCluster, number: usize) -> Result<(), String> {
     let (members, address) =
         (&mut cluster.members, format!("--eth.address={}", cluster.eth[number].server()));

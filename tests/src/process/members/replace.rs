@@ -1,4 +1,4 @@
-//! Replaces a member's machine, as in `docs/operate/membership.md`.
+//! Replaces a member's machine, as in `docs/operate/by-hand.md`.
 
 use std::fs;
 use std::process::ExitStatus;

@@ -1,4 +1,4 @@
-//! Follows rotations of the proposer's key (ADR 45).
+//! Follows rotations of the proposer's key (ADR 44).
 //!
 //! The engine names the proposer of a block only after executing its parent. Until then, the node assumes that the
 //! *expected* key continues: its headers enter the main buffer, and those of other keys the standby buffer. A

@@ -1,5 +1,5 @@
 //! The leader's policy under `pendingRotations`: it confirms the keys that `rotations.rs` would let a queued call name.
-//! See `docs/adr/0075-pending-rotations.md`.
+//! See `docs/adr/0056-checked-rotations.md`.
 //!
 //! An engine only chooses among candidates, so it has the pool offer the confirmation.
 //!

@@ -1,4 +1,4 @@
-//! The listeners of an endurance run. None may miss an event without an error: `events.md`.
+//! The listeners of an endurance run. None may miss an event without an error: `ethereum/chain.md`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

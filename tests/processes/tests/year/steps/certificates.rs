@@ -1,4 +1,4 @@
-//! Renews the certificates of all voters and of the operator, without a restart: `certificates.md`.
+//! Renews the certificates of all voters and of the operator, without a restart: `by-hand.md`.
 
 use std::time::Duration;
 

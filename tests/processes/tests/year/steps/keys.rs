@@ -1,4 +1,4 @@
-//! Rotates the sequencer key: `keys.md`.
+//! Rotates the sequencer key: `by-hand.md`.
 
 use super::backup;
 use crate::hosts::Port;

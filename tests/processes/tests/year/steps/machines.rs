@@ -1,4 +1,4 @@
-//! Machines fail, and return or are replaced: `membership.md`.
+//! Machines fail, and return or are replaced: `by-hand.md`.
 
 use rustix::process::Signal;
 

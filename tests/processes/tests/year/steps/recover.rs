@@ -1,4 +1,4 @@
-//! Loses the majority, and recovers one member: `recovery.md`, "A majority is lost".
+//! Loses the majority, and recovers one member: `lost-majority.md`.
 
 use super::record::NO_VOTE;
 use super::{SIGNED_BEYOND_TIP, restore};

@@ -1,4 +1,4 @@
-//! Loses every voter, and restores the chain: `recovery.md`.
+//! Loses every voter, and restores the chain: `lost-cluster.md`.
 
 use rustix::process::Signal;
 use tokio::time::sleep;

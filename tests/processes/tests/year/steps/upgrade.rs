@@ -1,4 +1,4 @@
-//! Upgrades from the last release: `upgrade.md`.
+//! Upgrades from the last release: `by-hand.md`.
 
 use sim::process::baton;
 
