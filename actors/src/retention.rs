@@ -1,6 +1,7 @@
 //! Keeps old blocks available after nodes have pruned them.
 //!
 //! - `keeper`: fetches the old blocks that a node lacks, and prunes those that nothing holds. `keeping` has its types.
+//! - `old_blocks`: verifies the old blocks that `keeper` and `history` fetch.
 //! - `import`: the steps that replace the engine's state by a snapshot.
 //! - `archiver`: copies blocks and snapshots to an object store, and reads them back.
 //! - `archive`: the format of that store.
@@ -19,6 +20,7 @@ pub mod history;
 pub(crate) mod import;
 mod keeper;
 pub(crate) mod keeping;
+mod old_blocks;
 
 use actix::{Actor, Recipient};
 

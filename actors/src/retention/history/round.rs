@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{MailboxError, Recipient};
-use baton_messages::chain::{Block, SignedHeader, Signer};
+use baton_messages::chain::Block;
 use baton_messages::cluster::FetchedBlock;
 use baton_messages::engine::EngineError;
 use baton_messages::history::{
@@ -22,8 +22,9 @@ use tracing::warn;
 use super::Config;
 use super::plan::{self, MAX_BYTES, MAX_TXS, Watermarks};
 use super::replay::{self, ReplayHistory};
+use crate::retention::old_blocks::{DataLink, Flaw, is_forged, linked, parent_hash, signer_of};
 use crate::support::blocking::blocking;
-use crate::support::{history_pieces, rules};
+use crate::support::history_pieces;
 
 /// Timeout for a fetch, which may try several nodes, and for the engine's write.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(180);
@@ -281,12 +282,8 @@ impl Local {
         Ok(blocks.iter().zip(records).map(pair).collect())
     }
 
-    /// Returns the key of a block's proposer, if it is known.
-    fn signer_of(&self, block: &Block) -> Option<Signer> {
-        let address = &block.header().proposer_address;
-        let own = &self.config.signer;
-        let is_own = own.address == *address && !own.pub_key.is_empty();
-        is_own.then(|| own.clone()).or_else(|| self.reader.signer_of(address))
+    fn knows_key(&self, block: &Block) -> bool {
+        signer_of(&self.config.signer, &self.reader, block.header()).is_some()
     }
 
     /// Fetches the public key of a block's proposer if it is unknown. History has no keys, but headers do.
@@ -296,13 +293,12 @@ impl Local {
         from: &HistorySource,
         headers: &Recipient<FetchHeaders>,
     ) -> Result<(), Error> {
-        if self.signer_of(block).is_some() {
+        if self.knows_key(block) {
             return Ok(());
         }
         let height = block.height();
         // Only the proposers of committed blocks may enter the table of keys.
-        if self.reader.header(height.next())?.is_none_or(|child| child.last_header_hash != block.hash().0[..])
-        {
+        if self.reader.header(height.next())?.as_ref().and_then(parent_hash) != Some(block.hash()) {
             return Err(Error::Invalid {
                 from: from.clone(),
                 reason: format!("block {height} is not in the chain"),
@@ -314,7 +310,7 @@ impl Local {
                 self.filler.note_signer(&given.item.signed.signer)?;
             }
         }
-        self.signer_of(block).map(drop).ok_or(Error::NoSource(height))
+        if self.knows_key(block) { Ok(()) } else { Err(Error::NoSource(height)) }
     }
 
     /// Verifies a reply and stores its blocks. Returns the records that the engine lacks.
@@ -329,7 +325,7 @@ impl Local {
         let (records, sent): (Vec<_>, Vec<_>) = items.map(|(item, _)| (item.record, item.block)).unzip();
         let blocks = match wanted.parts {
             Parts::Records => stored,
-            Parts::RecordsAndBlocks => self.restore(wanted.from, sent, &from)?,
+            Parts::RecordsAndBlocks => self.restore(wanted, sent, &from)?,
         };
         let mut old = self.pair(&blocks, records)?;
         let first = self.engine.range()?.first;
@@ -342,21 +338,10 @@ impl Local {
         })
     }
 
-    /// Ends a batch before its first false link. The sender may be honest, and have begun with a snapshot itself.
-    fn keep_linked(&self, top: Height, blocks: &mut Vec<Backfill>) -> Result<(), Error> {
-        let mut above = self.reader.block(top.next())?;
-        let linked = blocks.iter().take_while(|Backfill { block, .. }| {
-            above.replace(Arc::clone(block)).is_some_and(|above| rules::is_linked(block, &above))
-        });
-        let count = linked.count();
-        blocks.truncate(count);
-        if blocks.is_empty() { Err(Error::NoSource(top)) } else { Ok(()) }
-    }
-
-    /// Stores fetched blocks, if they are the committed ones from `top` downwards.
+    /// Stores fetched blocks, if they are the wanted part of the committed chain.
     fn restore(
         &self,
-        top: Height,
+        ReadHistory { from: top, down_to, .. }: ReadHistory,
         sent: Vec<Option<FetchedBlock>>,
         from: &HistorySource,
     ) -> Result<Vec<Arc<Block>>, Error> {
@@ -366,11 +351,9 @@ impl Local {
         let sent = sent.ok_or_else(|| invalid(format!("the blocks from {top} downwards are missing")))?;
         let is_member = matches!(from, HistorySource::Member(_));
         let checked = |FetchedBlock { block, signature, da }| {
-            let is_forged =
-                signature.clone().zip(self.signer_of(&block)).is_some_and(|(signature, signer)| {
-                    let header = block.header().clone();
-                    SignedHeader { header, signature, signer }.verify_signature().is_err()
-                });
+            let is_forged = signature.as_ref().is_some_and(|signature| {
+                is_forged(&self.config.signer, &self.reader, block.header(), signature)
+            });
             // A full node cannot sign the block later, so it takes the block from another peer.
             if is_forged && !is_member {
                 return Err(invalid(format!("the signature of block {} is invalid", block.height())));
@@ -381,10 +364,23 @@ impl Local {
             Ok(Backfill { block, signature, da })
         };
         // A peer's batch ends before an unknown key, which the next round fetches. Members are trusted.
-        let sent = sent.into_iter().take_while(|sent| is_member || self.signer_of(&sent.block).is_some());
+        let sent = sent.into_iter().take_while(|sent| is_member || self.knows_key(&sent.block));
         let mut blocks = sent.map(checked).collect::<Result<Vec<_>, _>>()?;
-        if self.is_restore {
-            self.keep_linked(top, &mut blocks)?;
+        // The store checks a member's data links itself.
+        let link = if self.is_restore { DataLink::Exact } else { DataLink::Unchecked };
+        let (count, flaw) = match self.reader.block(top.next())? {
+            Some(above) => {
+                let parent = parent_hash(above.header()).unwrap_or_default();
+                linked(blocks.iter().map(|sent| &*sent.block), (top, parent), down_to, Some(&above), link)
+            }
+            None => (0, None),
+        };
+        if let Some(Flaw::Block(height)) = flaw {
+            return Err(invalid(format!("block {height} is not in the chain")));
+        }
+        blocks.truncate(count);
+        if self.is_restore && blocks.is_empty() {
+            return Err(Error::NoSource(top));
         }
         match self.filler.restore(&blocks) {
             Ok(true) => Ok(blocks.into_iter().map(|restored| restored.block).collect()),

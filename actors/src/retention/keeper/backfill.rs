@@ -16,6 +16,7 @@ use tracing::{debug, error, info, warn};
 use super::Keeper;
 use super::sources::{Batch, Error, Origin, Target};
 use crate::retention::keeping::{BackfillEvent, Cause, Supply};
+use crate::retention::old_blocks::parent_hash;
 use crate::support::log_throttle::LogThrottle;
 use crate::support::planner::first_of_last;
 
@@ -86,10 +87,7 @@ struct Wanted {
 fn expected_hash(reader: &Reader, target: &Target, height: Height) -> Result<Option<Hash>, StoreError> {
     Ok(match target {
         Target::Gap(_) => reader.missing()?.filter(|(missing, _)| *missing == height).map(|(_, hash)| hash),
-        Target::Window(_) => reader
-            .header(height.next())?
-            .and_then(|above| <[u8; 32]>::try_from(&above.last_header_hash[..]).ok())
-            .map(Hash),
+        Target::Window(_) => reader.header(height.next())?.as_ref().and_then(parent_hash),
     })
 }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, WrapFuture};
-use baton_messages::chain::{Header, SignedHeader, Signer};
+use baton_messages::chain::{Header, SignedHeader};
 use baton_messages::cluster::{FetchBlocks, FetchError};
 use baton_messages::command::HeaderSignature;
 use baton_messages::signer::{SignAgain, SignError};
@@ -26,6 +26,7 @@ use tracing::{debug, info};
 
 use super::Keeper;
 use crate::retention::keeping::BackfillLinks;
+use crate::retention::old_blocks::{is_forged, signer_of};
 
 /// Number of blocks above an unsigned block that are searched for a later signature.
 const DEPTH: u64 = 64;
@@ -58,27 +59,13 @@ fn find_skipped_signature(
     Ok(None)
 }
 
-/// Returns the public key of a header's proposer, if this member knows it.
-fn signer_of(source: &BackfillLinks, reader: &Reader, header: &Header) -> Option<Signer> {
-    if source.signer.address == header.proposer_address {
-        Some(source.signer.clone())
-    } else {
-        reader.signer_of(&header.proposer_address)
-    }
-}
-
 /// Returns whether `signature` is the proposer's signature of `header`. A witness knows only the proposer's
 /// address and cannot verify signatures, so it accepts any signature.
 ///
 /// So does a new member for a key that it has not learnt yet. The sender is a member, or the archive's reader, which has
 /// verified the signature. Once the block is pruned and the key retired, nobody could supply it again.
 pub(super) fn is_valid(source: &BackfillLinks, reader: &Reader, header: &Header, signature: &Bytes) -> bool {
-    source.signer.pub_key.is_empty()
-        || signer_of(source, reader, header).is_none_or(|signer| {
-            SignedHeader { header: header.clone(), signature: signature.clone(), signer }
-                .verify_signature()
-                .is_ok()
-        })
+    source.signer.pub_key.is_empty() || !is_forged(&source.signer, reader, header, signature)
 }
 
 /// Maximum number of heights per scan.
@@ -256,7 +243,7 @@ impl RepairTask {
                 .filler
                 .sign(&HeaderSignature { height: below, hash, signature: signature.clone() })
                 .await?;
-            let signer = signer_of(source, reader, &header).unwrap_or_default();
+            let signer = signer_of(&source.signer, reader, &header).unwrap_or_default();
             child = SignedHeader { header, signature, signer };
         }
     }

@@ -9,11 +9,12 @@ use std::time::Duration;
 use actix::{MailboxError, Recipient};
 use baton_messages::chain::Block;
 use baton_messages::cluster::{FetchBlocks, FetchError, FetchedBlock};
-use baton_messages::types::{Hash, Height};
-use baton_storage::{Backfill, BackfillError, Filler, Reader, StoreError, verdict};
+use baton_messages::types::Height;
+use baton_storage::{Backfill, BackfillError, Filler, Reader, StoreError};
 
 use super::signatures;
 use crate::retention::keeping::BackfillLinks;
+use crate::retention::old_blocks::{DataLink, linked};
 use crate::support::blocking::blocking;
 use crate::support::planner;
 use crate::support::proofs::Proofs;
@@ -97,11 +98,13 @@ impl Batch {
         let FetchBlocks { from, hash, down_to, .. } = self.request;
         let above = self.reader.block(from.next())?;
         let (mut blocks, origin) = self.fetch(above.clone()).await?;
-        blocks.truncate(linked(&blocks, (from, hash), down_to, above));
+        let sent = blocks.iter().map(|fetched| &*fetched.block);
+        let (count, _) = linked(sent, (from, hash), down_to, above.as_deref(), DataLink::Agreeing);
+        blocks.truncate(count);
         if blocks.is_empty() {
             return Err(Error::Other(from));
         }
-        let (count, reader, completion) = (blocks.len(), self.reader.clone(), self.reader.completion());
+        let (reader, completion) = (self.reader.clone(), self.reader.completion());
         match self.target {
             Target::Gap(members) => {
                 let filler = members.filler.clone();
@@ -162,104 +165,9 @@ impl Batch {
     }
 }
 
-/// Returns the length of the valid prefix of `blocks`.
-///
-/// The prefix starts with the `wanted` block and continues through its ancestors, down to height `down_to` at
-/// most. Each block's data must match that block's header. The data must also match the data hash recorded in
-/// the next higher block.
-fn linked(
-    blocks: &[FetchedBlock],
-    wanted: (Height, Hash),
-    down_to: Height,
-    mut above: Option<Arc<Block>>,
-) -> usize {
-    let mut wanted = Some(wanted);
-    let fits = |fetched: &&FetchedBlock| {
-        let block = &fetched.block;
-        let Some((height, hash)) = wanted else { return false };
-        let fits = block.height() == height && block.hash() == hash && height >= down_to;
-        let parent = <[u8; 32]>::try_from(&block.header().last_header_hash[..]).ok();
-        wanted = if height > down_to { parent.map(|parent| (height.previous(), Hash(parent))) } else { None };
-        let agrees = above.as_ref().is_none_or(|above| verdict::agrees_with_above(block, above));
-        above = Some(block.clone());
-        fits && agrees && verdict::agrees_with_itself(block)
-    };
-    blocks.iter().take_while(fits).count()
-}
-
 #[cfg(test)]
 mod tests {
-    use baton_messages::chain::{Data, Header, Metadata};
-    use baton_messages::types::Tx;
-    use bytes::Bytes;
-
     use super::*;
-
-    /// Builds a chain of linked blocks, newest first.
-    fn chain(heights: std::ops::RangeInclusive<u64>) -> Vec<FetchedBlock> {
-        let mut blocks = Vec::new();
-        let mut parent = Hash::of(b"below");
-        let mut last_data_hash = Bytes::new();
-        for height in heights {
-            let height = Height(height);
-            let metadata = Some(Metadata { height, last_data_hash, ..Metadata::default() });
-            let data = Data { metadata, txs: vec![Tx(Bytes::from_static(b"a=1"))] };
-            let last_header_hash = parent.to_bytes();
-            let data_hash = data.commitment().to_bytes();
-            let header = Header { height, last_header_hash, data_hash, ..Header::default() };
-            let block = Arc::new(Block::new(header, data));
-            parent = block.hash();
-            last_data_hash = block.data().hash().to_bytes();
-            blocks.insert(0, FetchedBlock { block, signature: None, da: None });
-        }
-        blocks
-    }
-
-    #[test]
-    fn only_the_requested_block_and_its_ancestors_are_accepted() {
-        let blocks = chain(3..=7);
-        let wanted = (Height(7), blocks[0].block.hash());
-        assert_eq!(linked(&blocks, wanted, Height(1), None), 5);
-        assert_eq!(linked(&blocks, wanted, Height(6), None), 2, "nobody asked for what is below");
-        assert_eq!(linked(&blocks, (Height(7), Hash::of(b"other")), Height(1), None), 0);
-        assert_eq!(linked(&blocks, (Height(6), blocks[1].block.hash()), Height(1), None), 0);
-        let mut skips = blocks.clone();
-        skips.remove(2);
-        assert_eq!(linked(&skips, wanted, Height(1), None), 2);
-        let mut forged = blocks;
-        forged[1] = chain(6..=6).remove(0);
-        assert_eq!(linked(&forged, wanted, Height(1), None), 1, "what is before the forged one is good");
-        let mut hollow = forged;
-        hollow[0].block = Arc::new(Block::new(hollow[0].block.header().clone(), Data::default()));
-        assert_eq!(linked(&hollow, wanted, Height(1), None), 0, "the right header over other data");
-        assert_eq!(linked(&[], wanted, Height(1), None), 0);
-    }
-
-    /// No header commits to a body's `last_data_hash` field. A block with a forged `last_data_hash` therefore
-    /// still has the correct block hash. The forgery must be detected through the data hash recorded in the
-    /// next block.
-    #[test]
-    fn a_fetched_body_must_match_the_data_hash_in_the_next_block() {
-        let blocks = chain(3..=7);
-        let wanted = (Height(6), blocks[1].block.hash());
-        let above = Some(blocks[0].block.clone());
-        let mut below = blocks[1..].to_vec();
-        let linked = |below: &[FetchedBlock], above| super::linked(below, wanted, Height(1), above);
-        assert_eq!(linked(&below, above.clone()), 4);
-        for forged in [0, 2] {
-            let mut blocks = below.clone();
-            let block = &blocks[forged].block;
-            let metadata = block.data().metadata.clone().expect("it has some");
-            let metadata = Metadata { last_data_hash: Bytes::from_static(&[1; 32]), ..metadata };
-            let data = Data { metadata: Some(metadata), txs: block.txs().to_vec() };
-            let body = Arc::new(Block::new(block.header().clone(), data));
-            assert_eq!(body.hash(), block.hash(), "the header is the same");
-            blocks[forged].block = body;
-            assert_eq!(linked(&blocks, above.clone()), forged);
-        }
-        below.truncate(1);
-        assert_eq!(linked(&below, None), 1, "nothing is known of what is above");
-    }
 
     #[test]
     fn only_store_corruption_is_an_integrity_error_in_backfill() {
