@@ -1,4 +1,4 @@
-//! Estimates the time left for a sequence of blocks.
+//! Estimates the time left for a sequence of blocks or chunks.
 
 use baton_messages::types::Height;
 use tokio::time::Instant;
@@ -20,10 +20,14 @@ impl Progress {
     /// Returns the seconds that `blocks_left` further blocks take, or `None` before the first block of the period.
     #[must_use]
     pub fn seconds_left(&self, reached: Height, blocks_left: u64) -> Option<u64> {
-        let done = u128::from(reached.0.saturating_sub(self.from.0));
-        let millis = self.began.elapsed().as_millis().saturating_mul(blocks_left.into()).checked_div(done)?;
-        u64::try_from(millis.div_ceil(1_000)).ok()
+        seconds_left(self.began, reached.0.saturating_sub(self.from.0), blocks_left)
     }
+}
+
+/// Returns the seconds that `left` further items take at the rate since `began`, or `None` if none is `done`.
+pub(crate) fn seconds_left(began: Instant, done: u64, left: u64) -> Option<u64> {
+    let millis = began.elapsed().as_millis().saturating_mul(left.into()).checked_div(done.into())?;
+    u64::try_from(millis.div_ceil(1_000)).ok()
 }
 
 #[cfg(test)]
@@ -38,5 +42,6 @@ mod tests {
         tokio::time::advance(Duration::from_secs(2)).await;
         assert_eq!(progress.seconds_left(Height(100), 900), None);
         assert_eq!(progress.seconds_left(Height(300), 700), Some(7));
+        assert_eq!(progress.seconds_left(Height(1_000), 0), Some(0));
     }
 }

@@ -8,6 +8,8 @@ use baton_messages::types::Height;
 use tokio::time::Instant;
 use tracing::info;
 
+use crate::support::progress::seconds_left;
+
 /// Interval between progress logs.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -63,12 +65,11 @@ impl Tracker {
                 (self.chunks, 2 * self.chunks + self.done + since.elapsed().min(self.allowance).as_secs())
             }
         };
-        let mut seconds_left = None;
-        if self.phase != ImportPhase::Install {
-            let millis = since.elapsed().as_millis().saturating_mul(self.chunks.saturating_sub(done).into());
-            let millis = millis.checked_div(done.saturating_sub(from).into());
-            seconds_left = millis.and_then(|millis| u64::try_from(millis.div_ceil(1_000)).ok());
-        }
+        let seconds_left = if self.phase == ImportPhase::Install {
+            None
+        } else {
+            seconds_left(since, done.saturating_sub(from), self.chunks.saturating_sub(done))
+        };
         ImportView { height: self.height, phase: self.phase, done, chunks: self.chunks, seconds_left, steps }
     }
 

@@ -2,8 +2,6 @@
 //!
 //! The missing blocks are derived from the store, so the loop resumes after a restart.
 
-use std::time::Duration;
-
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::FetchBlocks;
 use baton_messages::mutation::{Mutation, planted};
@@ -19,6 +17,7 @@ use crate::retention::keeping::{BackfillEvent, Cause, Supply};
 use crate::retention::old_blocks::parent_hash;
 use crate::support::log_throttle::LogThrottle;
 use crate::support::planner::first_of_last;
+use crate::support::progress::seconds_left;
 
 /// Number of consecutive failures after which no source counts as having the next block. Fewer may have a harmless
 /// cause, such as a member that is shutting down.
@@ -58,20 +57,6 @@ struct Progress {
     since: Instant,
     left: u64,
     logged: Instant,
-}
-
-impl Progress {
-    /// Returns the average rate in blocks per second, and the estimated remaining time.
-    fn rate(&self, left: u64, now: Instant) -> (f64, Option<Duration>) {
-        let spent = now.duration_since(self.since).as_secs_f64();
-        let done = u32::try_from(self.left.saturating_sub(left)).unwrap_or(u32::MAX);
-        if done == 0 || spent <= 0.0 {
-            return (0.0, None);
-        }
-        let rate = f64::from(done) / spent;
-        let rest = u32::try_from(left).map_or(f64::MAX, f64::from) / rate;
-        (rate, Duration::try_from_secs_f64(rest).ok())
-    }
 }
 
 /// The highest range of blocks that the node wants and lacks.
@@ -227,9 +212,8 @@ impl Keeper {
         });
         if self.backfill.failures == 0 && now.duration_since(progress.logged) >= self.setup.config.log_every {
             progress.logged = now;
-            let (rate, rest) = progress.rate(left, now);
-            let rest = rest.map_or(0, |rest| rest.as_secs());
-            info!(left, blocks_per_second = rate.round(), seconds_left = rest, "fetching old blocks");
+            let seconds_left = seconds_left(progress.since, progress.left.saturating_sub(left), left);
+            info!(left, seconds_left, "fetching old blocks");
         }
     }
 
@@ -240,28 +224,7 @@ impl Keeper {
         self.report_supply();
         self.setup.metrics.left.set(0);
         if let Some(progress) = self.backfill.progress.take() {
-            let (rate, _) = progress.rate(0, Instant::now());
-            info!(
-                blocks = progress.left,
-                blocks_per_second = rate.round(),
-                "fetched the bodies of all old blocks"
-            );
+            info!(blocks = progress.left, took = ?progress.since.elapsed(), "fetched the bodies of all old blocks");
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn the_remaining_time_is_estimated_from_the_average_rate() {
-        let since = Instant::now();
-        let progress = Progress { since, left: 1_000, logged: since };
-        let now = since + Duration::from_secs(2);
-        assert_eq!(progress.rate(1_000, now), (0.0, None));
-        assert_eq!(progress.rate(800, now), (100.0, Some(Duration::from_secs(8))));
-        assert_eq!(progress.rate(0, now), (500.0, Some(Duration::ZERO)));
-        assert_eq!(progress.rate(0, since), (0.0, None), "nothing is known yet");
     }
 }
