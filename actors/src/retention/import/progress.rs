@@ -58,11 +58,15 @@ impl Tracker {
 
     pub(crate) fn view(&self) -> ImportView {
         let (since, from) = self.mark;
+        let download_steps = self.chunks;
+        let load_steps = self.chunks;
         let (done, steps) = match self.phase {
             ImportPhase::Download => (self.done, self.done),
-            ImportPhase::Load => (self.done, self.chunks + self.done),
+            ImportPhase::Load => (self.done, download_steps + self.done),
             ImportPhase::Install => {
-                (self.chunks, 2 * self.chunks + self.done + since.elapsed().min(self.allowance).as_secs())
+                // The installation may be one long call, so the wait for it counts as one step per second.
+                let waiting_steps = since.elapsed().min(self.allowance).as_secs();
+                (self.chunks, download_steps + load_steps + self.done + waiting_steps)
             }
         };
         let seconds_left = if self.phase == ImportPhase::Install {
