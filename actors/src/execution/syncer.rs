@@ -409,7 +409,7 @@ impl Syncer {
         };
         let position = self.position.clone();
         let step: StepFuture = match (snapshot, position) {
-            (Some(step), _) => Box::pin(async move { Ok(Step::Snapshot(step.run().await)) }),
+            (Some(step), _) => Box::pin(async move { Ok(Step::Snapshot(step.await)) }),
             (None, None) => Box::pin(engine.locate()),
             (None, Some((at, root))) if self.recheck => Box::pin(engine.recheck(at, root)),
             (None, Some((at, root))) if at < tip => Box::pin(engine.execute_after(at, root, conflict)),

@@ -10,6 +10,7 @@ use baton_messages::engine::EnginePosition;
 use baton_messages::holds::{ImportPhase, ImportView};
 use baton_messages::snapshot::{FetchChunk, ImportState, SnapshotRefused};
 use baton_messages::types::{Hash, Height};
+use futures::future::LocalBoxFuture;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
@@ -126,7 +127,11 @@ const MAX_REFUSED: usize = 64;
 
 impl Syncer {
     /// Returns the next import step, or `None` if the engine should execute blocks instead.
-    pub(super) fn snapshot_step(&mut self, at: Height, tip: Height) -> Option<Step> {
+    pub(super) fn snapshot_step(
+        &mut self,
+        at: Height,
+        tip: Height,
+    ) -> Option<LocalBoxFuture<'static, StepOutcome>> {
         let mut source = self.links.snapshots.clone()?;
         // A full node stores a block only after executing its parent, so its own tip does not show how far
         // behind it is. Use the highest header that it has received instead.
@@ -134,15 +139,16 @@ impl Syncer {
             Some(follow) => (Some(follow.writer()), follow.highest_trusted().max(tip)),
             None => (None, tip),
         };
-        let download = self.snapshot.download.take();
-        let search = if download.is_some() { None } else { Some(self.plan_search(&source, at, tip)?) };
+        let Some(download) = self.snapshot.download.take() else {
+            return Some(Box::pin(self.plan_search(&source, at, tip)?.run()));
+        };
         if let Some(reserve) = &self.reserve
-            && download.as_ref().is_some_and(|download| download.is_reserve)
+            && download.is_reserve
         {
             source.fetch = reserve.fetch.clone();
         }
         if let Some(follow) = &mut self.follow
-            && download.as_ref().is_some_and(|download| download.has_all_chunks())
+            && download.has_all_chunks()
         {
             follow.hold_cursor();
         }
@@ -152,7 +158,7 @@ impl Syncer {
         };
         let reader = self.reader.clone();
         let patience = self.patience.clone();
-        Some(Step { source, reader, search, download, writer, require_trial, patience })
+        Some(Box::pin(Step { source, reader, writer, require_trial, patience }.run(download)))
     }
 
     /// Returns what the node lacks to catch up, if no source has it.

@@ -9,23 +9,11 @@ use baton_storage::Reader;
 use bytes::Bytes;
 use tracing::{debug, info, warn};
 
+use super::step::{Download, StepOutcome};
 use crate::support::blocking::blocking;
 use crate::support::planner::{self, Missing, Node, Offers, Role, Snapshot, Source, Way};
 use crate::support::proofs::Proofs;
 use crate::support::rules;
-
-/// The result of a search.
-pub(crate) enum Found {
-    Nothing,
-    /// The only offers are signed by keys that this node does not trust. Contains one such address.
-    Untrusted(Bytes),
-    Missing(Missing),
-    Snapshot {
-        offer: Box<Offer>,
-        trial: Option<RequireTrial>,
-        is_reserve: bool,
-    },
-}
 
 /// A search for a snapshot. Owns copies of its inputs so that the future does not borrow the actor.
 pub(crate) struct Search {
@@ -53,7 +41,7 @@ pub(crate) struct Search {
 }
 
 impl Search {
-    pub(crate) async fn run(self) -> Found {
+    pub(crate) async fn run(self) -> StepOutcome {
         let from = self.node.executed.next();
         let (snapshots, completion) = (self.source.snapshots.clone(), self.source.completion);
         let (own, begun) = blocking(completion, move || (snapshots.offers(from), snapshots.begun())).await;
@@ -82,7 +70,7 @@ impl Search {
             let (source, offer) = offers[index].clone();
             let is_reserve = source != Source::Local && source != self.origin;
             if let Some(trial) = self.trial(source, &offer).await {
-                return Found::Snapshot { offer: Box::new(offer), trial, is_reserve };
+                return StepOutcome::InProgress(Box::new(Download::new(offer, trial, is_reserve)));
             }
             offers.retain(|(_, other)| other.next != offer.next);
         }
@@ -156,7 +144,7 @@ impl Search {
     }
 
     /// Returns the outcome of a plan without an import.
-    fn explain(&self, missing: Option<Missing>, offers: &[(Source, Offer)]) -> Found {
+    fn explain(&self, missing: Option<Missing>, offers: &[(Source, Offer)]) -> StepOutcome {
         let is_useful = |offer: &Offer| {
             missing.is_some()
                 || offer.manifest.height.0.saturating_sub(self.node.executed.0) >= self.source.config.min_gain
@@ -167,8 +155,10 @@ impl Search {
             .filter(|offer| is_useful(offer))
             .partition(|offer| self.trusts(offer));
         match untrusted.last() {
-            Some(offer) if trusted.is_empty() => Found::Untrusted(offer.next.header.proposer_address.clone()),
-            Some(_) | None => missing.map_or(Found::Nothing, Found::Missing),
+            Some(offer) if trusted.is_empty() => {
+                StepOutcome::Untrusted(offer.next.header.proposer_address.clone())
+            }
+            Some(_) | None => missing.map_or(StepOutcome::NoOffer, StepOutcome::Missing),
         }
     }
 

@@ -22,7 +22,6 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::Source;
-use super::search::{Found, Search};
 use crate::support::blocking::blocking;
 use crate::support::patience::Patience;
 use crate::support::planner::Missing;
@@ -107,13 +106,10 @@ pub(crate) enum StepOutcome {
     Done(Box<Download>, EnginePosition),
 }
 
-/// One step of an import. Steps are short so that they do not delay a shutdown.
+/// One step of an import after its search. Steps are short so that they do not delay a shutdown.
 pub(crate) struct Step {
     pub(crate) source: Source,
     pub(crate) reader: Reader,
-    /// Set unless a download is in progress.
-    pub(crate) search: Option<Search>,
-    pub(crate) download: Option<Box<Download>>,
     /// The store's writer, used to continue the chain from the snapshot's block. Only set on a node outside a
     /// cluster.
     pub(crate) writer: Option<Writer>,
@@ -122,30 +118,7 @@ pub(crate) struct Step {
 }
 
 impl Step {
-    pub(crate) async fn run(mut self) -> StepOutcome {
-        let Some(mut download) = self.download.take() else {
-            let Some(search) = self.search.take() else { return StepOutcome::NoOffer };
-            return match search.run().await {
-                Found::Snapshot { offer, trial, is_reserve } => StepOutcome::InProgress(Box::new(Download {
-                    offer: *offer,
-                    trial,
-                    began: Instant::now(),
-                    is_reserve,
-                    stored: 0,
-                    last_fetch: None,
-                    begun: false,
-                    loaded: 0,
-                    failed_loads: 0,
-                    may_have_installed: false,
-                    install_steps: 0,
-                    attempts: 0,
-                    expected: false,
-                })),
-                Found::Untrusted(key) => StepOutcome::Untrusted(key),
-                Found::Missing(missing) => StepOutcome::Missing(missing),
-                Found::Nothing => StepOutcome::NoOffer,
-            };
-        };
+    pub(crate) async fn run(self, mut download: Box<Download>) -> StepOutcome {
         match self.advance(&mut download).await {
             Ok(Some(position)) => StepOutcome::Done(download, position),
             Ok(None) if self.lacks_header(&download) => StepOutcome::AwaitingHeader(download),
@@ -292,6 +265,24 @@ struct Chunk {
 }
 
 impl Download {
+    pub(super) fn new(offer: Offer, trial: Option<RequireTrial>, is_reserve: bool) -> Self {
+        Self {
+            offer,
+            trial,
+            began: Instant::now(),
+            is_reserve,
+            stored: 0,
+            last_fetch: None,
+            begun: false,
+            loaded: 0,
+            failed_loads: 0,
+            may_have_installed: false,
+            install_steps: 0,
+            attempts: 0,
+            expected: false,
+        }
+    }
+
     /// Returns whether the engine has received all chunks.
     pub(crate) fn has_all_chunks(&self) -> bool {
         self.begun && self.loaded as usize == self.offer.manifest.chunks.len()
