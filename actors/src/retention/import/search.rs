@@ -10,6 +10,7 @@ use bytes::Bytes;
 use tracing::{debug, info, warn};
 
 use super::step::{Download, StepOutcome};
+use crate::retention::keeping::Supply;
 use crate::support::blocking::blocking;
 use crate::support::planner::{self, Missing, Node, Offers, Role, Snapshot, Source, Way};
 use crate::support::proofs::Proofs;
@@ -23,10 +24,7 @@ pub(crate) struct Search {
     pub(crate) origin: Source,
     /// A further source, for when the others leave no way.
     pub(crate) reserve: Option<(Source, Recipient<FindSnapshots>)>,
-    /// Whether the members have failed to serve the missing blocks. Always false outside a cluster.
-    pub(crate) members_lack_blocks: bool,
-    /// Whether the blocks in the store's gaps can be fetched.
-    pub(crate) can_fill_gaps: bool,
+    pub(crate) supply: Supply,
     /// Whether no source had a full node's next block at the last check.
     pub(crate) is_stranded: bool,
     pub(crate) reader: Reader,
@@ -59,7 +57,7 @@ impl Search {
             let described = Offers { snapshots: snapshots.collect(), ..blocks.clone() };
             let way = planner::plan(&self.node, &described);
             let Ok(Way::Import(index)) = way else {
-                if (way.is_err() || self.members_lack_blocks)
+                if (way.is_err() || self.supply.members_have_failed)
                     && let Some((source, find)) = reserve.take()
                 {
                     offers.extend(self.remote_offers(*source, find).await);
@@ -84,7 +82,7 @@ impl Search {
     async fn blocks(&self) -> Offers {
         let mut offers = Offers::stored_in(&self.reader);
         if self.is_member() {
-            for (first, last) in self.reader.gaps().into_iter().filter(|_| self.can_fill_gaps) {
+            for (first, last) in self.reader.gaps().into_iter().filter(|_| !self.supply.lacks_source) {
                 offers.add_blocks(Source::Members, first, last);
             }
             return offers;
