@@ -20,6 +20,7 @@ use baton_messages::snapshot::{ImportError, Manifest};
 use baton_messages::types::Height;
 use baton_ports::engine::{Execution, Importer};
 use baton_storage::{Reader, Store, StoreError};
+use bytes::Bytes;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -172,7 +173,10 @@ impl Work {
         if let Some(session) = self.session.as_ref().filter(|session| session.import.is_none()) {
             let range = session.history.range()?;
             if (range.first..=range.last).contains(&wanted.from) {
-                return Ok(Some(session.records(wanted.from, wanted.down_to.max(range.first))?));
+                let records = read_records(&*session.history, wanted.from, wanted.down_to.max(range.first))?;
+                return Ok(Some(
+                    records.into_iter().map(|record| HistoryItem { record, block: None }).collect(),
+                ));
             }
             if wanted.from < range.first {
                 self.discard();
@@ -330,19 +334,23 @@ impl Session {
         self.run = Some(run);
         Ok(Block::shared(signed.header, data))
     }
+}
 
-    /// Reads the records from `from` downwards, up to the size limit of a batch.
-    fn records(&self, from: Height, down_to: Height) -> Result<Vec<HistoryItem>, EngineError> {
-        let mut items = vec![];
-        let mut bytes = 0;
-        for height in (down_to.0..=from.0).rev().map(Height) {
-            let Some(record) = self.history.record(height)? else { break };
-            bytes += record.len();
-            items.push(HistoryItem { record, block: None });
-            if bytes >= MAX_BYTES {
-                break;
-            }
+/// Reads an engine's unverified records from `from` downwards, up to the size limit of a batch.
+pub(super) fn read_records(
+    engine: &dyn EngineHistory,
+    from: Height,
+    down_to: Height,
+) -> Result<Vec<Bytes>, EngineError> {
+    let mut records = vec![];
+    let mut bytes = 0;
+    for height in (down_to.0..=from.0).rev().map(Height) {
+        let Some(record) = engine.record(height)? else { break };
+        bytes += record.len();
+        records.push(record);
+        if bytes >= MAX_BYTES {
+            break;
         }
-        Ok(items)
     }
+    Ok(records)
 }

@@ -21,7 +21,7 @@ use tracing::warn;
 
 use super::Config;
 use super::plan::{self, MAX_BYTES, MAX_TXS, Watermarks};
-use super::replay::{self, ReplayHistory};
+use super::replay::{self, ReplayHistory, read_records};
 use crate::retention::old_blocks::{DataLink, Flaw, is_forged, linked, parent_hash, signer_of};
 use crate::support::blocking::blocking;
 use crate::support::history_pieces;
@@ -224,7 +224,7 @@ impl Local {
         let blocks = self.stored_blocks(wanted)?;
         let Some(down_to) = blocks.last().map(|block| block.height()) else { return Ok(None) };
         if wanted.from >= range.stored {
-            let records = self.stored_records(&blocks)?;
+            let records = read_records(&*self.engine, wanted.from, down_to)?;
             match self.engine.verify(&self.pair(&blocks, records)?) {
                 Ok(verified) if !verified.0.is_empty() => return Ok(Some(Batch::Verified(verified))),
                 Err(error @ HistoryError::Contradiction { .. }) => return Err(Error::Forged(error)),
@@ -253,21 +253,6 @@ impl Local {
             }
         }
         Ok(blocks)
-    }
-
-    /// Reads the unverified records of `blocks`, up to the size limit of a batch.
-    fn stored_records(&self, blocks: &[Arc<Block>]) -> Result<Vec<Bytes>, EngineError> {
-        let mut records = vec![];
-        let mut bytes = 0;
-        for block in blocks {
-            let Some(record) = self.engine.record(block.height())? else { break };
-            bytes += record.len();
-            records.push(record);
-            if bytes >= MAX_BYTES {
-                break;
-            }
-        }
-        Ok(records)
     }
 
     /// Pairs committed blocks, newest first, with their records and state roots.
