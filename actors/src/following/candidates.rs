@@ -235,11 +235,9 @@ impl Candidates {
                 return InsertOutcome::Fork(known.signed.clone(), known.from.clone());
             }
             let place = if twin { &mut known.twin_da } else { &mut known.da };
-            if place.is_none()
-                && let Some(da) = from.da()
-            {
-                *place = Some(da);
-                *self.places.entry(da).or_default() += 1;
+            if place.is_none() {
+                *place = from.da();
+                self.place(from.da());
             }
             return if twin { InsertOutcome::Twin } else { InsertOutcome::Known };
         }
@@ -256,16 +254,7 @@ impl Candidates {
         self.place(da);
         self.bytes += bytes;
         // Drop data that arrived earlier and does not match this header.
-        if let Some(waiting) = self.data.remove(&height) {
-            let (fit, foreign): (Vec<_>, Vec<_>) =
-                waiting.into_iter().partition(|data| belongs(&signed.header, &data.data, data.commitment));
-            for data in &foreign {
-                self.forget(data);
-            }
-            if !fit.is_empty() {
-                self.data.insert(height, fit);
-            }
-        }
+        self.remove_data(height, |data| !belongs(&signed.header, &data.data, data.commitment));
         self.headers.insert(
             height,
             HeaderAt { signed, hash, bytes, from, da, may_have_a_twin: false, twin_da: None },
@@ -341,11 +330,9 @@ impl Candidates {
             |known: &&mut DataAt| known.commitment == commitment && known.data.metadata == data.metadata;
         if let Some(known) = self.data.get_mut(&height).and_then(|waiting| waiting.iter_mut().find(same)) {
             known.is_signed |= is_signed;
-            if known.da.is_none()
-                && let Some(da) = from.da()
-            {
-                known.da = Some(da);
-                *self.places.entry(da).or_default() += 1;
+            if known.da.is_none() {
+                known.da = from.da();
+                self.place(from.da());
             }
             return InsertOutcome::Known;
         }
@@ -394,15 +381,8 @@ impl Candidates {
     /// Returns the origins of the dropped data, so that the caller can report them. Origins of empty data are
     /// omitted, because an honest node may have derived that data from the header.
     pub fn drop_unlinked(&mut self, height: Height, last_data_hash: &Bytes) -> Vec<Origin> {
-        let Some(waiting) = self.data.remove(&height) else { return vec![] };
-        let (keep, unlinked): (Vec<_>, Vec<_>) =
-            waiting.into_iter().partition(|data| data.da.is_some() || links(&data.data, last_data_hash));
-        for data in &unlinked {
-            self.forget(data);
-        }
-        if !keep.is_empty() {
-            self.data.insert(height, keep);
-        }
+        let unlinked =
+            self.remove_data(height, |data| data.da.is_none() && !links(&data.data, last_data_hash));
         unlinked.into_iter().filter(|data| !data.data.txs.is_empty()).map(|data| data.from).collect()
     }
 
@@ -525,18 +505,20 @@ impl Candidates {
 
     /// Removes the data from this origin, because it does not match the header.
     pub fn reject_data(&mut self, height: Height, from: &Origin) {
-        let Some(mut waiting) = self.data.remove(&height) else { return };
-        waiting.retain(|data| {
-            let keep = data.from != *from;
-            if !keep {
-                self.bytes -= data.bytes;
-                displace(&mut self.places, data.da);
-            }
-            keep
-        });
-        if !waiting.is_empty() {
-            self.data.insert(height, waiting);
+        self.remove_data(height, |data| data.from == *from);
+    }
+
+    /// Removes and returns the data at this height that `is_unwanted` selects.
+    fn remove_data(&mut self, height: Height, is_unwanted: impl Fn(&DataAt) -> bool) -> Vec<DataAt> {
+        let Some(waiting) = self.data.remove(&height) else { return vec![] };
+        let (removed, kept): (Vec<_>, Vec<_>) = waiting.into_iter().partition(is_unwanted);
+        for data in &removed {
+            self.forget(data);
         }
+        if !kept.is_empty() {
+            self.data.insert(height, kept);
+        }
+        removed
     }
 
     /// Records that a piece did not fit. A piece from DA is read again later.
@@ -631,7 +613,13 @@ impl Candidates {
     }
 
     fn displace(&mut self, da: Option<DaHeight>) {
-        displace(&mut self.places, da);
+        let Some(da) = da else { return };
+        if let Some(count) = self.places.get_mut(&da) {
+            *count -= 1;
+            if *count == 0 {
+                self.places.remove(&da);
+            }
+        }
     }
 
     fn forget_header(&mut self, header: &HeaderAt) {
@@ -643,16 +631,6 @@ impl Candidates {
     fn forget(&mut self, data: &DataAt) {
         self.bytes -= data.bytes;
         self.displace(data.da);
-    }
-}
-
-fn displace(places: &mut BTreeMap<DaHeight, usize>, da: Option<DaHeight>) {
-    let Some(da) = da else { return };
-    if let Some(count) = places.get_mut(&da) {
-        *count -= 1;
-        if *count == 0 {
-            places.remove(&da);
-        }
     }
 }
 
