@@ -284,7 +284,7 @@ impl Following {
     pub fn checking(mut self, config: forced::Config, links: forced::Links) -> Result<Self, StoreError> {
         let reader = self.store.reader();
         if let Some(left_out) = reader.left_out() {
-            self.count_left_out(left_out.count);
+            self.metrics.left_out.inc_by(left_out.count);
         }
         self.check = Some(forced::Check::new(config, links, &reader)?);
         Ok(self)
@@ -351,30 +351,12 @@ impl Following {
         self.check.is_none() || (is_needed && self.store.reader().held_by().is_none())
     }
 
-    fn count_left_out(&self, txs: u64) {
-        self.metrics.left_out.inc_by(txs);
-    }
-
     pub(super) fn writer(&self) -> Writer {
         self.writer.clone()
     }
 
-    /// Returns whether the store is being reopened after a failure.
-    const fn is_reopening(&self) -> bool {
-        self.reopening
-    }
-
-    const fn reopen_after(&self) -> Duration {
-        self.config.reopen_after
-    }
-
     pub(super) fn wall(&self) -> Timestamp {
         self.world.wall()
-    }
-
-    /// Returns the recipient of DA height hints.
-    const fn hint(&self) -> Option<&Recipient<DaHint>> {
-        self.links.hint.as_ref()
     }
 
     /// Returns the last stored block, not counting those of a run in progress.

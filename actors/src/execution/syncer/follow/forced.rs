@@ -424,7 +424,8 @@ impl Syncer {
         }
         let Some(wanted) = check.progress.wanted else { return };
         let initial_header = follow.inclusion.header_place(self.reader.initial_height());
-        let view = check.reposted.view(self.reader.tip(), is_reading, initial_header);
+        let view =
+            reposted::View { state: check.reposted, tip: self.reader.tip(), is_reading, initial_header };
         if view.is_waiting(wanted.epoch) {
             return;
         }
@@ -524,9 +525,9 @@ impl Syncer {
         let Some(follow) = &mut self.follow else { return };
         let writer = follow.writer();
         let found = follow.wall();
-        let pause = follow.reopen_after();
+        let pause = follow.config.reopen_after;
         if self.reader.left_out().is_none_or(|known| known.to != wanted.epoch.end) {
-            follow.count_left_out(missing.len() as u64);
+            follow.metrics.left_out.inc_by(missing.len() as u64);
         }
         let Some(check) = &mut follow.check else { return };
         check.awaited = check.included.is_some().then(|| awaiting::Awaited::new(wanted, &missing));

@@ -143,6 +143,6 @@ impl Syncer {
             kept
         };
         let notify = move || forks.iter().for_each(|fork| fork.do_send(event.clone()));
-        ctx.spawn(persist_evidence(keep, notify, follow.reopen_after()).into_actor(self));
+        ctx.spawn(persist_evidence(keep, notify, follow.config.reopen_after).into_actor(self));
     }
 }

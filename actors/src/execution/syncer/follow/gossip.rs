@@ -36,7 +36,7 @@ impl Handler<Gossiped> for Syncer {
         };
         if verdict == Verdict::Accept
             && hint > DaHeight(0)
-            && let Some(hints) = self.follow.as_ref().and_then(|follow| follow.hint())
+            && let Some(hints) = self.follow.as_ref().and_then(|follow| follow.links.hint.as_ref())
         {
             hints.do_send(DaHint(hint));
         }

@@ -18,7 +18,6 @@ use baton_messages::engine::GetNextProposer;
 use baton_messages::types::Hash;
 
 use super::super::{Error, Step, StepFuture, Syncer};
-use super::Following;
 
 /// Interval at which a full or light node reports and stores its sync progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -36,7 +35,7 @@ impl Syncer {
         let Some(follow) = &self.follow else { return true };
         // No new block enters the store during a snapshot import.
         if self.snapshot.is_importing() {
-            return !follow.is_reopening();
+            return !follow.reopening;
         }
         self.store_next_block(ctx)
     }
@@ -46,7 +45,7 @@ impl Syncer {
         &self,
         step: StepFuture,
     ) -> impl Future<Output = Result<(Step, Option<Hash>), Error>> + use<> {
-        let link = self.follow.as_ref().and_then(Following::next_proposer_link);
+        let link = self.follow.as_ref().and_then(|follow| follow.proposer.link.clone());
         let initial_height = self.reader.initial_height();
         let reply_timeout = self.config.reply_within;
         async move {
@@ -66,7 +65,7 @@ impl Syncer {
         if let Some(follow) = &mut self.follow
             && matches!(step, Step::Located(_) | Step::Executed(_))
         {
-            follow.set_next_proposer(proposer);
+            follow.proposer.named = proposer;
         }
     }
 

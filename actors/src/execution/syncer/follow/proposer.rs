@@ -36,8 +36,8 @@ pub(super) struct Proposer {
     /// The highest block for which execution has confirmed the expected key.
     pub(super) confirmed: Option<Height>,
     /// The engine's answer after its last block.
-    named: Option<Hash>,
-    link: Option<Recipient<GetNextProposer>>,
+    pub(super) named: Option<Hash>,
+    pub(super) link: Option<Recipient<GetNextProposer>>,
     /// The height of the highest header of any other key. Anyone can raise it.
     claimed: Height,
     /// The height of the highest header of the key that is trusted for snapshots.
@@ -70,15 +70,6 @@ impl Following {
     pub fn with_next_proposer(mut self, link: Option<Recipient<GetNextProposer>>) -> Self {
         self.proposer.link = link;
         self
-    }
-
-    pub(super) fn next_proposer_link(&self) -> Option<Recipient<GetNextProposer>> {
-        self.proposer.link.clone()
-    }
-
-    /// Records the proposer that the engine has named after its last block.
-    pub(super) const fn set_next_proposer(&mut self, named: Option<Hash>) {
-        self.proposer.named = named;
     }
 
     /// Returns whether execution has confirmed that the expected key proposes this block above the tip.

@@ -154,7 +154,7 @@ impl Syncer {
     fn end_run(&mut self, reached: Result<Reached, Error>, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         if let Ok(reached) = &reached {
-            follow.set_next_proposer(reached.proposer);
+            follow.proposer.named = reached.proposer;
         }
         if let Some((last, count)) = follow.record_run() {
             // Even after a failure, the engine has executed the parent of every stored block.

@@ -60,19 +60,15 @@ pub(super) enum Later {
 /// The node's state when a check began.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct View {
-    state: State,
-    tip: Tip,
+    pub(super) state: State,
+    pub(super) tip: Tip,
     /// Whether DA has blocks that the node has not read.
-    is_reading: bool,
+    pub(super) is_reading: bool,
     /// The DA height of the chain's first header, until its inclusion is recorded.
-    initial_header: Option<DaHeight>,
+    pub(super) initial_header: Option<DaHeight>,
 }
 
 impl State {
-    pub(super) const fn view(self, tip: Tip, is_reading: bool, initial_header: Option<DaHeight>) -> View {
-        View { state: self, tip, is_reading, initial_header }
-    }
-
     /// Records an outcome that is no omission.
     pub(super) fn record(&mut self, epoch: Epoch, later: Later, now: Timestamp) {
         match later {
