@@ -159,14 +159,8 @@ impl Following {
             }
         }
         let prepared = self.prepared.take().filter(|prepared| prepared.is_of(&ready));
-        let prepared = prepared.map_or_else(|| Prepared::of(&ready), Ok);
-        let Prepared { block, last_data, .. } = match prepared {
-            Ok(prepared) => prepared,
-            Err(wrong) => {
-                self.reject(&ready, &wrong);
-                return Ok(None);
-            }
-        };
+        let prepared = prepared.or_else(|| self.prepare_or_reject(&ready));
+        let Some(Prepared { block, last_data, .. }) = prepared else { return Ok(None) };
         let entry = entry_of(&ready, block);
         self.note_signer(&ready.signed.signer)?;
         self.record_da_heights(&ready);
@@ -208,13 +202,7 @@ impl Following {
             self.candidates.reject(height);
             return Ok(None);
         }
-        let Prepared { block, last_data, .. } = match Prepared::of(&ready) {
-            Ok(prepared) => prepared,
-            Err(wrong) => {
-                self.reject(&ready, &wrong);
-                return Ok(None);
-            }
-        };
+        let Some(Prepared { block, last_data, .. }) = self.prepare_or_reject(&ready) else { return Ok(None) };
         self.note_signer(&ready.signed.signer)?;
         self.record_da_heights(&ready);
         self.candidates.passed(height);
@@ -248,17 +236,22 @@ impl Following {
         }
     }
 
-    /// Discards data that does not match its header.
-    fn reject(&mut self, ready: &Ready, wrong: &Invalid) {
+    /// Prepares a block, or discards its data if that does not match the header.
+    fn prepare_or_reject(&mut self, ready: &Ready) -> Option<Prepared> {
+        let wrong = match Prepared::of(ready) {
+            Ok(prepared) => return Some(prepared),
+            Err(wrong) => wrong,
+        };
         let height = ready.signed.header.height;
         warn!(%wrong, height = height.0, from = %ready.data_from, "discarding data: it does not match its header");
         self.metrics.refuse("foreign");
         if ready.data.txs.is_empty() {
             // Empty data is derived from the header, so the header is the invalid piece.
-            self.candidates.reject(height)
+            self.candidates.reject(height);
         } else {
-            self.candidates.reject_data(height, &ready.data_from)
+            self.candidates.reject_data(height, &ready.data_from);
         }
+        None
     }
 
     /// Checks the next block while the engine executes its parent.
