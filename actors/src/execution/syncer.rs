@@ -217,8 +217,7 @@ fn describe_missing(left: u64) -> String {
     if left > 0 {
         return format!("fetching old blocks: {left} left");
     }
-    "the next block is pruned: waiting for a snapshot; an external engine needs a copy of another node's data"
-        .to_owned()
+    "the next block is pruned: waiting for a snapshot".to_owned()
 }
 
 impl Error {
@@ -558,18 +557,23 @@ impl Syncer {
         self.metrics.failures.inc();
         let height = self.position.as_ref().map_or(Height(0), |(height, _)| *height).next();
         let integrity = error.is_integrity();
-        let should_log = self.throttle.should_log(&error.to_string());
+        let mut reason = error.to_string();
+        let is_external = self.keeping.external().is_some() || self.keeping.holds.durable_height.is_some();
+        if is_external && matches!(error, Error::NoBody { left: 0 }) {
+            reason.push_str("; an external engine needs a copy of another node's data");
+        }
+        let should_log = self.throttle.should_log(&reason);
         match error {
             _ if integrity => error!(%error, "execution stopped: manual intervention required"),
             // The engine actor already logs this error.
-            Error::Engine(EngineError::Unavailable(_)) => debug!("execution paused: {error}"),
-            Error::Store(closed) if closed.is_closed() => debug!("execution paused: {error}"),
+            Error::Engine(EngineError::Unavailable(_)) => debug!("execution paused: {reason}"),
+            Error::Store(closed) if closed.is_closed() => debug!("execution paused: {reason}"),
             Error::NoBody { .. } | Error::Ahead { .. } if should_log && !self.has_error => {
-                info!("execution paused: {error}");
+                info!("execution paused: {reason}");
             }
-            Error::NoBody { .. } | Error::Ahead { .. } => debug!("execution paused: {error}"),
-            _ if should_log => warn!("execution paused: {error}"),
-            _ => debug!("execution paused: {error}"),
+            Error::NoBody { .. } | Error::Ahead { .. } => debug!("execution paused: {reason}"),
+            _ if should_log => warn!("execution paused: {reason}"),
+            _ => debug!("execution paused: {reason}"),
         }
         // The engine may have lost its most recently executed blocks, so discard its position and locate it
         // again. `NoBody` and `OtherRules` are not engine failures, so the position is still valid.
@@ -585,8 +589,7 @@ impl Syncer {
         if matches!(error, Error::Store(error) if error.is_closed()) {
             return;
         }
-        let trouble = Some(error.to_string());
-        self.links.trouble.do_send(ExecutionTrouble { height, trouble, integrity });
+        self.links.trouble.do_send(ExecutionTrouble { height, trouble: Some(reason), integrity });
     }
 
     fn clear_error(&mut self) {
