@@ -22,11 +22,11 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(65);
 const MAX_FALSE_REPLIES: usize = 4;
 
 /// An unverified block, with the peers that have sent its parts.
-pub(crate) struct SentBlock {
-    pub(crate) signed: SignedHeader,
-    pub(crate) header_peer: PeerId,
-    pub(crate) data: Data,
-    pub(crate) data_peer: PeerId,
+struct SentBlock {
+    signed: SignedHeader,
+    header_peer: PeerId,
+    data: Data,
+    data_peer: PeerId,
 }
 
 /// Links to the peers and the engine of a full node that downloads snapshots.
@@ -83,7 +83,7 @@ impl Proofs {
     }
 
     /// Fetches the blocks from `from` to `to`, in ascending order. Checks only that each one's data fits its header.
-    pub(crate) async fn signed_blocks(&self, from: Height, to: Height) -> Option<Vec<SentBlock>> {
+    async fn signed_blocks(&self, from: Height, to: Height) -> Option<Vec<SentBlock>> {
         let mut blocks = vec![];
         let mut next = from;
         while next <= to {
@@ -196,7 +196,7 @@ impl Proofs {
     }
 
     /// Lowers a peer's rank. At a rotation or a fork the peer is honest, so it is not banned.
-    pub(crate) fn demote_peer(&self, peer: PeerId) {
+    fn demote_peer(&self, peer: PeerId) {
         let reason = "a block that does not belong to the snapshot".to_owned();
         let report = ReportPeer { peer, offence: Offence::Useless, reason };
         // The first report only cancels the credit for the reply.
