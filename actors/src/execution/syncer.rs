@@ -70,7 +70,6 @@ pub use setup::{Reserve, Restore};
 #[doc(hidden)]
 pub use follow::{candidates, catch_up, forced, inclusion};
 
-/// Syncer settings.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Timeout for engine calls.
@@ -91,11 +90,9 @@ pub struct Config {
 pub struct Links {
     /// Initializes the engine's state before the first block.
     pub init_chain: Recipient<InitChain>,
-    /// Returns the engine's position.
     pub position: Recipient<GetPosition>,
     /// Executes a committed block.
     pub execute: Recipient<ExecuteBlock>,
-    /// Rolls the engine back.
     pub rollback: Recipient<Rollback>,
     /// Finalizes an included block.
     pub set_final: Recipient<SetFinal>,
@@ -112,7 +109,6 @@ pub struct Links {
 }
 
 crate::metrics! {
-    /// Syncer metrics.
     pub struct Metrics {
         prefix "sequencer" {
             pub height: Gauge => "height", "Last executed height";
@@ -124,9 +120,7 @@ crate::metrics! {
             pub failures: Counter => "failures", "Failed attempts to execute a block";
         }
         prefix "" {
-            /// Metrics for fetching missing block bodies.
             pub backfill: backfill::Metrics;
-            /// Metrics for snapshot imports.
             pub snapshot: snapshots::Metrics;
         }
     }
@@ -135,16 +129,13 @@ crate::metrics! {
 /// The reason why execution paused or stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The engine actor did not reply.
     #[error("no reply from the engine: {0}")]
     NoReply(#[from] MailboxError),
     /// The engine failed or rejected the call.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The engine's state root differs from the root in the chain.
     #[error(
         "the engine's state root after height {height} is {own}, but the chain's is {chain}: \
          if this node has missed a fork, correct its genesis; roll the engine back or restore it, then restart the node"
@@ -152,7 +143,6 @@ pub enum Error {
     OtherRoot {
         /// The executed height.
         height: Height,
-        /// The engine's root.
         own: StateRoot,
         /// The root in the next header.
         chain: StateRoot,
@@ -174,7 +164,6 @@ pub enum Error {
          restore the engine to a state from before height {asked}, then restart the node"
     )]
     NotRolledBack {
-        /// The requested height.
         asked: Height,
         /// The engine's height after the rollback.
         now: Height,
@@ -182,7 +171,6 @@ pub enum Error {
     /// The engine is ahead of the tip. The missing blocks may still be waiting in the Raft log.
     #[error("the engine is at height {engine}, ahead of the tip at {tip}: waiting for committed blocks")]
     Ahead {
-        /// The engine's height.
         engine: Height,
         /// The last applied height.
         tip: Height,
@@ -195,17 +183,12 @@ pub enum Error {
     },
     /// This node's rules differ from the cluster's at the next block. Executing it could store false results.
     #[error("block {height} has other rules: on this node, {difference}")]
-    OtherRules {
-        /// The height of the next block.
-        height: Height,
-        difference: Difference,
-    },
+    OtherRules { height: Height, difference: Difference },
     /// The parent of the next header is not the tip.
     #[error(
         "the chain forks below height {height}: {reason}; find out which chain is the right one, then start with an empty store and node.trusted_block"
     )]
     OtherParent {
-        /// The height of the next header.
         height: Height,
         /// A description of the expected and the actual parent.
         reason: String,
@@ -243,14 +226,12 @@ impl Error {
 /// therefore happens one to two intervals after the last engine call.
 const IDLE_CHECK_FACTOR: u32 = 4;
 
-/// A running step.
 type StepFuture = LocalBoxFuture<'static, Result<Step, Error>>;
 
 /// The outcome of one step.
 enum Step {
     /// The engine was located at this position, which is on the stored chain.
     Located(EnginePosition),
-    /// A block was executed.
     Executed(Executed),
     /// All blocks up to this height are final.
     Final(Height),
@@ -285,7 +266,6 @@ pub struct Syncer {
     replay: Option<Progress>,
     /// Whether a reported error is still in effect.
     has_error: bool,
-    /// Suppresses repeated log lines for the same error.
     throttle: LogThrottle,
     /// The parts with which the keeper starts.
     keeping: keeping::Parts,
@@ -293,14 +273,12 @@ pub struct Syncer {
     keeper: Option<Recipient<SyncReport>>,
     /// The keeper's last report.
     supply: Supply,
-    /// State of the snapshot import.
     snapshot: snapshots::State,
     /// `None` on a member, and on a node without peers.
     proofs: Option<follow::Proofs>,
     reserve: Option<Reserve>,
     /// `None` unless this is a restored sequencer, or its drill.
     restore: Option<Restore>,
-    /// Timer for the next retry after a failure.
     retry: Option<Timer>,
     /// Sync state of a full or light node. `None` on a cluster member.
     follow: Option<follow::Following>,

@@ -22,7 +22,6 @@ use bytes::Bytes;
 
 pub use crate::support::rules::is_empty;
 
-/// Limits of the buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Maximum distance above the tip, in blocks.
@@ -40,7 +39,6 @@ impl Default for Limits {
     }
 }
 
-/// A buffered header.
 #[derive(Clone, Debug)]
 struct HeaderAt {
     signed: Arc<SignedHeader>,
@@ -54,7 +52,6 @@ struct HeaderAt {
     twin_da: Option<DaHeight>,
 }
 
-/// Buffered block data.
 #[derive(Clone, Debug)]
 struct DataAt {
     data: Arc<Data>,
@@ -66,10 +63,8 @@ struct DataAt {
     is_signed: bool,
 }
 
-/// The result of adding a piece to the buffer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InsertOutcome {
-    /// The piece was buffered.
     New,
     /// The piece was already buffered.
     Known,
@@ -90,7 +85,6 @@ pub use self::InsertOutcome as Kept;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ready {
     pub signed: Arc<SignedHeader>,
-    /// The header's hash.
     pub hash: Hash,
     pub data: Arc<Data>,
     /// Origin of the header.
@@ -123,7 +117,6 @@ struct Early {
     time: Timestamp,
 }
 
-/// The buffer of headers and data.
 #[derive(Debug)]
 pub struct Candidates {
     limits: Limits,
@@ -142,7 +135,6 @@ impl Candidates {
         self.dropped.map(|dropped| dropped.da)
     }
 
-    /// Creates an empty buffer.
     #[must_use]
     pub const fn new(limits: Limits) -> Self {
         Self {
@@ -194,7 +186,6 @@ impl Candidates {
         self.headers.len() + self.data.values().map(Vec::len).sum::<usize>()
     }
 
-    /// Returns whether the buffer is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.headers.is_empty() && self.data.is_empty()

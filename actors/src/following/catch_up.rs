@@ -24,7 +24,6 @@ struct Mark {
     da: u64,
 }
 
-/// The catch-up progress tracker.
 #[derive(Debug, Default)]
 pub struct CatchUp {
     began: Option<Mark>,
@@ -36,9 +35,7 @@ pub struct CatchUp {
 /// A transition of the catch-up state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// The state is unchanged.
     None,
-    /// A catch-up began.
     Began,
     /// The catch-up finished. Contains the number of synced blocks and the elapsed time.
     Done(u64, Duration),
@@ -52,7 +49,6 @@ impl Change {
     }
 }
 
-/// The trigger of an update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trigger {
     /// The periodic update. A node that is still behind at this point starts a catch-up.

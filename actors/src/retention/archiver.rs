@@ -149,7 +149,6 @@ struct Task {
     cluster: Option<(MemberId, Recipient<GetCluster>)>,
 }
 
-/// The outcome of a round.
 enum Round {
     /// Another member uploads. The archive may be empty.
     Watched(Box<Option<Head>>),

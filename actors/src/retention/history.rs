@@ -54,7 +54,6 @@ const FAILURES_UNTIL_RESERVES: u32 = 5;
 /// Maximum number of concurrent reads for other nodes.
 const MAX_READS: usize = 2;
 
-/// Settings of the history actor.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Number of recent blocks to keep; `None` keeps all.
@@ -92,7 +91,6 @@ pub struct Reserves {
 }
 
 crate::metrics! {
-    /// History metrics.
     pub struct Metrics {
         prefix "history" {
             pub first: Gauge => "first_height", "Lowest height from which this node has all blocks and receipts";

@@ -135,7 +135,6 @@ pub(crate) enum BackfillEvent {
     Corrupt(String),
 }
 
-/// Backfill settings.
 #[derive(Clone, Debug)]
 pub struct BackfillConfig {
     /// Maximum size of the blocks in one reply, in bytes.
@@ -162,7 +161,6 @@ impl Default for BackfillConfig {
     }
 }
 
-/// Dependencies of the backfill.
 #[derive(Clone, Debug)]
 pub struct BackfillLinks {
     /// Fetches blocks from other members through the Raft actor.
@@ -183,7 +181,6 @@ pub struct Cause {
 }
 
 crate::metrics! {
-    /// Backfill metrics.
     pub struct BackfillMetrics {
         prefix "backfill" {
             pub left: Gauge => "left", "Missing block bodies";

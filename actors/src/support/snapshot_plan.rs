@@ -7,7 +7,6 @@ use baton_storage::{Completion, Snapshots, Staging, Store};
 /// The snapshot schedule, and the resources needed to export and import snapshots.
 #[derive(Clone, Debug)]
 pub struct SnapshotPlan {
-    /// Storage for the snapshots.
     pub snapshots: Snapshots,
     /// Staging area in which an imported snapshot is assembled.
     pub staging: Staging,

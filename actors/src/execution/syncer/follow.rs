@@ -77,7 +77,6 @@ pub use metrics::{Metrics, Refused, Source};
 
 pub use crate::following::{candidates, catch_up, inclusion};
 
-/// Settings for following a chain.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Limits of the piece buffer.
@@ -312,7 +311,6 @@ impl Following {
         Self { base_link: Some(base_link::BaseLink::new(trusted)), ..self }
     }
 
-    /// Returns the highest block that the node has seen.
     pub(super) const fn highest_seen(&self) -> Height {
         self.highest
     }

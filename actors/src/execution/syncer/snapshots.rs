@@ -28,7 +28,6 @@ use crate::support::log_throttle::LogThrottle;
 use crate::support::planner::Missing;
 
 crate::metrics! {
-    /// Snapshot import metrics.
     pub struct Metrics {
         prefix "snapshot" {
             pub left: Gauge => "chunks_left", "Chunks still missing from the snapshot that is being fetched";
@@ -38,7 +37,6 @@ crate::metrics! {
     }
 }
 
-/// The syncer's snapshot import state.
 #[derive(Debug, Default)]
 pub(super) struct State {
     /// `None` while a step runs.
@@ -51,7 +49,6 @@ pub(super) struct State {
     is_renewing: bool,
     /// Earliest time for the next search after an unsuccessful one.
     next_search: Option<Instant>,
-    /// Number of searches that found no snapshot.
     empty_searches: u32,
     /// What no source had at the last search or check, with the engine's height at that time.
     missing: Option<(Height, Missing)>,
@@ -66,7 +63,6 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Returns whether an import is in progress.
     pub(super) const fn is_importing(&self) -> bool {
         self.download.is_some()
     }

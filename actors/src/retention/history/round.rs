@@ -147,7 +147,6 @@ async fn fetch_from(
     link.send(FetchHistory { wanted, attempt }).timeout(REPLY_TIMEOUT + within).await
 }
 
-/// Runs one round.
 pub(super) async fn run(
     local: Local,
     sources: Sources,

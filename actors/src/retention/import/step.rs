@@ -87,7 +87,6 @@ pub(crate) struct Download {
     expected: bool,
 }
 
-/// The outcome of one import step.
 #[derive(Debug)]
 pub(crate) enum StepOutcome {
     /// No node offers a usable snapshot.
@@ -100,7 +99,6 @@ pub(crate) enum StepOutcome {
     InProgress(Box<Download>),
     /// The header that commits to the snapshot's state is not stored yet.
     AwaitingHeader(Box<Download>),
-    /// The step failed.
     Failed(Box<Download>, Error),
     /// The import is complete, and the engine is at this position.
     Done(Box<Download>, EnginePosition),

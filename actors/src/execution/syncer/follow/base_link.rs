@@ -29,7 +29,6 @@ enum Unknown {
     Disputed(PeerId, PeerId),
 }
 
-/// The search for the link.
 #[derive(Debug)]
 pub(super) struct BaseLink {
     /// The sources, in the order in which they are asked.

@@ -34,7 +34,6 @@ use crate::availability::da_tail;
 use crate::support::log_throttle::LogThrottle;
 use reposted::Later;
 
-/// Settings for the forced inclusion check.
 #[derive(Clone, Copy, Debug)]
 pub struct Config {
     /// The DA namespace of forced transactions.
@@ -171,7 +170,6 @@ impl Progress {
     }
 }
 
-/// State of the forced inclusion check.
 #[derive(Debug)]
 pub(super) struct Check {
     config: Config,
@@ -262,7 +260,6 @@ impl Check {
     }
 }
 
-/// The result of checking an epoch.
 enum EpochOutcome {
     /// All forced transactions are in the chain.
     Complete,

@@ -28,7 +28,6 @@ struct Run {
 }
 
 impl Following {
-    /// Returns whether this node stores only headers.
     pub(super) const fn is_headers_only(&self) -> bool {
         self.record.headers_only
     }

@@ -23,7 +23,6 @@ use super::super::{Error, Step, StepFuture, Syncer};
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Syncer {
-    /// Starts the timer that reports and stores the sync progress.
     pub(in crate::execution::syncer) fn start_progress_timer(&self, ctx: &mut Context<Self>) {
         if self.follow.is_some() {
             ctx.run_interval(PROGRESS_INTERVAL, Self::on_progress_tick);

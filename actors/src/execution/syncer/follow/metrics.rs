@@ -20,7 +20,6 @@ pub struct Refused {
 }
 
 crate::metrics! {
-    /// Sync metrics.
     pub struct Metrics {
         prefix "sequencer" {
             /// Includes transactions that a later block has.

@@ -26,7 +26,6 @@ const MAX_RUN_BYTES: usize = 1 << 20;
 
 type RunReply = LocalBoxFuture<'static, Result<Result<Reached, Error>, MailboxError>>;
 
-/// A run in progress.
 pub(super) struct Run {
     /// The tip before the run.
     pub(super) after: Tip,

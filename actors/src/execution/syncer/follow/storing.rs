@@ -63,10 +63,18 @@ pub(super) fn entry_of(ready: &Ready, block: Arc<Block>) -> BlockEntry {
 #[derive(Debug)]
 pub(super) enum StoreFailure {
     /// The parent of the next header is not the tip.
-    Parent { second: Arc<SignedHeader>, from: Origin, tip: Tip, reason: String },
+    Parent {
+        second: Arc<SignedHeader>,
+        from: Origin,
+        tip: Tip,
+        reason: String,
+    },
     /// The state root in the next header differs from the engine's root.
-    Root { height: Height, own: StateRoot, chain: StateRoot },
-    /// The store failed.
+    Root {
+        height: Height,
+        own: StateRoot,
+        chain: StateRoot,
+    },
     Store(StoreError),
 }
 

@@ -20,7 +20,6 @@ use crate::support::rules::{self, Wrong, is_empty};
 const FOREIGN: &str = "the header at its height commits to other data";
 
 impl Following {
-    /// Validates one piece, and returns the verdict.
     fn validate_piece(&mut self, candidate: Candidate, now: Timestamp) -> Result<PieceStatus, StoreError> {
         let Candidate { piece, origin } = candidate;
         match piece {
