@@ -10,6 +10,7 @@ use baton_messages::engine::EnginePosition;
 use baton_messages::holds::{ImportPhase, ImportView};
 use baton_messages::snapshot::{FetchChunk, ImportState, SnapshotRefused};
 use baton_messages::types::{Hash, Height};
+use futures::future::LocalBoxFuture;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
@@ -27,7 +28,6 @@ use crate::support::log_throttle::LogThrottle;
 use crate::support::planner::Missing;
 
 crate::metrics! {
-    /// Snapshot import metrics.
     pub struct Metrics {
         prefix "snapshot" {
             pub left: Gauge => "chunks_left", "Chunks still missing from the snapshot that is being fetched";
@@ -37,7 +37,6 @@ crate::metrics! {
     }
 }
 
-/// The syncer's snapshot import state.
 #[derive(Debug, Default)]
 pub(super) struct State {
     /// `None` while a step runs.
@@ -50,7 +49,6 @@ pub(super) struct State {
     is_renewing: bool,
     /// Earliest time for the next search after an unsuccessful one.
     next_search: Option<Instant>,
-    /// Number of searches that found no snapshot.
     empty_searches: u32,
     /// What no source had at the last search or check, with the engine's height at that time.
     missing: Option<(Height, Missing)>,
@@ -65,7 +63,6 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Returns whether an import is in progress.
     pub(super) const fn is_importing(&self) -> bool {
         self.download.is_some()
     }
@@ -126,7 +123,11 @@ const MAX_REFUSED: usize = 64;
 
 impl Syncer {
     /// Returns the next import step, or `None` if the engine should execute blocks instead.
-    pub(super) fn snapshot_step(&mut self, at: Height, tip: Height) -> Option<Step> {
+    pub(super) fn snapshot_step(
+        &mut self,
+        at: Height,
+        tip: Height,
+    ) -> Option<LocalBoxFuture<'static, StepOutcome>> {
         let mut source = self.links.snapshots.clone()?;
         // A full node stores a block only after executing its parent, so its own tip does not show how far
         // behind it is. Use the highest header that it has received instead.
@@ -134,15 +135,16 @@ impl Syncer {
             Some(follow) => (Some(follow.writer()), follow.highest_trusted().max(tip)),
             None => (None, tip),
         };
-        let download = self.snapshot.download.take();
-        let search = if download.is_some() { None } else { Some(self.plan_search(&source, at, tip)?) };
+        let Some(download) = self.snapshot.download.take() else {
+            return Some(Box::pin(self.plan_search(&source, at, tip)?.run()));
+        };
         if let Some(reserve) = &self.reserve
-            && download.as_ref().is_some_and(|download| download.is_reserve)
+            && download.is_reserve
         {
             source.fetch = reserve.fetch.clone();
         }
         if let Some(follow) = &mut self.follow
-            && download.as_ref().is_some_and(|download| download.has_all_chunks())
+            && download.has_all_chunks()
         {
             follow.hold_cursor();
         }
@@ -152,7 +154,7 @@ impl Syncer {
         };
         let reader = self.reader.clone();
         let patience = self.patience.clone();
-        Some(Step { source, reader, search, download, writer, require_trial, patience })
+        Some(Box::pin(Step { source, reader, writer, require_trial, patience }.run(download)))
     }
 
     /// Returns what the node lacks to catch up, if no source has it.

@@ -8,6 +8,8 @@ use baton_messages::types::Height;
 use tokio::time::Instant;
 use tracing::info;
 
+use crate::support::progress::seconds_left;
+
 /// Interval between progress logs.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -56,19 +58,22 @@ impl Tracker {
 
     pub(crate) fn view(&self) -> ImportView {
         let (since, from) = self.mark;
+        let download_steps = self.chunks;
+        let load_steps = self.chunks;
         let (done, steps) = match self.phase {
             ImportPhase::Download => (self.done, self.done),
-            ImportPhase::Load => (self.done, self.chunks + self.done),
+            ImportPhase::Load => (self.done, download_steps + self.done),
             ImportPhase::Install => {
-                (self.chunks, 2 * self.chunks + self.done + since.elapsed().min(self.allowance).as_secs())
+                // The installation may be one long call, so the wait for it counts as one step per second.
+                let waiting_steps = since.elapsed().min(self.allowance).as_secs();
+                (self.chunks, download_steps + load_steps + self.done + waiting_steps)
             }
         };
-        let mut seconds_left = None;
-        if self.phase != ImportPhase::Install {
-            let millis = since.elapsed().as_millis().saturating_mul(self.chunks.saturating_sub(done).into());
-            let millis = millis.checked_div(done.saturating_sub(from).into());
-            seconds_left = millis.and_then(|millis| u64::try_from(millis.div_ceil(1_000)).ok());
-        }
+        let seconds_left = if self.phase == ImportPhase::Install {
+            None
+        } else {
+            seconds_left(since, done.saturating_sub(from), self.chunks.saturating_sub(done))
+        };
         ImportView { height: self.height, phase: self.phase, done, chunks: self.chunks, seconds_left, steps }
     }
 

@@ -9,23 +9,12 @@ use baton_storage::Reader;
 use bytes::Bytes;
 use tracing::{debug, info, warn};
 
+use super::step::{Download, StepOutcome};
+use crate::retention::keeping::Supply;
 use crate::support::blocking::blocking;
 use crate::support::planner::{self, Missing, Node, Offers, Role, Snapshot, Source, Way};
 use crate::support::proofs::Proofs;
 use crate::support::rules;
-
-/// The result of a search.
-pub(crate) enum Found {
-    Nothing,
-    /// The only offers are signed by keys that this node does not trust. Contains one such address.
-    Untrusted(Bytes),
-    Missing(Missing),
-    Snapshot {
-        offer: Box<Offer>,
-        trial: Option<RequireTrial>,
-        is_reserve: bool,
-    },
-}
 
 /// A search for a snapshot. Owns copies of its inputs so that the future does not borrow the actor.
 pub(crate) struct Search {
@@ -35,10 +24,7 @@ pub(crate) struct Search {
     pub(crate) origin: Source,
     /// A further source, for when the others leave no way.
     pub(crate) reserve: Option<(Source, Recipient<FindSnapshots>)>,
-    /// Whether the members have failed to serve the missing blocks. Always false outside a cluster.
-    pub(crate) members_lack_blocks: bool,
-    /// Whether the blocks in the store's gaps can be fetched.
-    pub(crate) can_fill_gaps: bool,
+    pub(crate) supply: Supply,
     /// Whether no source had a full node's next block at the last check.
     pub(crate) is_stranded: bool,
     pub(crate) reader: Reader,
@@ -53,7 +39,7 @@ pub(crate) struct Search {
 }
 
 impl Search {
-    pub(crate) async fn run(self) -> Found {
+    pub(crate) async fn run(self) -> StepOutcome {
         let from = self.node.executed.next();
         let (snapshots, completion) = (self.source.snapshots.clone(), self.source.completion);
         let (own, begun) = blocking(completion, move || (snapshots.offers(from), snapshots.begun())).await;
@@ -71,7 +57,7 @@ impl Search {
             let described = Offers { snapshots: snapshots.collect(), ..blocks.clone() };
             let way = planner::plan(&self.node, &described);
             let Ok(Way::Import(index)) = way else {
-                if (way.is_err() || self.members_lack_blocks)
+                if (way.is_err() || self.supply.members_have_failed)
                     && let Some((source, find)) = reserve.take()
                 {
                     offers.extend(self.remote_offers(*source, find).await);
@@ -82,7 +68,7 @@ impl Search {
             let (source, offer) = offers[index].clone();
             let is_reserve = source != Source::Local && source != self.origin;
             if let Some(trial) = self.trial(source, &offer).await {
-                return Found::Snapshot { offer: Box::new(offer), trial, is_reserve };
+                return StepOutcome::InProgress(Box::new(Download::new(offer, trial, is_reserve)));
             }
             offers.retain(|(_, other)| other.next != offer.next);
         }
@@ -96,7 +82,7 @@ impl Search {
     async fn blocks(&self) -> Offers {
         let mut offers = Offers::stored_in(&self.reader);
         if self.is_member() {
-            for (first, last) in self.reader.gaps().into_iter().filter(|_| self.can_fill_gaps) {
+            for (first, last) in self.reader.gaps().into_iter().filter(|_| !self.supply.lacks_source) {
                 offers.add_blocks(Source::Members, first, last);
             }
             return offers;
@@ -156,7 +142,7 @@ impl Search {
     }
 
     /// Returns the outcome of a plan without an import.
-    fn explain(&self, missing: Option<Missing>, offers: &[(Source, Offer)]) -> Found {
+    fn explain(&self, missing: Option<Missing>, offers: &[(Source, Offer)]) -> StepOutcome {
         let is_useful = |offer: &Offer| {
             missing.is_some()
                 || offer.manifest.height.0.saturating_sub(self.node.executed.0) >= self.source.config.min_gain
@@ -167,8 +153,10 @@ impl Search {
             .filter(|offer| is_useful(offer))
             .partition(|offer| self.trusts(offer));
         match untrusted.last() {
-            Some(offer) if trusted.is_empty() => Found::Untrusted(offer.next.header.proposer_address.clone()),
-            Some(_) | None => missing.map_or(Found::Nothing, Found::Missing),
+            Some(offer) if trusted.is_empty() => {
+                StepOutcome::Untrusted(offer.next.header.proposer_address.clone())
+            }
+            Some(_) | None => missing.map_or(StepOutcome::NoOffer, StepOutcome::Missing),
         }
     }
 

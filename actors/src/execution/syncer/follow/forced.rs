@@ -34,7 +34,6 @@ use crate::availability::da_tail;
 use crate::support::log_throttle::LogThrottle;
 use reposted::Later;
 
-/// Settings for the forced inclusion check.
 #[derive(Clone, Copy, Debug)]
 pub struct Config {
     /// The DA namespace of forced transactions.
@@ -171,7 +170,6 @@ impl Progress {
     }
 }
 
-/// State of the forced inclusion check.
 #[derive(Debug)]
 pub(super) struct Check {
     config: Config,
@@ -262,7 +260,6 @@ impl Check {
     }
 }
 
-/// The result of checking an epoch.
 enum EpochOutcome {
     /// All forced transactions are in the chain.
     Complete,
@@ -424,7 +421,8 @@ impl Syncer {
         }
         let Some(wanted) = check.progress.wanted else { return };
         let initial_header = follow.inclusion.header_place(self.reader.initial_height());
-        let view = check.reposted.view(self.reader.tip(), is_reading, initial_header);
+        let view =
+            reposted::View { state: check.reposted, tip: self.reader.tip(), is_reading, initial_header };
         if view.is_waiting(wanted.epoch) {
             return;
         }
@@ -524,9 +522,9 @@ impl Syncer {
         let Some(follow) = &mut self.follow else { return };
         let writer = follow.writer();
         let found = follow.wall();
-        let pause = follow.reopen_after();
+        let pause = follow.config.reopen_after;
         if self.reader.left_out().is_none_or(|known| known.to != wanted.epoch.end) {
-            follow.count_left_out(missing.len() as u64);
+            follow.metrics.left_out.inc_by(missing.len() as u64);
         }
         let Some(check) = &mut follow.check else { return };
         check.awaited = check.included.is_some().then(|| awaiting::Awaited::new(wanted, &missing));

@@ -26,7 +26,6 @@ const MAX_RUN_BYTES: usize = 1 << 20;
 
 type RunReply = LocalBoxFuture<'static, Result<Result<Reached, Error>, MailboxError>>;
 
-/// A run in progress.
 pub(super) struct Run {
     /// The tip before the run.
     pub(super) after: Tip,
@@ -154,7 +153,7 @@ impl Syncer {
     fn end_run(&mut self, reached: Result<Reached, Error>, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         if let Ok(reached) = &reached {
-            follow.set_next_proposer(reached.proposer);
+            follow.proposer.named = reached.proposer;
         }
         if let Some((last, count)) = follow.record_run() {
             // Even after a failure, the engine has executed the parent of every stored block.
