@@ -8,7 +8,7 @@ exports_of() {
     version=254
     if grep -q '^[[:blank:]]*[#;].*[\]$' "$1"; then version=$(systemctl --version 2>/dev/null | awk '{ print $2; exit }'); fi
     if [ -z "${is_environment_checked:-}" ] && command -v iconv >/dev/null &&
-        ! LC_ALL=C grep -av '^[[:blank:]]*[#;]' "$1" | iconv -f UTF-8 -t UTF-8 >/dev/null 2>&1; then
+        ! LC_ALL=C sed '/^[[:blank:]]*[#;]/d' "$1" | iconv -f UTF-8 -t UTF-8 >/dev/null 2>&1; then
         echo "warning: systemd ignores all of $1: save the file as UTF-8" >&2
     fi
     LC_ALL=C awk -v version="${version:-254}" -v is_checked="${is_environment_checked:-}" '

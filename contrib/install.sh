@@ -157,7 +157,7 @@ if [ -e "$passphrase" ] && is_withdrawn "passphrase $(digest <"$passphrase")"; t
             die "the new passphrase would not open $file, which the plan lacks: retire that key first; nothing was changed"
     done
 elif [ -e "$from/passphrase" ] && [ -e "$passphrase" ] && ! cmp -s "$passphrase" "$from/passphrase"; then
-    die "$passphrase belongs to another node or chain, or to a newer copy of the plan: nothing was changed"
+    die "$passphrase belongs to another node or chain, or to a newer copy of the plan. If that chain is given up, move the file away: nothing was changed"
 fi
 # Without a passphrase, the new unit cannot start a node that still uses a key file.
 in_use() { ! stays "$1" || [ -e "$from/passphrase" ] || die "the plan has no passphrase for $1: retire that key first; nothing was changed"; }

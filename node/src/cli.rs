@@ -181,10 +181,10 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
                 let source = matches.subcommand_matches("devnet").and_then(|flags| flags.value_source(id));
                 source == Some(clap::parser::ValueSource::CommandLine)
             };
+            devnet::existing::adopt_shape(&mut args, is_given)?;
             if is_given(help::RESET) {
                 devnet::existing::reset(&args, &crate::app::names())?;
             }
-            devnet::existing::adopt_shape(&mut args, is_given)?;
             block_on(devnet::run(args, &crate::app::names()))
         }
         Command::Load(args) => {

@@ -54,7 +54,7 @@ pub enum RecoverError {
     #[error(
         "this member lacks {0} older blocks, but may be the only one with the newest: recover another remaining member, and \
          keep this one's disk. If there is no other, DA and full nodes have the chain: with this member stopped, restore the \
-         sequencer from them (docs/operate/recovery.md). That may sign the last blocks again, if only this member has them"
+         sequencer from them (docs/operate/single-node.md). That may sign the last blocks again, if only this member has them"
     )]
     Missing(u64),
     /// The new membership is invalid.

@@ -56,9 +56,12 @@ impl Stage {
         fs::write(self.0.path().join(name), text).expect("the directory is writable");
     }
 
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.0.path().join("operator").join(name)).expect("the script wrote the file")
+    }
+
     fn json(&self, name: &str) -> Value {
-        let text = fs::read(self.0.path().join("operator").join(name)).expect("the script wrote the file");
-        serde_json::from_slice(&text).expect("the file is JSON")
+        serde_json::from_str(&self.read(name)).expect("the file is JSON")
     }
 
     /// Runs a guide up to the section `until`, or to its end if that is empty. Returns the operator's stdout.
@@ -98,7 +101,12 @@ fn the_first_guide_gives_three_machines_a_chain() {
     stage.write(
         "before.sh",
         r#"kill $! && wait $!
-        section() { if [ "$1" = '3. Launch' ]; then until_true curl -s -o /dev/null "$DA"; fi; }"#,
+        section() {
+            case $1 in
+                2.*) baton cluster plan cluster.yaml 2>planned; sh cluster/launch.sh cluster.yaml 2>early || true ;;
+                3.*) until_true curl -s -o /dev/null "$DA" ;;
+            esac
+        }"#,
     );
     stage.write(
         "after.sh",
@@ -108,6 +116,8 @@ fn the_first_guide_gives_three_machines_a_chain() {
     let shown = stage.follow("../start/first-chain.md", "");
     assert!(shown.contains("wallets  http://10.0.0.1:8545") && shown.contains("producing"), "{shown}");
     assert_eq!(stage.json("balance.json")["result"], "0xd3c21bcecceda1000000");
+    assert!(!stage.read("planned").contains("batching"), "{}", stage.read("planned"));
+    assert!(stage.read("early").contains("baton da --listen 10.0.0.100:26658"), "{}", stage.read("early"));
 }
 
 #[test]

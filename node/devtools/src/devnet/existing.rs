@@ -17,7 +17,7 @@ fn node_homes(root: &Path) -> Vec<PathBuf> {
 ///
 /// # Errors
 ///
-/// Returns an error if `--engine` contradicts the existing chain.
+/// Returns an error if `--engine` contradicts the existing chain, and `--reset` is missing.
 pub fn adopt_shape(args: &mut Args, is_given: impl Fn(&str) -> bool) -> Result<(), ExitError> {
     let root = directory(args)?;
     let homes = node_homes(&root);
@@ -32,7 +32,7 @@ pub fn adopt_shape(args: &mut Args, is_given: impl Fn(&str) -> bool) -> Result<(
         EVM.clone_into(&mut args.engine);
     }
     // Flags for the nodes can name a genesis elsewhere.
-    if args.engine == EVM && !is_ethereum && args.node_flags.is_empty() {
+    if args.engine == EVM && !is_ethereum && args.node_flags.is_empty() && !is_given("reset") {
         return Err(ExitError::usage(format!(
             "{} has a chain of another engine: add --reset to delete it, or choose another --home",
             root.display()
@@ -109,8 +109,11 @@ mod tests {
             assert_eq!((args.nodes, args.engine.as_str()), (nodes, EVM));
         }
         let (_root, args) = devnet(&[]);
-        let refusal = adopt_shape(&mut Args { engine: EVM.to_owned(), ..args }, |_| true).unwrap_err();
+        let mut args = Args { engine: EVM.to_owned(), ..args };
+        let refusal = adopt_shape(&mut args, |id| id == "engine").unwrap_err();
         assert!(refusal.message.contains("--reset"), "{refusal}");
+        adopt_shape(&mut args, |id| id == "engine" || id == "reset").unwrap();
+        assert_eq!((args.nodes, args.engine.as_str()), (3, EVM));
     }
 
     #[test]

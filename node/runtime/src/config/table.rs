@@ -121,7 +121,7 @@ settings! {
         "node.catchup_timeout",
         Duration,
         "0s",
-        "when it expires, the node logs an error and does not start producing (`docs/operate/recovery.md`)",
+        "when it expires, the node logs an error and does not start producing (`docs/operate/single-node.md`)",
     )
     .doc("Set above zero to restore a sequencer that lost its store. The node first fetches every block from DA and peers, and then produces. If that takes longer than this time, it logs an error and keeps waiting.");
     NODE_CONFIRM_TIP = own("node.confirm_tip", Text, "try").rule(Rule::OneOf(&["try", "wait"])).doc("What a member does after a start while neither DA nor another member can confirm its last block: `wait` produces nothing; `try` produces, and checks as soon as it can. Both refuse if the key has signed a later block."),

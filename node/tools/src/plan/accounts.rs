@@ -112,7 +112,7 @@ pub(super) fn withdrawals<'a>(chain: &Path, hosts: impl IntoIterator<Item = &'a 
         let address = da_account::address(&file(chain, &host))
             .map_or_else(|error| format!("({error})"), |address| address.to_string());
         format!(
-            "revoke the fee grant of {host}'s Celestia account {address}, and withdraw its funds (docs/operate/keys.md)"
+            "revoke the fee grant of {host}'s Celestia account {address}, and withdraw its funds (docs/operate/stolen-key.md)"
         )
     };
     owners(chain).into_iter().filter(|host| hosts.contains(&host.to_lowercase())).map(instruction).collect()

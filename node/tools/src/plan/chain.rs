@@ -115,7 +115,11 @@ pub(super) fn provide(
             String::new()
         } else {
             // A chain that was launched by hand has no such record, and the directory has its key.
-            format!(". Before the launch, you can also rename {} and run the plan again", out.display())
+            format!(
+                ". Before the launch, you can also rename {} and run the plan again. On each installed host, then \
+                 stop the node, and move /var/lib/baton and /etc/baton.passphrase away",
+                out.display()
+            )
         };
         if NAMESPACES.contains(&key) {
             return Err(ExitError::config(format!(
@@ -124,9 +128,14 @@ pub(super) fn provide(
                 root.display()
             )));
         }
+        let live = if ["chain.min_base_fee", "chain.gas_limit", "chain.fee_recipient"].contains(&key) {
+            " (`baton chain set` changes it on the running chain)"
+        } else {
+            ""
+        };
         return Err(ExitError::config(format!(
-            "{key} is {now:?}, but the chain in {} was created with {was:?}: restore the value, or set --out to a new \
-             directory for another chain{anew}",
+            "{key} is {now:?}, but the chain in {} was created with {was:?}: restore the value{live}, or set --out to \
+             a new directory for another chain{anew}",
             root.display()
         )));
     }

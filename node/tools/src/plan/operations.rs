@@ -18,6 +18,7 @@ mod theft;
 
 use std::cell::Cell;
 use std::fs::File;
+use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
 use baton_messages::types::Hash;
@@ -185,6 +186,7 @@ impl Run<'_> {
         let first = self.first_member()?.host.name.clone();
         if let Operation::Launch(_) = self.operation {
             self.check_founders()?;
+            self.check_local_da()?;
         } else if let Operation::Restore { .. } = self.operation {
             self.check_peers()?;
             if self.continues_restore(&first)? {
@@ -250,6 +252,26 @@ impl Run<'_> {
             return Ok(());
         }
         Err(ExitError::usage(text))
+    }
+
+    /// Stops a launch before it installs a host, if the DA server should run on this machine and does not.
+    #[allow(clippy::disallowed_methods, reason = "a command, outside of any simulation")]
+    fn check_local_da(&self) -> Result<(), ExitError> {
+        let url = &self.first_member()?.config.da.address;
+        let address = url.strip_prefix("http://").and_then(|rest| rest.parse::<SocketAddr>().ok());
+        // On a host, a loopback address means that host.
+        let Some(address) = address.filter(|it| !it.ip().is_loopback() && !it.ip().is_unspecified()) else {
+            return Ok(());
+        };
+        let common = self.operation.common();
+        // Only an address of this machine on which nothing listens can be bound.
+        if common.dry_run || common.allow_failures || TcpListener::bind(address).is_err() {
+            return Ok(());
+        }
+        Err(ExitError::config(format!(
+            "da.address is on this machine, but nothing listens there: start the DA node, or for a trial \
+             `baton da --listen {address} --home da > da.log 2>&1 &`"
+        )))
     }
 
     /// Refuses to continue a launch on a voter that has lost its store, because it would found the chain again.

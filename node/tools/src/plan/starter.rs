@@ -96,7 +96,10 @@ pub fn run(args: &StarterArgs) -> Result<(), ExitError> {
     let eth_chain_id = rand::rng().random_range(1 << 20..1 << 31);
     let text = text(args, &da, eth_chain_id);
     files::write_private(path, text.as_bytes(), Overwrite::Refuse).map_err(ExitError::config)?;
-    Plan::read(path).inspect_err(|_| drop(std::fs::remove_file(path)))?;
+    Plan::read(path).map_err(|error| {
+        drop(std::fs::remove_file(path));
+        ExitError::usage(format!("no file was written, because it would be invalid: {error}"))
+    })?;
     steps.push(format!("baton cluster plan {}", path.display()));
     note(&format!(
         "wrote {}; you can edit it until the launch. Next:\n    {}",
@@ -129,7 +132,8 @@ fn text(args: &StarterArgs, da: &str, eth_chain_id: u32) -> String {
     let da_block_time = if args.da.is_some() {
         "block_time: 2.6s            # Celestia's"
     } else {
-        "block_time: 1s              # of `baton da`; Celestia has 2.6s"
+        "block_time: 1s              # of `baton da`; Celestia has 2.6s\n  \
+         batching_strategy: immediate   # delete this line for Celestia, where it multiplies the cost"
     };
     let mut text = format!(
         r#"# The plan of an Ethereum chain. Any setting of `baton config reference` may be added.

@@ -27,8 +27,8 @@ const MAX_RESPONSE_BYTES: u64 = 16 * MAX_LINE_BYTES as u64;
 pub enum Error {
     /// No node is listening on the socket.
     #[error(
-        "no running node found at home {}: cannot connect to {} ({source}); start the node, or set --home to its home; \
-         a full or light node has no admin socket, see /status on its RPC port",
+        "no running node found at home {}: cannot connect to {} ({source}); start the node, or set --home to its home \
+         (in a devnet: DIRECTORY/node1); a full or light node has no admin socket, see /status on its RPC port",
         home.display(), path.display()
     )]
     NotRunning {

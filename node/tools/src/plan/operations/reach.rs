@@ -57,7 +57,7 @@ pub(super) fn judge(place: &str, output: &Output) -> Result<String, ExitError> {
         _ if is_unreachable(output) => {
             let cause = stderr.split_whitespace().collect::<Vec<_>>().join(" ");
             format!(
-                "cannot log in: \"{cause:.2000}\". Check ssh_user, or add `--skip {place}` if this node is down"
+                "cannot log in: \"{cause:.2000}\". Check the host's address and ssh_user, or add `--skip {place}` if this node is down"
             )
         }
         _ if stderr.is_empty() => format!("failed ({})", output.status),
