@@ -121,7 +121,7 @@ pub(crate) fn request(builder: http::request::Builder, body: String) -> Result<R
 
 /// Converts a token to a header value that `Debug` hides.
 pub(crate) fn secret_header(token: &str) -> Result<HeaderValue, Error> {
-    let mut value = HeaderValue::from_str(token)
+    let mut value = HeaderValue::from_bytes(token.as_bytes())
         .map_err(|_| Error::Settings("the token must be one line of printable characters".into()))?;
     value.set_sensitive(true);
     Ok(value)

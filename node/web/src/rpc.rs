@@ -388,7 +388,7 @@ async fn is_leader(State(plain): State<StatusState>) -> Response {
             ("baton-term", leader.term.to_string()),
         ];
         for (name, value) in leader_headers.into_iter().filter(|(_, value)| !value.is_empty()) {
-            if let Ok(value) = HeaderValue::from_str(&value) {
+            if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
                 headers.insert(name, value);
             }
         }

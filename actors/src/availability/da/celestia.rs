@@ -314,7 +314,7 @@ fn parse_address(address: &Address) -> Result<Url, ConfigError> {
 
 fn bearer(token: &AuthToken) -> Result<HeaderValue, ConfigError> {
     let text = Zeroizing::new(format!("Bearer {}", token.reveal()));
-    let mut value = HeaderValue::from_str(&text).map_err(|_| ConfigError::AuthToken)?;
+    let mut value = HeaderValue::from_bytes(text.as_bytes()).map_err(|_| ConfigError::AuthToken)?;
     value.set_sensitive(true);
     Ok(value)
 }

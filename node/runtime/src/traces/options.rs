@@ -166,7 +166,7 @@ fn pairs(list: &str) -> Option<Vec<(String, String)>> {
 fn headers(list: &str) -> Option<HeaderMap> {
     let mut all = HeaderMap::new();
     for (name, value) in pairs(list)? {
-        let mut value = HeaderValue::from_str(&value).ok()?;
+        let mut value = HeaderValue::from_bytes(value.as_bytes()).ok()?;
         value.set_sensitive(true);
         all.insert(HeaderName::from_bytes(name.as_bytes()).ok()?, value);
     }

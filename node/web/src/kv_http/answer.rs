@@ -140,7 +140,7 @@ impl Answer {
             response.headers_mut().insert(TERM, leader.term.into());
             // If the leader's name is not a valid header value, omit the header. The body still contains the
             // name.
-            if let Ok(name) = HeaderValue::from_str(&leader.name) {
+            if let Ok(name) = HeaderValue::from_bytes(leader.name.as_bytes()) {
                 response.headers_mut().insert(LEADER, name);
             }
         }
