@@ -5,7 +5,7 @@ set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-version=v1.17.11
+version=v1.17.12
 place=$cache/geth-$version
 if [ ! -x "$place/geth" ]; then
     if [ "${1:-}" = --built ]; then exit 1; fi
