@@ -167,10 +167,12 @@ impl Evm {
                     "the chain in this store began with another Ethereum genesis",
                 ));
             }
-            // No rollback undoes block 0, whose hash depends on whether it has Prague's rules.
+            // No rollback undoes block 0, whose hash depends on whether it has the rules of Prague and Amsterdam.
             let first = block_record(backend.as_ref(), 0)?.map(|first| first.header);
-            let expected = shared.chain.first_header(B256::ZERO).requests_hash;
-            if first.is_some_and(|first| first.requests_hash.is_some() != expected.is_some()) {
+            let forks = |header: alloy_consensus::Header| {
+                (header.requests_hash.is_some(), header.slot_number.is_some())
+            };
+            if first.is_some_and(|first| forks(first) != forks(shared.chain.first_header(B256::ZERO))) {
                 return Err(OpenError::OtherChain(
                     "block 0 in this store has other forks than the Ethereum genesis",
                 ));

@@ -347,7 +347,7 @@ fn an_unsupported_genesis_setting_is_refused_by_field_name() {
         ("londonBlock", serde_json::json!(7)),
         ("terminalTotalDifficulty", serde_json::json!(1)),
         ("cancunTime", serde_json::json!(99)),
-        ("amsterdamTime", serde_json::json!(99)),
+        ("bogotaTime", serde_json::json!(99)),
     ] {
         let mut bad = good.clone();
         bad["config"][field] = value;

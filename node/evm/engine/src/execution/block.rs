@@ -10,13 +10,14 @@ use std::collections::BTreeMap;
 use alloy_consensus::proofs::{
     calculate_receipt_root, calculate_transaction_root, calculate_withdrawals_root,
 };
-use alloy_consensus::{Header, Typed2718};
+use alloy_consensus::{Header, Transaction, Typed2718};
 use alloy_eips::eip2718::Encodable2718;
 use alloy_eips::eip4895::Withdrawal;
 use alloy_eips::eip7685::Requests;
-use alloy_evm::EvmEnv;
+use alloy_eips::eip7928::{BlockAccessList, compute_block_access_list_hash};
 use alloy_evm::block::{BlockExecutionError, BlockExecutor, BlockValidationError, CommitChanges};
 use alloy_evm::eth::{EthBlockExecutionCtx, EthBlockExecutor};
+use alloy_evm::{Evm, EvmEnv};
 use alloy_hardforks::EthereumHardforks;
 use alloy_primitives::map::HashSet;
 use alloy_primitives::{Address, B256, Bloom, U256};
@@ -37,7 +38,7 @@ use crate::rules::chain::Chain;
 use crate::rules::chain::extensions::active;
 use crate::rules::envelope::{Envelope, Sent};
 use crate::rules::tx::Refusal;
-use crate::rules::{deposit, fees, proposer};
+use crate::rules::{checks, deposit, fees, proposer};
 use crate::state::AccountChange;
 use crate::state::database::StateAt;
 use crate::state::tables::{Account, ReceiptRecord};
@@ -57,6 +58,9 @@ pub struct ExecutionOutput {
     pub(crate) change_count: usize,
     /// Whether a transaction ran, but its result was discarded.
     pub(crate) has_discarded: bool,
+    /// The accounts and slots that the block has accessed (EIP-7928). `None` before Amsterdam.
+    #[doc(hidden)]
+    pub access_list: Option<BlockAccessList>,
     gas_used: u64,
     requests: Requests,
     env: EvmEnv,
@@ -145,6 +149,8 @@ pub(crate) trait OpenBlock {
     fn execute_if(&mut self, tx: &Sent, may_rotate: MayRotate<'_>)
     -> Result<Result<(), Refusal>, StoreError>;
 
+    /// Returns the gas that counts against the block's limit. From Amsterdam on, that is the higher of the gas for
+    /// execution and the gas for new state.
     fn gas_used(&self) -> u64;
 
     /// Returns the number of executed transactions, plus that of the distinct accounts and slots that they have written,
@@ -159,7 +165,7 @@ pub(crate) trait OpenBlock {
 
 /// An `OpenBlock` around a closure, which hides the type of the EVM.
 struct Steps<F> {
-    /// Executes a transaction, records what it has written, and returns the gas that it used.
+    /// Executes a transaction, records what it has written, and returns the block's gas afterwards.
     execute: F,
     gas_used: u64,
     txs: usize,
@@ -190,7 +196,7 @@ impl<F: FnMut(&Sent, &mut Written, MayRotate<'_>) -> Result<Result<u64, Refusal>
     ) -> Result<Result<(), Refusal>, StoreError> {
         let used = (self.execute)(tx, &mut self.written, may_rotate)?;
         self.txs += usize::from(used.is_ok());
-        Ok(used.map(|used| self.gas_used += used))
+        Ok(used.map(|used| self.gas_used = used))
     }
 
     fn changes(&self) -> usize {
@@ -214,7 +220,9 @@ pub(crate) fn run_with(
     fill: impl FnOnce(&mut dyn OpenBlock) -> Result<Vec<Option<Refusal>>, StoreError>,
 ) -> Result<ExecutionOutput, StoreError> {
     let (backend, failure) = (database.backend, database.failure());
-    let mut state = State::builder().with_database(database).with_bundle_update().build();
+    let amsterdam = env.cfg_env.enable_amsterdam_eip8037;
+    let mut state =
+        State::builder().with_database(database).with_bundle_update().with_bal_builder_if(amsterdam).build();
     let evm = Machine::new(chain, &mut state, env.clone());
     let mut executor = EthBlockExecutor::new(evm, context.clone(), chain, Receipts);
     let failed = |error: &BlockExecutionError| {
@@ -223,18 +231,24 @@ pub(crate) fn run_with(
         })
     };
     executor.apply_pre_execution_changes().map_err(|error| failed(&error))?;
+    // The access list numbers its changes: 0 before the transactions, then one index each, and a last one after them.
+    executor.evm_mut().db_mut().bump_bal_index();
     let prague = chain.is_prague_active_at_timestamp(env.block_env.timestamp.saturating_to());
     let number = env.block_env.number.saturating_to();
     let can_rotate = chain.extensions().is_some_and(|all| active(&all.proposer_control, number).is_some());
+    let max_gas = checks::max_gas_limit(&env.cfg_env);
     let mut has_discarded = false;
     let execute = |tx: &Sent, written: &mut Written, may_rotate: MayRotate<'_>| {
-        let mut outcome = Ok(0);
+        if amsterdam && tx.gas_limit() > max_gas {
+            return Ok(Err(Refusal::GasCap { cap: max_gas, gas: tx.gas_limit() }));
+        }
+        let mut outcome = Ok(());
         let executed = executor.execute_transaction_with_commit_condition(tx, |ran| {
             let result = &ran.result.result;
             outcome = if prague && !deposit::are_valid(chain, result.logs()) {
                 Err(Refusal::Deposit)
             } else {
-                Ok(result.gas().tx_gas_used())
+                Ok(())
             };
             if can_rotate
                 && let Some(rotation) = Rotation::of(&ran.result.state)
@@ -254,10 +268,13 @@ pub(crate) fn run_with(
         });
         has_discarded |= outcome.is_err();
         match executed {
-            Ok(_) => Ok(outcome),
+            Ok(_) => Ok(outcome.map(|()| {
+                executor.evm_mut().db_mut().bump_bal_index();
+                if amsterdam { executor.max_block_gas_used() } else { executor.cumulative_tx_gas_used }
+            })),
             Err(error) => match failure.take() {
                 Some(failure) => Err(failure),
-                None if planted(Mutation::SkippedStands) => Ok(Ok(0)),
+                None if planted(Mutation::SkippedStands) => Ok(Ok(executor.cumulative_tx_gas_used)),
                 None => Ok(Err(refusal(&error))),
             },
         }
@@ -267,6 +284,7 @@ pub(crate) fn run_with(
     let (_, result) = executor.finish().map_err(|error| failed(&error))?;
     state.merge_transitions(BundleRetention::PlainState);
     let bundle = state.take_bundle();
+    let access_list = state.take_built_alloy_bal();
     // Without `strictPrecompiles`, a precompile's account can have storage but neither code nor a nonce. It is then
     // removed with its storage if its balance is burnt (EIP-161).
     let removed = [mint::ADDRESS, proposer::PRECOMPILE].map(|address| {
@@ -294,6 +312,7 @@ pub(crate) fn run_with(
         codes,
         change_count,
         has_discarded,
+        access_list,
         gas_used,
         requests,
         env,
@@ -395,6 +414,8 @@ impl ExecutionOutput {
             requests_hash: chain
                 .is_prague_active_at_timestamp(timestamp)
                 .then(|| self.requests.requests_hash()),
+            block_access_list_hash: self.access_list.as_deref().map(compute_block_access_list_hash),
+            slot_number: self.access_list.is_some().then_some(block.slot_num),
             ..Header::default()
         };
         let size = encoded_size(&header, txs, withdrawals);

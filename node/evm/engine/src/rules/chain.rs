@@ -23,6 +23,7 @@ use alloy_consensus::{BlockHeader, Header};
 use alloy_eips::eip7685::EMPTY_REQUESTS_HASH;
 use alloy_eips::eip7840::BlobParams;
 use alloy_eips::eip7892::BlobScheduleBlobParams;
+use alloy_eips::eip7928::EMPTY_BLOCK_ACCESS_LIST_HASH;
 use alloy_evm::EvmEnv;
 use alloy_evm::eth::NextEvmEnvAttributes;
 use alloy_evm::eth::spec::EthExecutorSpec;
@@ -128,10 +129,17 @@ impl Chain {
         if !begins(config.cancun_time) {
             return refuse("config.cancunTime", "it must be 0, or not later than the genesis timestamp");
         }
-        let later =
-            [("config.amsterdamTime", config.amsterdam_time), ("config.bogotaTime", config.bogota_time)];
-        if let Some((field, _)) = later.into_iter().find(|(_, time)| time.is_some()) {
-            return refuse(field, "not supported: this version of baton executes forks up to Osaka");
+        if config.bogota_time.is_some() {
+            return refuse(
+                "config.bogotaTime",
+                "not supported: this version of baton executes forks up to Amsterdam",
+            );
+        }
+        if config
+            .amsterdam_time
+            .is_some_and(|time| config.osaka_time.is_none_or(|osaka| osaka > time && !begins(Some(osaka))))
+        {
+            return refuse("config.amsterdamTime", "it requires an osakaTime that is not later");
         }
         if genesis.number.is_some_and(|number| number != 0) {
             return refuse("number", "it must be 0, the number of the genesis block");
@@ -203,13 +211,17 @@ impl Chain {
             rules.extend(fork.filter(|fork| *fork <= time).unwrap_or(u64::MAX).to_be_bytes());
         }
         rules.extend(config.deposit_contract_address.unwrap_or_default());
+        // Earlier versions did not know this fork, and their hashes must stay.
+        rules.extend(
+            config.amsterdam_time.filter(|fork| *fork <= time).into_iter().flat_map(u64::to_be_bytes),
+        );
         keccak256(rules)
     }
 
     /// Returns the forks that are scheduled by time, in order, with their names in the genesis file.
-    fn forks(&self) -> [(&'static str, Option<u64>); 9] {
+    fn forks(&self) -> Vec<(&'static str, Option<u64>)> {
         let config = &self.genesis.config;
-        [
+        let mut forks = vec![
             ("shanghai", config.shanghai_time),
             ("cancun", config.cancun_time),
             ("prague", config.prague_time),
@@ -219,7 +231,12 @@ impl Chain {
             ("bpo3", config.bpo3_time),
             ("bpo4", config.bpo4_time),
             ("bpo5", config.bpo5_time),
-        ]
+        ];
+        // Members of earlier versions compare these names, so a chain without the fork must not list it.
+        if config.amsterdam_time.is_some() {
+            forks.insert(6, ("amsterdam", config.amsterdam_time));
+        }
+        forks
     }
 
     /// Returns the fork activation times, sorted and without duplicates.
@@ -258,6 +275,7 @@ impl Chain {
     pub fn first_header(&self, state_root: B256) -> Header {
         let genesis = &self.genesis;
         let prague = self.is_prague_active_at_timestamp(genesis.timestamp);
+        let amsterdam = self.is_amsterdam_active_at_timestamp(genesis.timestamp);
         Header {
             parent_hash: genesis.parent_hash.unwrap_or_default(),
             beneficiary: genesis.coinbase,
@@ -274,6 +292,8 @@ impl Chain {
             excess_blob_gas: Some(genesis.excess_blob_gas.unwrap_or(0)),
             parent_beacon_block_root: Some(B256::ZERO),
             requests_hash: prague.then_some(EMPTY_REQUESTS_HASH),
+            block_access_list_hash: amsterdam.then_some(EMPTY_BLOCK_ACCESS_LIST_HASH),
+            slot_number: amsterdam.then_some(genesis.slot_number.unwrap_or(0)),
             ..Header::default()
         }
     }
@@ -304,7 +324,7 @@ impl Chain {
             suggested_fee_recipient: self.next_fee_recipient(parent),
             prev_randao: B256::from(U256::from(parent.number + 1)),
             gas_limit: self.next_gas_limit(parent),
-            slot_number: None,
+            slot_number: self.is_amsterdam_active_at_timestamp(time).then_some(parent.number + 1),
         };
         self.next_with(parent, attributes)
     }
@@ -349,6 +369,7 @@ impl EthereumHardforks for Chain {
             EthereumHardfork::Bpo3 => config.bpo3_time,
             EthereumHardfork::Bpo4 => config.bpo4_time,
             EthereumHardfork::Bpo5 => config.bpo5_time,
+            EthereumHardfork::Amsterdam => config.amsterdam_time,
             fork if fork <= EthereumHardfork::Paris => return ForkCondition::ZERO_BLOCK,
             _ => None,
         };

@@ -6,14 +6,14 @@ use alloy_consensus::transaction::Transaction;
 use alloy_consensus::{Header, Typed2718};
 use alloy_evm::EvmEnv;
 use alloy_primitives::{Address, TxKind};
+use revm::context::CfgEnv;
 use revm::context::result::InvalidTransaction;
-use revm::context_interface::cfg::gas_params::GasParams;
 use revm::handler::validation::validate_initial_tx_gas_with_gas_params;
 use revm::primitives::hardfork::SpecId;
 
 use super::chain::Chain;
 use super::envelope::Sent;
-use super::ev_tx;
+use super::ev_tx::{self, Prices};
 use super::fees::floor;
 use super::runnable::Runnable;
 use super::tx::Refusal;
@@ -28,7 +28,7 @@ use super::tx::Refusal;
 /// Returns an error for the first check that fails.
 pub fn check(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
     let env = env_after(chain, head);
-    check_in(chain, head, tx, &env, &GasParams::new_spec(env.cfg_env.spec))
+    check_in(chain, head, tx, &env, Prices::Ethereum)
 }
 
 /// Like `check`, with ev-reth's prices. Accepts init code of any size, for chains that set their own limit.
@@ -39,7 +39,7 @@ pub fn check(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
 pub fn check_without_code_limit(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
     let mut env = env_after(chain, head);
     env.cfg_env.limit_contract_initcode_size = Some(usize::MAX);
-    check_in(chain, head, tx, &env, &ev_tx::prices(env.cfg_env.spec, tx.value()))
+    check_in(chain, head, tx, &env, Prices::EvReth)
 }
 
 /// Returns the rules for the block after `head`.
@@ -47,19 +47,13 @@ pub fn check_without_code_limit(chain: &Chain, head: &Header, tx: &Sent) -> Resu
 /// An external client may run Amsterdam, which `eth_config` does not reveal. Its headers then have a slot number.
 fn env_after(chain: &Chain, head: &Header) -> EvmEnv {
     let mut env = chain.next(head, head.timestamp);
-    if head.slot_number.is_some() {
+    if head.slot_number.is_some() && !env.cfg_env.enable_amsterdam_eip8037 {
         env.cfg_env.set_spec_and_mainnet_gas_params(SpecId::AMSTERDAM);
     }
     env
 }
 
-fn check_in(
-    chain: &Chain,
-    head: &Header,
-    tx: &Sent,
-    env: &EvmEnv,
-    prices: &GasParams,
-) -> Result<(), Refusal> {
+fn check_in(chain: &Chain, head: &Header, tx: &Sent, env: &EvmEnv, prices: Prices) -> Result<(), Refusal> {
     let (spec, cap) = (env.cfg_env.spec, revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env));
     let (number, batch) = (head.number + 1, tx.batch());
     let extensions = chain.extensions_at(number);
@@ -89,15 +83,19 @@ fn check_in(
     if tx.kind() == TxKind::Create && tx.input().len() > limit {
         return Err(Refusal::InitCode { size: tx.input().len(), limit });
     }
-    check_bounds(env, tx.inner())?;
+    check_bounds(env, tx.inner(), prices)?;
     let (as_run, have) = (Runnable::of(tx).env, tx.gas_limit());
     let want = floor::gas(&env.cfg_env, &as_run, batch.map(Arc::as_ref));
     if have < want {
         return Err(Refusal::FloorGas { have, want });
     }
+    check_fixed_cost(&env.cfg_env, want)?;
     if let Some(batch) = batch {
-        return batch.signed().tx.check_gas(spec, Some(tx.signer()));
+        let (intrinsic, floor) = batch.signed().tx.minimum_gas(spec, Some(tx.signer()), prices);
+        check_fixed_cost(&env.cfg_env, intrinsic.max(floor))?;
+        return batch.signed().tx.check_gas(spec, Some(tx.signer()), prices);
     }
+    let prices = &prices.of(spec, tx.value());
     let transfer = ev_tx::transfer_info(spec, Some(tx.signer()), tx.kind(), tx.value());
     let has_state_gas = env.cfg_env.enable_amsterdam_eip8037;
     match validate_initial_tx_gas_with_gas_params(&as_run, spec, prices, false, has_state_gas, cap, transfer)
@@ -122,11 +120,28 @@ fn check_chain_id(chain: &Chain, tx: &impl Transaction) -> Result<(), Refusal> {
     }
 }
 
+/// Returns the highest gas limit of a transaction. With EIP-8037, gas above Osaka's cap pays for new state.
+pub(crate) fn max_gas_limit(cfg: &CfgEnv) -> u64 {
+    if cfg.enable_amsterdam_eip8037 { u32::MAX.into() } else { revm::context::Cfg::tx_gas_limit_cap(cfg) }
+}
+
+/// Checks the gas that a transaction uses before it runs. From Amsterdam on, a block reserves only Osaka's cap for it,
+/// even if the gas limit is higher.
+pub(crate) fn check_fixed_cost(cfg: &CfgEnv, gas: u64) -> Result<(), Refusal> {
+    let cap = revm::context::Cfg::tx_gas_limit_cap(cfg);
+    if cfg.enable_amsterdam_eip8037 && gas > cap {
+        Err(Refusal::FloorGas { have: cap, want: gas })
+    } else {
+        Ok(())
+    }
+}
+
 /// Checks the upper bounds of a transaction's gas limit, tip and nonce.
-fn check_bounds(env: &EvmEnv, tx: &impl Transaction) -> Result<(), Refusal> {
-    let cap = revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env);
-    // With EIP-8037, gas above the cap pays for new state.
-    if tx.gas_limit() > cap && !env.cfg_env.enable_amsterdam_eip8037 {
+fn check_bounds(env: &EvmEnv, tx: &impl Transaction, prices: Prices) -> Result<(), Refusal> {
+    let cap = max_gas_limit(&env.cfg_env);
+    // ev-reth's draft of Amsterdam has no such cap.
+    let is_capped = prices == Prices::Ethereum || !env.cfg_env.enable_amsterdam_eip8037;
+    if is_capped && tx.gas_limit() > cap {
         return Err(Refusal::GasCap { cap, gas: tx.gas_limit() });
     }
     if tx.gas_limit() > env.block_env.gas_limit {
@@ -163,7 +178,7 @@ impl ev_tx::EvTx {
         self.check_calls()?;
         let (terms, env) = (self.terms(), env_after(chain, head));
         check_chain_id(chain, &terms)?;
-        check_bounds(&env, &terms)?;
-        self.check_gas(env.cfg_env.spec, sender)
+        check_bounds(&env, &terms, Prices::EvReth)?;
+        self.check_gas(env.cfg_env.spec, sender, Prices::EvReth)
     }
 }

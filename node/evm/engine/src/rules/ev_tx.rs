@@ -121,8 +121,13 @@ impl EvTx {
     }
 
     /// Checks the gas limit against the intrinsic gas and the calldata floor.
-    pub(crate) fn check_gas(&self, spec: SpecId, sender: Option<Address>) -> Result<(), Refusal> {
-        let (have, (intrinsic, floor)) = (self.gas_limit, self.minimum_gas(spec, sender));
+    pub(crate) fn check_gas(
+        &self,
+        spec: SpecId,
+        sender: Option<Address>,
+        prices: Prices,
+    ) -> Result<(), Refusal> {
+        let (have, (intrinsic, floor)) = (self.gas_limit, self.minimum_gas(spec, sender, prices));
         if have < intrinsic {
             return Err(Refusal::IntrinsicGas { have, want: intrinsic });
         }
@@ -134,7 +139,7 @@ impl EvTx {
 
     /// Returns the intrinsic gas and the calldata floor (EIP-7623). Each call counts as a transaction of its
     /// own, and the access list counts once.
-    pub(crate) fn minimum_gas(&self, spec: SpecId, sender: Option<Address>) -> (u64, u64) {
+    pub(crate) fn minimum_gas(&self, spec: SpecId, sender: Option<Address>, prices: Prices) -> (u64, u64) {
         let slots: u64 = self.access_list.iter().map(|item| item.storage_keys.len() as u64).sum();
         let accounts = self.access_list.len() as u64;
         // With several calls, ev-reth keeps Berlin's prices for the access list in every fork.
@@ -144,7 +149,7 @@ impl EvTx {
         };
         self.calls.iter().fold((list_gas, 0), |(intrinsic, floor): (u64, u64), call| {
             let transfer = transfer_info(spec, sender, call.to, call.value);
-            let gas = prices(spec, call.value).initial_tx_gas(
+            let gas = prices.of(spec, call.value).initial_tx_gas(
                 &call.input,
                 call.to.is_create(),
                 accounts,
@@ -172,19 +177,28 @@ impl EvTx {
     }
 }
 
-/// Returns ev-reth's prices for the intrinsic gas of a call with this value. Version 0.5 has an earlier draft of
-/// Amsterdam than `revm` and geth.
-pub(super) fn prices(spec: SpecId, value: U256) -> GasParams {
-    let mut prices = GasParams::new_spec(spec);
-    if spec.is_enabled_in(SpecId::AMSTERDAM) {
-        let transfer_log = if value.is_zero() { 0 } else { 1_756 };
-        prices.override_gas([
-            (GasId::tx_create_access_cost(), 11_000 + transfer_log),
-            (GasId::tx_access_list_address_cost(), 3_000 + 20 * 64),
-            (GasId::tx_access_list_storage_key_cost(), 3_000 + 32 * 64),
-        ]);
+/// The source of the prices of intrinsic gas. They differ only in Amsterdam.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Prices {
+    Ethereum,
+    /// Version 0.5 has an earlier draft of that fork than `revm` and geth.
+    EvReth,
+}
+
+impl Prices {
+    /// Returns the prices for a call with this value.
+    pub(super) fn of(self, spec: SpecId, value: U256) -> GasParams {
+        let mut prices = GasParams::new_spec(spec);
+        if self == Self::EvReth && spec.is_enabled_in(SpecId::AMSTERDAM) {
+            let transfer_log = if value.is_zero() { 0 } else { 1_756 };
+            prices.override_gas([
+                (GasId::tx_create_access_cost(), 11_000 + transfer_log),
+                (GasId::tx_access_list_address_cost(), 3_000 + 20 * 64),
+                (GasId::tx_access_list_storage_key_cost(), 3_000 + 32 * 64),
+            ]);
+        }
+        prices
     }
-    prices
 }
 
 /// Returns the inputs of a call's intrinsic gas under EIP-2780, or `None` before Amsterdam.

@@ -4,7 +4,7 @@ pub mod standard;
 
 use std::str::FromStr;
 
-use alloy_eips::{eip2935, eip4788, eip7002, eip7251};
+use alloy_eips::{eip2935, eip4788, eip7002, eip7251, eip8282};
 use alloy_primitives::utils::parse_ether;
 use alloy_primitives::{Address, Bytes, U256, address, bytes};
 use serde_json::{Map, Value, json};
@@ -88,6 +88,22 @@ fn contracts() -> [(Address, Bytes); 5] {
 static FACTORY: Bytes = bytes!(
     "7fffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffe03601600081602082378035828234f58015156039578182fd5b8082525050506014600cf3"
 );
+
+/// The system contracts that every block calls from Amsterdam on (EIP-8282).
+#[doc(hidden)]
+pub static AMSTERDAM_CONTRACTS: [(Address, &Bytes); 2] = [
+    (eip8282::BUILDER_DEPOSIT_CONTRACT_ADDRESS, &eip8282::BUILDER_DEPOSIT_CONTRACT_CODE),
+    (eip8282::BUILDER_EXIT_CONTRACT_ADDRESS, &eip8282::BUILDER_EXIT_CONTRACT_CODE),
+];
+
+/// Schedules Amsterdam in the genesis of a new chain, and adds its system contracts.
+#[doc(hidden)]
+pub fn add_amsterdam(file: &mut Value, time: u64) {
+    file["config"]["amsterdamTime"] = json!(time);
+    for (address, code) in AMSTERDAM_CONTRACTS {
+        file["alloc"][address.to_string()] = json!({ "balance": "0x0", "nonce": "0x1", "code": code });
+    }
+}
 
 /// Returns a genesis file in geth's format, with Osaka active and the system contracts predeployed.
 #[must_use]

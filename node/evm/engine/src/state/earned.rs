@@ -24,14 +24,18 @@ pub fn earned(
     let Some(block) = records::block_record(store, number)? else { return Ok(None) };
     let (beneficiary, base_fee) =
         (block.header.beneficiary, block.header.base_fee_per_gas.unwrap_or_default());
-    let mut wei = match chain.extensions().and_then(|all| all.base_fee_recipient(number, beneficiary)) {
-        Some(recipient) if !recipient.is_zero() => u128::from(base_fee) * u128::from(block.header.gas_used),
-        _ => 0,
-    };
-    if beneficiary.is_zero() || block.included.is_empty() {
-        return Ok(Some(wei));
+    let recipient = chain.extensions().and_then(|all| all.base_fee_recipient(number, beneficiary));
+    let earns_base_fee = recipient.is_some_and(|recipient| !recipient.is_zero());
+    if block.included.is_empty() || (beneficiary.is_zero() && !earns_base_fee) {
+        return Ok(Some(0));
     }
     let Some(receipts) = records::receipts(store, number)? else { return Ok(None) };
+    // From Amsterdam on, the header's gas is not the gas that was paid for.
+    let paid_gas = receipts.last().map_or(0, |receipt| receipt.cumulative_gas_used);
+    let mut wei = if earns_base_fee { u128::from(base_fee) * u128::from(paid_gas) } else { 0 };
+    if beneficiary.is_zero() {
+        return Ok(Some(wei));
+    }
     let mut gas_before = 0;
     for ((position, sender), receipt) in block.included.iter().zip(&block.senders).zip(&receipts) {
         let raw =

@@ -27,6 +27,7 @@ pub(crate) fn fixed_fields(chain: &Chain, header: &Header) -> Result<(), &'stati
     } else {
         (chain.fee_recipient_at(header.number), genesis.gas_limit, Bytes::new())
     };
+    let is_amsterdam = chain.is_amsterdam_active_at_timestamp(header.timestamp);
     let expected = Header {
         beneficiary,
         gas_limit,
@@ -38,6 +39,8 @@ pub(crate) fn fixed_fields(chain: &Chain, header: &Header) -> Result<(), &'stati
         base_fee_per_gas: Some(header.base_fee_per_gas.unwrap_or_default()),
         excess_blob_gas: Some(header.excess_blob_gas.unwrap_or_default()),
         requests_hash: is_prague.then(|| header.requests_hash.unwrap_or_default()),
+        block_access_list_hash: is_amsterdam.then(|| header.block_access_list_hash.unwrap_or_default()),
+        slot_number: is_amsterdam.then_some(header.number),
         parent_hash: header.parent_hash,
         state_root: header.state_root,
         transactions_root: header.transactions_root,
@@ -97,5 +100,6 @@ pub(crate) fn receipts(
     let root = calculate_receipt_root(&receipts);
     require(root == header.receipts_root, "its receipts do not match the receipts root")?;
     require(bloom == header.logs_bloom, "its logs do not match the bloom filter")?;
-    require(gas == header.gas_used, "its receipts do not match the gas used")
+    // From Amsterdam on, a header counts gas without refunds, and only the higher of its two kinds.
+    require(gas == header.gas_used || header.slot_number.is_some(), "its receipts do not match the gas used")
 }

@@ -28,13 +28,14 @@ use crate::rules::ev_tx::Call;
 
 impl<DB: Database, I> Extended<'_, DB, I> {
     /// Runs each call with `run`. Returns the result of the last call that ran, with the gas of the transaction.
+    /// Returns `None` if a call lacks the gas to begin, which only Amsterdam charges. All calls are then undone.
     pub(super) fn run_calls(
         &mut self,
         evm: &mut Revm<DB, I>,
         calls: &[Call],
         gas: &mut GasTracker,
         run: impl Fn(&mut Self, &mut Revm<DB, I>, FrameInit) -> Result<FrameResult, Error<DB>>,
-    ) -> Result<FrameResult, Error<DB>> {
+    ) -> Result<Option<FrameResult>, Error<DB>> {
         let creates = evm.ctx.tx.kind.is_create();
         let checkpoint = evm.ctx.journaled_state.checkpoint();
         for (index, call) in calls.iter().enumerate() {
@@ -44,8 +45,13 @@ impl<DB: Database, I> Extended<'_, DB, I> {
             if self.extensions.is_strict(self.number) {
                 evm.ctx.local.shared_memory_buffer().borrow_mut().clear();
             }
-            // Only forks after Osaka charge gas for entering a call.
-            let Some(frame) = self.first_frame_input(evm, gas)? else { break };
+            let Some(frame) = self.first_frame_input(evm, gas)? else {
+                evm.ctx.journaled_state.checkpoint_revert(checkpoint);
+                if creates {
+                    evm.ctx.journaled_state.load_account_mut(evm.ctx.tx.caller)?.data.bump_nonce();
+                }
+                return Ok(None);
+            };
             let mut result = run(self, evm, frame)?;
             self.last_frame_result(evm, &mut result, gas)?;
             let is_last = index + 1 == calls.len();
@@ -59,14 +65,14 @@ impl<DB: Database, I> Extended<'_, DB, I> {
                 if creates && (is_last || !is_05) {
                     evm.ctx.journaled_state.load_account_mut(evm.ctx.tx.caller)?.data.bump_nonce();
                 }
-                return Ok(result);
+                return Ok(Some(result));
             }
             if is_last {
                 evm.ctx.journaled_state.checkpoint_commit();
-                return Ok(result);
+                return Ok(Some(result));
             }
         }
-        Err(EVMError::Custom("a call of the transaction cannot begin".to_owned()))
+        Err(EVMError::Custom("the transaction has no calls".to_owned()))
     }
 }
 
@@ -78,11 +84,14 @@ impl<DB: Database, I: Inspector<EthEvmContext<DB>>> Extended<'_, DB, I> {
         evm: &mut Revm<DB, I>,
         calls: &[Call],
         gas: &mut GasTracker,
-    ) -> Result<FrameResult, Error<DB>> {
+    ) -> Result<Option<FrameResult>, Error<DB>> {
         let mut outer = empty_call(evm.ctx.tx.caller, gas.remaining());
         frame_start::<_, EthInterpreter>(&mut evm.ctx, &mut evm.inspector, &mut outer);
         let result = self.run_calls(evm, calls, gas, Self::inspect_run_exec_loop)?;
-        let mut outcome = FrameResult::Call(CallOutcome::new(result.interpreter_result().clone(), 0..0));
+        let mut outcome = match &result {
+            Some(result) => FrameResult::Call(CallOutcome::new(result.interpreter_result().clone(), 0..0)),
+            None => FrameResult::new_call_oog(evm.ctx.tx.gas_limit, 0..0, 0),
+        };
         frame_end::<_, EthInterpreter>(&mut evm.ctx, &mut evm.inspector, &outer, &mut outcome);
         Ok(result)
     }

@@ -18,9 +18,10 @@ use revm::interpreter::{GasTracker, InitialAndFloorGas};
 
 use super::Revm;
 use crate::rules::chain::extensions::Extensions;
+use crate::rules::checks::check_fixed_cost;
 use crate::rules::deployers::{self, Listed};
 use crate::rules::envelope::Batch;
-use crate::rules::ev_tx::Call;
+use crate::rules::ev_tx::{Call, Prices};
 use crate::rules::fees::floor;
 use crate::rules::tx::Refusal;
 
@@ -92,8 +93,11 @@ impl<DB: Database, I> Handler for Extended<'_, DB, I> {
         let mut gas = match self.batch {
             Some(batch) => {
                 batch.signed().tx.check_calls().map_err(invalid)?;
-                let (initial_gas, gas_floor) =
-                    batch.signed().tx.minimum_gas(evm.ctx.cfg.spec, Some(evm.ctx.tx.caller));
+                let (initial_gas, gas_floor) = batch.signed().tx.minimum_gas(
+                    evm.ctx.cfg.spec,
+                    Some(evm.ctx.tx.caller),
+                    Prices::Ethereum,
+                );
                 if initial_gas > gas_limit {
                     return Err(
                         InvalidTransaction::CallGasCostMoreThanGasLimit { initial_gas, gas_limit }.into()
@@ -107,6 +111,7 @@ impl<DB: Database, I> Handler for Extended<'_, DB, I> {
         if gas_floor > gas_limit {
             return Err(InvalidTransaction::GasFloorMoreThanGasLimit { gas_floor, gas_limit }.into());
         }
+        check_fixed_cost(&evm.ctx.cfg, gas_floor.max(gas.initial_total_gas())).map_err(invalid)?;
         gas.set_floor_gas(gas_floor);
         Ok(gas)
     }
@@ -160,7 +165,7 @@ impl<DB: Database, I> Handler for Extended<'_, DB, I> {
             return Ethereum::<DB, I>::default().execution(evm, checkpoint, gas);
         };
         evm.ctx.journaled_state.checkpoint_commit();
-        self.run_calls(evm, calls, gas, Self::run_exec_loop).map(Some)
+        self.run_calls(evm, calls, gas, Self::run_exec_loop)
     }
 
     fn reimburse_caller(&self, evm: &mut Revm<DB, I>, result: &mut FrameResult) -> Result<(), Error<DB>> {
@@ -168,7 +173,8 @@ impl<DB: Database, I> Handler for Extended<'_, DB, I> {
             return Ethereum::<DB, I>::default().reimburse_caller(evm, result);
         };
         let price = evm.ctx.tx.effective_gas_price(evm.ctx.block.basefee.into());
-        let unused = result.gas().remaining() + result.gas().refunded().unsigned_abs();
+        let unused =
+            result.gas().remaining() + result.gas().reservoir() + result.gas().refunded().unsigned_abs();
         let mut sponsor = evm.ctx.journaled_state.load_account_mut(sponsor)?.data;
         let balance = sponsor.balance().saturating_add(U256::from(price) * U256::from(unused));
         sponsor.set_balance(balance);
@@ -179,7 +185,8 @@ impl<DB: Database, I> Handler for Extended<'_, DB, I> {
         if let Some(sink) = self.extensions.base_fee_recipient(self.number, evm.ctx.block.beneficiary) {
             // Only a simulated call can pay less than the base fee.
             let base_fee = u128::from(evm.ctx.block.basefee).min(evm.ctx.tx.gas_price);
-            let amount = U256::from(base_fee) * U256::from(result.gas().spent_sub_refunded());
+            let used = result.gas().spent_sub_refunded().saturating_sub(result.gas().reservoir());
+            let amount = U256::from(base_fee) * U256::from(used);
             if !amount.is_zero() {
                 evm.ctx.journaled_state.balance_incr(sink, amount)?;
             }
@@ -201,6 +208,6 @@ impl<DB: Database, I: Inspector<EthEvmContext<DB>>> InspectorHandler for Extende
             return Ethereum::<DB, I>::default().inspect_execution(evm, checkpoint, gas);
         };
         evm.ctx.journaled_state.checkpoint_commit();
-        self.inspect_calls(evm, calls, gas).map(Some)
+        self.inspect_calls(evm, calls, gas)
     }
 }

@@ -11,6 +11,7 @@ use alloy_primitives::{Address, Bytes};
 
 use super::file::USE_LEGACY;
 use super::{Chain, GenesisError};
+use crate::rules::genesis::AMSTERDAM_CONTRACTS;
 
 /// The gas limit that geth substitutes for 0.
 const GETH_GAS_LIMIT: u64 = 4_712_388;
@@ -114,14 +115,18 @@ fn contracts(chain: &Chain) -> Result<(), GenesisError> {
         return Ok(());
     }
     // Every block calls these contracts, and is invalid if a call fails.
-    for (eip, address, standard) in [
+    let mut called = vec![
         (7002, eip7002::WITHDRAWAL_REQUEST_PREDEPLOY_ADDRESS, &eip7002::WITHDRAWAL_REQUEST_PREDEPLOY_CODE),
         (
             7251,
             eip7251::CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS,
             &eip7251::CONSOLIDATION_REQUEST_PREDEPLOY_CODE,
         ),
-    ] {
+    ];
+    if genesis.config.amsterdam_time.is_some() {
+        called.extend(AMSTERDAM_CONTRACTS.map(|(address, code)| (8282, address, code)));
+    }
+    for (eip, address, standard) in called {
         if code_of(&address).is_some_and(|code| code != standard) {
             let rule = format!("it must be the code of EIP-{eip}, because a failure would halt the chain");
             return refuse(&format!("alloc.{address}.code"), &rule);

@@ -71,7 +71,7 @@ impl Chain {
     /// Returns the highest gas limit of a transaction in the block after `parent`, if that block has this time.
     pub(crate) fn next_tx_gas_limit(&self, parent: &Header, time: u64) -> u64 {
         let env = self.next(parent, time);
-        revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env).min(env.block_env.gas_limit)
+        crate::rules::checks::max_gas_limit(&env.cfg_env).min(env.block_env.gas_limit)
     }
 
     /// Returns the minimum base fee of the block after `parent`, in wei.
