@@ -292,6 +292,7 @@ async fn within<T>(limit: Duration, work: impl Future<Output = Result<T, Status>
 fn tls_connector() -> TlsConnector {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    #[allow(deprecated, reason = "the other provider needs a large C library")]
     let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions")

@@ -116,6 +116,7 @@ pub fn describe(der: &[u8]) -> Option<ClientCertificate> {
 
 /// Builds the server's configuration. Session resumption is disabled because it would skip certificate validation.
 fn server_config(files: &Files) -> Result<Arc<ServerConfig>, TlsError> {
+    #[allow(deprecated, reason = "the other provider needs a large C library")]
     let provider = Arc::new(ring::default_provider());
     let clients =
         WebPkiClientVerifier::builder_with_provider(Arc::new(read_roots(&files.ca)?), provider.clone());
@@ -140,6 +141,7 @@ fn server_config(files: &Files) -> Result<Arc<ServerConfig>, TlsError> {
 /// # Errors
 ///
 /// Returns an error if a file is unreadable or invalid, or if the key does not match the certificate.
+#[allow(deprecated, reason = "the other provider needs a large C library")]
 pub fn client_config(files: &Files) -> Result<ClientConfig, TlsError> {
     let (roots, chain, key) = (read_roots(&files.ca)?, read_chain(&files.cert)?, read_key(&files.key)?);
     ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))

@@ -13,8 +13,8 @@ use std::fmt;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use aes_gcm::Aes256Gcm;
 use aes_gcm::aead::{Aead, KeyInit};
-use aes_gcm::{Aes256Gcm, Nonce};
 use argon2::{Algorithm, Argon2, Params, Version};
 use serde::{Deserialize, Serialize};
 use serde_with::base64::Base64;
@@ -225,7 +225,7 @@ fn seal(
     }
     let derived = kdf.derive(&visible, &salt)?;
     let priv_key_encrypted = cipher(&derived)
-        .encrypt(Nonce::from_slice(&nonce), key.to_pair().as_slice())
+        .encrypt(nonce.as_slice().into(), key.to_pair().as_slice())
         .expect("64 bytes are not too long for AES-GCM");
     let kdf = (kdf != Kdf::EVNODE).then_some(kdf);
     let json = Json { priv_key_encrypted, nonce, pub_key: key.public().to_vec(), salt: Some(salt), kdf };
@@ -246,7 +246,7 @@ pub fn read(path: &Path, passphrase: &Passphrase) -> Result<FileKey, KeyFileErro
         let derived = json.kdf.unwrap_or(Kdf::EVNODE).derive(&variant, salt);
         // The parameters come from the file, so invalid ones mean that the file is damaged.
         let derived = derived.map_err(|error| damaged(path, &error.to_string()))?;
-        let nonce = Nonce::from_slice(&json.nonce);
+        let nonce = json.nonce.as_slice().into();
         if let Ok(plain) = cipher(&derived).decrypt(nonce, json.priv_key_encrypted.as_slice()) {
             opened = Some(Zeroizing::new(plain));
             break;
@@ -438,7 +438,7 @@ mod tests {
         let salt = vec![1; 16];
         let nonce = vec![2; 12];
         let derived = Kdf::INSECURE.derive(typed, &salt).unwrap();
-        let sealed = cipher(&derived).encrypt(Nonce::from_slice(&nonce), key().to_pair().as_slice()).unwrap();
+        let sealed = cipher(&derived).encrypt(nonce.as_slice().into(), key().to_pair().as_slice()).unwrap();
         let json = Json {
             priv_key_encrypted: sealed,
             nonce,

@@ -83,6 +83,7 @@ impl Certificates {
         if roots.add_parsable_certificates(self.ca.certificates()?).0 == 0 {
             return Err(self.ca.invalid("certificate authority"));
         }
+        #[allow(deprecated, reason = "the other provider needs a large C library")]
         let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions")

@@ -194,6 +194,7 @@ async fn a_client_without_a_certificate_is_refused() {
     let rig = Rig::new(key()).await;
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(rig.ca.cert.as_bytes()).unwrap()).unwrap();
+    #[allow(deprecated, reason = "the other provider needs a large C library")]
     let builder =
         rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
     let config = builder.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);

@@ -9,7 +9,7 @@ use signer_fixtures::write_secret;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::crypto::ring::default_provider;
+use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -62,7 +62,8 @@ fn no_gateway_reply_is_a_verdict_of_vault() {
 
 /// Ends TLS in front of the gateway, and returns the address.
 async fn terminate_tls(gateway: &Gateway, own: &Pair) -> String {
-    let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    #[allow(deprecated, reason = "the other provider needs a large C library")]
+    let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

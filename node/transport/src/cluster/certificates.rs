@@ -155,6 +155,7 @@ pub(crate) fn stamps(files: &Files) -> Stamps {
 pub(super) fn load(files: &Files, node: &str, world: &World) -> Result<Loaded, TlsError> {
     let stamps = stamps(files);
     let now = Arc::new(TlsClock(world.clone()));
+    #[allow(deprecated, reason = "the other provider needs a large C library")]
     let provider = Arc::new(ring::default_provider());
     let roots = Arc::new(read_roots(&files.ca)?);
     let chain = read_chain(&files.cert)?;
