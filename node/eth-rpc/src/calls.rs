@@ -66,7 +66,7 @@ impl Api {
             let mut inspector = AccessListInspector::new(list.clone());
             sandbox.budget().hold(list.size());
             tried.push(list);
-            let tx = self.callable(&mut sandbox.env, request.clone())?;
+            let tx = self.sendable(&mut sandbox.env, request.clone())?;
             let done = sandbox.inspect(&tx, &mut inspector)?;
             let found = inspector.into_access_list();
             // An access list changes the transaction's gas costs, so the transaction may take another path

@@ -209,7 +209,9 @@ mod tests {
             ("fd00::2", &["192.0.2.7"], "fd00::"),
             ("::ffff:192.0.2.1", &[], "192.0.2.1"),
         ] {
-            let headers = lines.iter().map(|line| (limits.proxy_header.clone(), line.parse().unwrap()));
+            // Unlike `parse`, this accepts bytes beyond ASCII, as the server does.
+            let value = |line: &str| axum::http::HeaderValue::from_bytes(line.as_bytes()).unwrap();
+            let headers = lines.iter().map(|line| (limits.proxy_header.clone(), value(line)));
             let found = limits.identify(peer.parse().unwrap(), &headers.collect());
             assert_eq!(found.address.to_string(), client, "{peer} {lines:?}");
         }

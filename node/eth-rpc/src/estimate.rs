@@ -10,6 +10,7 @@ use revm::context::TxEnv;
 use revm::context::result::{EVMError, ExecutionResult, HaltReason, InvalidTransaction};
 
 use super::Api;
+use super::block_gas::is_amsterdam;
 use super::budget::Work;
 use super::error::RpcError;
 use super::reasons::refused;
@@ -17,8 +18,8 @@ use super::request::check_blob_fee;
 use super::sandbox::Sandbox;
 use super::view::View;
 
-/// Minimum gas of any transaction.
-pub(super) const MIN_GAS: u64 = 21_000;
+/// The gas of a transfer to an existing account. Before Amsterdam, no transaction needs less.
+pub(super) const TRANSFER_GAS: u64 = 21_000;
 
 /// Gas stipend that the callee receives in a call with value.
 const STIPEND: u64 = 2_300;
@@ -43,10 +44,14 @@ impl Api {
         let may_be_later =
             overrides.is_none() && sandbox.db.db.pending.as_ref().is_some_and(|block| !block.txs.is_empty());
         let mut sandbox = sandbox.overridden(state, overrides)?;
-        let requested = request.gas.filter(|gas| *gas >= MIN_GAS);
-        let cap = sandbox.env.cfg_env.tx_gas_limit_cap.unwrap_or(u64::MAX);
+        let requested = request.gas.filter(|gas| *gas >= TRANSFER_GAS);
+        let cap = if is_amsterdam(&sandbox.env) {
+            u32::MAX.into()
+        } else {
+            sandbox.env.cfg_env.tx_gas_limit_cap.unwrap_or(u64::MAX)
+        };
         let most = requested.unwrap_or(sandbox.env.block_env.gas_limit).min(cap).min(self.config.call_gas);
-        let tx = self.callable(&mut sandbox.env, request)?;
+        let tx = self.sendable(&mut sandbox.env, request)?;
         let gas = estimate(&mut sandbox, &tx, most)?;
         if may_be_later { allow_for_later_block(&mut sandbox, &tx, gas, most) } else { Ok(gas) }
     }
@@ -77,6 +82,7 @@ fn allow_for_later_block(
 ) -> Result<u64, RpcError> {
     sandbox.env.block_env.number += U256::ONE;
     sandbox.env.block_env.timestamp += U256::ONE;
+    sandbox.env.block_env.slot_num += 1;
     if succeeds(attempt(sandbox, tx, gas)?.as_ref()) {
         return Ok(gas);
     }
@@ -122,9 +128,9 @@ fn estimate(sandbox: &mut Sandbox<'_>, tx: &TxEnv, most: u64) -> Result<u64, Rpc
         })?;
         high = high.min(allowance);
     }
-    // A plain transfer needs only one run. If that run fails, the general path below reports the reason.
+    // A plain transfer needs only one run. If it creates an account in Amsterdam, or fails, the search follows.
     if is_transfer(sandbox, tx)?
-        && let Ok(Some(result)) = attempt(sandbox, tx, MIN_GAS)
+        && let Ok(Some(result)) = attempt(sandbox, tx, TRANSFER_GAS)
         && result.is_success()
     {
         return Ok(result.tx_gas_used());

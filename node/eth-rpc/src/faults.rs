@@ -18,11 +18,41 @@ pub(super) const REVERTED: &str = "execution reverted";
 pub(super) struct Instruction {
     pub(super) op: u8,
     stack_len: usize,
+    /// The byte after `DUPN`, `SWAPN` or `EXCHANGE` (EIP-8024).
+    immediate: Option<u8>,
 }
 
 impl Instruction {
     pub(super) fn next(interp: &Interpreter) -> Self {
-        Self { op: interp.bytecode.opcode(), stack_len: interp.stack.len() }
+        let op = interp.bytecode.opcode();
+        let immediate = matches!(op, opcode::DUPN..=opcode::EXCHANGE).then(|| {
+            interp.bytecode.original_byte_slice().get(interp.bytecode.pc() + 1).copied().unwrap_or(0)
+        });
+        Self { op, stack_len: interp.stack.len(), immediate }
+    }
+
+    /// Returns the error of an instruction of EIP-8024 that has failed for its immediate or for a short stack.
+    fn immediate_error(self, result: InstructionResult) -> Option<String> {
+        use InstructionResult::{InvalidImmediateEncoding, OpcodeNotFound, StackOverflow, StackUnderflow};
+        let (immediate, stack_len) = (self.immediate?, self.stack_len);
+        if !matches!(result, InvalidImmediateEncoding | OpcodeNotFound | StackOverflow | StackUnderflow) {
+            return None;
+        }
+        // geth checks this depth before it decodes the immediate.
+        let least = if self.op == opcode::DUPN { 1 } else { 2 };
+        let depth = usize::from(immediate.wrapping_add(145));
+        let (row, column) = (usize::from(immediate ^ 143) / 16, usize::from(immediate ^ 143) % 16);
+        let required = match self.op {
+            _ if stack_len < least => least,
+            _ if matches!(result, InvalidImmediateEncoding | OpcodeNotFound) => {
+                return Some(format!("invalid opcode: {} (operand: {immediate:#04x})", self.name()));
+            }
+            opcode::DUPN => depth,
+            opcode::SWAPN => depth + 1,
+            _ if row < column => column + 2,
+            _ => 30 - row,
+        };
+        (stack_len < required).then(|| format!("stack underflow ({stack_len} <=> {required})"))
     }
 
     pub(super) fn name(self) -> Cow<'static, str> {
@@ -51,6 +81,9 @@ impl Instruction {
 
     /// Returns the error of a frame that ended at this instruction, or `None` if the frame succeeded.
     pub(super) fn error(self, result: InstructionResult) -> Option<String> {
+        if let Some(error) = self.immediate_error(result) {
+            return Some(error);
+        }
         let (inputs, outputs) = OpCode::new(self.op).map_or((0, 0), |op| (op.inputs(), op.outputs()));
         let stack_len = self.stack_len;
         Some(match result {

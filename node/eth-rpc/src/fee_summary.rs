@@ -19,9 +19,14 @@ use super::history::chain_changed;
 /// Approximate memory of a cached summary without tips, in bytes.
 const ENTRY_BYTES: usize = 256;
 
-/// The distinct priority fees of a block in ascending order, each with the gas that paid at most this fee.
+/// The priority fees of a block.
 #[derive(Debug, Default)]
-pub(super) struct Tips(Box<[(u128, u64)]>);
+pub(super) struct Tips {
+    /// The distinct fees in ascending order, each with the gas that paid at most this fee.
+    steps: Box<[(u128, u64)]>,
+    /// The header's gas, to which geth's percentiles refer. From Amsterdam on, it is not the sum of the receipts.
+    gas_used: u64,
+}
 
 impl Tips {
     /// Summarises a block's transactions, each paired with the cumulative gas of its receipt.
@@ -40,15 +45,15 @@ impl Tips {
             total += equal.iter().map(|(_, gas)| gas).sum::<u64>();
             steps.push((equal[0].0, total));
         }
-        Self(steps.into())
+        Self { steps: steps.into(), gas_used: header.gas_used }
     }
 
     /// Returns the priority fee at a percentile of the block's gas, or zero for an empty block.
     pub(super) fn at(&self, percentile: f64) -> u128 {
-        let Some((highest, total)) = self.0.last() else { return 0 };
-        let threshold = *total as f64 * percentile / 100.0;
-        let index = self.0.partition_point(|(_, gas)| *gas == 0 || (*gas as f64) < threshold);
-        self.0.get(index).map_or(*highest, |(tip, _)| *tip)
+        let Some((highest, _)) = self.steps.last() else { return 0 };
+        let threshold = self.gas_used as f64 * percentile / 100.0;
+        let index = self.steps.partition_point(|(_, gas)| *gas == 0 || (*gas as f64) < threshold);
+        self.steps.get(index).map_or(*highest, |(tip, _)| *tip)
     }
 }
 
@@ -78,7 +83,7 @@ impl FeeSummary {
     }
 
     fn tip_bytes(&self) -> usize {
-        self.tips.as_ref().map_or(0, |tips| size_of_val(&*tips.0))
+        self.tips.as_ref().map_or(0, |tips| size_of_val(&*tips.steps))
     }
 }
 

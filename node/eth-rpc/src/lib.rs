@@ -13,6 +13,8 @@ pub mod address_index;
 mod addresses;
 mod attempt;
 mod backlog;
+mod block_accesses;
+mod block_gas;
 mod blocks;
 mod blooms;
 mod body;

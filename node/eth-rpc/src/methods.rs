@@ -108,6 +108,7 @@ methods! {
     Scan eth_getBlockReceipts(block: BlockId) -> Option<Vec<TransactionReceipt>> = local(api) {
         api.executed_block(block)?.map(|block| api.receipts(&block)).transpose()?
     }
+    Execute eth_getBlockAccessList(block: BlockId) -> Box<RawValue> = local(api) { api.block_access_list(block)? }
 
     // eth: transactions
     Read eth_getTransactionByHash(hash: B256) -> Box<RawValue> = shared(server) {

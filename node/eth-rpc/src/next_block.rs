@@ -21,9 +21,10 @@ use baton_messages::sync::Mutex;
 use revm::database::Cache;
 
 use super::Api;
+use super::block_gas::BlockGas;
 use super::budget::{Budget, Limits, Work};
 use super::error::RpcError;
-use super::estimate::MIN_GAS;
+use super::estimate::TRANSFER_GAS;
 use super::sandbox::Sandbox;
 use super::view::{NextBlock, View};
 
@@ -55,10 +56,6 @@ struct Built {
 }
 
 impl NextBlock {
-    pub(super) fn gas_used(&self) -> u64 {
-        self.receipts.last().map_or(0, Receipt::cumulative_gas_used)
-    }
-
     /// Returns the gas that the block has used after each transaction.
     pub(super) fn cumulative_gas(&self) -> impl Iterator<Item = u64> {
         self.receipts.iter().map(Receipt::cumulative_gas_used)
@@ -76,7 +73,7 @@ impl NextBlock {
     /// Executes a transaction and adds it to the block, unless it is invalid or does not fit.
     fn append(&mut self, chain: &Chain, sandbox: &mut Sandbox<'_>, tx: &Arc<Sent>) -> Result<(), RpcError> {
         self.tried.push(*tx.tx_hash());
-        if tx.gas_limit() > self.env.block_env.gas_limit.saturating_sub(self.gas_used()) {
+        if tx.gas_limit() > self.gas.available(&self.env) {
             return Ok(());
         }
         let Ok(done) = sandbox.run(&Runnable::of(tx))? else { return Ok(()) };
@@ -86,10 +83,11 @@ impl NextBlock {
         }
         let log_bytes: usize = logs.iter().map(|log| 256 + log.data.data.len()).sum();
         sandbox.budget().hold(size_of::<Receipt>() + log_bytes + tx.encode_2718_len());
+        self.gas.add(done.result.gas());
         let receipt = ReceiptRecord {
             kind: tx.ty(),
             success: done.result.is_success(),
-            cumulative_gas_used: self.gas_used() + done.result.tx_gas_used(),
+            cumulative_gas_used: self.gas.paid,
             logs: logs.to_vec(),
         };
         self.receipts.push(receipt.into());
@@ -135,7 +133,7 @@ impl Api {
         let pool_version = pool.version();
         // Twice a block's capacity, because the list can begin with transactions that were just executed.
         let gas_limit = self.shared.chain.next_gas_limit(&head);
-        let most = usize::try_from(gas_limit / MIN_GAS * 2).unwrap_or(usize::MAX).min(MAX_CANDIDATES);
+        let most = usize::try_from(gas_limit / TRANSFER_GAS * 2).unwrap_or(usize::MAX).min(MAX_CANDIDATES);
         // Read the pool before the parent block. A transaction that has left the pool is then in the parent's state.
         let ready = pool.ready(most);
         let previous = built.take().map(|built| built.block);
@@ -185,6 +183,7 @@ impl Api {
                     state: Cache::default(),
                     txs: Vec::new(),
                     receipts: Vec::new(),
+                    gas: BlockGas::default(),
                     tried: Vec::new(),
                     is_closed: false,
                     held_bytes: 0,

@@ -7,6 +7,7 @@ use revm::context::TxEnv;
 use revm::context_interface::either::Either;
 
 use super::Api;
+use super::block_gas::is_amsterdam;
 use super::error::RpcError;
 
 /// The EIP-2718 type of blob transactions.
@@ -36,6 +37,17 @@ impl Api {
             && (tx.tx_type, tx.max_fee_per_blob_gas) == (BLOBS, 0)
         {
             blobs.blob_gasprice = 0;
+        }
+        Ok(tx)
+    }
+
+    /// Like `callable`, for a transaction that is yet to be sent. From Amsterdam on, its gas above the cap pays only
+    /// for new state, as in a block.
+    pub(super) fn sendable(&self, env: &mut EvmEnv, request: TransactionRequest) -> Result<TxEnv, RpcError> {
+        let cap = env.cfg_env.tx_gas_limit_cap;
+        let tx = self.callable(env, request)?;
+        if is_amsterdam(env) {
+            env.cfg_env.tx_gas_limit_cap = cap;
         }
         Ok(tx)
     }

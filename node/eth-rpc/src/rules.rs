@@ -1,6 +1,6 @@
 //! `eth_config`: reports the chain's forks and their parameters (EIP-7910).
 
-use alloy_eips::{eip2935, eip4788, eip7002, eip7251};
+use alloy_eips::{eip2935, eip4788, eip7002, eip7251, eip8282};
 use alloy_evm::precompiles::Precompile;
 use alloy_hardforks::EthereumHardforks;
 use alloy_primitives::{Address, B256, Bytes, U64};
@@ -89,13 +89,18 @@ fn system_contracts(chain: &Chain, time: u64) -> Value {
     if !chain.is_prague_active_at_timestamp(time) {
         return json!({ "BEACON_ROOTS_ADDRESS": eip4788::BEACON_ROOTS_ADDRESS });
     }
-    json!({
+    let mut contracts = json!({
         "BEACON_ROOTS_ADDRESS": eip4788::BEACON_ROOTS_ADDRESS,
         "CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS": eip7251::CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS,
         "DEPOSIT_CONTRACT_ADDRESS": chain.genesis().config.deposit_contract_address.unwrap_or_default(),
         "HISTORY_STORAGE_ADDRESS": eip2935::HISTORY_STORAGE_ADDRESS,
         "WITHDRAWAL_REQUEST_PREDEPLOY_ADDRESS": eip7002::WITHDRAWAL_REQUEST_PREDEPLOY_ADDRESS,
-    })
+    });
+    if chain.is_amsterdam_active_at_timestamp(time) {
+        contracts["BUILDER_DEPOSIT_CONTRACT_ADDRESS"] = json!(eip8282::BUILDER_DEPOSIT_CONTRACT_ADDRESS);
+        contracts["BUILDER_EXIT_CONTRACT_ADDRESS"] = json!(eip8282::BUILDER_EXIT_CONTRACT_ADDRESS);
+    }
+    contracts
 }
 
 /// Returns the EIP-6122 fork hash: a checksum over the genesis hash and the activation times of forks. It

@@ -41,7 +41,8 @@ enum Parameter {
 
 fn parameter_of(method: &str) -> Option<Parameter> {
     Some(match method {
-        "eth_getBlockByHash"
+        "eth_getBlockAccessList"
+        | "eth_getBlockByHash"
         | "eth_getBlockByNumber"
         | "eth_getBlockReceipts"
         | "eth_getBlockTransactionCountByHash"

@@ -2,6 +2,7 @@
 
 mod accountant;
 mod addresses;
+mod amsterdam;
 mod attempts;
 mod blooms;
 mod budgets;

@@ -8,6 +8,7 @@ mod erc7562;
 mod filter;
 mod flat;
 mod frames;
+mod gas_split;
 mod operations;
 mod parity;
 mod prestate;
@@ -142,7 +143,7 @@ fn trace(
             done
         }
         None => {
-            let mut logger = StepLogger::begin(options.config, sandbox.budget(), json);
+            let mut logger = StepLogger::begin(options.config, sandbox, json);
             let done = sandbox.inspect(tx, &mut logger).map_err(failed)?;
             logger.end(&done.result);
             done

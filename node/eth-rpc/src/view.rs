@@ -20,6 +20,7 @@ use revm::database_interface::DBErrorMarker;
 use revm::state::{AccountInfo, Bytecode};
 
 use super::Api;
+use super::block_gas::BlockGas;
 use super::budget::{Budget, Work};
 use super::error::RpcError;
 
@@ -158,6 +159,7 @@ pub(super) struct NextBlock {
     pub(super) txs: Vec<Arc<Sent>>,
     /// The results of `txs`. They feed the header and the fee history, and are never served as receipts.
     pub(super) receipts: Vec<Receipt>,
+    pub(super) gas: BlockGas,
     /// Hashes of all transactions that were tried, in order.
     pub(super) tried: Vec<B256>,
     /// Whether the budget ran out, so that no transaction can be appended.

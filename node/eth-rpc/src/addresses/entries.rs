@@ -4,21 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_consensus::Transaction;
 use alloy_primitives::{Address, U256};
+use baton_evm_engine::rules::envelope::Sent;
 use baton_evm_engine::rules::runnable::Runnable;
 use baton_evm_engine::state::tables::BlockRecord;
 use revm::Inspector;
 use revm::context::ContextTr;
 use revm::interpreter::{CallInputs, CallOutcome, CreateInputs, CreateOutcome};
+use revm::primitives::eip7708::ETH_TRANSFER_LOG_ADDRESS;
 
 use crate::Api;
 use crate::address_index::{Creation, Entries};
 use crate::budget::Budget;
 use crate::error::RpcError;
+use crate::estimate::TRANSFER_GAS;
 use crate::history::PRUNED;
 use crate::minting::{self, Transfer};
-
-/// The gas of a transaction that executes no instruction.
-const TRANSFER_GAS: u64 = 21_000;
 
 /// An inspector that records the addresses in the call frames of a transaction, including reverted frames.
 #[derive(Debug, Default)]
@@ -61,7 +61,12 @@ impl Api {
         for ((index, tx), receipt) in (0..).zip(self.bodies(block)?).zip(self.records(block)?) {
             let (hash, sender) = (*tx.tx_hash(), tx.signer());
             let recipient = tx.to().unwrap_or_else(|| sender.create(tx.nonce()));
-            let emitters = receipt.logs.iter().map(|log| log.address);
+            // The logs of transfers (EIP-7708) come from no contract.
+            let emitters = receipt
+                .logs
+                .iter()
+                .map(|log| log.address)
+                .filter(|address| *address != ETH_TRANSFER_LOG_ADDRESS);
             let calls = tx.batch().into_iter().flat_map(|batch| batch.calls());
             let further = calls.filter_map(|call| call.to.to().copied()).chain(tx.fee_payer());
             let parties = [sender, recipient].into_iter().chain(further).chain(emitters);
@@ -80,7 +85,7 @@ impl Api {
         block: &BlockRecord,
         budget: &Budget,
     ) -> Result<Option<Entries>, RpcError> {
-        if block.header.gas_used == TRANSFER_GAS * block.txs.len() as u64 {
+        if self.runs_no_code(block)? {
             return self.direct_entries(block).map(Some);
         }
         let lacks_state = || self.position().map(|head| block.header.number <= head.oldest);
@@ -93,6 +98,21 @@ impl Api {
             Err(error) if error.code == PRUNED || lacks_state()? => Ok(None),
             entries => entries.map(Some),
         }
+    }
+
+    /// Returns whether a block's gas proves that its transactions have executed no instruction.
+    fn runs_no_code(&self, block: &BlockRecord) -> Result<bool, RpcError> {
+        if block.header.gas_used != TRANSFER_GAS * block.txs.len() as u64 {
+            return Ok(false);
+        }
+        if block.header.slot_number.is_none() || block.txs.is_empty() {
+            return Ok(true);
+        }
+        // From Amsterdam on, only a payment to another account costs that much before it runs (EIP-2780).
+        let is_payment = |tx: &Sent| {
+            tx.batch().is_none() && !tx.value().is_zero() && tx.to().is_some_and(|to| to != tx.signer())
+        };
+        Ok(self.bodies(block)?.iter().all(is_payment))
     }
 
     fn add_calls(

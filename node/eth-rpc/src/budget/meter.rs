@@ -9,7 +9,7 @@ use revm::context_interface::ContextError;
 use revm::inspector::JournalExt;
 use revm::interpreter::interpreter_types::LoopControl;
 use revm::interpreter::{
-    CallInputs, CallOutcome, CreateInputs, CreateOutcome, Gas, InstructionResult, Interpreter,
+    CallInputs, CallOutcome, CreateInputs, CreateOutcome, InstructionResult, Interpreter,
 };
 
 use super::Budget;
@@ -67,16 +67,17 @@ impl<I> Metered<I> {
 
     /// Returns the gas that `lower_gas` withheld, so that the caller cannot observe the lower limit.
     fn restore_gas(&self, limit: u64, outcome: &mut CallOutcome) {
-        let mut gas = Gas::new(limit);
         if outcome.result.result == InstructionResult::PrecompileOOG {
             self.budget.time_out();
         }
+        // The outcome also carries the caller's reservoir of state gas, which must stay.
+        let spent = outcome.result.gas.total_gas_spent();
+        outcome.result.gas.tracker_mut().set_limit(limit);
         if outcome.result.result.is_ok_or_revert() {
-            gas.set_spent(outcome.result.gas.total_gas_spent());
+            outcome.result.gas.set_spent(spent);
         } else {
-            gas.spend_all();
+            outcome.result.gas.spend_all();
         }
-        outcome.result.gas = gas;
     }
 }
 

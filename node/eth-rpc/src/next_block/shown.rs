@@ -21,6 +21,7 @@ use baton_storage::Backend;
 use revm::database::AccountState;
 use serde_json::Value;
 
+use crate::block_gas::is_amsterdam;
 use crate::budget::{Budget, Work};
 use crate::error::RpcError;
 use crate::shapes::{Block, Transaction};
@@ -90,7 +91,7 @@ impl Api {
             logs_bloom: block.receipts.iter().fold(Bloom::ZERO, |all, receipt| all | receipt.bloom()),
             number: env.number.saturating_to(),
             gas_limit: env.gas_limit,
-            gas_used: block.gas_used(),
+            gas_used: block.gas.used(&block.env),
             timestamp: block.time(),
             mix_hash: env.prevrandao.unwrap_or_default(),
             base_fee_per_gas: Some(env.basefee),
@@ -103,6 +104,9 @@ impl Api {
                 .chain
                 .is_prague_active_at_timestamp(block.time())
                 .then_some(EMPTY_REQUESTS_HASH),
+            // The prediction omits the last system calls, so it has no access list.
+            block_access_list_hash: is_amsterdam(&block.env).then_some(B256::ZERO),
+            slot_number: is_amsterdam(&block.env).then_some(env.slot_num),
             ..Header::default()
         };
         let list = |payload: usize| payload + alloy_rlp::length_of_length(payload);

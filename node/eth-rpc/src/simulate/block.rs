@@ -8,6 +8,7 @@ use alloy_consensus::proofs::{calculate_receipt_root, calculate_withdrawals_root
 use alloy_consensus::transaction::{Recovered, Transaction as _};
 use alloy_consensus::{Header, Typed2718};
 use alloy_eips::eip4895::Withdrawals;
+use alloy_eips::eip7928::compute_block_access_list_hash;
 use alloy_evm::block::{BlockExecutionResult, BlockExecutor};
 use alloy_evm::eth::{EthBlockExecutionCtx, EthBlockExecutor, EthTxResult, NextEvmEnvAttributes};
 use alloy_evm::overrides::{OverrideBlockHashes, apply_state_overrides};
@@ -31,11 +32,13 @@ use revm::context::result::{EVMError, ExecutionResult, InvalidTransaction};
 use revm::database::AccountStatus;
 use revm::database::bal::EvmDatabaseError;
 use revm::database::states::bundle_state::{BundleRetention, BundleState};
+use revm::state::bal::Bal;
 
 use super::Simulation;
 use super::logs::Logs;
 use super::plan::Planned;
 use super::roots::Change;
+use crate::block_gas::{BlockGas, is_amsterdam};
 use crate::budget::Metered;
 use crate::error::RpcError;
 use crate::faults::Instruction;
@@ -90,17 +93,22 @@ impl Simulation<'_> {
             tx_count_hint: Some(calls.len()),
             slot_number: None,
         };
-        let logs = Metered::new(&self.budget, Logs::new(self.transfers, &self.budget));
+        // The block's access list does not include the overrides.
+        self.state.bal_state.bal_builder = is_amsterdam(&env).then(Bal::new);
+        self.state.reset_bal_index();
+        let logs = Metered::new(&self.budget, Logs::new(self.transfers, &env, &self.budget));
         let mut evm = Machine::inspected(self.chain, &mut self.state, env.clone(), logs);
         replaced.apply(evm.precompiles_mut());
         let mut executor = EthBlockExecutor::new(evm, context, self.chain, Receipts);
         executor.apply_pre_execution_changes().map_err(internal)?;
         // The logs of system calls are not shown.
         executor.evm.inspector_mut().inner.take();
+        executor.evm.db_mut().bump_bal_index();
+        let mut gas = BlockGas::default();
         let mut done = Vec::with_capacity(calls.len());
         for call in calls {
             self.budget.proceed()?;
-            let (mut call, left) = (call.clone(), env.block_env.gas_limit - executor.cumulative_tx_gas_used);
+            let (mut call, left) = (call.clone(), gas.available(&env));
             let sender = call.from.unwrap_or_default();
             let next = executor.evm.db_mut().basic(sender)?.unwrap_or_default().nonce;
             let nonce = *call.nonce.get_or_insert(next);
@@ -136,6 +144,8 @@ impl Simulation<'_> {
                 blob_gas_used: unsigned.tx.blob_gas_used().unwrap_or_default(),
                 tx_type: TxType(unsigned.tx.ty()),
             });
+            executor.evm.db_mut().bump_bal_index();
+            gas.add(result.gas());
             let logs = executor.evm.inspector_mut().inner.take();
             done.push(ExecutedCall {
                 tx: unsigned,
@@ -147,6 +157,7 @@ impl Simulation<'_> {
             });
         }
         let (_, ended) = executor.finish().map_err(internal)?;
+        let access_list = self.state.take_built_alloy_bal();
         change.accounts = baton_evm_engine::execution::block::changes(self.take_bundle()).0;
         if let Some(state) = state {
             self.add_overridden_storage(state, &mut change)?;
@@ -156,8 +167,12 @@ impl Simulation<'_> {
             self.state.basic(PRECOMPILE)?;
             self.state.storage(PRECOMPILE, slot)
         })?;
-        let header =
-            Header { extra_data, ..self.header(&env, state_root, beacon_root, &withdrawals, &ended, &done) };
+        let header = Header {
+            extra_data,
+            block_access_list_hash: access_list.as_deref().map(compute_block_access_list_hash),
+            slot_number: is_amsterdam(&env).then_some(env.block_env.slot_num),
+            ..self.header(&env, state_root, beacon_root, &withdrawals, &ended, &done)
+        };
         let (hash, number) = (header.hash_slow(), header.number);
         self.state.override_block_hashes(BTreeMap::from([(number, hash)]));
         (self.parent, self.parent_hash) = (header.clone(), hash);
@@ -220,7 +235,7 @@ impl Simulation<'_> {
             suggested_fee_recipient: overrides.coinbase.unwrap_or(recipient),
             prev_randao: overrides.random.unwrap_or_default(),
             gas_limit: overrides.gas_limit.unwrap_or_else(|| chain.next_gas_limit(parent)),
-            slot_number: None,
+            slot_number: Some(planned.number),
         };
         let base_fee = match overrides.base_fee {
             Some(fee) => fee.saturating_to(),
@@ -235,11 +250,14 @@ impl Simulation<'_> {
         {
             blobs.blob_gasprice = fee.saturating_to();
         }
+        // In Amsterdam, the cap does not refuse a call, but limits its gas for execution.
+        if !(self.validates && is_amsterdam(&env)) {
+            env.cfg_env.tx_gas_limit_cap = Some(u64::MAX);
+        }
         let cfg = &mut env.cfg_env;
         cfg.disable_nonce_check = !self.validates;
         cfg.disable_eip3607 = true;
         cfg.disable_block_gas_limit = true;
-        cfg.tx_gas_limit_cap = Some(u64::MAX);
         env
     }
 

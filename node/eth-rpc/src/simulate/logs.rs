@@ -2,12 +2,14 @@
 
 use std::rc::Rc;
 
+use alloy_evm::EvmEnv;
 use alloy_primitives::{Address, B256, Log, LogData, U256};
 use revm::Inspector;
 use revm::context::{ContextTr, JournalTr};
 use revm::interpreter::{CallInputs, CallOutcome, CallScheme, CreateInputs, CreateOutcome};
 use revm_inspectors::transfer::{TRANSFER_EVENT_TOPIC, TRANSFER_LOG_EMITTER};
 
+use crate::block_gas::is_amsterdam;
 use crate::budget::Budget;
 use crate::minting::{self, Transfer};
 
@@ -18,14 +20,22 @@ const LOG_BYTES: usize = 1_024;
 #[derive(Debug)]
 pub(super) struct Logs {
     transfers: bool,
+    /// Whether the EVM itself logs transfers (EIP-7708). It never logs mints and burns.
+    evm_logs_transfers: bool,
     budget: Rc<Budget>,
     frames: Vec<Vec<Log>>,
     ended: Vec<Log>,
 }
 
 impl Logs {
-    pub(super) fn new(transfers: bool, budget: &Rc<Budget>) -> Self {
-        Self { transfers, budget: Rc::clone(budget), frames: Vec::new(), ended: Vec::new() }
+    pub(super) fn new(transfers: bool, env: &EvmEnv, budget: &Rc<Budget>) -> Self {
+        Self {
+            transfers,
+            evm_logs_transfers: is_amsterdam(env),
+            budget: Rc::clone(budget),
+            frames: Vec::new(),
+            ended: Vec::new(),
+        }
     }
 
     /// Takes the logs of the last call.
@@ -42,6 +52,12 @@ impl Logs {
     }
 
     fn transfer(&mut self, from: Address, to: Address, value: U256) {
+        if !self.evm_logs_transfers {
+            self.add_transfer(from, to, value);
+        }
+    }
+
+    fn add_transfer(&mut self, from: Address, to: Address, value: U256) {
         if self.transfers && !value.is_zero() {
             let topics = vec![TRANSFER_EVENT_TOPIC, from.into_word(), to.into_word()];
             let data = LogData::new_unchecked(topics, B256::from(value).into());
@@ -71,7 +87,7 @@ impl<CTX: ContextTr> Inspector<CTX> for Logs {
 
     fn call_end(&mut self, context: &mut CTX, inputs: &CallInputs, outcome: &mut CallOutcome) {
         if let Some(Transfer { from, to, value }) = minting::transfer(context, inputs, outcome) {
-            self.transfer(from, to, value);
+            self.add_transfer(from, to, value);
         }
         self.end(outcome.result.is_ok());
     }

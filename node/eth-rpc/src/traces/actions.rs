@@ -90,7 +90,10 @@ fn error(status: InstructionResult) -> Option<String> {
         | Status::ReentrancySentryOOG
         | Status::CreateContractSizeLimit
         | Status::CreateInitCodeSizeLimit => "Out of gas",
-        Status::OpcodeNotFound | Status::InvalidFEOpcode | Status::NotActivated => "Bad instruction",
+        Status::OpcodeNotFound
+        | Status::InvalidFEOpcode
+        | Status::NotActivated
+        | Status::InvalidImmediateEncoding => "Bad instruction",
         Status::InvalidJump => "Bad jump destination",
         Status::StackUnderflow => "Stack underflow",
         Status::StackOverflow => "Out of stack",

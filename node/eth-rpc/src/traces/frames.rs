@@ -6,7 +6,8 @@ use alloy_primitives::{Address, Bytes, Log, U64, U256};
 use baton_evm_engine::execution::machine::mint;
 use revm::Inspector;
 use revm::bytecode::opcode;
-use revm::context::{ContextTr, JournalTr};
+use revm::context::result::ResultGas;
+use revm::context::{ContextTr, JournalTr, TxEnv};
 use revm::inspector::JournalExt;
 use revm::interpreter::interpreter_types::InputsTr;
 use revm::interpreter::{
@@ -14,6 +15,7 @@ use revm::interpreter::{
     Interpreter, InterpreterResult,
 };
 
+use super::gas_split::GasSplit;
 use crate::budget::{Budget, Json};
 use crate::error::RpcError;
 use crate::faults::{Instruction, REVERTED};
@@ -98,6 +100,7 @@ pub(super) struct Frame {
     pub(super) value: Option<U256>,
     pub(super) gas: u64,
     pub(super) gas_used: u64,
+    pub(super) split: GasSplit,
     pub(super) input: Bytes,
     pub(super) output: Bytes,
     /// `None` for a self-destruction.
@@ -206,6 +209,29 @@ impl Frames {
         self.running.last().copied().flatten()
     }
 
+    /// Adds the outermost frame if the transaction has ended before it. In Amsterdam, a transaction can lack the gas
+    /// for the accounts that it creates.
+    pub(super) fn complete(&mut self, tx: &TxEnv, gas: &ResultGas) {
+        if self.count > 0 {
+            return;
+        }
+        let to = tx.kind.to().copied();
+        let frame = Frame {
+            op: if to.is_some() { opcode::CALL } else { opcode::CREATE },
+            from: tx.caller,
+            to,
+            attempted: to.is_none().then(|| tx.caller.create(tx.nonce)),
+            value: Some(tx.value),
+            split: GasSplit::entered_with(tx.gas_limit.saturating_sub(gas.total_gas_spent())),
+            status: Some(InstructionResult::OutOfGas),
+            error: self.last.error(InstructionResult::OutOfGas),
+            ..Frame::default()
+        };
+        if let Some(index) = self.add(frame, tx.data.len(), || tx.data.clone()) {
+            self.discard_unselected(index);
+        }
+    }
+
     /// Sets the gas of the outermost frame to that of the transaction, which includes intrinsic gas and refunds.
     pub(super) fn settle(&mut self, gas: u64, gas_used: u64) {
         if let Some(root) = self.all.first_mut() {
@@ -281,8 +307,16 @@ impl Frames {
         frame.attempted = attempted;
         frame.to = frame.to.or(attempted.filter(|_| frame.error.is_none()));
         frame.gas_used = frame.gas;
+        frame.split.execution = frame.gas;
         if result.result.is_ok_or_revert() {
-            frame.gas_used = frame.gas.saturating_sub(result.gas.remaining());
+            let spent = frame.gas.saturating_sub(result.gas.remaining());
+            frame.split.execution = spent.saturating_sub(result.gas.state_gas_spilled());
+            // A revert returns the gas that has paid for new state.
+            frame.gas_used = frame.split.execution;
+            if result.result.is_ok() {
+                frame.gas_used = spent;
+                frame.split.state = result.gas.state_gas_spent();
+            }
             if self.keep.has_data(frame) && self.budget.record(result.output.len()) {
                 frame.output = result.output.clone();
             }
@@ -327,7 +361,8 @@ impl<CTX: ContextTr<Journal: JournalExt>> Inspector<CTX> for Frames {
         let is_skipped = !self.running.is_empty()
             && to != mint::ADDRESS
             && self.selection.precompiles.omits(inputs, context);
-        let frame = Frame { op, from, to: Some(to), value, gas, ..Frame::default() };
+        let split = GasSplit::entered_with(inputs.reservoir);
+        let frame = Frame { op, from, to: Some(to), value, gas, split, ..Frame::default() };
         let index = if is_skipped {
             None
         } else {
@@ -351,6 +386,7 @@ impl<CTX: ContextTr<Journal: JournalExt>> Inspector<CTX> for Frames {
             from: inputs.caller(),
             value: Some(inputs.value()),
             gas: inputs.gas_limit(),
+            split: GasSplit::entered_with(inputs.reservoir()),
             ..Frame::default()
         };
         let index = self.add(frame, inputs.init_code().len(), || inputs.init_code().clone());

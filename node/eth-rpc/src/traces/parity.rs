@@ -59,7 +59,7 @@ fn write_results(
     let has_calls = types.contains(&TraceType::Trace);
     let mut recorder = Recorder::new(sandbox, has_calls, steps);
     let done = sandbox.inspect(tx, &mut recorder)?;
-    let frames = recorder.finish();
+    let frames = recorder.finish(tx, &done);
     json.field("output", done.result.output().unwrap_or(&Bytes::new())).key("trace").raw("[");
     for trace in traces(&frames) {
         sandbox.budget().result()?;

@@ -46,13 +46,15 @@ impl<'a> Recorder<'a> {
             frames.keep = keep;
         }
         let done = sandbox.inspect(tx, &mut recorder)?;
-        Ok((recorder.finish(), done))
+        Ok((recorder.finish(tx, &done), done))
     }
 
     /// Completes the `vmTrace`, and returns the call frames.
-    pub(super) fn finish(self) -> Vec<Frame> {
+    pub(super) fn finish(self, tx: &Runnable, done: &ResultAndState) -> Vec<Frame> {
         self.steps.into_iter().for_each(VmTrace::finish);
-        self.frames.map(|frames| frames.all).unwrap_or_default()
+        let Some(mut frames) = self.frames else { return Vec::new() };
+        frames.complete(tx, done.result.gas());
+        frames.all
     }
 
     /// Calls `event` on each active inspector.

@@ -10,10 +10,12 @@ use revm::bytecode::opcode;
 use revm::context::result::ExecutionResult;
 use revm::context::{ContextTr, JournalTr};
 use revm::interpreter::interpreter_types::{InputsTr, Jumps, LoopControl, ReturnData};
-use revm::interpreter::{FrameInput, InstructionResult, Interpreter, InterpreterAction};
+use revm::interpreter::{FrameInput, GasTracker, InstructionResult, Interpreter, InterpreterAction};
 
+use crate::block_gas::is_amsterdam;
 use crate::budget::{Budget, Json};
 use crate::faults::{Instruction, failure, has_no_code};
+use crate::sandbox::Sandbox;
 
 /// Memory per remembered storage slot.
 const SLOT_BYTES: usize = 128;
@@ -22,6 +24,7 @@ const SLOT_BYTES: usize = 128;
 #[derive(Debug)]
 pub(super) struct StepLogger<'a> {
     options: GethDefaultTracingOptions,
+    is_amsterdam: bool,
     budget: Rc<Budget>,
     json: &'a mut Json,
     /// The size of the result before the first instruction.
@@ -37,20 +40,42 @@ pub(super) struct StepLogger<'a> {
 #[derive(Debug)]
 struct Running {
     instruction: Instruction,
-    gas: u64,
+    /// The frame's gas before the instruction.
+    gas: GasTracker,
     /// The two topmost stack items.
     operands: [U256; 2],
 }
 
 impl<'a> StepLogger<'a> {
-    pub(super) fn begin(options: GethDefaultTracingOptions, budget: &Rc<Budget>, json: &'a mut Json) -> Self {
+    pub(super) fn begin(
+        options: GethDefaultTracingOptions,
+        sandbox: &Sandbox<'_>,
+        json: &'a mut Json,
+    ) -> Self {
         let start = json.raw("{").key("structLogs").raw("[").written();
         let (storage, refunds) = (BTreeMap::new(), Vec::new());
-        Self { options, budget: Rc::clone(budget), json, start, running: None, storage, refunds }
+        let is_amsterdam = is_amsterdam(&sandbox.env);
+        Self {
+            options,
+            is_amsterdam,
+            budget: Rc::clone(sandbox.budget()),
+            json,
+            start,
+            running: None,
+            storage,
+            refunds,
+        }
     }
 
     pub(super) fn end(self, result: &ExecutionResult) {
         self.json.raw("]").field("gas", result.tx_gas_used()).field("failed", !result.is_success());
+        if self.is_amsterdam {
+            let gas = result.gas();
+            self.json.field("regularGasUsed", gas.block_regular_gas_used());
+            self.json
+                .field("stateGasUsed", gas.block_state_gas_used())
+                .field("gasRefund", gas.inner_refunded());
+        }
         self.json.field("returnValue", result.output().unwrap_or(&Bytes::new())).raw("}");
     }
 
@@ -81,11 +106,15 @@ impl<CTX: ContextTr> Inspector<CTX> for StepLogger<'_> {
         if self.is_full() || has_no_code(interp) {
             return;
         }
-        let (instruction, gas) = (Instruction::next(interp), interp.gas.remaining());
+        let (instruction, gas) = (Instruction::next(interp), *interp.gas.tracker());
         let operands = [0, 1].map(|index| interp.stack.peek(index).unwrap_or_default());
         self.running = Some(Running { instruction, gas, operands });
-        self.json.element().raw("{").field("pc", interp.bytecode.pc()).field("op", instruction.name());
-        self.json.field("gas", gas).field("depth", context.journal_ref().depth());
+        // Earlier blocks keep the name that their traces have always had.
+        let is_renamed = self.is_amsterdam && instruction.op == opcode::DIFFICULTY;
+        let name = if is_renamed { "PREVRANDAO".into() } else { instruction.name() };
+        self.json.element().raw("{").field("pc", interp.bytecode.pc()).field("op", name);
+        self.json.field("gas", gas.remaining()).field("depth", context.journal_ref().depth());
+        self.json.optional("stateGasReservoir", (gas.reservoir() > 0).then_some(gas.reservoir()));
         if self.options.is_stack_enabled() {
             self.json.field("stack", interp.stack.data());
         }
@@ -105,7 +134,9 @@ impl<CTX: ContextTr> Inspector<CTX> for StepLogger<'_> {
         };
         // A revert fails the frame, but not the instruction.
         let failed = failure(interp).filter(|result| *result != InstructionResult::Revert);
-        let used = gas.saturating_sub(interp.gas.remaining());
+        // Gas that pays for new state, because the reservoir is empty, is no cost of execution.
+        let before = gas.remaining() + gas.state_gas_spilled();
+        let used = before.saturating_sub(interp.gas.remaining() + interp.gas.state_gas_spilled());
         let cost = match (failed, interp.bytecode.action()) {
             (Some(_), _) => 0,
             // geth counts the gas passed to a call, but not the gas passed to a creation.
@@ -116,6 +147,8 @@ impl<CTX: ContextTr> Inspector<CTX> for StepLogger<'_> {
         };
         let error = failed.and_then(|result| instruction.error(result));
         self.json.field("gasCost", cost).optional("error", error);
+        let state_cost = interp.gas.state_gas_spent() - gas.state_gas_spent();
+        self.json.optional("stateGasCost", (failed.is_none() && state_cost != 0).then_some(state_cost));
         if self.options.is_storage_enabled() && failed.is_none() {
             let contract = interp.input.target_address();
             match instruction.op {
@@ -125,8 +158,10 @@ impl<CTX: ContextTr> Inspector<CTX> for StepLogger<'_> {
             }
         }
         self.refunds.resize(context.journal_ref().depth().saturating_sub(1), 0);
-        let refund = self.refunds.last().copied().unwrap_or_default() + interp.gas.refunded();
-        self.refunds.push(refund);
+        let of_callers = self.refunds.last().copied().unwrap_or_default();
+        self.refunds.push(of_callers + interp.gas.refunded());
+        // geth shows the counter before the instruction. Earlier blocks keep the counter after it.
+        let refund = of_callers + if self.is_amsterdam { gas.refunded() } else { interp.gas.refunded() };
         self.json.optional("refund", (refund > 0).then_some(refund)).raw("}");
     }
 }

@@ -15,6 +15,7 @@ use serde_json::Value;
 use super::erc7562::{self, Erc7562};
 use super::frames::{Frames, Precompiles, Selection};
 use super::{Position, flat, prestate};
+use crate::block_gas::is_amsterdam;
 use crate::budget::Json;
 use crate::error::RpcError;
 use crate::sandbox::Sandbox;
@@ -107,9 +108,14 @@ impl Tracer {
     ) -> Result<(), RpcError> {
         let gas = done.result.gas();
         if let Self::Calls(frames) | Self::FlatCalls { frames, .. } | Self::Erc7562(frames, _) = &mut self {
+            frames.complete(tx, gas);
             frames.settle(tx.gas_limit, gas.tx_gas_used());
         }
         match self {
+            Self::Calls(frames) if is_amsterdam(&sandbox.env) => frames.write(json, |index, json| {
+                let split = frames.all[index].split;
+                if index == 0 { split.write_outermost(gas, json) } else { split.write(json) }
+            }),
             Self::Calls(frames) => frames.write(json, |_, _| {}),
             Self::FlatCalls { frames, parity_errors } => {
                 flat::write(&frames.all, position, parity_errors, json)
