@@ -169,6 +169,7 @@ impl Accounts {
             let filter = json!([{ "fromBlock": from, "toBlock": to, "topics": topics }]);
             logs.extend(self.query::<Vec<Log>>("eth_getLogs", filter).await?);
         }
+        logs.retain(|log| !log.is_of_coin());
         logs.sort_by_key(|log| Reverse((log.block_number, log.log_index)));
         logs.dedup_by_key(|log| (log.block_number, log.log_index));
         let range = if more.is_some() { format!("blocks {from} to {to}") } else { "these blocks".to_owned() };

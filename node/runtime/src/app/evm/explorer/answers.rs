@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use alloy_primitives::{Address, B256, Bytes, U64, U256};
+use alloy_primitives::{Address, B256, Bytes, U64, U256, address};
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]
@@ -92,6 +92,16 @@ pub(super) struct Log {
     pub(super) transaction_hash: B256,
     /// The log's index in its block.
     pub(super) log_index: U64,
+}
+
+/// The address in the logs of transfers of the chain's own coin (EIP-7708).
+pub(super) const COIN_LOGGER: Address = address!("0xfffffffffffffffffffffffffffffffffffffffe");
+
+impl Log {
+    /// Returns whether the log records a transfer of the chain's coin. It looks like that of a token.
+    pub(super) fn is_of_coin(&self) -> bool {
+        self.address == COIN_LOGGER
+    }
 }
 
 /// A call frame of `callTracer`.

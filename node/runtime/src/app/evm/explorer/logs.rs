@@ -7,7 +7,7 @@ use serde_json::json;
 use super::Accounts;
 use super::abi::{Argument, Decoded};
 use super::answers::{Log, Receipt};
-use super::cells::{Field, account, data, field, hex_of, tx_link};
+use super::cells::{Field, Unit, account, data, field, hex_of, tx_link};
 use super::tokens::{Tokens, transfer_event};
 use crate::explorer::{Cell, Sheet, Table};
 
@@ -38,8 +38,8 @@ impl Accounts {
     /// Returns one table for each log of the page that starts at the index `from`.
     pub(super) async fn logs(&self, receipt: &Receipt, from: usize) -> Vec<Table> {
         let known = receipt.logs.iter().skip(from).take(LOGS).filter(|log| Decoded::event(log).is_some());
-        let contracts = known.map(|log| log.address).collect();
-        tables(receipt, from, &self.tokens(contracts).await)
+        let contracts = known.filter(|log| !log.is_of_coin()).map(|log| log.address).collect();
+        tables(receipt, from, &self.tokens(contracts).await, &self.network.coin)
     }
 
     pub(super) async fn further_logs(&self, hash: B256, from: usize) -> Result<Option<Sheet>, RpcError> {
@@ -66,11 +66,11 @@ pub(super) fn sheet_of(title: &str, hash: B256, mut fields: Vec<Field>) -> Sheet
     Sheet { title: title.to_owned(), fields, ..Sheet::default() }
 }
 
-fn tables(receipt: &Receipt, from: usize, tokens: &Tokens) -> Vec<Table> {
+fn tables(receipt: &Receipt, from: usize, tokens: &Tokens, coin: &Unit) -> Vec<Table> {
     let (hash, count) = (receipt.transaction_hash, receipt.logs.len());
     let shown = receipt.logs.iter().enumerate().skip(from).take(LOGS);
     let mut tables: Vec<_> =
-        shown.map(|(index, log)| table(log, tokens, format!("log/{hash}/{index}"))).collect();
+        shown.map(|(index, log)| table(log, tokens, coin, format!("log/{hash}/{index}"))).collect();
     let next = from + tables.len();
     if let Some(last) = tables.last_mut().filter(|_| next < count) {
         last.more =
@@ -80,13 +80,16 @@ fn tables(receipt: &Receipt, from: usize, tokens: &Tokens) -> Vec<Table> {
 }
 
 /// Renders one log: its decoded arguments if the event is known, and then its raw topics and data.
-fn table(log: &Log, tokens: &Tokens, whole: String) -> Table {
+fn table(log: &Log, tokens: &Tokens, coin: &Unit, whole: String) -> Table {
     let mut title = format!("Log {}", log.log_index);
     let mut fields = vec![field("Contract", account(log.address))];
     fields.extend(tokens.label(log.address).map(|label| field("Token", Cell::text(label))));
     if let Some(event) = Decoded::event(log) {
         title = format!("{title}: {}", event.name);
         fields.extend(event.arguments.into_iter().map(|(name, argument)| match (name, argument) {
+            ("value", Argument::Unsigned(value)) if log.is_of_coin() => {
+                field(name, Cell::text(coin.format(value)))
+            }
             ("value", Argument::Unsigned(value)) => {
                 field(name, Cell::text(tokens.amount(log.address, value)))
             }
@@ -108,13 +111,14 @@ pub(super) fn named_values(title: String, fields: Vec<Field>) -> Table {
 #[cfg(test)]
 mod tests {
     use super::super::abi::tests::{TRANSFER, words};
+    use super::super::answers::COIN_LOGGER;
     use super::*;
 
     #[test]
     fn a_log_shows_its_arguments_and_all_topics_and_data() {
         let topics = vec![TRANSFER, B256::with_last_byte(1), B256::with_last_byte(2)];
         let log = Log { topics, data: words(&[500, 9]).into(), ..Log::default() };
-        let Table { title, rows, .. } = table(&log, &Tokens::default(), String::new());
+        let Table { title, rows, .. } = table(&log, &Tokens::default(), &Unit::coin("ETH"), String::new());
         let names: Vec<&str> = rows.iter().map(|row| row[0].text.as_str()).collect();
         assert_eq!(names, ["Contract", "from", "to", "value", "Topic 0", "Topic 1", "Topic 2", "Data"]);
         assert_eq!((title.as_str(), rows[3][1].text.as_str()), ("Log 0: Transfer", "500 base units"));
@@ -122,12 +126,21 @@ mod tests {
     }
 
     #[test]
+    fn the_log_of_a_payment_shows_the_coin() {
+        let topics = vec![TRANSFER, B256::with_last_byte(1), B256::with_last_byte(2)];
+        let log =
+            Log { address: COIN_LOGGER, topics, data: words(&[10u64.pow(18)]).into(), ..Log::default() };
+        let rows = table(&log, &Tokens::default(), &Unit::coin("ETH"), String::new()).rows;
+        assert_eq!(rows[3][1].text, "1 ether");
+    }
+
+    #[test]
     fn many_logs_are_shown_page_by_page() {
         let receipt = Receipt { logs: (0..LOGS + 2).map(|_| Log::default()).collect(), ..Receipt::default() };
-        let first = tables(&receipt, 0, &Tokens::default());
+        let first = tables(&receipt, 0, &Tokens::default(), &Unit::coin("ETH"));
         let more = Cell::text("2 further logs").to(format!("logs/{}/{LOGS}", B256::ZERO));
         assert_eq!((first.len(), first[LOGS - 1].more.clone()), (LOGS, Some(more)));
-        let second = tables(&receipt, LOGS, &Tokens::default());
+        let second = tables(&receipt, LOGS, &Tokens::default(), &Unit::coin("ETH"));
         assert_eq!((second.len(), second[1].more.clone()), (2, None));
     }
 }

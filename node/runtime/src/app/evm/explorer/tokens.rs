@@ -87,7 +87,7 @@ impl Tokens {
 }
 
 pub(super) fn transfer_event(log: &Log) -> Option<Decoded> {
-    Decoded::event(log).filter(|event| event.name.starts_with("Transfer"))
+    Decoded::event(log).filter(|event| event.name.starts_with("Transfer") && !log.is_of_coin())
 }
 
 impl Accounts {
@@ -164,6 +164,7 @@ mod tests {
     use alloy_primitives::B256;
 
     use super::super::abi::tests::{TRANSFER, words};
+    use super::super::answers::COIN_LOGGER;
     use super::*;
 
     #[test]
@@ -180,5 +181,6 @@ mod tests {
         assert_eq!(shown(unknown, 2, &[550]).unwrap(), "0x00000000…000002: 550 base units");
         assert_eq!(shown(known, 3, &[]).unwrap(), "0x00000000…000001 Dollar: token #7");
         assert_eq!(shown(known, 2, &[]), None);
+        assert_eq!(shown(COIN_LOGGER, 2, &[550]), None);
     }
 }

@@ -84,8 +84,8 @@ pub(super) fn describe(tx: &Transaction, receipt: Option<&Receipt>, coin: &Unit)
     if calls.len() == 1 {
         fields.extend(input(0));
     }
-    // A plain transfer uses exactly 21 000 gas. Any other transaction may have run code.
-    if receipt.is_some_and(|receipt| receipt.gas_used.to::<u64>() > 21_000) {
+    // A transfer to an existing account uses exactly 21 000 gas. In Amsterdam, a call can use less.
+    if receipt.is_some_and(|receipt| receipt.gas_used.to::<u64>() != 21_000) {
         fields.push(field("Calls", Cell::text("which contracts it called").to(format!("calls/{hash}"))));
     }
     Part { fields, tables }
@@ -158,6 +158,15 @@ mod tests {
             "Calls: which contracts it called",
         ];
         assert_eq!(lines(&describe(&tx, Some(&receipt), &Unit::coin("ETH")).fields)[1..], expected);
+    }
+
+    #[test]
+    fn a_call_that_is_cheaper_than_a_transfer_links_to_its_calls() {
+        for (gas, is_linked) in [(15_100, true), (21_000, false)] {
+            let receipt = Receipt { gas_used: U64::from(gas), ..Receipt::default() };
+            let fields = describe(&Transaction::default(), Some(&receipt), &Unit::coin("ETH")).fields;
+            assert_eq!(fields.iter().any(|(name, _)| name == "Calls"), is_linked);
+        }
     }
 
     #[test]
