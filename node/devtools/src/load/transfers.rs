@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use baton_evm_engine::dev::{FIRST_KEY, Key};
+use baton_evm_engine::rules::fees::abi;
 use baton_messages::sync::Mutex;
 use baton_ports::http;
 use hdrhistogram::Histogram;
@@ -44,6 +45,9 @@ const MAX_LASTING_REFUSALS: usize = 25;
 
 /// The maximum fee per gas of a transfer, in wei.
 const MAX_FEE: u128 = 100_000_000_000;
+
+/// The gas limit of a transfer that funds an account. From Amsterdam on, a new account costs 204 600 gas.
+const FUNDING_GAS: u64 = 250_000;
 
 /// The result of a run.
 #[derive(Clone, Debug, Serialize)]
@@ -286,6 +290,18 @@ impl Chain {
     }
 }
 
+/// Returns a transfer of one ether to an account that may not exist.
+fn funding(funder: &Key, chain_id: u64, nonce: u64, to: Address) -> Bytes {
+    let mut tx = abi::transaction(chain_id, Bytes::new());
+    tx.nonce = nonce;
+    tx.to = to.into();
+    tx.value = U256::from(10).pow(U256::from(18));
+    tx.gas_limit = FUNDING_GAS;
+    tx.max_fee_per_gas = MAX_FEE;
+    tx.max_priority_fee_per_gas = 1_000_000;
+    funder.raw(tx)
+}
+
 /// Sends transfers for the configured duration or until Ctrl-C.
 pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
     let chain = Arc::new(Chain::connect(args).await?);
@@ -301,10 +317,9 @@ pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
     let seed = args.seed.unwrap_or_else(rand::random);
     let keys: Vec<Key> =
         (0..u64::from(args.connections)).map(|index| Key::of(seed ^ (index << 32))).collect();
-    let (first, ether) =
-        (chain.nonce(funder.address(), "pending").await?, U256::from(10).pow(U256::from(18)));
+    let first = chain.nonce(funder.address(), "pending").await?;
     for (nonce, key) in (first..).zip(&keys) {
-        let transfer = funder.transfer(chain.id, nonce, key.address(), ether, MAX_FEE);
+        let transfer = funding(&funder, chain.id, nonce, key.address());
         chain.send(0, vec![transfer], Instant::now() + DRAIN_TIMEOUT).await?;
     }
     chain.await_funding(funder.address(), first + keys.len() as u64, FUNDING_TIMEOUT).await?;
@@ -353,6 +368,8 @@ pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
 #[cfg(test)]
 mod tests {
     use axum::{Json, Router, routing};
+    use baton_evm_engine::rules::envelope;
+    use baton_evm_engine::rules::runnable::Runnable;
     use clap::Parser;
 
     use super::*;
@@ -388,6 +405,13 @@ mod tests {
             matches!(&error, Error::Refused { reason, .. } if reason.contains("insufficient")),
             "{error}"
         );
+    }
+
+    #[test]
+    fn funding_has_the_gas_for_a_new_account_in_amsterdam() {
+        let raw = funding(&Key::of(0), 1, 0, Address::ZERO);
+        let tx = Runnable::of(&envelope::executed(&raw, None).unwrap());
+        assert!(tx.gas_limit >= 204_600 && tx.kind.to() == Some(&Address::ZERO), "{tx:?}");
     }
 
     #[tokio::test]
