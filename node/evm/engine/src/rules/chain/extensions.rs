@@ -69,6 +69,8 @@ pub(super) struct Switches {
     pub(super) pending_rotations: Option<Scheduled<()>>,
     /// The admin of the deploy permissions. It does not begin before `deploy_allowlist`.
     pub(super) deploy_admin: Option<Scheduled<Address>>,
+    /// Whether the file omits that admin's height, and ev-reth's default differs from Baton's.
+    pub(super) is_deploy_height_ambiguous: bool,
 }
 
 /// One rule of a schedule, in the form that nodes compare. Stores hold a hash of its text, so the text of an

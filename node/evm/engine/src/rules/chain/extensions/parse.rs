@@ -15,6 +15,10 @@ use crate::rules::proposer::ProposerControl;
 /// The path of the extensions in a genesis file.
 const PATH: &str = "config.evolve";
 
+/// The path of ev-reth's key for the height of the deploy permissions' precompile.
+pub(in crate::rules::chain) const DEPLOY_HEIGHT: &str =
+    "config.evolve.deployAllowlistPrecompileActivationHeight";
+
 pub(in crate::rules::chain) type Parsed = (Extensions, Switches);
 
 /// Reads the extensions from their parsed form.
@@ -35,9 +39,11 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Parsed, Genesis
     let listed = keys.value("deployAllowlist", deployers)?.filter(|list| !list.is_empty());
     let listed_from = keys.height("deployAllowlistActivationHeight", "activationHeight", keys.from)?;
     let admin = keys.value("deployAllowlistAdmin", address)?.filter(|admin| !admin.is_zero());
-    let admin_from =
-        keys.height("deployAllowlistAdminActivationHeight", "deployAllowlistActivationHeight", listed_from)?;
-    let deploy_admin = admin.map(|value| Scheduled { from: admin_from, value });
+    let admin_from = deploy_admin_height(&mut keys, listed.is_some(), listed_from)?;
+    let deploy_admin = admin.map(|value| Scheduled { from: admin_from.unwrap_or(listed_from), value });
+    // Block 0 is not executed, so heights 0 and 1 are the same.
+    let is_deploy_height_ambiguous =
+        admin.is_some() && admin_from.is_none() && listed_from > keys.from.max(1);
     let extensions = Extensions {
         from: keys.from,
         initial_base_fee: keys.value("initialBaseFeePerGas", Field::number)?,
@@ -60,8 +66,27 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Parsed, Genesis
     let batches = keys.scheduled("batchTransactions", "batchTransactionsActivationHeight", Field::boolean)?;
     let proven_rotations = keys.switch("provenRotations", "provenRotationsActivationHeight")?;
     let pending_rotations = keys.switch("pendingRotations", "pendingRotationsActivationHeight")?;
-    keys.finish()
-        .map(|()| (extensions, Switches { batches, proven_rotations, pending_rotations, deploy_admin }))
+    let switches =
+        Switches { batches, proven_rotations, pending_rotations, deploy_admin, is_deploy_height_ambiguous };
+    keys.finish().map(|()| (extensions, switches))
+}
+
+/// Reads the height of the deploy permissions' precompile, which ev-reth and earlier versions of Baton name differently.
+fn deploy_admin_height(
+    keys: &mut Keys<'_>,
+    has_list: bool,
+    listed_from: u64,
+) -> Result<Option<u64>, GenesisError> {
+    const LISTED: &str = "deployAllowlistActivationHeight";
+    let own = keys.stated_height("deployAllowlistAdminActivationHeight", LISTED, listed_from)?;
+    // ev-reth disregards the height of an empty list.
+    let (first_name, first) = if has_list { (LISTED, listed_from) } else { ("activationHeight", keys.from) };
+    let ev_reths = keys.stated_height("deployAllowlistPrecompileActivationHeight", first_name, first)?;
+    if own.is_some() && ev_reths.is_some() && own != ev_reths {
+        let rule = "it must equal deployAllowlistAdminActivationHeight, if the file has both".to_owned();
+        return Err(GenesisError::Refused { field: DEPLOY_HEIGHT, rule });
+    }
+    Ok(ev_reths.or(own))
 }
 
 fn address(field: &Field<'_>) -> Result<Address, GenesisError> {
@@ -163,11 +188,20 @@ impl<'a> Keys<'a> {
 
     /// Reads a block number. Its default and minimum is `first`, the value of the key `first_name`.
     fn height(&mut self, name: &'static str, first_name: &str, first: u64) -> Result<u64, GenesisError> {
-        let from = self.value(name, |field| match field.number::<u64>()? {
+        Ok(self.stated_height(name, first_name, first)?.unwrap_or(first))
+    }
+
+    /// Like [`Self::height`], without the default.
+    fn stated_height(
+        &mut self,
+        name: &'static str,
+        first_name: &str,
+        first: u64,
+    ) -> Result<Option<u64>, GenesisError> {
+        self.value(name, |field| match field.number::<u64>()? {
             from if from < first => Err(field.invalid(format!("it must not be below {first_name}, {first}"))),
             from => Ok(from),
-        })?;
-        Ok(from.unwrap_or(first))
+        })
     }
 
     /// Reads a key, and the key of its activation height.
