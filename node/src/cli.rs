@@ -112,7 +112,8 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
     match cli.command {
         Command::Init(mut args) => {
             args.node = with_home(args.node);
-            init::run(&args)
+            let flags = matches.subcommand_matches("init");
+            init::run_with(&args, flags.is_some_and(|flags| flags.get_flag(help::AMSTERDAM)))
         }
         Command::Import(mut args) => {
             args.node = with_home(args.node);
@@ -181,11 +182,15 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
                 let source = matches.subcommand_matches("devnet").and_then(|flags| flags.value_source(id));
                 source == Some(clap::parser::ValueSource::CommandLine)
             };
+            let amsterdam = is_given(help::AMSTERDAM);
+            if amsterdam && args.engine != "evm" {
+                return Err(ExitError::usage("--amsterdam needs --engine evm"));
+            }
             if is_given(help::RESET) {
                 devnet::existing::reset(&args, &crate::app::names())?;
             }
             devnet::existing::adopt_shape(&mut args, is_given)?;
-            block_on(devnet::run(args, &crate::app::names()))
+            block_on(devnet::run_with(args, &crate::app::names(), amsterdam))
         }
         Command::Load(args) => {
             log_from_env()?;

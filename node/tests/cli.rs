@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+#[cfg(feature = "evm")]
+mod forks;
+
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpListener;

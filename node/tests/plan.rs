@@ -7,6 +7,8 @@ mod families;
 mod files;
 mod findings;
 #[cfg(feature = "evm")]
+mod forks;
+#[cfg(feature = "evm")]
 mod public_url;
 #[cfg(feature = "evm")]
 mod starter;

@@ -238,10 +238,23 @@ fn code_of_child(code: Option<i32>) -> ExitCode {
 ///
 /// Returns an error if an argument is invalid or a process fails to start.
 pub async fn run(args: Args, engines: &[&str]) -> Result<(), ExitError> {
+    run_with(args, engines, false).await
+}
+
+/// Like [`run`]. `amsterdam` is the flag of that name, for which the released [`Args`] has no field.
+///
+/// # Errors
+///
+/// Fails like [`run`], and if an existing chain contradicts the flag.
+#[doc(hidden)]
+pub async fn run_with(args: Args, engines: &[&str], amsterdam: bool) -> Result<(), ExitError> {
+    if amsterdam {
+        existing::require_amsterdam(&args)?;
+    }
     let mut stop =
         StopSignals::new().map_err(|source| Error::System { what: "cannot listen for signals", source })?;
     let deadline = args.run_for.map(|run_for| Instant::now() + run_for);
-    let mut fleet = prepare(&args, engines)?;
+    let mut fleet = prepare(&args, engines, amsterdam)?;
     let outcome = fleet.run(&mut stop, deadline).await;
     let reason = match &outcome {
         Ok(reason) => reason,
@@ -253,9 +266,13 @@ pub async fn run(args: Args, engines: &[&str]) -> Result<(), ExitError> {
 }
 
 /// Validates the arguments and ports before any file is created or any process is started.
-fn prepare(args: &Args, engines: &[&str]) -> Result<Fleet, Error> {
+fn prepare(args: &Args, engines: &[&str], amsterdam: bool) -> Result<Fleet, Error> {
     let options = wish(args, engines)?;
     let mut members = plan::members(&options)?;
+    // The first node creates the genesis.
+    if amsterdam && let Some(first) = members.iter_mut().find(|member| member.role == Role::Node) {
+        first.init.push("--amsterdam".to_owned());
+    }
     check_chain_id(&options, &members)?;
     check_ports(&members)?;
     let executable = std::env::current_exe()
@@ -387,7 +404,7 @@ mod tests {
         let home = dir.path().join("net");
         for nodes in ["0", "8"] {
             let args = parse(&["--nodes", nodes, "--home", home.to_str().unwrap()]);
-            assert!(matches!(prepare(&args, &ENGINES), Err(Error::Nodes(_))));
+            assert!(matches!(prepare(&args, &ENGINES, false), Err(Error::Nodes(_))));
         }
         assert!(!home.exists());
     }

@@ -16,6 +16,9 @@ pub mod grpc;
 #[cfg(feature = "evm")]
 pub mod pool;
 mod repair;
+#[cfg(feature = "evm")]
+#[doc(hidden)]
+pub mod system_contracts;
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -188,6 +191,16 @@ pub trait App: Send + Sync + 'static {
     fn init(&self, files: &Home, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
         let _ = (files, settings, args);
         Ok(())
+    }
+
+    /// Like [`App::init`], with `--amsterdam`. The released [`InitArgs`] cannot get another field.
+    ///
+    /// # Errors
+    ///
+    /// Returns the errors of [`App::init`], or an error if the app has no Ethereum genesis.
+    #[doc(hidden)]
+    fn init_with_amsterdam(&self, _: &Home, _: &Settings, _: &InitArgs) -> Result<(), ExitError> {
+        Err(ExitError::usage("--amsterdam needs --engine.kind evm"))
     }
 }
 

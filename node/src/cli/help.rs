@@ -31,6 +31,9 @@ const NO_RESTORE: &str = "there are several ways back: `baton backup restore` fo
 /// The id of `baton devnet --reset`. The released type of that command's arguments cannot get another field.
 pub(super) const RESET: &str = "reset";
 
+/// The id of `--amsterdam` of `baton init` and `baton devnet`, for the same reason.
+pub(super) const AMSTERDAM: &str = "amsterdam";
+
 /// The arguments of one example per line.
 const EXAMPLES: &str = include_str!("examples.txt");
 
@@ -62,7 +65,16 @@ pub(super) fn unshaped() -> Command {
         .long(RESET)
         .action(ArgAction::SetTrue)
         .help("Delete the chain in --home, and start a new one");
-    Added::add_to(Cli::command().mut_subcommand("devnet", |devnet| devnet.arg(reset)))
+    let amsterdam = Arg::new(AMSTERDAM).long(AMSTERDAM).action(ArgAction::SetTrue);
+    let of_init = amsterdam
+        .clone()
+        .help("Begin with Ethereum's Amsterdam fork and its system contracts, instead of Osaka")
+        .help_heading(crate::init::ethereum::HEADING);
+    let of_devnet = amsterdam.help("With `--engine evm`: a new devnet begins with Ethereum's Amsterdam fork");
+    let command = Cli::command()
+        .mut_subcommand("init", |init| init.arg(of_init))
+        .mut_subcommand("devnet", |devnet| devnet.arg(of_devnet).arg(reset));
+    Added::add_to(command)
 }
 
 pub(super) fn command() -> Command {

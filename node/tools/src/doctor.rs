@@ -7,6 +7,8 @@ mod archive;
 #[cfg(feature = "evm")]
 mod block_time;
 mod clock;
+#[cfg(feature = "evm")]
+mod contracts;
 mod disk;
 mod families;
 mod finding;
@@ -141,6 +143,8 @@ fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
     findings.extend(runtime.block_on(loopback::check(config)));
     #[cfg(feature = "evm")]
     findings.extend(runtime.block_on(services::forwarding(config)));
+    #[cfg(feature = "evm")]
+    findings.extend(runtime.block_on(contracts::check(config, genesis.as_ref())));
     let verdict = runtime.block_on(verdict::check(config));
     // Do not wait for a name lookup that has timed out.
     runtime.shutdown_background();
@@ -148,7 +152,7 @@ fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {
     findings.extend(provider.into_iter().chain(verdict));
     findings.extend(genesis.as_ref().and_then(clock::genesis));
     #[cfg(feature = "evm")]
-    findings.extend(genesis.and_then(|genesis| block_time::check(config, &genesis)));
+    findings.extend(genesis.iter().flat_map(|genesis| block_time::check(config, genesis)));
     Ok(findings)
 }
 

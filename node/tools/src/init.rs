@@ -60,8 +60,18 @@ const CHAIN_ID: &str = "baton";
 /// Returns an error if the home is already complete, a setting is invalid, or existing files contradict each
 /// other.
 pub fn run(args: &InitArgs) -> Result<(), ExitError> {
+    run_with(args, false)
+}
+
+/// Like [`run`]. `amsterdam` is the flag of that name, for which the released [`InitArgs`] has no field.
+///
+/// # Errors
+///
+/// Fails like [`run`].
+#[doc(hidden)]
+pub fn run_with(args: &InitArgs, amsterdam: bool) -> Result<(), ExitError> {
     let root = home_to_write(args.node.home.as_deref())?;
-    if bare::applies(&root, args)? {
+    if !amsterdam && bare::applies(&root, args)? {
         return bare::create(&root, args);
     }
     let (config, adopted) = configure(&root, args)?;
@@ -72,7 +82,7 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
             "--fund, --fund-dev-accounts and --eth-chain-id need --engine.kind evm, but engine.kind is {kind}"
         )));
     }
-    if kind != "evm" && args.ethereum.is_given() {
+    if kind != "evm" && (args.ethereum.is_given() || amsterdam) {
         return Err(ExitError::usage(format!(
             "the flags for the fees, rules and accounts of an Ethereum chain need --engine.kind evm, but engine.kind is \
              {kind}"
@@ -85,7 +95,11 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
         && !config.raft.witness
         && !config.node.light
     {
-        app.init(files, &config.settings, args)?;
+        if amsterdam {
+            app.init_with_amsterdam(files, &config.settings, args)?;
+        } else {
+            app.init(files, &config.settings, args)?;
+        }
     }
     member::copy_chain_files(&config, args)?;
     let follows = !config.node.aggregator;

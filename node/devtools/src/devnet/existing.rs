@@ -41,6 +41,20 @@ pub fn adopt_shape(args: &mut Args, is_given: impl Fn(&str) -> bool) -> Result<(
     Ok(())
 }
 
+/// Refuses `--amsterdam` for an existing chain without that fork.
+pub(super) fn require_amsterdam(args: &Args) -> Result<(), ExitError> {
+    let root = directory(args)?;
+    let Ok(bytes) = fs::read(root.join("node1/config/eth-genesis.json")) else { return Ok(()) };
+    let genesis: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
+    if genesis["config"]["amsterdamTime"].is_null() {
+        return Err(ExitError::usage(format!(
+            "{} has a chain without Amsterdam: add --reset to delete it, or choose another --home",
+            root.display()
+        )));
+    }
+    Ok(())
+}
+
 /// Deletes the nodes, the DA server's blocks and the certificates. Other files stay.
 ///
 /// # Errors
@@ -111,6 +125,16 @@ mod tests {
         let (_root, args) = devnet(&[]);
         let refusal = adopt_shape(&mut Args { engine: EVM.to_owned(), ..args }, |_| true).unwrap_err();
         assert!(refusal.message.contains("--reset"), "{refusal}");
+    }
+
+    #[test]
+    fn the_flag_gives_no_existing_chain_amsterdam() {
+        require_amsterdam(&devnet(&[]).1).unwrap();
+        let (root, args) = devnet(&["eth-genesis.json"]);
+        assert!(require_amsterdam(&args).unwrap_err().message.contains("--reset"));
+        let genesis = root.path().join("node1/config/eth-genesis.json");
+        fs::write(genesis, r#"{"config":{"amsterdamTime":0}}"#).unwrap();
+        require_amsterdam(&args).unwrap();
     }
 
     #[test]

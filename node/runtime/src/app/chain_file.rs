@@ -23,6 +23,16 @@ pub trait ChainFile: Send + Sync {
     /// Returns the reason why a new node cannot use the file.
     fn check(&self, bytes: &[u8]) -> Result<(), String>;
 
+    /// Checks the rules that apply only to the file of a chain without blocks.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason why no chain can begin with the file.
+    #[doc(hidden)]
+    fn check_new_chain(&self, _bytes: &[u8]) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Describes why a node with the file `own` cannot execute the blocks that were made with the file `chain`.
     /// Returns `None` if it can.
     fn difference(&self, own: &[u8], chain: &[u8]) -> Option<String>;

@@ -90,6 +90,7 @@ impl App for EvmApp {
         let Site { files, settings, genesis, store, .. } = site;
         let path = genesis::path(files, settings);
         let chain = Arc::new(genesis::load(&path, store.as_ref())?);
+        genesis::check_deploy_height(&chain, &path, files, store.as_ref())?;
         if genesis.initial_height.0 != 1 {
             return Err(ExitError::config(format!(
                 "{} has initial_height {}, but an Ethereum chain must begin with block 1",
@@ -266,7 +267,16 @@ impl App for EvmApp {
     }
 
     fn init(&self, files: &Home, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
-        genesis::init(files, settings, args)
+        genesis::init(files, settings, args, false)
+    }
+
+    fn init_with_amsterdam(
+        &self,
+        files: &Home,
+        settings: &Settings,
+        args: &InitArgs,
+    ) -> Result<(), ExitError> {
+        genesis::init(files, settings, args, true)
     }
 }
 

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 
 /// The heading of these flags in `--help`.
-const HEADING: &str = "A new Ethereum chain (--engine.kind evm)";
+#[doc(hidden)]
+pub const HEADING: &str = "A new Ethereum chain (--engine.kind evm)";
 
 /// Values for a new Ethereum genesis.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]

@@ -3,6 +3,8 @@
 //! They have a thread of their own, because they read files and make TLS handshakes.
 
 #[cfg(feature = "evm")]
+mod contracts;
+#[cfg(feature = "evm")]
 mod forwarding;
 mod spares;
 mod takeover;
@@ -15,6 +17,8 @@ use std::time::Duration;
 use actix_rt::Arbiter;
 use baton_actors::world::World;
 use baton_messages::reason;
+use baton_messages::settings::Rules;
+use baton_storage::Backend;
 use baton_web::deadlines::{Deadline, Kind, Metrics, UNUSABLE_FILES};
 use baton_web::rpc::ForwardTrouble;
 use futures::future::{OptionFuture, join_all};
@@ -39,12 +43,20 @@ const RETRY_INTERVAL_SECS: i64 = 10;
 /// Free space below which the volume of the guard or an audit file counts as full.
 const HOME_RESERVE_BYTES: u64 = 4 << 20;
 
+/// The parts of an app's engine that the checks read.
+#[cfg_attr(not(feature = "evm"), expect(dead_code, reason = "only Ethereum's engines have a check"))]
+pub(super) struct Engine {
+    pub rules: Rules,
+    pub store: Arc<dyn Backend>,
+}
+
 /// Starts the checks, and returns the result of the one of `eth.forward`.
 pub(super) fn start(
     config: Config,
     metrics: Metrics,
     disk: GrowthMetrics,
     member: Option<Member>,
+    engine: Option<Engine>,
 ) -> ForwardTrouble {
     let (trouble, feed) = tokio::sync::watch::channel(None);
     Arbiter::new().spawn_fn(move || {
@@ -54,7 +66,7 @@ pub(super) fn start(
             actix_rt::spawn(async move { forwarding::publish(&config, trouble).await });
         }
         #[cfg(not(feature = "evm"))]
-        drop(trouble);
+        drop((trouble, engine));
         actix_rt::spawn(async move {
             let world = match &member {
                 Some(member) => member.world.clone(),
@@ -62,10 +74,17 @@ pub(super) fn start(
             };
             let sources = sources(&config, &world);
             let known = RefCell::new(vec![vec![]; sources.len()]);
-            let checks = Checks { world, known, failing: RefCell::default() };
+            let checks = Checks { world, known, failing: RefCell::default(), halting: RefCell::default() };
+            #[cfg(feature = "evm")]
+            let contracts = engine
+                .as_ref()
+                .map(|engine| contracts::follow(&config, engine, &checks.world, &checks.halting));
+            #[cfg(not(feature = "evm"))]
+            let contracts = None::<std::future::Ready<()>>;
             futures::join!(
                 join_all(sources.into_iter().enumerate().map(|(index, source)| checks.follow(index, source))),
                 checks.publish(&config, &metrics, &disk, member.as_ref()),
+                OptionFuture::from(contracts),
                 OptionFuture::from(member.as_ref().map(|member| member.check(&config))),
                 OptionFuture::from(member.as_ref().map(|member| spares::publish(member, &metrics))),
             );
@@ -85,6 +104,8 @@ struct Checks {
     known: RefCell<Vec<Vec<Deadline>>>,
     /// The sources whose last reading failed, each with a note if a start needs it.
     failing: RefCell<BTreeMap<usize, Option<String>>>,
+    /// The missing system contracts that will halt the chain.
+    halting: RefCell<Vec<String>>,
 }
 
 impl Checks {
@@ -147,7 +168,7 @@ impl Checks {
             let near = metrics.list.update(all, now);
             metrics.unreadable.set(i64::try_from(self.failing.borrow().len()).unwrap_or(i64::MAX));
             if let Some(member) = member {
-                member.report(reason::Kind::Deadline, near);
+                member.report(reason::Kind::Deadline, near.into_iter().chain(self.halting.borrow().clone()));
                 member.report(reason::Kind::Files, self.failing.borrow().values().flatten().cloned());
                 let standstills = member.retention.borrow().warnings();
                 member.report(reason::Kind::Retention, standstills);

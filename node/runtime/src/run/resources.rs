@@ -220,8 +220,10 @@ impl Resources {
         let has_engine = has_engine(&config);
         let deadlines = deadlines::Metrics::default();
         deadlines.register(registry.registry());
+        let engine =
+            app.as_ref().map(|app| checks::Engine { rules: app.rules.clone(), store: store.backend() });
         let forwarding =
-            checks::start(config.clone(), deadlines.clone(), self.disk_growth.clone(), self.member);
+            checks::start(config.clone(), deadlines.clone(), self.disk_growth.clone(), self.member, engine);
         let rpc_parts = rpc::Parts {
             node: config.raft.node_id.clone(),
             chain: rpc::Chain {

@@ -1,4 +1,5 @@
-//! Measures the longest block that the Ethereum chain's gas limit allows on this machine.
+//! Measures the longest block that the Ethereum chain's gas limit allows on this machine, and checks that the gas limits
+//! leave room for deployments.
 
 use std::time::Duration;
 
@@ -17,16 +18,23 @@ const CHECK: &str = "worst block";
 /// The pause above which wallets give up on a receipt.
 const TOLERABLE_PAUSE: Duration = Duration::from_secs(60);
 
-pub(super) fn check(config: &Config, genesis: &Genesis) -> Option<Finding> {
+/// Amsterdam's price of a byte of deployed code.
+const GAS_PER_CODE_BYTE: u64 = 1_530;
+
+/// The gas for the largest contract that earlier forks allow, at Amsterdam's prices.
+const LARGE_DEPLOYMENT_GAS: u64 = 40_000_000;
+
+pub(super) fn check(config: &Config, genesis: &Genesis) -> Vec<Finding> {
     if config.settings.value(table::ENGINE_KIND) != "evm" || !Role::of(config).has_engine() {
-        return None;
+        return vec![];
     }
-    let chain = app::evm::chain_of(&config.files, &config.settings).ok()?;
+    let Ok(chain) = app::evm::chain_of(&config.files, &config.settings) else { return vec![] };
     let slowest = Slowest::measure(&chain, clock::world().now().0 / 1_000_000_000);
-    let tx_gas = match config.settings.value(table::ETH_MAX_TX_GAS) {
-        0 => slowest.tx_gas,
-        cap => slowest.tx_gas.min(cap),
+    let cap = match config.settings.value(table::ETH_MAX_TX_GAS) {
+        0 => u64::MAX,
+        cap => cap,
     };
+    let tx_gas = slowest.tx_gas.min(cap);
     let (block, tx) = (slowest.time(slowest.block_gas), slowest.time(tx_gas));
     let found = format!(
         "{} takes {block:.1?} for the genesis' {} gas of a block, and {tx:.1?} for the {tx_gas} of a queued transaction",
@@ -34,10 +42,32 @@ pub(super) fn check(config: &Config, genesis: &Genesis) -> Option<Finding> {
     );
     let blocks = u32::try_from(genesis.da_epoch_forced_inclusion).unwrap_or(u32::MAX);
     let epoch = config.da.forced_namespace.as_ref().map(|_| config.da.block_time.saturating_mul(blocks));
-    Some(match remedy(block, tx, epoch) {
+    let mut findings = vec![match remedy(block, tx, epoch) {
         Some(remedy) => Finding::advice(Edition::Second, CHECK, found, remedy),
         None => Finding::ok(CHECK, found),
-    })
+    }];
+    if chain.genesis().config.amsterdam_time.is_some() {
+        let limits = [
+            (table::ETH_MAX_TX_GAS.name, cap),
+            (table::ETH_CALL_GAS.name, config.settings.value(table::ETH_CALL_GAS)),
+            ("the genesis' gas limit", slowest.block_gas),
+        ];
+        findings.extend(limits.into_iter().filter_map(|(name, gas)| deployments(name, gas)));
+    }
+    findings
+}
+
+/// Returns advice if a limit of this much gas refuses contracts that earlier forks allow.
+fn deployments(limit: &str, gas: u64) -> Option<Finding> {
+    if gas >= LARGE_DEPLOYMENT_GAS {
+        return None;
+    }
+    let found = format!(
+        "{limit} is {gas}, which from Amsterdam on pays for less than {} bytes of a contract",
+        gas / GAS_PER_CODE_BYTE
+    );
+    let remedy = format!("a contract of 24 KiB needs a limit of {LARGE_DEPLOYMENT_GAS}");
+    Some(Finding::advice(Edition::Next, "deployments", found, remedy))
 }
 
 /// `epoch` is `None` without forced inclusion. A block then ends after its first slow transaction.

@@ -289,7 +289,12 @@ fn create_engine_file(plan: &Plan, config: &Config, args: &InitArgs) -> Result<(
     if let Some(own) = &plan.chain.eth_genesis {
         update(&kind.path(home, settings), &read_checked(kind, own)?)?;
     }
-    app.init(home, settings, args).map_err(|error| ExitError::config(plan.chain.with_keys(error.message)))
+    let created = if plan.chain.amsterdam {
+        app.init_with_amsterdam(home, settings, args)
+    } else {
+        app.init(home, settings, args)
+    };
+    created.map_err(|error| ExitError::config(plan.chain.with_keys(error.message)))
 }
 
 /// Runs the steps of `baton init` that create a chain, without those that create a guard and a store.
@@ -364,7 +369,10 @@ fn engine_file(
     let current = read_checked(kind, &path)?;
     let Some(own) = &plan.chain.eth_genesis else { return Ok(Some(current)) };
     let bytes = read_checked(kind, own)?;
-    if let Some(difference) = kind.difference(&bytes, &current).filter(|_| !is_draft) {
+    if is_draft {
+        let refuse = |reason| ExitError::config(format!("{}: {reason}", own.display()));
+        kind.check_new_chain(&bytes).map_err(refuse)?;
+    } else if let Some(difference) = kind.difference(&bytes, &current) {
         return Err(ExitError::config(format!("chain.eth_genesis {} {difference}", own.display())));
     }
     update(&path, &bytes)?;

@@ -39,6 +39,8 @@ pub(super) struct Chain {
     deploy_allowlist: Vec<String>,
     #[serde(default)]
     batch_transactions: bool,
+    #[serde(default)]
+    pub(super) amsterdam: bool,
 }
 
 impl Chain {
@@ -82,6 +84,7 @@ impl Chain {
             ("chain.contract_size_limit", number(self.contract_size_limit.map(Into::into))),
             ("chain.deploy_allowlist", Some(self.deploy_allowlist.join(",")).filter(|list| !list.is_empty())),
             ("chain.batch_transactions", switch(self.batch_transactions)),
+            ("chain.amsterdam", switch(self.amsterdam)),
             // Every accepted file yields the same code, so the path may change.
             ("chain.standard_contracts", switch(self.standard_contracts.is_some())),
         ]

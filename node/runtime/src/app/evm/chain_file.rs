@@ -35,6 +35,11 @@ impl ChainFile for EthereumGenesis {
         Reading::for_empty_store(text).map(drop).map_err(|error| error.to_string())
     }
 
+    fn check_new_chain(&self, bytes: &[u8]) -> Result<(), String> {
+        let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
+        Chain::read(text).and_then(|chain| chain.check_deploy_height()).map_err(|error| error.to_string())
+    }
+
     /// A file that cannot be read is no difference: opening the engine reports the reason.
     fn difference(&self, own: &[u8], chain: &[u8]) -> Option<String> {
         // The comparison needs no accounts, so only one file's are in memory at a time.

@@ -17,6 +17,7 @@ use super::new_genesis;
 use crate::config::{Settings, table};
 use crate::exit::ExitError;
 use crate::home::Home;
+use crate::import::record::Record;
 use crate::init::args::InitArgs;
 use crate::keys::KeysError;
 use crate::logging::note;
@@ -45,6 +46,22 @@ pub(super) fn load(path: &Path, store: &dyn Backend) -> Result<Chain, ExitError>
         warn!(path = %path.display(), warning, "check the Ethereum genesis");
     }
     Ok(chain.release_accounts(path))
+}
+
+/// Refuses a file that ev-reth reads differently, if the home is about to import a chain. Other nodes only warn, because
+/// Baton may have begun their chain.
+pub(super) fn check_deploy_height(
+    chain: &Chain,
+    path: &Path,
+    files: &Home,
+    store: &dyn Backend,
+) -> Result<(), ExitError> {
+    let Err(warning) = chain.check_deploy_height() else { return Ok(()) };
+    if Record::read(files)?.is_some() && !has_chain(store)? {
+        return Err(ExitError::config(format!("{}: {warning}", path.display())));
+    }
+    warn!(path = %path.display(), %warning, "check the Ethereum genesis");
+    Ok(())
 }
 
 /// Reads the genesis file without the checks for an empty store, which [`load`] applies.
@@ -93,12 +110,23 @@ fn show(reading: &Reading, settings: &Settings) {
     reading.warnings.iter().chain(&unused).for_each(|warning| note(&format!("  warning: {warning}")));
 }
 
-/// Checks, copies or creates the genesis file of a new home.
-pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
+/// Checks, copies or creates the genesis file of a new home. `amsterdam` is the flag of that name.
+pub(super) fn init(
+    files: &Home,
+    settings: &Settings,
+    args: &InitArgs,
+    amsterdam: bool,
+) -> Result<(), ExitError> {
     let path = path(files, settings);
+    let is_new_chain = args.new_chain || (args.genesis.is_none() && !files.genesis().exists());
+    let refuse_for_new_chain = |chain: &Chain, path: &Path| match chain.check_deploy_height() {
+        Err(error) if is_new_chain => Err(ExitError::config(format!("{}: {error}", path.display()))),
+        _ => Ok(()),
+    };
     if path.exists() {
         let reading = read_with(&path, Reading::for_empty_store)?;
-        refuse_unused_flags(&path, settings, args)?;
+        refuse_unused_flags(&path, settings, args, amsterdam)?;
+        refuse_for_new_chain(&reading.chain, &path)?;
         note(&format!("using the Ethereum genesis {}", path.display()));
         show(&reading, settings);
         return Ok(());
@@ -114,14 +142,15 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
             ))
         })?;
         let reading = read_with(&other, Reading::for_empty_store)?;
-        refuse_unused_flags(&other, settings, args)?;
+        refuse_unused_flags(&other, settings, args, amsterdam)?;
+        refuse_for_new_chain(&reading.chain, &other)?;
         write(&bytes)?;
         note(&format!("copied {}", other.display()));
         show(&reading, settings);
         return Ok(());
     }
     new_genesis::refuse_repeated_funds(&args.fund)?;
-    let text = new_genesis::text(settings, args)?;
+    let text = new_genesis::text(settings, args, amsterdam)?;
     let reading = Reading::for_empty_store(&text).map_err(ExitError::usage)?;
     write(text.as_bytes())?;
     note(&format!("created {} with Ethereum chain id {}", path.display(), reading.chain.id()));
@@ -139,13 +168,18 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
 
 /// Refuses flags for a new genesis if the home takes the file `other`, unless they describe that file. An
 /// interrupted command can then be repeated.
-fn refuse_unused_flags(other: &Path, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
+fn refuse_unused_flags(
+    other: &Path,
+    settings: &Settings,
+    args: &InitArgs,
+    amsterdam: bool,
+) -> Result<(), ExitError> {
     let is_described = || {
-        new_genesis::text(settings, args).is_ok_and(|text| {
+        new_genesis::text(settings, args, amsterdam).is_ok_and(|text| {
             std::fs::read_to_string(other).is_ok_and(|old| new_genesis::describes(&text, &old))
         })
     };
-    if !args.ethereum.is_given() || is_described() {
+    if !(args.ethereum.is_given() || amsterdam) || is_described() {
         return Ok(());
     }
     Err(ExitError::usage(format!(
@@ -242,6 +276,30 @@ mod tests {
         let chain = load(&path, &disk.attach()).unwrap();
         assert_eq!(chain.id(), 1);
         open(chain).unwrap();
+    }
+
+    #[test]
+    fn only_an_import_without_blocks_needs_the_deploy_height() {
+        let (directory, store) = (tempfile::tempdir().unwrap(), Disk::new().attach());
+        let files = Home::new(directory.path());
+        let mut file: serde_json::Value = serde_json::from_str(&genesis::new(4242, &[])).unwrap();
+        file["config"]["evolve"] = serde_json::json!({
+            "deployAllowlistAdmin": Address::repeat_byte(1), "deployAllowlistActivationHeight": 7,
+        });
+        let chain = Chain::read(&file.to_string()).unwrap();
+        let check = || check_deploy_height(&chain, Path::new("file"), &files, &store);
+        check().unwrap();
+
+        let record = r#"{"from":"","chain_id":"","genesis":"","old_rpc":"","old_data":[],"old_key":""}"#;
+        std::fs::create_dir_all(files.import_record().parent().unwrap()).unwrap();
+        std::fs::write(files.import_record(), record).unwrap();
+        let error = check().unwrap_err();
+        assert!(error.message.contains("deployAllowlistPrecompileActivationHeight"), "{error}");
+
+        let mut batch = Batch::default();
+        batch.put(Family::Headers, 1_u64.to_be_bytes().to_vec(), vec![0]);
+        store.write(batch).unwrap();
+        check().unwrap();
     }
 
     #[test]

@@ -29,7 +29,7 @@ pub(super) const CONTRACTS_FLAG: &str =
     r#"--standard-contracts "$(npm pack --silent @eth-optimism/contracts-bedrock@0.17.3)""#;
 
 /// Returns the genesis that the flags describe.
-pub(super) fn text(settings: &Settings, args: &InitArgs) -> Result<String, ExitError> {
+pub(super) fn text(settings: &Settings, args: &InitArgs, amsterdam: bool) -> Result<String, ExitError> {
     let funds = args.fund.iter().map(|fund| fund.parse::<Fund>()).collect::<Result<Vec<_>, _>>();
     let mut funds = funds.map_err(invalid("--fund"))?;
     if args.fund_dev_accounts {
@@ -42,6 +42,9 @@ pub(super) fn text(settings: &Settings, args: &InitArgs) -> Result<String, ExitE
     let number = u32::from_be_bytes([of_name[0], of_name[1], of_name[2], of_name[3]]) >> 1;
     let id = args.eth_chain_id.unwrap_or(u64::from(number).max(1 << 20));
     let mut file: Value = serde_json::from_str(&genesis::new(id, &funds)).map_err(ExitError::other)?;
+    if amsterdam {
+        genesis::add_amsterdam(&mut file, 0);
+    }
     let has_imported_funds = import(&mut file["alloc"], &args.ethereum.import_accounts, &funds)?;
     if funds.is_empty() && !has_imported_funds {
         return Err(ExitError::usage(
@@ -278,7 +281,7 @@ mod tests {
     fn created(flags: &str) -> Result<String, String> {
         let args = Init::parse_from(format!("init --eth-chain-id 7 {flags}").split_whitespace()).args;
         let settings = Settings::gather(None, &args.node.flags, &Env::default()).unwrap();
-        text(&settings, &args).map_err(|error| error.message)
+        text(&settings, &args, false).map_err(|error| error.message)
     }
 
     fn chain(flags: &str) -> Chain {
