@@ -118,7 +118,9 @@ impl Slowest {
             |call: Call| Some(((0..MEASUREMENTS).filter_map(|_| rate(&call)).reduce(f64::min)?, call.name));
         let (seconds_per_gas, name) =
             calls().into_iter().filter_map(fastest).max_by(|a, b| a.0.total_cmp(&b.0)).unwrap_or_default();
-        let (block_gas, tx_gas) = (chain.next_gas_limit(&first), chain.next_tx_gas_limit(&first, time));
+        let block_gas = chain.next_gas_limit(&first);
+        // In Amsterdam, a gas limit may exceed the cap. The excess pays only for new state.
+        let tx_gas = revm::context::Cfg::tx_gas_limit_cap(&chain.next(&first, time).cfg_env).min(block_gas);
         Self { name, block_gas, tx_gas, seconds_per_gas }
     }
 
@@ -132,6 +134,13 @@ impl Slowest {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn osakas_cap_still_bounds_the_time_in_amsterdam() {
+        let mut file = crate::fixtures::extensions::extended_genesis(serde_json::Value::Null);
+        crate::rules::genesis::add_amsterdam(&mut file, 0);
+        assert_eq!(Slowest::measure(&Chain::read(&file.to_string()).unwrap(), 0).tx_gas, 1 << 24);
+    }
 
     #[test]
     fn every_precompile_has_a_call_that_does_all_its_work() {

@@ -7,7 +7,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use alloy_consensus::Header;
 use alloy_evm::EvmEnv;
 use alloy_primitives::B256;
 use baton_messages::chain::Block;
@@ -19,7 +18,7 @@ use tracing::debug;
 
 use super::working::Observed;
 use super::{Evm, LoadedState};
-use crate::execution::block::{self, ExecutionOutput};
+use crate::execution::block::{self, ExecutionOutput, seconds};
 use crate::execution::build::Builder;
 use crate::execution::confirmation;
 use crate::execution::fill::{self, Listed};
@@ -56,11 +55,6 @@ pub(super) struct Sealed {
     pub(super) state: State,
     /// The number of changes, and the time that sealing them took.
     pub(super) effort: (usize, Duration),
-}
-
-/// Returns the Ethereum timestamp of a block. Consecutive blocks may share one, but it never decreases.
-pub(super) fn seconds(parent: &Header, time: Timestamp) -> u64 {
-    (time.0 / 1_000_000_000).max(parent.timestamp)
 }
 
 impl Evm {

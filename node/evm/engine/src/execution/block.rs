@@ -23,7 +23,7 @@ use alloy_primitives::map::HashSet;
 use alloy_primitives::{Address, B256, Bloom, U256};
 use alloy_rlp::Encodable;
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::types::Hash;
+use baton_messages::types::{Hash, Timestamp};
 use baton_storage::StoreError;
 use bytes::Bytes;
 use revm::context::Block;
@@ -85,6 +85,11 @@ pub fn after(parent_hash: B256) -> Context {
         tx_count_hint: None,
         slot_number: None,
     }
+}
+
+/// Returns the Ethereum timestamp of a block. Consecutive blocks may share one, but it never decreases.
+pub(crate) fn seconds(parent: &Header, time: Timestamp) -> u64 {
+    (time.0 / 1_000_000_000).max(parent.timestamp)
 }
 
 /// Executes a block's transactions on the current state. Invalid transactions are skipped and change nothing.

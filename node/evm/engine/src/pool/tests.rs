@@ -1,6 +1,7 @@
 //! Tests of the pool's actor, between a fake sequencer and the real engine.
 
 mod abuse;
+mod amsterdam;
 mod deployers;
 mod displacement;
 mod fees;

@@ -143,11 +143,14 @@ impl EvTx {
         let slots: u64 = self.access_list.iter().map(|item| item.storage_keys.len() as u64).sum();
         let accounts = self.access_list.len() as u64;
         // With several calls, ev-reth keeps Berlin's prices for the access list in every fork.
-        let (list_gas, accounts, slots) = match self.calls.len() {
-            0 | 1 => (0, accounts, slots),
-            _ => (accounts * ACCESS_LIST_ADDRESS + slots * ACCESS_LIST_STORAGE_KEY, 0, 0),
+        let has_new_prices = prices == Prices::Ethereum && spec.is_enabled_in(SpecId::AMSTERDAM);
+        let (list_gas, mut unpaid) = if self.calls.len() > 1 && !has_new_prices {
+            (accounts * ACCESS_LIST_ADDRESS + slots * ACCESS_LIST_STORAGE_KEY, (0, 0))
+        } else {
+            (0, (accounts, slots))
         };
         self.calls.iter().fold((list_gas, 0), |(intrinsic, floor): (u64, u64), call| {
+            let (accounts, slots) = std::mem::take(&mut unpaid);
             let transfer = transfer_info(spec, sender, call.to, call.value);
             let gas = prices.of(spec, call.value).initial_tx_gas(
                 &call.input,

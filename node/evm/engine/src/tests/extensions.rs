@@ -1,5 +1,6 @@
 //! Tests the rules under `config.evolve` in blocks. The expected values follow from ev-reth's source.
 
+mod amsterdam;
 mod batches;
 mod deployers;
 mod fees;

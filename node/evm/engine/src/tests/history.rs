@@ -258,6 +258,48 @@ fn snapshots_and_history_follow_an_admins_changes() {
 }
 
 #[test]
+fn snapshots_and_history_cross_amsterdam() {
+    use crate::fixtures::extensions::{CLEARS_SLOT, amsterdam, call, create, pay, single};
+    // Block 4 is the first of its second.
+    let from = |time| amsterdam(serde_json::Value::Null, time);
+    let chain = from(1_700_000_001);
+    let mut rig = Rig::of(Arc::clone(&chain));
+    // The receipts of block 4 have less gas than its header, and those of block 6 more.
+    for (nonce, call) in
+        (0..).zip([create(9), create(9), create(9), call(CLEARS_SLOT, 0, []), create(9), pay(1)])
+    {
+        rig.execute(vec![single(0, nonce, call)]);
+    }
+    let snapshot = Snapshot::of(&mut rig);
+    for other in [1_700_000_000, 1_700_000_002] {
+        assert!(matches!(snapshot.clone().import_into(from(other)), Err(EngineError::Corrupt(_))));
+    }
+    type Forge = fn(&mut alloy_consensus::Header);
+    let cases: [(&str, Forge); 4] = [
+        ("a header field differs", |header| header.slot_number = Some(7)),
+        ("a header field differs", |header| {
+            (header.block_access_list_hash, header.slot_number) = (None, None)
+        }),
+        ("do not match the gas used", |header| header.gas_used /= 2),
+        ("do not match the gas used", |header| header.gas_used *= 2),
+    ];
+    for (reason, forge) in cases {
+        let mut forged = snapshot.clone();
+        forged.edit(StoreKey::Block(6), |block: &mut BlockRecord| {
+            forge(&mut block.header);
+            block.hash = block.header.hash_slow();
+        });
+        let error = forged.import_into(Arc::clone(&chain)).err().unwrap().to_string();
+        assert!(error.contains(reason), "{reason}: {error}");
+    }
+    let (disk, mut engine) = snapshot.import_into(chain).unwrap();
+    assert_eq!(fill(&mut engine, &served(&rig, 6, 1)), Ok(1));
+    let executed = rig.execute(vec![single(1, 0, pay(1))]);
+    assert_eq!(now(engine.execute_block(Arc::clone(&rig.blocks[6]))), Ok(executed));
+    assert_eq!(records(&disk), records(&rig.disk));
+}
+
+#[test]
 fn forged_history_is_refused() {
     fn edit(old: &mut OldBlock, change: impl FnOnce(&mut WireRecord)) {
         let mut record = tables::decode("a record", &old.record).unwrap();

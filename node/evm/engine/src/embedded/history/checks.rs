@@ -100,6 +100,8 @@ pub(crate) fn receipts(
     let root = calculate_receipt_root(&receipts);
     require(root == header.receipts_root, "its receipts do not match the receipts root")?;
     require(bloom == header.logs_bloom, "its logs do not match the bloom filter")?;
-    // From Amsterdam on, a header counts gas without refunds, and only the higher of its two kinds.
-    require(gas == header.gas_used || header.slot_number.is_some(), "its receipts do not match the gas used")
+    // From Amsterdam on, a header counts only the higher of two kinds of gas, but without the refunds of up to a fifth.
+    let is_amsterdam = chain.is_amsterdam_active_at_timestamp(header.timestamp);
+    let possible = if is_amsterdam { gas / 2..=gas.saturating_add(gas / 4) } else { gas..=gas };
+    require(possible.contains(&header.gas_used), "its receipts do not match the gas used")
 }

@@ -6,8 +6,8 @@ use alloy_primitives::B256;
 use baton_messages::chain::Block;
 use baton_storage::{Backend, Batch, StoreError};
 
-use crate::embedded::building::seconds;
 use crate::embedded::{Evm, LoadedState};
+use crate::execution::block::seconds;
 use crate::execution::{block, confirmation, fill, filter};
 use crate::state::database::StateAt;
 use crate::state::tables::damaged;

@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn revm_does_not_use_the_entry_of_the_price() {
-        for spec in [SpecId::CANCUN, SpecId::PRAGUE, SpecId::OSAKA] {
+        for spec in [SpecId::CANCUN, SpecId::PRAGUE, SpecId::OSAKA, SpecId::AMSTERDAM] {
             assert_eq!(price(&CfgEnv::new_with_spec(spec)), 0);
         }
     }

@@ -20,9 +20,10 @@ use crate::execution::block::Context;
 
 /// Validation errors that some fixtures expect, but that this engine deliberately does not raise. Tests that
 /// expect one of these errors are skipped. Each entry holds the error's name and the skip reason.
-const TOLERATED_EXCEPTIONS: [(&str, &str); 2] = [
+const TOLERATED_EXCEPTIONS: [(&str, &str); 3] = [
     ("INVALID_GASLIMIT", "gas limits that differ from the parent's, which a chain of Baton does not have"),
     ("SYSTEM_CONTRACT_EMPTY", "Prague without its contracts, which is allowed, as ev-reth allows it"),
+    ("BLOCK_ACCESS_LIST_GAS_LIMIT_EXCEEDED", "the size limit of access lists, which could halt a chain"),
 ];
 
 #[derive(Debug, Deserialize)]
@@ -96,6 +97,7 @@ fn run_one(test: &Test) -> Result<Outcome, String> {
         excess_blob_gas: first.excess_blob_gas,
         blob_gas_used: first.blob_gas_used,
         parent_hash: Some(first.parent_hash),
+        slot_number: first.slot_number,
         ..Genesis::default()
     };
     let Some(chain) = chain(genesis)? else { return Ok(Outcome::Skipped(ONLY_STORAGE)) };
@@ -136,7 +138,7 @@ fn build(rig: &mut Rig, parts: &Parts) -> Result<Built, String> {
         suggested_fee_recipient: header.beneficiary,
         prev_randao: header.mix_hash,
         gas_limit: header.gas_limit,
-        slot_number: None,
+        slot_number: header.slot_number,
     };
     let env = rig.chain.next_with(&parent.header, attributes);
     let context = Context {
@@ -146,7 +148,7 @@ fn build(rig: &mut Rig, parts: &Parts) -> Result<Built, String> {
         withdrawals: Some(parts.withdrawals.clone().into()),
         extra_data: header.extra_data.clone(),
         tx_count_hint: None,
-        slot_number: None,
+        slot_number: header.slot_number,
     };
     rig.build(env, context, &parts.txs).map_err(text)
 }

@@ -19,8 +19,11 @@ use crate::rules::senders::Senders;
 use crate::state::tables::{Account, BlockRecord};
 use crate::state::{self, State};
 
-/// The forks that this engine supports, in activation order.
+/// The forks that this engine supports, in activation order, except Amsterdam.
 const FORKS: [&str; 8] = ["Cancun", "Prague", "Osaka", "BPO1", "BPO2", "BPO3", "BPO4", "BPO5"];
+
+/// In the fixtures, this fork follows BPO2.
+const AMSTERDAM: &str = "Amsterdam";
 
 /// Skip reason for tests with blob transactions, which the engine rejects during decoding.
 pub const BLOBS: &str = "blob transactions, which a chain of Baton refuses";
@@ -57,6 +60,11 @@ impl Config {
             Some((first, then)) => (first, Some(then)),
             None => (network, None),
         };
+        let (first, then, amsterdam_time) = match (first, then) {
+            (AMSTERDAM, None) => ("BPO2", None, Some(0)),
+            (_, Some(AMSTERDAM)) => (first, None, Some(15_000)),
+            _ => (first, then, None),
+        };
         let index = |name| FORKS.iter().position(|fork| *fork == name);
         let mut times = [None; FORKS.len()];
         times[..=index(first)?].fill(Some(0));
@@ -85,6 +93,7 @@ impl Config {
             bpo3_time,
             bpo4_time,
             bpo5_time,
+            amsterdam_time,
             blob_schedule: self
                 .blob_schedule
                 .iter()

@@ -136,6 +136,17 @@ fn correct_fixtures_pass_and_modified_fixtures_fail() {
     }
 }
 
+#[test]
+fn amsterdam_follows_the_second_change_of_blob_parameters() {
+    let config: Config = serde_json::from_value(json!({ "chainid": "0x01" })).unwrap();
+    for (network, amsterdam) in
+        [("BPO2", None), ("Amsterdam", Some(0)), ("BPO2ToAmsterdamAtTime15k", Some(15_000))]
+    {
+        let rules = config.of(network).unwrap();
+        assert_eq!((rules.bpo2_time, rules.bpo3_time, rules.amsterdam_time), (Some(0), None, amsterdam));
+    }
+}
+
 /// Returns a copy of `test` with `value` at the JSON pointer `place`.
 fn with(test: &Value, place: &str, value: Value) -> Value {
     let (mut test, (parent, name)) = (test.clone(), place.rsplit_once('/').unwrap());

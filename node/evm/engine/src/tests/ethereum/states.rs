@@ -30,6 +30,7 @@ struct Env {
     current_base_fee: Option<U256>,
     current_random: Option<B256>,
     current_excess_blob_gas: Option<U256>,
+    slot_number: Option<U256>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -75,6 +76,7 @@ fn run_one(test: &Test, fork: &str, expected: &Expected) -> Result<Outcome, Stri
         base_fee_per_gas: env.current_base_fee.map(|fee| fee.to()),
         mix_hash: env.current_random.unwrap_or_default(),
         excess_blob_gas: Some(env.current_excess_blob_gas.map_or(0, |gas| gas.to())),
+        slot_number: env.slot_number.map(|slot| slot.to()),
         ..Header::default()
     };
     let (env, context) = (rig.chain.env_of(&header), block::after(rig.last().hash));
