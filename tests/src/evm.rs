@@ -17,7 +17,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock, PoisonError};
 
 use alloy_consensus::Transaction;
 use alloy_primitives::{Address, B256, U256};
@@ -29,6 +29,7 @@ use baton_evm_engine::state::tables::{Account, ReceiptRecord};
 use baton_evm_engine::state::{self, records};
 use baton_evm_engine::{Chain, Config, Evm, EvmHandle, OpenError};
 use baton_messages::engine::EngineError;
+use baton_messages::sync::Mutex;
 use baton_messages::types::{Height, Tx};
 use baton_storage::{Backend, Reader, StoreError};
 use futures::FutureExt;
@@ -102,9 +103,11 @@ fn genesis_file() -> String {
 }
 
 fn chain() -> Arc<Chain> {
-    static CHAINS: [OnceLock<Arc<Chain>>; 2] = [OnceLock::new(), OnceLock::new()];
+    type Rules = (bool, Option<u64>);
+    static CHAINS: LazyLock<Mutex<BTreeMap<Rules, Arc<Chain>>>> = LazyLock::new(Mutex::default);
     let read = || Arc::new(Chain::read(&genesis_file()).expect("the genesis is valid"));
-    Arc::clone(CHAINS[usize::from(work::HAS_FEES.get())].get_or_init(read))
+    let mut chains = CHAINS.lock().unwrap_or_else(PoisonError::into_inner);
+    Arc::clone(chains.entry((work::HAS_FEES.get(), work::AMSTERDAM.get())).or_insert_with(read))
 }
 
 fn account(sender: Sender) -> usize {
@@ -169,13 +172,22 @@ impl SimApp for EvmChain {
         );
         for number in first..=head.number {
             let block = records::block_record(state, number).expect("it can be read").expect("it is kept");
+            let is_amsterdam = work::AMSTERDAM.get().is_some_and(|time| time <= block.header.timestamp);
+            assert_eq!(
+                block.header.slot_number,
+                is_amsterdam.then_some(number),
+                "P5: a block has other rules"
+            );
+            let mut paid_gas = block.header.gas_used;
             if let Some(own) = records::receipts(state, number).expect("it can be read") {
+                if is_amsterdam {
+                    paid_gas = own.last().map_or(0, |receipt| receipt.cumulative_gas_used);
+                }
                 let is_same = RECEIPTS
                     .with_borrow_mut(|all| *all.entry(block.hash).or_insert_with(|| own.clone()) == own);
                 assert!(is_same, "P12: two nodes have different receipts of block {number}");
             }
-            burnt +=
-                U256::from(block.header.gas_used) * U256::from(block.header.base_fee_per_gas.unwrap_or(0));
+            burnt += U256::from(paid_gas) * U256::from(block.header.base_fee_per_gas.unwrap_or(0));
             for (at, (sender, hash)) in block.senders.iter().zip(&block.txs).enumerate() {
                 *nonces.entry(*sender).or_default() += 1;
                 let place = records::place(state, hash).expect("it can be read");

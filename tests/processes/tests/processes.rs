@@ -27,6 +27,7 @@ mod engine_api;
 mod ev_reth;
 mod evm_abuse;
 mod evm_acknowledge;
+mod evm_amsterdam;
 mod evm_differential;
 mod evm_extensions;
 mod evm_fates;

@@ -16,7 +16,7 @@ use baton_messages::sequencer::{PostTxs, Receipt};
 use baton_messages::types::{Height, Tx};
 
 use super::pools::Boot;
-use super::work::{ADMIN, BURNS, COMPUTES, HAS_FEES, STORES};
+use super::work::{ADMIN, AMSTERDAM, BURNS, COMPUTES, HAS_FEES, STORES};
 use super::{CARELESS, CHAIN_ID, keys};
 use crate::client::{Ack, Voucher};
 use crate::cluster::Cluster;
@@ -180,7 +180,9 @@ impl Careless {
                     ..calling(PRECOMPILE, 200_000)
                 }
             }
-            8 => TxEip1559 { input: U256::from(5).to_be_bytes::<32>().into(), ..calling(STORES, 200_000) },
+            8 => {
+                TxEip1559 { input: U256::from(5).to_be_bytes::<32>().into(), ..calling(STORES, ample_gas()) }
+            }
             9 => calling(BURNS, 8_000_000),
             10 => calling(COMPUTES, 21_000 + self.rng.below(130_000)),
             0 | 1 => TxEip1559 { nonce: tx.nonce + 1 + self.rng.below(2), ..tx },
@@ -205,7 +207,7 @@ impl Careless {
             ..old.clone()
         };
         if self.rng.percent(15) {
-            TxEip1559 { gas_limit: 200_000, input: vec![0; OVERSIZED_BYTES].into(), ..tx }
+            TxEip1559 { gas_limit: ample_gas(), input: vec![0; OVERSIZED_BYTES].into(), ..tx }
         } else {
             tx
         }
@@ -250,6 +252,11 @@ impl Careless {
         }
         send(cluster, node, boot, raws, self.rng.percent(30).then_some(since));
     }
+}
+
+/// Returns enough gas for five new slots, or for oversized calldata.
+fn ample_gas() -> u64 {
+    if AMSTERDAM.get().is_some() { 700_000 } else { 200_000 }
 }
 
 /// Returns a transaction of type `0x76` with the same call, whose gas another account pays.

@@ -155,6 +155,7 @@ pub(super) struct Pools {
 impl Pools {
     pub(super) fn new(history: &History) -> Self {
         super::work::HAS_FEES.set(history.seed % 7 >= 4);
+        super::work::AMSTERDAM.set(super::work::draw_amsterdam(history));
         let config = Config {
             // Not the lowest bits of the seed, because those select the trial.
             order: if history.seed.count_ones().is_multiple_of(2) { Order::Tip } else { Order::Arrival },

@@ -7,9 +7,13 @@ use alloy_consensus::Transaction;
 use alloy_primitives::{Address, hex};
 use baton_evm_engine::dev::blocks::WRITER;
 use baton_evm_engine::rules::envelope::Sent;
+use baton_evm_engine::rules::genesis::add_amsterdam;
 use serde_json::{Value, json};
 
 use super::{CARELESS, keys};
+use crate::history::History;
+use crate::history::swarm::Swarm;
+use crate::node::START;
 
 /// Writes as many slots as its input says.
 pub(super) const STORES: Address = Address::repeat_byte(0xc0);
@@ -25,9 +29,27 @@ pub(super) const ADMIN: usize = CARELESS.start;
 thread_local! {
     /// Whether the chain has fee rules and sponsors. `EvmChain` has no state, and each history has its own thread.
     pub(super) static HAS_FEES: Cell<bool> = const { Cell::new(false) };
+
+    /// The time at which Amsterdam begins, in seconds, if it does.
+    pub(super) static AMSTERDAM: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-/// Adds the contracts and the fee rules to a genesis file.
+/// The times from the start of a history to Amsterdam, in seconds.
+const FORK_DELAYS: [u64; 4] = [0, 3, 8, 14];
+
+/// Scenarios and planted bugs use the lower seeds, and depend on Osaka's prices.
+const FIRST_FORKING_SEED: u64 = 20;
+
+/// Returns the time of Amsterdam for half of the random histories.
+pub(super) fn draw_amsterdam(history: &History) -> Option<u64> {
+    if history.seed < FIRST_FORKING_SEED || history.deeds.is_empty() {
+        return None;
+    }
+    let delay = Swarm::of(history.seed)?.pick("amsterdam", &FORK_DELAYS)?;
+    Some(START.0 / 1_000_000_000 + delay)
+}
+
+/// Adds the contracts, the fee rules and Amsterdam to a genesis file.
 pub(super) fn extend(genesis: &str) -> String {
     let mut file: Value = serde_json::from_str(genesis).expect("the genesis is JSON");
     for (address, code) in [(STORES, WRITER), (BURNS, &[0xfe]), (COMPUTES, &[0xfe])] {
@@ -36,6 +58,9 @@ pub(super) fn extend(genesis: &str) -> String {
     if HAS_FEES.get() {
         file["config"]["evolve"] =
             json!({ "minBaseFee": 7, "feeRecipient": FEE_RECIPIENT, "parameterAdmin": keys()[ADMIN].1 });
+    }
+    if let Some(time) = AMSTERDAM.get() {
+        add_amsterdam(&mut file, time);
     }
     file.to_string()
 }
@@ -53,5 +78,18 @@ pub(super) fn time_on(node: usize) -> impl Fn(&Sent, u64) -> Duration {
         let time = Duration::from_nanos(gas * nanos_per_gas);
         crate::worked::add(node, time);
         time
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn half_of_the_fresh_seeds_and_no_older_one_cross_amsterdam() {
+        let crosses = |seed: &u64| draw_amsterdam(&History::of(*seed)).is_some();
+        assert!((35..65).contains(&(1_000..1_100).filter(crosses).count()));
+        // A planted bug, and a seed of `tests/seeds.txt` with a swarm.
+        assert!(![0, 90_000_000, 119_100_720].iter().any(crosses));
     }
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{B256, hex, keccak256};
 use baton_evm_engine::dev::Key;
+use baton_evm_engine::rules::genesis::add_amsterdam;
 use serde_json::{Value, json};
 use sim::process::{Eth, EthCluster, EthError, Geth, Wish, quantity};
 
@@ -75,6 +76,7 @@ impl Chain {
                 "suggestedFeeRecipient": block["miner"],
                 "withdrawals": [],
                 "parentBeaconBlockRoot": B256::ZERO,
+                "slotNumber": block["slotNumber"],
             });
             assert_eq!(
                 geth.get("testing_commitBlockV1", json!([attributes, txs, "0x"])).await,
@@ -108,7 +110,23 @@ fn remove_known_differences(value: &mut Value) {
     }
 }
 
-fn comparable(answer: Result<Value, EthError>) -> Value {
+/// Removes the listed differences of a step that exist only before Amsterdam.
+pub fn remove_older_differences(value: &mut Value) {
+    match value["op"].as_str() {
+        Some("SSTORE") => drop(value.as_object_mut().and_then(|step| step.remove("refund"))),
+        Some("DIFFICULTY") => value["op"] = json!("PREVRANDAO"),
+        Some("SLOTNUM") => value["op"] = json!("opcode 0x4b not defined"),
+        Some("EXCHANGE") => value["op"] = json!("opcode 0xe8 not defined"),
+        _ => {}
+    }
+    match value {
+        Value::Object(fields) => fields.values_mut().for_each(remove_older_differences),
+        Value::Array(items) => items.iter_mut().for_each(remove_older_differences),
+        _ => {}
+    }
+}
+
+pub fn comparable(answer: Result<Value, EthError>) -> Value {
     match answer {
         Ok(mut result) => {
             remove_known_differences(&mut result);
@@ -119,7 +137,7 @@ fn comparable(answer: Result<Value, EthError>) -> Value {
 }
 
 /// Returns the paths at which two values differ, with both sides.
-fn differences(path: &str, ours: &Value, theirs: &Value) -> Vec<String> {
+pub fn differences(path: &str, ours: &Value, theirs: &Value) -> Vec<String> {
     match (ours, theirs) {
         _ if ours == theirs => vec![],
         // Go writes 0.0 as 0.
@@ -137,20 +155,30 @@ fn differences(path: &str, ours: &Value, theirs: &Value) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_requests_get_the_same_answers_as_from_geth() {
-    let Some(program) = Geth::program() else {
-        return sim::skip(
-            "random_requests_get_the_same_answers_as_from_geth",
-            "geth",
-            "BATON_GETH does not name geth",
-        );
-    };
+    let genesis = EthCluster::genesis([Key::of(0).address()]);
+    compare("random_requests_get_the_same_answers_as_from_geth", genesis).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn random_requests_get_geths_answers_in_amsterdam() {
     let mut genesis = EthCluster::genesis([Key::of(0).address()]);
+    add_amsterdam(&mut genesis, 0);
+    compare("random_requests_get_geths_answers_in_amsterdam", genesis).await;
+}
+
+async fn compare(test: &str, mut genesis: Value) {
+    let Some(program) = Geth::program() else {
+        return sim::skip(test, "geth", "BATON_GETH does not name geth");
+    };
     let storage: BTreeMap<_, _> =
         [0, 1].map(|slot| (B256::with_last_byte(slot), B256::with_last_byte(5))).into();
     genesis["alloc"][PROBE.to_string()] = json!({ "balance": "0x1", "nonce": "0x1", "code": hex::encode_prefixed(PROBE_CODE), "storage": storage });
     let home = tempfile::tempdir().expect("a temporary directory");
     let mut process = Geth::new(&program, home.path(), &genesis.to_string()).await;
-    let ((), mut chain) = tokio::join!(process.start_with(&["--rpc.evmtimeout=3m"]), Chain::mine(&genesis));
+    let ((), mut chain) = tokio::join!(
+        process.start_with(&["--rpc.evmtimeout=3m", "--rpc.gascap=50000000"]),
+        Chain::mine(&genesis)
+    );
     for _ in 0..10 {
         if !chain.has_rising_times() {
             chain = Chain::mine(&genesis).await;
@@ -169,7 +197,11 @@ async fn random_requests_get_the_same_answers_as_from_geth() {
             if theirs.is_ok() {
                 answered.insert(method);
             }
-            let found = differences("", &comparable(ours), &comparable(theirs));
+            let mut answers = [ours, theirs].map(comparable);
+            if genesis["config"]["amsterdamTime"].is_null() {
+                answers.iter_mut().for_each(remove_older_differences);
+            }
+            let found = differences("", &answers[0], &answers[1]);
             if !found.is_empty() {
                 failures.push(format!("seed {seed}: {method} {params}\n{}", found.concat()));
             }

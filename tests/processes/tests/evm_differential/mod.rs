@@ -9,9 +9,11 @@
 //! The test is skipped unless `BATON_GETH` names geth. `BATON_SEED` sets the first seed, and `BATON_GETH_SEEDS`
 //! their number.
 
+mod amsterdam;
 mod answers;
 mod intended;
 mod pair;
+mod programs;
 mod requests;
 mod users;
 mod watchers;

@@ -251,6 +251,13 @@ impl<'a> Requests<'a> {
             );
         }
         let mut simulation = self.switches("traceTransfers validation returnFullTransactions");
+        // Avoids a listed difference: under Osaka, only geth caps the gas of a validated call.
+        if simulation["validation"] == true && self.blocks[0]["slotNumber"].is_null() {
+            let calls = blocks.iter_mut().filter_map(|block| block["calls"].as_array_mut()).flatten();
+            for call in calls.filter(|call| call["gas"].is_null()) {
+                call["gas"] = json!("0x100000");
+            }
+        }
         simulation["blockStateCalls"] = blocks.into();
         simulation
     }

@@ -35,6 +35,10 @@ const REQUESTS_HEIGHT: u64 = 20;
 /// Recorded requests and geth's responses.
 const ANSWERS: &str = include_str!("../../../../node/eth-rpc/src/tests/geth-1.17.11.json");
 
+/// The indices in `ANSWERS` of the responses that geth 1.17.12 has changed, and Baton has kept.
+/// `docs/ethereum/differences.md` lists them: an error code, the gas of validated simulations, and a step's refund.
+const CHANGED: [usize; 7] = [75, 96, 97, 98, 100, 101, 141];
+
 /// A geth process that builds blocks from given transactions.
 struct Geth {
     eth: String,
@@ -75,6 +79,7 @@ impl Geth {
                 "0",
             ],
             &["--nat", "none", "--port", "0", "--ipcdisable", "--miner.gaslimit", "60000000"],
+            &["--rpc.gascap", "50000000"],
             &[
                 "--http",
                 "--http.addr",
@@ -123,11 +128,13 @@ impl Geth {
     async fn check_answers(&self) {
         let mut all: Vec<Value> = serde_json::from_str(ANSWERS).unwrap();
         let mut different = vec![];
-        for request in &mut all {
+        for (index, request) in all.iter_mut().enumerate() {
             let (method, params) =
                 (request["method"].as_str().unwrap().to_owned(), request["params"].clone());
             let answer = self.answer(&self.eth, &method, params).await.unwrap();
-            if answer != request["answer"] {
+            if CHANGED.contains(&index) {
+                assert_ne!(answer, request["answer"], "geth no longer differs in response {index}");
+            } else if answer != request["answer"] {
                 different.push(format!("{method} {}: {answer}", request["params"]));
                 request["answer"] = answer;
             }
