@@ -145,6 +145,12 @@ impl Budget {
         self.last_instruction.get()
     }
 
+    /// Like `proceed`, before a transaction. It may halt before its first instruction, so the last one is forgotten.
+    pub(super) fn begin_transaction(&self) -> Result<(), RpcError> {
+        self.last_instruction.take();
+        self.proceed()
+    }
+
     pub(super) fn time_left(&self) -> Duration {
         let (since, timeout) = self.requested.get().unwrap_or((self.began, self.limits.timeout));
         timeout.saturating_sub(since.elapsed())

@@ -148,7 +148,7 @@ impl<'a> Sandbox<'a> {
         I: Inspector<EthEvmContext<&'b mut Scratch<'a>>>,
     {
         let budget = Rc::clone(self.budget());
-        budget.proceed()?;
+        budget.begin_transaction()?;
         let inspector = Metered::new(&budget, inspector);
         let mut evm = Machine::inspected(self.chain, &mut self.db, self.env.clone(), inspector);
         self.replaced.apply(evm.precompiles_mut());

@@ -107,7 +107,7 @@ impl Simulation<'_> {
         let mut gas = BlockGas::default();
         let mut done = Vec::with_capacity(calls.len());
         for call in calls {
-            self.budget.proceed()?;
+            self.budget.begin_transaction()?;
             let (mut call, left) = (call.clone(), gas.available(&env));
             let sender = call.from.unwrap_or_default();
             let next = executor.evm.db_mut().basic(sender)?.unwrap_or_default().nonce;

@@ -166,6 +166,15 @@ async fn a_simulated_block_has_a_limit_for_each_kind_of_gas() {
     assert_eq!(api.answer("eth_simulateV1", request(200_001 - SLOT_GAS)).await.unwrap_err().code, -38015);
 }
 
+#[tokio::test]
+async fn a_simulated_error_does_not_depend_on_the_previous_call() {
+    let payment = json!({ "from": Key::of(0).address(), "to": Address::repeat_byte(0xcc), "value": "0x1", "gas": "0x5208" });
+    let block = json!({ "stateOverrides": with_code("0x5f5ff3"), "calls": [{ "to": TARGET }, payment] });
+    let blocks =
+        get(&forked(vec![]).reads(), "eth_simulateV1", json!([{ "blockStateCalls": [block] }])).await;
+    assert_eq!(blocks[0]["calls"][1]["error"]["message"], "out of gas");
+}
+
 #[actix::test]
 async fn the_pending_block_counts_gas_like_a_real_one() {
     let node = forked(vec![]);
