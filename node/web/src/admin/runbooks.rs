@@ -97,7 +97,7 @@ pub(super) fn remedy(runbook: &str) -> Option<&'static str> {
         "backfill" => "Wait for the download. `baton status` shows its progress, or the missing source.",
         "da-fails" => "Repair the DA node or add funds. `baton doctor` on the leader tests both.",
         "deadlines" => {
-            "Renew or refill it in time. `baton doctor` on that machine names the file or account."
+            "Renew, refill or deploy it in time. `baton doctor` on that machine says what is needed."
         }
         "if-pruning-or-snapshots-stand-still" => {
             "Run `baton status` on that node, and repair what holds its blocks."
