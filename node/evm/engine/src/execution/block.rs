@@ -37,8 +37,8 @@ use super::receipt::{Receipt, Receipts};
 use crate::rules::chain::Chain;
 use crate::rules::chain::extensions::active;
 use crate::rules::envelope::{Envelope, Sent};
-use crate::rules::tx::Refusal;
-use crate::rules::{checks, deposit, fees, proposer};
+use crate::rules::tx::{Refusal, max_gas_limit};
+use crate::rules::{deposit, fees, proposer};
 use crate::state::AccountChange;
 use crate::state::database::StateAt;
 use crate::state::tables::{Account, ReceiptRecord};
@@ -241,7 +241,7 @@ pub(crate) fn run_with(
     let prague = chain.is_prague_active_at_timestamp(env.block_env.timestamp.saturating_to());
     let number = env.block_env.number.saturating_to();
     let can_rotate = chain.extensions().is_some_and(|all| active(&all.proposer_control, number).is_some());
-    let max_gas = checks::max_gas_limit(&env.cfg_env);
+    let max_gas = max_gas_limit(&env.cfg_env);
     let mut has_discarded = false;
     let execute = |tx: &Sent, written: &mut Written, may_rotate: MayRotate<'_>| {
         if amsterdam && tx.gas_limit() > max_gas {

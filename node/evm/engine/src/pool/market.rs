@@ -2,7 +2,7 @@
 
 use super::PendingTx;
 
-/// Gas of a plain transfer. Only in Amsterdam can a transaction use less, and the pool then fills no block with those.
+/// Gas of a plain transfer. Some transactions use less in Amsterdam, so a block of those keeps some room.
 pub(super) const TRANSFER_GAS: u64 = 21_000;
 
 /// Minimum gas per byte of calldata.

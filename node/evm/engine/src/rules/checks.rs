@@ -16,7 +16,7 @@ use super::envelope::Sent;
 use super::ev_tx::{self, Prices};
 use super::fees::floor;
 use super::runnable::Runnable;
-use super::tx::Refusal;
+use super::tx::{Refusal, max_gas_limit};
 
 /// Runs the stateless checks for including a transaction in the block after `head`.
 ///
@@ -118,11 +118,6 @@ fn check_chain_id(chain: &Chain, tx: &impl Transaction) -> Result<(), Refusal> {
         Some(id) => Err(Refusal::Sender(format!("invalid chain id for signer: have {id} want {want}"))),
         None => Ok(()),
     }
-}
-
-/// Returns the highest gas limit of a transaction. With EIP-8037, gas above Osaka's cap pays for new state.
-pub(crate) fn max_gas_limit(cfg: &CfgEnv) -> u64 {
-    if cfg.enable_amsterdam_eip8037 { u32::MAX.into() } else { revm::context::Cfg::tx_gas_limit_cap(cfg) }
 }
 
 /// Checks the gas that a transaction uses before it runs. From Amsterdam on, a block reserves only Osaka's cap for it,

@@ -5,11 +5,17 @@
 use alloy_consensus::{TxEnvelope, Typed2718};
 use alloy_eips::eip2718::{Decodable2718, Eip2718Error, Encodable2718};
 use alloy_primitives::{Address, B256, Signature, U256, keccak256};
+use revm::context::{Cfg, CfgEnv};
 use secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
 use secp256k1::{Message, SECP256K1};
 
 /// Maximum size of a transaction submitted by a user.
 pub const MAX_TX_BYTES: usize = 128 * 1024;
+
+/// Returns the highest gas limit of a transaction. With EIP-8037, gas above Osaka's cap pays for new state.
+pub(crate) fn max_gas_limit(cfg: &CfgEnv) -> u64 {
+    if cfg.enable_amsterdam_eip8037 { u32::MAX.into() } else { cfg.tx_gas_limit_cap() }
+}
 
 /// Reason for rejecting or skipping a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -7,6 +7,7 @@ use alloy_primitives::{Address, Bytes, U256};
 use super::Chain;
 use super::extensions::{Scheduled, active};
 use crate::rules::fees::{FeeRules, MAX_GAS_LIMIT, MIN_GAS_LIMIT, PARAMETERS_SLOT, Parameters, floor};
+use crate::rules::tx::max_gas_limit;
 
 impl Chain {
     /// Returns the fee rules of the genesis, with their first block.
@@ -71,7 +72,7 @@ impl Chain {
     /// Returns the highest gas limit of a transaction in the block after `parent`, if that block has this time.
     pub(crate) fn next_tx_gas_limit(&self, parent: &Header, time: u64) -> u64 {
         let env = self.next(parent, time);
-        crate::rules::checks::max_gas_limit(&env.cfg_env).min(env.block_env.gas_limit)
+        max_gas_limit(&env.cfg_env).min(env.block_env.gas_limit)
     }
 
     /// Returns the minimum base fee of the block after `parent`, in wei.
