@@ -35,6 +35,7 @@ const COMMANDS: &[(Coverage, &str)] = &[
     (Step("back-up"), "backup create"),
     (Step("restore"), "backup restore"),
     (Step("start-from-snapshot"), "snapshot create, snapshot restore"),
+    (NoChange, "cluster new"),
     (NoChange, "bundle"),
     (NoChange, "doctor, net-info, profile, version, completions, devnet, load, chain show, store inspect"),
     (
