@@ -141,6 +141,23 @@ fn an_ethereum_node_starts_beside_prometheus() {
 }
 
 #[test]
+fn a_launch_from_a_balancer_accepts_a_remote_da_node() {
+    if Apart::offline("production::a_launch_from_a_balancer_accepts_a_remote_da_node", &[]) == Apart::Done {
+        return;
+    }
+    // With this setting, which balancers often have, a program can bind any address.
+    let script = r#"echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind
+        ln -s "$0" baton; echo 'exit 255' >ssh; chmod +x ssh; PATH=$PWD:$PATH
+        baton cluster new --owner 0x52908400098527886E0F7030069857D2E4169EE7 --da http://10.0.0.50:26658 a b c
+        baton cluster plan cluster.yaml --insecure-fast-kdf
+        sh cluster/launch.sh cluster.yaml"#;
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let output = Command::new("sh").args(["-ec", script]).arg(baton()).current_dir(&directory).output();
+    let log = String::from_utf8_lossy(&output.expect("a shell runs").stderr).into_owned();
+    assert!(log.contains("step 1 stopped: node1: cannot log in"), "{log}");
+}
+
+#[test]
 fn five_commands_give_three_namespaces_a_cluster() {
     if Apart::of("production::five_commands_give_three_namespaces_a_cluster") == Apart::Done {
         return;

@@ -30,7 +30,7 @@ use self::preview::Comparison;
 use self::scratch::Scratch;
 use super::file::{Plan, Role};
 use super::nodes::{self, Node, PeerIds};
-use super::{PlanArgs, accounts, chain, draft, hosts, revisions};
+use super::{PlanArgs, accounts, chain, draft, hosts, revisions, starter};
 use crate::admin::status::Status;
 use crate::config::{Env, Flags, Settings, config_file, table};
 use crate::exit::ExitError;
@@ -264,8 +264,9 @@ impl Run<'_> {
             return Ok(());
         };
         let common = self.operation.common();
-        // Only an address of this machine on which nothing listens can be bound.
-        if common.dry_run || common.allow_failures || TcpListener::bind(address).is_err() {
+        // A balancer's machine may bind addresses that it lacks, so only the route shows whose address this is.
+        let is_own = starter::own_address(&address.ip().to_string()).is_ok_and(|own| own == address.ip());
+        if common.dry_run || common.allow_failures || !is_own || TcpListener::bind(address).is_err() {
             return Ok(());
         }
         Err(ExitError::config(format!(

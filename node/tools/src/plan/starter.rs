@@ -111,7 +111,7 @@ pub fn run(args: &StarterArgs) -> Result<(), ExitError> {
 
 /// Returns the address from which this machine reaches a host. Connecting a UDP socket sends nothing.
 #[allow(clippy::disallowed_methods, reason = "a command, outside of any simulation")]
-fn own_address(host: &str) -> Result<IpAddr, ExitError> {
+pub(super) fn own_address(host: &str) -> Result<IpAddr, ExitError> {
     let find = || -> std::io::Result<IpAddr> {
         let target = (host, DA_PORT).to_socket_addrs()?.next().ok_or(std::io::ErrorKind::NotFound)?;
         let socket = UdpSocket::bind(if target.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" })?;
