@@ -39,8 +39,9 @@ use crate::{Bucket, Cluster, ClusterPlan, KeyPlan, Machine, P2pNet, Rotation};
 
 const WITHIN: Duration = Duration::from_secs(90);
 const FORCED_EPOCH_DA_BLOCKS: u64 = 20;
-/// The grace period must outlast a burst that takes a block per transaction, also while a backlog makes DA's blocks fast.
-const BURST_EPOCH_DA_BLOCKS: u64 = 30;
+/// The grace period must outlast the largest burst (8 blocks), a failover and the posting: 15 blocks. The simulated DA
+/// layer makes a block per submission, so up to 4 per block of the chain while a move posts old blocks again.
+const BURST_EPOCH_DA_BLOCKS: u64 = 60;
 /// The retentions that members get. The last two exceed every history.
 const RETENTIONS: [Option<u64>; 4] = [Some(24), Some(60), Some(100_000), None];
 
