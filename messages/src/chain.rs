@@ -46,7 +46,7 @@ pub struct Header {
     pub app_hash: Bytes,
     /// Address of the proposer: SHA-256 of its raw public key.
     pub proposer_address: Bytes,
-    /// Empty unless an application sets it.
+    /// Empty unless an application sets it, or the block announces a rule.
     pub validator_hash: Bytes,
     pub chain_id: String,
     /// Set only on chains older than ev-node 1.0.

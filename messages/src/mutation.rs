@@ -132,6 +132,10 @@ mutations! {
         "A snapshot is stored under the next height instead of its own.";
     SkippedStands: "a skipped transaction stands", "P5", "node/evm/engine/src/execution/block.rs",
         "An Ethereum transaction that was skipped counts as executed.";
+    BarredRuns: "a barred sender runs", "P5", "node/evm/engine/src/execution/block.rs",
+        "Execution ignores the list of senders, so only the pool enforces it.";
+    NoticeUnchecked: "notice unchecked", "P5", "node/evm/engine/src/embedded/agreement.rs",
+        "A full node executes a block although it lacks the state change that the header announces.";
     PositionLater: "replay on top", "P4, P5", "node/evm/engine/src/embedded.rs",
         "The EVM's position is written with the next block, so a block runs twice after a crash.";
     ReceiptStays: "rollback keeps a receipt", "P5", "node/evm/engine/src/embedded.rs",

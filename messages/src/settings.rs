@@ -8,8 +8,10 @@ use std::fmt;
 use std::sync::Arc;
 
 use actix::Message;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::chain::Header;
 use crate::cluster::ChangeError;
 use crate::mutation::{Mutation, planted};
 use crate::types::{Hash, Height, Timestamp, Tip};
@@ -22,6 +24,14 @@ pub const MAX_SETTING_BYTES: usize = 256;
 
 /// Precedes the height at the end of the name of a fork that begins at a block.
 pub const FROM_BLOCK: &str = " from block ";
+
+/// Precedes [`FROM_BLOCK`] in the name of a fork that the header of its first block names. A full node has no record, and
+/// learns from that header that it lacks the fork.
+#[doc(hidden)]
+pub const ANNOUNCED: &str = " (announced)";
+
+/// Distinguishes a notice from the values that other applications put into a header's `validator_hash`.
+const NOTICE_PREFIX: &str = "baton rules\n";
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
@@ -98,6 +108,30 @@ impl Rules {
             .filter(|conflict| conflict.affects(time))
             .map(|conflict| conflict.difference);
         by_time.or_else(|| Some(self.height_conflict(cluster).filter(|(from, _)| height >= *from)?.1))
+    }
+
+    /// Returns the names of the [`ANNOUNCED`] forks that begin at this height.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn announced_at(&self, height: Height) -> Vec<String> {
+        let ending = format!("{ANNOUNCED}{FROM_BLOCK}{}", height.0);
+        self.forks.keys().filter(|name| name.ends_with(&ending)).cloned().collect()
+    }
+
+    /// Returns the `validator_hash` of the header at this height. It is empty unless an [`ANNOUNCED`] fork begins there.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn notice(&self, height: Height) -> Bytes {
+        let names = self.announced_at(height);
+        if names.is_empty() { Bytes::new() } else { format!("{NOTICE_PREFIX}{}", names.join("\n")).into() }
+    }
+
+    /// Returns the names in a header's [notice](Rules::notice).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn announced_by(header: &Header) -> Vec<String> {
+        let Some(names) = header.validator_hash.strip_prefix(NOTICE_PREFIX.as_bytes()) else { return vec![] };
+        String::from_utf8_lossy(names).lines().map(str::to_owned).collect()
     }
 
     /// Returns every rule as a name and a text.
@@ -254,6 +288,21 @@ pub struct AdoptSettings {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_encoding_of_a_notice_is_fixed() {
+        let names = ["b (announced) from block 7", "a (announced) from block 7", "c from block 7"];
+        let rules =
+            Rules { forks: names.map(|name| (name.to_owned(), Some(u64::MAX))).into(), ..Rules::default() };
+        let header = Header { validator_hash: rules.notice(Height(7)), ..Header::default() };
+        assert_eq!(
+            header.validator_hash,
+            "baton rules\na (announced) from block 7\nb (announced) from block 7"
+        );
+        assert_eq!(Rules::announced_by(&header), [names[1], names[0]]);
+        assert!(rules.notice(Height(8)).is_empty());
+        assert!(Rules::announced_by(&Header { validator_hash: vec![0; 32].into(), ..header }).is_empty());
+    }
 
     fn forks(times: &[(&str, Option<u64>)]) -> Rules {
         Rules {

@@ -42,6 +42,7 @@ use baton_messages::executor::ProductionChanged;
 use baton_messages::forced::AwaitForced;
 use baton_messages::raft::{ProposeError, Settle};
 use baton_messages::sequencer::CheckBacklog;
+use baton_messages::settings::Rules;
 use baton_messages::supervisor::{CheckAgain, FollowerLagged, StopProducing};
 use baton_messages::types::{Grant, Height, StateRoot};
 pub use baton_ports::build;
@@ -243,6 +244,7 @@ pub struct Executor {
     info: Option<Recipient<GetExecutionInfo>>,
     backlog: Option<ForcedBacklog>,
     key_limits: KeyLimits,
+    rules: Arc<Rules>,
 }
 
 impl Executor {
@@ -262,6 +264,7 @@ impl Executor {
             info,
             patience,
             key_limits,
+            rules,
         } = setup;
         let max_bytes = config.max_bytes;
         Self {
@@ -303,6 +306,7 @@ impl Executor {
             patience,
             info,
             key_limits,
+            rules,
             backlog: None,
         }
     }
@@ -432,6 +436,7 @@ impl Executor {
             patience: self.patience.clone(),
             info: self.info.clone(),
             key_limits: self.key_limits.clone(),
+            rules: self.rules.clone(),
             backlog: self.backlog,
             executed: self.executed.clone(),
             may_be_empty: self.may_be_empty(),

@@ -13,9 +13,9 @@ use alloy_evm::block::BlockExecutor;
 use alloy_evm::eth::EthBlockExecutor;
 use alloy_primitives::U64;
 use baton_evm_engine::Chain;
-use baton_evm_engine::execution::block;
 use baton_evm_engine::execution::machine::Machine;
 use baton_evm_engine::execution::receipt::Receipts;
+use baton_evm_engine::execution::{block, state_change};
 use revm::database::State;
 use revm::inspector::NoOpInspector;
 use serde::Serialize;
@@ -64,6 +64,7 @@ impl Api {
         let env = chain.with_byte_price(chain.env_of(header), &parent);
         let view = View::after(self, parent.number, budget);
         let mut state = State::builder().with_database_ref(view).with_bal_builder().build();
+        state_change::apply(chain, header.number, &mut state)?;
         let evm = Machine::inspected(chain, &mut state, env, Metered::new(budget, NoOpInspector));
         let mut executor = EthBlockExecutor::new(evm, block::after(header.parent_hash), chain, Receipts);
         executor.apply_pre_execution_changes().map_err(|error| RpcError::internal(&error))?;

@@ -10,7 +10,9 @@ use alloy_primitives::B256;
 use alloy_rpc_types_eth::BlockOverrides;
 use alloy_rpc_types_eth::state::StateOverride;
 use baton_evm_engine::Chain;
-use baton_evm_engine::execution::machine::{Machine, mint};
+use baton_evm_engine::execution::machine::{Machine, mint, sender_list};
+use baton_evm_engine::execution::state_change;
+use baton_evm_engine::rules::envelope::Sent;
 use baton_evm_engine::rules::proposer;
 use baton_evm_engine::rules::runnable::Runnable;
 use revm::context::result::{EVMError, ResultAndState};
@@ -75,8 +77,15 @@ impl<'a> Sandbox<'a> {
         Ok(self)
     }
 
-    /// Runs the system calls that precede the transactions of a block.
+    /// Returns whether the chain's list of senders bars a signed transaction.
+    pub(super) fn bars(&mut self, tx: &Sent) -> Result<bool, RpcError> {
+        let number = self.env.block_env.number.saturating_to();
+        Ok(sender_list::refusal(self.chain, number, &mut self.db, tx)?.is_some())
+    }
+
+    /// Runs the state change and the system calls that precede the transactions of a block.
     pub(super) fn begin_block(&mut self, parent_hash: B256) -> Result<(), RpcError> {
+        state_change::apply(self.chain, self.env.block_env.number.saturating_to(), &mut self.db)?;
         let budget = Rc::clone(self.budget());
         let inspector = Metered::new(&budget, NoOpInspector);
         let mut evm = Machine::inspected(self.chain, &mut self.db, self.env.clone(), inspector);

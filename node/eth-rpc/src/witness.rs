@@ -56,6 +56,8 @@ impl Api {
     fn replay_whole(&self, block: &Replay) -> Result<Sandbox<'_>, RpcError> {
         let (header, mut sandbox) = (&block.record.header, self.before(block, 0, Work::Proof)?);
         for tx in &block.txs {
+            // The block has read the list of senders for each transaction.
+            sandbox.bars(tx)?;
             let done = sandbox.inspect(&Runnable::of(tx), NoOpInspector)?;
             sandbox.commit(done);
         }

@@ -67,6 +67,12 @@ pub trait Explorer: Send + Sync + 'static {
     fn wallet(&self) -> Option<Wallet> {
         None
     }
+
+    /// Returns the first block with a list of senders and that list's mode, if the chain has one.
+    #[doc(hidden)]
+    fn sender_list(&self) -> Option<(u64, String)> {
+        None
+    }
 }
 
 /// The result of looking up a transaction by the app's hash.

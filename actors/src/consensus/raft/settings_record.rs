@@ -16,6 +16,7 @@ use baton_messages::cluster::{ChangeError, Condition};
 use baton_messages::command::{Command, SHARED_VERSION, Verdict};
 use baton_messages::settings::{AdoptSettings, ClusterSettings, Difference, SettingsEntry, SettingsRecord};
 use baton_messages::types::{Hash, Member, MemberId, Term, Tip};
+use futures::future::join_all;
 use tokio::time::Instant;
 use tracing::{debug, info};
 
@@ -222,6 +223,32 @@ async fn fetch(shared: &ClusterState, member: Member) -> Result<ClusterSettings,
         None => Err(refused(&"a witness has none of the cluster's settings")),
         _ => Err(refused(&"unexpected reply")),
     }
+}
+
+/// Refuses a resume while a voter has an announced rule for the next block that the record lacks. That block would be
+/// produced without the rule, and the rule could never be recorded. A voter that is down does not count.
+pub(crate) async fn check_resume(shared: &ClusterState, view: &View) -> Result<(), ChangeError> {
+    let reader = shared.reader();
+    // An engine without a schedule has no such rules.
+    let Some(record) = reader.settings().filter(|record| !record.settings.rules.forks.is_empty()) else {
+        return Ok(());
+    };
+    let next = reader.tip().height.next();
+    let voters = voters(shared, view, shared.times.heartbeat);
+    let replies = join_all(voters.iter().map(|voter| fetch(shared, voter.member.clone()))).await;
+    // The record may have followed the majority meanwhile.
+    let recorded = reader.settings().unwrap_or(record).settings.rules.announced_at(next);
+    for (voter, reply) in voters.iter().zip(replies) {
+        let Ok(settings) = reply else { continue };
+        if let Some(rule) = settings.rules.announced_at(next).iter().find(|rule| !recorded.contains(rule)) {
+            return Err(ChangeError::Refused(format!(
+                "the next block would lack a rule that {} has: {rule}. Restart most voters with that rule, or remove it \
+                 from that member, and resume again",
+                voter.member.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the reply to `Request::ClusterSettings`.

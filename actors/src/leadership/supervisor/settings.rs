@@ -124,7 +124,10 @@ impl Supervisor {
             leader: self.settings_check.leader_hash,
             begins_chain: self.role.leader() == Some(self.sources.member) && tip.height == Height(0),
         };
-        let rules = comparison.rules_error(tip.height.next(), (self.sources.now)().max(tip.time));
+        // A paused chain has no next block yet. Its members must stay eligible while they restart, one at a time, with a
+        // rule for that block.
+        let height = if self.sources.reader.pause().is_some() { tip.height } else { tip.height.next() };
+        let rules = comparison.rules_error(height, (self.sources.now)().max(tip.time));
         let settings = comparison.settings_error();
         let conflict = comparison.conflict();
         if conflict != self.settings_check.conflict {

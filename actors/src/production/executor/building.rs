@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{MailboxError, Recipient};
-use baton_messages::chain::{Block, Signer};
+use baton_messages::chain::{Block, Header, Signer};
 use baton_messages::command::{FORCED_VERSION, ForcedPosition};
 use baton_messages::da_limit::DaLimit;
 use baton_messages::engine::{
@@ -15,6 +15,7 @@ use baton_messages::forced::{Forced, ForcedTx, NextForced, OWED_BYTES};
 use baton_messages::forced_network::{self, ForcedNetwork};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::sequencer::{Batch as QueuedBatch, DropTxs, HoldTxs, NextBatch};
+use baton_messages::settings::Rules;
 use baton_messages::types::{Height, StateRoot, Timestamp, Tx};
 use baton_messages::wire::p2p::MAX_TXS;
 use baton_storage::Reader;
@@ -53,6 +54,7 @@ pub(super) struct BlockBuilder {
     pub(super) info: Option<Recipient<GetExecutionInfo>>,
     pub(super) backlog: Option<ForcedBacklog>,
     pub(super) key_limits: signable::KeyLimits,
+    pub(super) rules: Arc<Rules>,
 }
 
 impl BlockBuilder {
@@ -68,13 +70,20 @@ impl BlockBuilder {
         let room = self.key_limits.room(&proposer, height, self.reader.chain_id());
         let Batch { txs, forced, advances_forced, time, backlog } =
             self.batch(height, parent.as_deref(), room).await?;
-        if txs.is_empty() && !self.may_be_empty && !advances_forced && backlog.is_none() {
+        // An announced rule can change the state, so lazy mode must not delay its block.
+        let notice = self.rules.notice(height);
+        if txs.is_empty() && !self.may_be_empty && !advances_forced && backlog.is_none() && notice.is_empty()
+        {
             return Ok(None);
         }
         let genesis = self.reader.genesis();
         let now = time.unwrap_or_else(|| self.time_after(parent.as_deref()));
         let began = Instant::now();
-        let block = build::next_block(genesis, parent.as_deref(), &root, &proposer, now, txs);
+        let mut block = build::next_block(genesis, parent.as_deref(), &root, &proposer, now, txs);
+        if !notice.is_empty() {
+            let header = Header { validator_hash: notice, ..block.header().clone() };
+            block = Block::committing(header, block.data().clone());
+        }
         self.metrics.took("block_encode", began);
         Ok(Some(Proposal { block: Arc::new(block), forced, backlog }))
     }

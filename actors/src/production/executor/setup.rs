@@ -1,11 +1,14 @@
 //! The executor's dependencies.
 
+use std::sync::Arc;
+
 use actix::Recipient;
 use baton_messages::chain::Signer;
 use baton_messages::clock::CheckClock;
 use baton_messages::da_limit::GetDaLimit;
 use baton_messages::engine::GetExecutionInfo;
 use baton_messages::sequencer::CheckBacklog;
+use baton_messages::settings::Rules;
 use baton_storage::Reader;
 
 use super::{Config, KeyLimits, Links, Metrics};
@@ -35,6 +38,8 @@ pub struct Setup {
     pub patience: Patience,
     /// The message sizes that this node's keys can sign.
     pub key_limits: KeyLimits,
+    /// The engine's rules, some of which the header of their first block announces.
+    pub rules: Arc<Rules>,
 }
 
 impl Setup {
@@ -61,6 +66,7 @@ impl Setup {
             info: None,
             patience: Patience::default(),
             key_limits: KeyLimits::default(),
+            rules: Arc::default(),
         }
     }
 }

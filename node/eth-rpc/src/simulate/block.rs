@@ -22,6 +22,7 @@ use alloy_rpc_types_eth::{Block, BlockTransactions, Log, Transaction, Transactio
 use alloy_trie::root::ordered_trie_root_encoded;
 use baton_evm_engine::execution::machine::Machine;
 use baton_evm_engine::execution::receipt::{Receipt, Receipts};
+use baton_evm_engine::execution::state_change;
 use baton_evm_engine::rules::envelope::TxType;
 use baton_evm_engine::rules::fees::PRECOMPILE;
 use baton_evm_engine::state::AccountChange;
@@ -75,6 +76,11 @@ impl Simulation<'_> {
             return Err(RpcError::params(reason));
         }
         let (env, mut change, mut replaced) = (self.env(&planned), Change::default(), Replaced::default());
+        self.state.bal_state.bal_builder = is_amsterdam(&env).then(Bal::new);
+        self.state.reset_bal_index();
+        state_change::apply(self.chain, planned.number, &mut self.state)?;
+        // The block's access list does not include the overrides.
+        let access_list = self.state.bal_state.bal_builder.take();
         if let Some(state) = state {
             replaced = Replaced::by(state, self.chain, &env)?;
             let emptied = state.iter().filter(|(_, account)| account.state.is_some());
@@ -93,9 +99,7 @@ impl Simulation<'_> {
             tx_count_hint: Some(calls.len()),
             slot_number: None,
         };
-        // The block's access list does not include the overrides.
-        self.state.bal_state.bal_builder = is_amsterdam(&env).then(Bal::new);
-        self.state.reset_bal_index();
+        self.state.bal_state.bal_builder = access_list;
         let logs = Metered::new(&self.budget, Logs::new(self.transfers, &env, &self.budget));
         let mut evm = Machine::inspected(self.chain, &mut self.state, env.clone(), logs);
         replaced.apply(evm.precompiles_mut());

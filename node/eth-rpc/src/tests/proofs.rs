@@ -20,7 +20,7 @@ use crate::budget::Work;
 use crate::{Api, CallLimits};
 
 /// Verifies the proof of an account that exists, and of two of its slots.
-async fn verify(api: &Api, address: Address, tag: &str) {
+pub(super) async fn verify(api: &Api, address: Address, tag: &str) {
     let header = get(api, "eth_getHeaderByNumber", json!([tag])).await;
     let root: B256 = serde_json::from_value(header["stateRoot"].clone()).unwrap();
     let proof = get(api, "eth_getProof", json!([address, ["0x1", "0x50"], tag])).await;

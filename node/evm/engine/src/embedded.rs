@@ -265,6 +265,7 @@ impl Evm {
         if height.0 != at.head.number + 1 {
             return Err(EngineError::NotNext { asked: height, at: Height(at.head.number) });
         }
+        self.check_notice(block.header())?;
         self.check_agreement(height.0)?;
         let Sealed { skipped, mut batch, record, state, effort: (changes, sealing) } =
             self.results_of(block)?;
@@ -511,6 +512,7 @@ impl Execution for Evm {
         store: &dyn Backend,
         next: &Block,
     ) -> Result<Option<StateRoot>, EngineError> {
+        self.check_notice(next.header())?;
         Ok(Some(root(self.working(|this| this.trial_root(store, next)).await?)))
     }
 

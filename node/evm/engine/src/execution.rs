@@ -12,4 +12,6 @@ pub(crate) mod pending_rotations;
 pub(crate) mod pool_link;
 pub mod receipt;
 pub(crate) mod rotations;
+#[doc(hidden)]
+pub mod state_change;
 pub(crate) mod unpaid;

@@ -14,5 +14,9 @@ pub mod genesis;
 pub(crate) mod pending;
 pub mod proposer;
 pub mod runnable;
+#[doc(hidden)]
+pub mod sender_list;
 pub mod senders;
+#[doc(hidden)]
+pub mod state_change;
 pub mod tx;

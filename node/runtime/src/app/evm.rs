@@ -31,6 +31,7 @@ use crate::config::text::bindable;
 use crate::config::{Settings, table};
 use crate::exit::ExitError;
 use crate::home::Home;
+use crate::init::added::AddedArgs;
 use crate::init::args::InitArgs;
 
 /// Maximum fee per gas of generated transactions, in wei.
@@ -183,7 +184,8 @@ impl App for EvmApp {
         };
         let explorer: MakeExplorer = {
             let (rpc, shared, store) = (rpc.clone(), shared.clone(), Arc::clone(store));
-            let network = Network::of(chain.id(), settings);
+            let mut network = Network::of(chain.id(), settings);
+            network.sender_list = chain.sender_list().map(|(from, mode)| (from, mode.to_string()));
             let members = members()?;
             Box::new(move |intake| {
                 let reader = intake.reader.clone();
@@ -267,16 +269,17 @@ impl App for EvmApp {
     }
 
     fn init(&self, files: &Home, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
-        genesis::init(files, settings, args, false)
+        genesis::init(files, settings, args, &AddedArgs::default())
     }
 
-    fn init_with_amsterdam(
+    fn init_with(
         &self,
         files: &Home,
         settings: &Settings,
         args: &InitArgs,
+        added: &AddedArgs,
     ) -> Result<(), ExitError> {
-        genesis::init(files, settings, args, true)
+        genesis::init(files, settings, args, added)
     }
 }
 

@@ -66,7 +66,7 @@ mod tests {
         };
         assert_eq!(
             reported("evm"),
-            ["eth.allow_unprotected_txs", "eth.coin_symbol", "eth.min_tip", "eth.order"]
+            ["eth.allow_unprotected_txs", "eth.coin_symbol", "eth.min_tip", "eth.order", "eth.private_pool"]
         );
         assert_eq!(reported("kv"), [""; 0]);
     }

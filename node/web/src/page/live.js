@@ -71,6 +71,8 @@ function render() {
   document.title = `${$('sheet').hidden ? said.spoken.split(/[.:]/)[0] : $('sheet-title').textContent} · ${s.chain_id}`;
   put($('where'), `${s.chain_id}, as ${s.node_id} sees it (Baton ${s.version}), ${span(since(node.at))} ago`);
   $('to-wallet').hidden = !s.wallet;
+  $('sender-list').hidden = !s.sender_list;
+  if (s.sender_list) put($('sender-list'), `From block ${s.sender_list.from}, an admin's ${s.sender_list.mode} list decides who may send, also through DA.`);
   if (isOld()) return;
   listProblems(s);
   leads(s);

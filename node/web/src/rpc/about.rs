@@ -100,6 +100,9 @@ impl About {
         body["pool"] = json!(self.pool.as_ref().map(|pool| pool.read(status, self.block_time)));
         body["spending"] = json!(self.spending.as_ref().map(|feed| feed.borrow().clone()));
         body["wallet"] = json!(self.explorer.as_ref().and_then(|explorer| explorer.wallet()));
+        if let Some((from, mode)) = self.explorer.as_ref().and_then(|explorer| explorer.sender_list()) {
+            body["sender_list"] = json!({ "mode": mode, "from": from });
+        }
         body["history"] = json!(status.history);
         let da = &mut body["da"];
         da["backlog"] = json!(status.tip.height.0.saturating_sub(status.da.included.0));

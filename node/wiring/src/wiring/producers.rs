@@ -117,6 +117,7 @@ impl Producers {
         setup.info = self.info.clone();
         setup.patience = self.patience.clone();
         setup.key_limits = self.key_limits.clone();
+        setup.rules = settings.supervisor.settings.rules.clone().into();
         setup
     }
 

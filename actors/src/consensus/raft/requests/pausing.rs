@@ -18,8 +18,8 @@ use crate::consensus::members::pausing::{Refusal, check};
 use crate::consensus::members::question;
 use crate::consensus::members::shared::{ClusterState, Openraft, View};
 use crate::consensus::members::transport::CallError;
-use crate::consensus::raft::change;
 use crate::consensus::raft::proposing::confirmed;
+use crate::consensus::raft::{change, settings_record};
 
 /// Interval between checks for missing status reports.
 const REPORT_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -63,6 +63,7 @@ pub(crate) async fn record(
     reason = reason.map(|text| shortened(PauseKind::Ordinary.encode(&text)));
     let resumes = reason.is_none() && shared.reader().pause().is_some();
     if resumes {
+        settings_record::check_resume(shared, &view).await?;
         match check_tip(shared).await {
             Ok(()) => {}
             Err(ChangeError::Unconfirmed(cause)) => reason = Some(waiting_reason(&cause)),

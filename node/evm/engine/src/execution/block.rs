@@ -32,8 +32,9 @@ use revm::database::{BundleAccount, State};
 use revm::state::EvmState;
 use tokio::time::Instant;
 
-use super::machine::{Machine, mint};
+use super::machine::{Machine, mint, sender_list};
 use super::receipt::{Receipt, Receipts};
+use super::state_change;
 use crate::rules::chain::Chain;
 use crate::rules::chain::extensions::active;
 use crate::rules::envelope::{Envelope, Sent};
@@ -228,6 +229,11 @@ pub(crate) fn run_with(
     let amsterdam = env.cfg_env.enable_amsterdam_eip8037;
     let mut state =
         State::builder().with_database(database).with_bundle_update().with_bal_builder_if(amsterdam).build();
+    let number = env.block_env.number.saturating_to();
+    let unreadable = |error: &dyn std::fmt::Display| {
+        failure.take().unwrap_or_else(|| StoreError::Corrupt(format!("cannot read the state: {error}")))
+    };
+    state_change::apply(chain, number, &mut state).map_err(|error| unreadable(&error))?;
     let evm = Machine::new(chain, &mut state, env.clone());
     let mut executor = EthBlockExecutor::new(evm, context.clone(), chain, Receipts);
     let failed = |error: &BlockExecutionError| {
@@ -239,13 +245,18 @@ pub(crate) fn run_with(
     // The access list numbers its changes: 0 before the transactions, then one index each, and a last one after them.
     executor.evm_mut().db_mut().bump_bal_index();
     let prague = chain.is_prague_active_at_timestamp(env.block_env.timestamp.saturating_to());
-    let number = env.block_env.number.saturating_to();
     let can_rotate = chain.extensions().is_some_and(|all| active(&all.proposer_control, number).is_some());
     let max_gas = max_gas_limit(&env.cfg_env);
     let mut has_discarded = false;
     let execute = |tx: &Sent, written: &mut Written, may_rotate: MayRotate<'_>| {
         if amsterdam && tx.gas_limit() > max_gas {
             return Ok(Err(Refusal::GasCap { cap: max_gas, gas: tx.gas_limit() }));
+        }
+        let barred = sender_list::refusal(chain, number, executor.evm_mut().db_mut(), tx);
+        if let Some(refusal) = barred.map_err(|error| unreadable(&error))?
+            && !planted(Mutation::BarredRuns)
+        {
+            return Ok(Err(refusal));
         }
         let mut outcome = Ok(());
         let executed = executor.execute_transaction_with_commit_condition(tx, |ran| {

@@ -9,6 +9,8 @@ pub mod mint;
 mod parameters;
 pub mod precompiles;
 mod proposer;
+#[doc(hidden)]
+pub mod sender_list;
 mod stateful;
 
 use std::sync::Arc;

@@ -18,7 +18,7 @@ use crate::rules::chain::Chain;
 use crate::rules::deployers::{self, Listed};
 use crate::rules::senders::Senders;
 use crate::rules::tx::Refusal;
-use crate::rules::{admission, checks};
+use crate::rules::{admission, checks, sender_list};
 use crate::state::tables::Account;
 use crate::state::{self, records};
 use crate::workers;
@@ -34,6 +34,10 @@ const MAX_INLINE_TXS: usize = 4;
 
 /// Maximum number of batches that are decoded at a time.
 const CONCURRENT_DECODES: usize = 2;
+
+/// Maximum number of authorizations in a new transaction if the chain has a list of senders. The pool's thread recovers
+/// each authority, before anyone pays for it.
+const MAX_AUTHORIZATIONS: usize = 64;
 
 /// An account after a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,6 +94,14 @@ pub trait Ledger: 'static {
     /// Returns the reason why a pending transaction has become invalid, if it is known without waiting.
     fn objection(&self, tx: &PendingTx) -> Option<Refusal> {
         let _ = tx;
+        None
+    }
+
+    /// Returns the refusal for the first of `accounts` that the chain's list of senders bars from the next block, if that
+    /// is known without waiting.
+    #[doc(hidden)]
+    fn barred(&self, accounts: &mut dyn Iterator<Item = Address>) -> Option<Refusal> {
+        let _ = accounts;
         None
     }
 
@@ -257,6 +269,18 @@ impl StoreLedger {
         matches!(Listed::of(extensions).may_deploy(tx.sender, read), Ok(false))
     }
 
+    /// Returns the reason why the list of senders keeps a new transaction out of the pool, if it does.
+    fn sender_list_refusal(&self, head: &Header, tx: &PendingTx) -> Option<Refusal> {
+        self.chain.sender_list_at(head.number + 1)?;
+        let sent = tx.decoded.as_deref()?;
+        if sent.authorization_list().is_some_and(|list| list.len() > MAX_AUTHORIZATIONS) {
+            return Some(Refusal::Other(format!(
+                "too many authorizations: a chain with a list of senders accepts {MAX_AUTHORIZATIONS} per transaction"
+            )));
+        }
+        self.barred(&mut sender_list::signers(sent))
+    }
+
     fn describe(&self, account: Option<Account>, block: u64) -> Result<AccountState, StoreError> {
         let backend = self.backend.as_ref();
         let Account { nonce, balance, code_hash, .. } = account.unwrap_or(Account::EMPTY);
@@ -306,6 +330,9 @@ impl Ledger for StoreLedger {
         }
         admission::check_low_s(&tx.raw)?;
         self.check(head, tx)?;
+        if let Some(refusal) = self.sender_list_refusal(head, tx) {
+            return self.unless_mined(tx, refusal);
+        }
         // A creation that is already pending stays, because the admin can restore its sender's permission.
         if self.lacks_deploy_permission(head, tx) {
             return self.unless_mined(tx, Refusal::Deployer(tx.sender));
@@ -323,6 +350,24 @@ impl Ledger for StoreLedger {
             next if next > tx.nonce => Some(Refusal::NonceTooLow { next, nonce: tx.nonce }),
             _ => self.check(&reading.header, tx).err(),
         }
+    }
+
+    /// If the list cannot be read, the execution decides.
+    fn barred(&self, accounts: &mut dyn Iterator<Item = Address>) -> Option<Refusal> {
+        self.chain.sender_list()?;
+        let number = self.header().ok()??.number + 1;
+        let list = self.chain.sender_list_at(number)?;
+        let changed = self.chain.state_change_at(number).map(|change| &change.effects.senders);
+        for account in accounts {
+            let read = |slot| match changed.and_then(|changed| changed.get(&account)) {
+                Some(is_listed) => Ok(list.entry(account, *is_listed).1),
+                None => state::slot(self.backend.as_ref(), sender_list::PRECOMPILE, slot),
+            };
+            if let Some(refusal) = list.refusal(std::iter::once(account), read).ok()? {
+                return Some(refusal);
+            }
+        }
+        None
     }
 
     async fn read(&self, addresses: &BTreeSet<Address>) -> Result<Reading, String> {

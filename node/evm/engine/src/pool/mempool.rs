@@ -287,6 +287,7 @@ impl Mempool {
             index.learn(reading);
             index.learn_sponsors(reading);
         });
+        self.drop_barred_senders(reading.accounts.keys(), number);
         let index = self.pool.index();
         let changed = changed.unwrap_or_else(|| index.senders.keys().copied().collect());
         let is_stale = |address: &Address| {
@@ -467,6 +468,7 @@ impl Handler<HoldTxs> for Mempool {
 
     fn handle(&mut self, HoldTxs(ids): HoldTxs, ctx: &mut Context<Self>) {
         self.held_candidates = ids.len();
+        self.drop_barred_candidates(&ids);
         let index = self.pool.index();
         self.stale.extend(ids.iter().filter_map(|id| Some(index.entry(id)?.tx.sender)));
         drop(index);

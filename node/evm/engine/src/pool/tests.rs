@@ -9,3 +9,4 @@ mod market;
 mod rig;
 mod rules;
 mod seeded;
+mod sender_list;

@@ -92,6 +92,12 @@ impl Remote {
         if height.0 != at + 1 {
             return Err(EngineError::NotNext { asked: height, at: Height(at) });
         }
+        if !baton_messages::settings::Rules::announced_by(block.header()).is_empty() {
+            return Err(EngineError::Unavailable(format!(
+                "block {height} begins a list of senders or a state change, which an external Ethereum client cannot \
+                 apply: follow this chain with engine.kind: evm"
+            )));
+        }
         let eth = self.driver.eth().clone();
         let replies = move || {
             let eth = eth.clone();

@@ -2,6 +2,7 @@
 
 mod allocation;
 mod batches;
+mod changes;
 mod checks;
 mod extended;
 pub mod extensions;

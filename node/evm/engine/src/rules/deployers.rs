@@ -34,11 +34,15 @@ pub(crate) fn member_slot(account: Address) -> U256 {
     keccak256([domain.0, account.into_word().0].concat()).into()
 }
 
-/// The deployers of the genesis, in ascending order.
+/// The entries of the genesis, in ascending order: deployers, or those of the list of senders.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Listed<'a>(&'a [Address]);
 
 impl<'a> Listed<'a> {
+    pub(crate) const fn new(sorted: &'a [Address]) -> Self {
+        Self(sorted)
+    }
+
     pub(crate) fn of(extensions: &'a Extensions) -> Self {
         Self(extensions.deploy_allowlist.as_ref().map(|list| list.value.as_slice()).unwrap_or_default())
     }
@@ -51,14 +55,14 @@ impl<'a> Listed<'a> {
         self.0.binary_search(&account).is_ok()
     }
 
-    /// Returns whether `account` is a deployer if its slot holds `entry`.
-    pub(crate) fn is_deployer(self, account: Address, entry: U256) -> bool {
+    /// Returns whether `account` is a member if its slot holds `entry`.
+    pub(crate) fn is_member(self, account: Address, entry: U256) -> bool {
         entry == ADDED || (entry != REMOVED && self.contains(account))
     }
 
-    /// Returns the entry that makes `account` a deployer, or not.
-    pub(crate) fn entry(self, account: Address, is_deployer: bool) -> U256 {
-        match (self.contains(account), is_deployer) {
+    /// Returns the entry that makes `account` a member, or not.
+    pub(crate) fn entry(self, account: Address, is_member: bool) -> U256 {
+        match (self.contains(account), is_member) {
             (false, true) => ADDED,
             (true, false) => REMOVED,
             (false, false) | (true, true) => U256::ZERO,
@@ -75,6 +79,6 @@ impl<'a> Listed<'a> {
         sender: Address,
         mut read: impl FnMut(U256) -> Result<U256, E>,
     ) -> Result<bool, E> {
-        Ok(!read(disabled_slot())?.is_zero() || self.is_deployer(sender, read(member_slot(sender))?))
+        Ok(!read(disabled_slot())?.is_zero() || self.is_member(sender, read(member_slot(sender))?))
     }
 }

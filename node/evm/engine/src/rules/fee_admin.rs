@@ -10,8 +10,8 @@ use super::fees::abi::IChainParameters::{
 use super::fees::{Change, OutOfBounds, PARAMETERS_SLOT, Parameters};
 
 /// The slots of the admin, where zero stands for the genesis' admin, and of its proposed successor.
-const ADMIN_SLOT: U256 = U256::from_limbs([1, 0, 0, 0]);
-const PENDING_ADMIN_SLOT: U256 = U256::from_limbs([2, 0, 0, 0]);
+pub(crate) const ADMIN_SLOT: U256 = U256::from_limbs([1, 0, 0, 0]);
+pub(crate) const PENDING_ADMIN_SLOT: U256 = U256::from_limbs([2, 0, 0, 0]);
 
 /// The gas of a call that only reads, and of one that may write.
 const READ_GAS: u64 = 2_100;

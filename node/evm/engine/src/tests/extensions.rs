@@ -7,6 +7,8 @@ mod fees;
 mod minting;
 mod proposers;
 mod schedule;
+mod sender_list;
+mod state_changes;
 mod wrapped_coin;
 
 use std::time::Duration;

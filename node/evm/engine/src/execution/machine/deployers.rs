@@ -89,7 +89,7 @@ impl Permissions {
     }
 
     fn is_deployer(&self, state: &mut EvmInternals<'_>, account: Address) -> Result<bool, Failure> {
-        Ok(!account.is_zero() && self.listed().is_deployer(account, read(state, member_slot(account))?))
+        Ok(!account.is_zero() && self.listed().is_member(account, read(state, member_slot(account))?))
     }
 
     fn count(&self, state: &mut EvmInternals<'_>) -> Result<usize, Failure> {

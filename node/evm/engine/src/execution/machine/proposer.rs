@@ -14,6 +14,7 @@ use crate::rules::proposer::IProposerControl::IProposerControlCalls as Function;
 use crate::rules::proposer::pending::pendingProposerCall;
 use crate::rules::proposer::proven::IProven::IProvenCalls as ProvenFunction;
 use crate::rules::proposer::{COUNT_SLOT, PENDING_SLOT, PRECOMPILE, ProposerControl, SLOT, challenge};
+use crate::rules::state_change::Role;
 
 /// The gas for verifying a proof and counting the rotation, in addition to that of a write.
 const PROOF_GAS: u64 = 30_000;
@@ -32,8 +33,9 @@ struct Rules {
 /// Returns the precompile, if block `number` has it.
 pub(super) fn at(chain: &Chain, number: u64) -> Option<(Address, DynPrecompile)> {
     let extensions = chain.extensions()?;
+    let first = *active(&extensions.proposer_control, number)?;
     let rules = Rules {
-        control: *active(&extensions.proposer_control, number)?,
+        control: ProposerControl { admin: chain.admin_at(Role::Proposer, number, first.admin), ..first },
         is_strict: extensions.is_strict(number),
         needs_proof: chain.has_proven_rotations_at(number),
         has_pending: chain.has_pending_rotations_at(number),

@@ -175,7 +175,8 @@ impl Rig {
         let committed: Vec<Hash> = chosen.take.iter().map(Tx::hash).collect();
         let data =
             Data { metadata: Some(Metadata { height, time, ..Metadata::default() }), txs: chosen.take };
-        let block = Block::shared(Header { height, time, ..Header::default() }, data);
+        let validator_hash = self.shared.chain.rules().notice(height);
+        let block = Block::shared(Header { height, time, validator_hash, ..Header::default() }, data);
         let executed = self.leader.execute_block(Arc::clone(&block)).await.unwrap();
         assert_eq!(self.follower.0.execute_block(Arc::clone(&block)).await.unwrap(), executed);
         assert_eq!(self.follower.1.newest(), self.shared.newest());

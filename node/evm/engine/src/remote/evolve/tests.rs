@@ -86,6 +86,16 @@ fn block(number: u64, txs: &[Raw]) -> Arc<Block> {
     Block::shared(header, Data { metadata: None, txs: listed(txs) })
 }
 
+#[actix::test]
+async fn a_block_with_an_announced_rule_is_refused() {
+    let mut node = Node::start().await;
+    let chain =
+        crate::fixtures::extensions::extended(crate::fixtures::extensions::with_sender_list("deny", &[]));
+    let header = Header { validator_hash: chain.rules().notice(Height(1)), ..block(1, &[]).header().clone() };
+    let error = node.engine.execute_block(Block::shared(header, Data::default())).await.unwrap_err();
+    assert!(error.to_string().contains("an external Ethereum client cannot apply"), "{error}");
+}
+
 pub(super) fn unsigned(nonce: u64) -> TxEip1559 {
     let to = TxKind::Call(Address::ZERO);
     TxEip1559 {

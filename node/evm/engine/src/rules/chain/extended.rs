@@ -11,6 +11,8 @@ use alloy_primitives::Address;
 use super::extensions::{Extensions, Scheduled, active, parse};
 use super::{Chain, GenesisError, INITIAL_BASE_FEE};
 use crate::rules::fees::PRECOMPILE;
+use crate::rules::sender_list;
+use crate::rules::state_change::Role;
 use crate::rules::tx::Rules;
 
 /// Reads `config.evolve`, and applies its initial base fee to `genesis`.
@@ -24,12 +26,16 @@ pub(super) fn read(genesis: &mut Genesis) -> Result<Option<parse::Parsed>, Genes
         return Err(GenesisError::Refused { field: "config.evolve.initialBaseFeePerGas", rule });
     }
     // Stored values would silently replace the admin and the parameters that the file names.
-    let has_storage =
-        genesis.alloc.get(&PRECOMPILE).is_some_and(|account| account.storage_slots().next().is_some());
-    if has_storage && extensions.fee_rules.is_some_and(|rules| rules.value.admin.is_some()) {
-        let rule =
-            format!("account {PRECOMPILE} is the precompile of parameterAdmin, and must have no storage");
-        return Err(GenesisError::Refused { field: "alloc", rule });
+    for (address, key, is_used) in [
+        (PRECOMPILE, "parameterAdmin", extensions.fee_rules.is_some_and(|rules| rules.value.admin.is_some())),
+        (sender_list::PRECOMPILE, "senderListAdmin", switches.sender_list.is_some()),
+    ] {
+        if is_used
+            && genesis.alloc.get(&address).is_some_and(|account| account.storage_slots().next().is_some())
+        {
+            let rule = format!("account {address} is the precompile of {key}, and must have no storage");
+            return Err(GenesisError::Refused { field: "alloc", rule });
+        }
     }
     Ok(Some((extensions, switches)))
 }
@@ -59,7 +65,8 @@ impl Chain {
 
     /// Returns the admin of the deploy permissions, if block `number` has that precompile.
     pub(crate) fn deploy_admin_at(&self, number: u64) -> Option<Address> {
-        active(&self.switches.deploy_admin, number).copied()
+        active(&self.switches.deploy_admin, number)
+            .map(|first| self.admin_at(Role::Deployers, number, *first))
     }
 
     /// Checks that Baton and ev-reth begin the precompile of the deploy permissions at the same height. An existing chain

@@ -3,9 +3,11 @@
 //! Every rule applies from a block number on. `Chain::extension_rules` lists them for everything that compares
 //! schedules: the store, snapshots and the cluster's settings record.
 
+pub(crate) mod changes;
 pub(super) mod parse;
 
 use std::fmt;
+use std::sync::Arc;
 
 use alloy_eips::eip1559::BaseFeeParams;
 use alloy_primitives::{Address, keccak256};
@@ -13,6 +15,8 @@ use baton_messages::settings::FROM_BLOCK;
 
 use crate::rules::fees::FeeRules;
 use crate::rules::proposer::ProposerControl;
+use crate::rules::sender_list::SenderList;
+use crate::rules::state_change::StateChange;
 
 /// Maximum number of deployers, as in ev-reth.
 pub(crate) const MAX_DEPLOYERS: usize = 1024;
@@ -59,7 +63,7 @@ pub struct Extensions {
 }
 
 /// Further keys of `config.evolve`. Other programs construct [`Extensions`], so it gets no new field.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Switches {
     /// The value of `batchTransactions`. Earlier blocks have the opposite one.
     pub(super) batches: Option<Scheduled<bool>>,
@@ -71,6 +75,10 @@ pub(super) struct Switches {
     pub(super) deploy_admin: Option<Scheduled<Address>>,
     /// Whether the file omits that admin's height, and ev-reth's default differs from Baton's.
     pub(super) is_deploy_height_ambiguous: bool,
+    /// The list of senders, with its first admin.
+    pub(super) sender_list: Option<Scheduled<SenderList>>,
+    /// The state changes, by height.
+    pub(super) state_changes: Arc<[StateChange]>,
 }
 
 /// One rule of a schedule, in the form that nodes compare. Stores hold a hash of its text, so the text of an

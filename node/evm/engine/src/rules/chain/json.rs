@@ -52,7 +52,7 @@ impl<'a> Field<'a> {
         self.raw.get() == "null"
     }
 
-    fn text(&self) -> Option<String> {
+    pub(super) fn text(&self) -> Option<String> {
         serde_json::from_str(self.raw.get()).ok()
     }
 

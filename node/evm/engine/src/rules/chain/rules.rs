@@ -26,6 +26,7 @@ impl Chain {
             .chain(Rule::of("deployAllowlistAdmin", &self.switches.deploy_admin, |admin| {
                 format!("{admin:#x}")
             }))
+            .chain(self.announced_rules())
             .collect()
     }
 
@@ -43,6 +44,11 @@ impl Chain {
             let extra = own.iter().filter(applies).find(|name| !cluster.forks.contains_key(*name));
             extra.map(|name| format!("the cluster lacks this node's rule {name}"))
         })
+    }
+
+    /// Returns the recorded names of the rules that the header of block `number` must announce.
+    pub(crate) fn announced_at(&self, number: u64) -> Vec<String> {
+        self.announced_rules().filter(|rule| rule.from == number).map(|rule| recorded_name(&rule)).collect()
     }
 
     /// Returns the rules under names like `eth.osakaTime`. They cover what [`Chain::fingerprint`] and

@@ -1,5 +1,6 @@
 //! Tests of reading genesis files.
 
+mod changes;
 mod dumps;
 mod extensions;
 mod fingerprint;

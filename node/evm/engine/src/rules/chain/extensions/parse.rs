@@ -5,12 +5,13 @@ use alloy_eips::eip1559::BaseFeeParams;
 use alloy_primitives::Address;
 use serde_json::Value;
 
-use super::{Extensions, Scheduled, Switches};
+use super::{Extensions, Scheduled, Switches, changes};
 use crate::rules::chain::GenesisError;
 use crate::rules::chain::extensions::MAX_DEPLOYERS;
 use crate::rules::chain::json::Field;
 use crate::rules::fees::{FeeRules, MAX_GAS_PER_BYTE, MAX_MIN_BASE_FEE, OutOfBounds};
 use crate::rules::proposer::ProposerControl;
+use crate::rules::sender_list::{Mode, SenderList};
 
 /// The path of the extensions in a genesis file.
 const PATH: &str = "config.evolve";
@@ -36,7 +37,7 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Parsed, Genesis
     let params = base_fee_params(&mut keys)?;
     let fees = fee_rules(&mut keys)?;
     let control = proposer_control(&mut keys)?;
-    let listed = keys.value("deployAllowlist", deployers)?.filter(|list| !list.is_empty());
+    let listed = keys.value("deployAllowlist", addresses)?.filter(|list| !list.is_empty());
     let listed_from = keys.height("deployAllowlistActivationHeight", "activationHeight", keys.from)?;
     let admin = keys.value("deployAllowlistAdmin", address)?.filter(|admin| !admin.is_zero());
     let admin_from = deploy_admin_height(&mut keys, listed.is_some(), listed_from)?;
@@ -66,9 +67,51 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Parsed, Genesis
     let batches = keys.scheduled("batchTransactions", "batchTransactionsActivationHeight", Field::boolean)?;
     let proven_rotations = keys.switch("provenRotations", "provenRotationsActivationHeight")?;
     let pending_rotations = keys.switch("pendingRotations", "pendingRotationsActivationHeight")?;
-    let switches =
-        Switches { batches, proven_rotations, pending_rotations, deploy_admin, is_deploy_height_ambiguous };
-    keys.finish().map(|()| (extensions, switches))
+    let sender_admin = keys.value("senderListAdmin", address)?.filter(|admin| !admin.is_zero());
+    let sender_mode = keys.value("senderListMode", mode)?;
+    let senders = keys.value("senderList", addresses)?;
+    let senders_from = keys.height("senderListActivationHeight", "activationHeight", keys.from)?;
+    let state_changes = keys.value("stateChanges", changes::list)?.unwrap_or_default().into();
+    keys.finish()?;
+    let sender_list = sender_list(sender_admin, sender_mode, senders)?;
+    let switches = Switches {
+        batches,
+        proven_rotations,
+        pending_rotations,
+        deploy_admin,
+        is_deploy_height_ambiguous,
+        sender_list: sender_list.map(|value| Scheduled { from: senders_from, value }),
+        state_changes,
+    };
+    changes::check(&extensions, &switches)?;
+    Ok((extensions, switches))
+}
+
+fn mode(field: &Field<'_>) -> Result<Mode, GenesisError> {
+    match field.text().as_deref() {
+        Some("allow") => Ok(Mode::Allow),
+        Some("deny") => Ok(Mode::Deny),
+        _ => Err(field.invalid("it must be \"allow\" or \"deny\"")),
+    }
+}
+
+/// Combines the keys of the list of senders. Neither the admin nor the mode has a safe default.
+fn sender_list(
+    admin: Option<Address>,
+    mode: Option<Mode>,
+    initial: Option<Vec<Address>>,
+) -> Result<Option<SenderList>, GenesisError> {
+    let missing = |field, rule: &str| Err(GenesisError::Refused { field, rule: rule.to_owned() });
+    match (admin, mode, initial) {
+        (None, None, None) => Ok(None),
+        (Some(admin), Some(mode), initial) => {
+            Ok(Some(SenderList { mode, admin, initial: initial.unwrap_or_default().into() }))
+        }
+        (None, ..) => missing("config.evolve.senderListAdmin", "a list of senders needs an admin"),
+        (_, None, _) => {
+            missing("config.evolve.senderListMode", "a list of senders needs \"allow\" or \"deny\"")
+        }
+    }
 }
 
 /// Reads the height of the deploy permissions' precompile, which ev-reth and earlier versions of Baton name differently.
@@ -136,7 +179,8 @@ fn proposer_control(keys: &mut Keys<'_>) -> Result<Option<ProposerControl>, Gene
     Ok(admin.map(|admin| ProposerControl { admin, initial }))
 }
 
-fn deployers(field: &Field<'_>) -> Result<Vec<Address>, GenesisError> {
+/// Reads the first entries of a list, and sorts them.
+fn addresses(field: &Field<'_>) -> Result<Vec<Address>, GenesisError> {
     let mut list = field.list()?.iter().map(address).collect::<Result<Vec<_>, _>>()?;
     list.sort_unstable();
     if list.len() > MAX_DEPLOYERS {

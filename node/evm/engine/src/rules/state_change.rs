@@ -1,0 +1,187 @@
+//! A change of state at a height: code, balances, slots, admins and entries of the list of senders.
+//!
+//! `file -> baton chain accept -> config.evolve.stateChanges -> settings record -> the block's header -> execution`.
+//! `chain/extensions/changes.rs` reads a change, and `execution/state_change.rs` applies it before the block's system
+//! calls. See `docs/adr/0104-answer-to-an-exploit.md`.
+
+use std::collections::BTreeMap;
+
+use alloy_primitives::utils::format_ether;
+use alloy_primitives::{Address, B256, Bytes, Keccak256, U256, keccak256};
+use serde_json::{Value, json};
+
+use super::chain::{GenesisError, extensions};
+
+/// Maximum size of a file with one change, in bytes.
+pub const MAX_FILE_BYTES: usize = 4 << 20;
+
+/// The key of a change among the rules that nodes compare.
+pub(crate) const RULE: &str = "stateChange";
+
+/// An admin that a change can replace. The discriminants are part of the change's hash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Role {
+    Mint = 0,
+    Parameters = 1,
+    Proposer = 2,
+    Deployers = 3,
+    Senders = 4,
+}
+
+impl Role {
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Mint, Self::Parameters, Self::Proposer, Self::Deployers, Self::Senders];
+
+    /// Returns the key that names the admin, in a change and in `config.evolve`.
+    pub(crate) const fn key(self) -> &'static str {
+        match self {
+            Self::Mint => "mintAdmin",
+            Self::Parameters => "parameterAdmin",
+            Self::Proposer => "proposerControlAdmin",
+            Self::Deployers => "deployAllowlistAdmin",
+            Self::Senders => "senderListAdmin",
+        }
+    }
+}
+
+/// New values for parts of an account.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Patch {
+    pub(crate) code: Option<Bytes>,
+    /// In wei.
+    pub(crate) balance: Option<U256>,
+    pub(crate) storage: BTreeMap<U256, U256>,
+}
+
+/// The effects of a change.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Effects {
+    pub(crate) accounts: BTreeMap<Address, Patch>,
+    pub(crate) admins: BTreeMap<Role, Address>,
+    /// Whether each account is on the list of senders afterwards.
+    pub(crate) senders: BTreeMap<Address, bool>,
+}
+
+/// A valid change of state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StateChange {
+    height: u64,
+    hash: B256,
+    pub(crate) effects: Effects,
+}
+
+impl StateChange {
+    pub(crate) fn new(height: u64, effects: Effects) -> Self {
+        Self { height, hash: hash(height, &effects), effects }
+    }
+
+    /// Reads a file with one change. The checks against a chain's other rules run when its genesis is read.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file is malformed or too large, or if the change could halt a chain.
+    pub fn read(text: &str) -> Result<Self, GenesisError> {
+        extensions::changes::from_file(text)
+    }
+
+    /// Returns the block that begins with this change.
+    #[must_use]
+    pub const fn height(&self) -> u64 {
+        self.height
+    }
+
+    /// Returns the hash of the height and the effects. It does not depend on the file's spelling.
+    #[must_use]
+    pub const fn hash(&self) -> B256 {
+        self.hash
+    }
+
+    /// Returns one line per effect.
+    #[must_use]
+    pub fn summary(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (address, patch) in &self.effects.accounts {
+            match &patch.code {
+                Some(code) if code.is_empty() => lines.push(format!("{address}: no code")),
+                Some(code) => {
+                    lines.push(format!("{address}: code of {} bytes, hash {}", code.len(), keccak256(code)));
+                }
+                None => {}
+            }
+            if let Some(balance) = patch.balance {
+                let coins = format_ether(balance);
+                let coins = coins.trim_end_matches('0').trim_end_matches('.');
+                lines.push(format!("{address}: balance {balance} wei ({coins} coins)"));
+            }
+            for (slot, value) in &patch.storage {
+                lines.push(format!("{address}: slot {slot:#x} = {value:#x}"));
+            }
+        }
+        for (role, admin) in &self.effects.admins {
+            lines.push(format!("{}: {admin}", role.key()));
+        }
+        for (account, is_listed) in &self.effects.senders {
+            lines.push(format!("list of senders: {} {account}", if *is_listed { "add" } else { "remove" }));
+        }
+        lines
+    }
+
+    /// Returns the change as an element of `config.evolve.stateChanges`. Large numbers are strings.
+    #[must_use]
+    pub fn to_json(&self) -> Value {
+        let mut change = json!({ "height": self.height });
+        for (address, patch) in &self.effects.accounts {
+            let account = &mut change["accounts"][address.to_string()];
+            if let Some(code) = &patch.code {
+                account["code"] = json!(code);
+            }
+            if let Some(balance) = patch.balance {
+                account["balance"] = json!(balance.to_string());
+            }
+            for (slot, value) in &patch.storage {
+                account["storage"][B256::from(*slot).to_string()] = json!(B256::from(*value));
+            }
+        }
+        for (role, admin) in &self.effects.admins {
+            change["admins"][role.key()] = json!(admin.to_string());
+        }
+        for (key, wanted) in [("add", true), ("remove", false)] {
+            let entries = self.effects.senders.iter().filter(|(_, is_listed)| **is_listed == wanted);
+            let accounts: Vec<String> = entries.map(|(account, _)| account.to_string()).collect();
+            if !accounts.is_empty() {
+                change["senders"][key] = json!(accounts);
+            }
+        }
+        change
+    }
+}
+
+/// Hashes one record per effect, each with a tag and a fixed length. Headers hold the result, so **the encoding must
+/// never change**.
+fn hash(height: u64, effects: &Effects) -> B256 {
+    let mut hasher = Keccak256::new();
+    let mut record = |tag: u8, address: &Address, value: &[u8]| {
+        hasher.update([tag]);
+        hasher.update(address);
+        hasher.update(value);
+    };
+    record(b'h', &Address::ZERO, &height.to_be_bytes());
+    for (address, patch) in &effects.accounts {
+        if let Some(code) = &patch.code {
+            record(b'c', address, keccak256(code).as_slice());
+        }
+        if let Some(balance) = patch.balance {
+            record(b'b', address, &balance.to_be_bytes::<32>());
+        }
+        for (slot, value) in &patch.storage {
+            record(b's', address, &[slot.to_be_bytes::<32>(), value.to_be_bytes::<32>()].concat());
+        }
+    }
+    for (role, admin) in &effects.admins {
+        record(b'a', admin, &[*role as u8]);
+    }
+    for (account, is_listed) in &effects.senders {
+        record(b'l', account, &[u8::from(*is_listed)]);
+    }
+    hasher.finalize()
+}
