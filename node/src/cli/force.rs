@@ -1,5 +1,7 @@
 //! `baton force` posts transactions directly to DA, which obliges the sequencer to include them.
 
+pub(super) mod port;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -43,16 +45,9 @@ pub struct ForceArgs {
 /// Returns an error if a required setting is missing, the DA node is on another network, or the submission fails.
 pub async fn run(args: ForceArgs) -> Result<(), ExitError> {
     let place = StoppedNode::of(&args.node)?;
-    let settings = place.settings;
-    let namespace = setting(&settings, table::DA_FORCED_INCLUSION_NAMESPACE)?;
-    let blobs = blobs(&args, Namespace::of(&namespace))?;
-    let layer = Celestia::new(config(&settings)?).map_err(ExitError::config)?;
-    let layer = baton_runtime::da_account::attach(layer, place.files.root(), &settings)?;
-    // With the namespace as a flag, the default home may belong to another chain.
-    let uses_home = args.node.home.is_some()
-        || !args.node.flags.0.contains_key(table::DA_FORCED_INCLUSION_NAMESPACE.name);
-    if uses_home
-        && let Some((chain, destination)) = baton_storage::Store::peek_da_network(&place.files.store())
+    let blobs = blobs(&args, namespace(&place.settings)?)?;
+    let layer = connect(&place)?;
+    if let Some((chain, destination)) = network_of_home(&args.node, &place)
         && layer.head().await.is_ok()
         && let Some(id) = layer.network()
     {
@@ -60,6 +55,29 @@ pub async fn run(args: ForceArgs) -> Result<(), ExitError> {
     }
     let posted = layer.submit(&blobs).await.map_err(refused)?;
     print(&format_posted(&blobs, posted))
+}
+
+fn namespace(settings: &Settings) -> Result<Namespace, ExitError> {
+    Ok(Namespace::of(&setting(settings, table::DA_FORCED_INCLUSION_NAMESPACE)?))
+}
+
+/// Returns a DA client that pays from the home's account, if the home has one.
+fn connect(place: &StoppedNode) -> Result<Celestia, ExitError> {
+    let layer = Celestia::new(config(&place.settings)?).map_err(ExitError::config)?;
+    baton_runtime::da_account::attach(layer, place.files.root(), &place.settings)
+}
+
+/// With the namespace as a flag, the default home may belong to another chain.
+fn uses_home(node: &NodeArgs) -> bool {
+    node.home.is_some() || !node.flags.0.contains_key(table::DA_FORCED_INCLUSION_NAMESPACE.name)
+}
+
+/// Returns the DA network of the home's chain, and the destination of a move.
+fn network_of_home(node: &NodeArgs, place: &StoppedNode) -> Option<(String, Option<String>)> {
+    if !uses_home(node) {
+        return None;
+    }
+    baton_storage::Store::peek_da_network(&place.files.store())
 }
 
 /// Refuses a network that is neither the chain's nor the destination of `baton da move`.

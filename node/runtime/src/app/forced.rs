@@ -1,0 +1,182 @@
+//! The HTTP server of `baton force --listen`.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{ConnectInfo, Request, State};
+use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use baton_actors::availability::da::DaLayer;
+use baton_actors::availability::da::celestia::Celestia;
+use baton_base::body::{Budget, Unread};
+use baton_eth_rpc::forced::{Options, Port};
+use baton_messages::da::{Blob, Namespace};
+use baton_ports::address::Address;
+use baton_ports::da_cost::UTIA_PER_TIA;
+use bytes::Bytes;
+
+use super::eth_server;
+use crate::config::table;
+use crate::config::text::bindable;
+use crate::exit::ExitError;
+use crate::init::args::FORCED_INCLUSION_EPOCH;
+use crate::place::StoppedNode;
+use crate::rpc::serve::{Limits, Listener, Metrics, raise_open_files};
+
+const MAX_CONNECTIONS: usize = 256;
+
+/// The leader skips a forced transaction that leaves less room than this in a blob.
+const BLOB_OVERHEAD_BYTES: u64 = 1 << 10;
+
+/// Minimum time for which a posted transaction is remembered. Very short epochs exist only in development.
+const MIN_INCLUSION_TIME: Duration = Duration::from_secs(60);
+
+/// The flags of the port.
+#[derive(Clone, Debug)]
+pub struct Flags {
+    pub listen: String,
+    /// By default, the Ethereum port of the home's node.
+    pub upstream: Option<Address>,
+    pub origins: Vec<String>,
+    /// Maximum DA fees in 24 hours, in TIA.
+    pub budget: f64,
+}
+
+#[derive(Clone)]
+struct Routes {
+    port: Port,
+    limits: Limits,
+    bodies: Budget,
+}
+
+/// Serves wallets until `stop` completes. `has_home` states whether the home in `place` belongs to the chain.
+///
+/// # Errors
+///
+/// Returns an error if a flag is invalid, the upstream does not answer, or the address cannot be bound.
+pub async fn serve(
+    flags: Flags,
+    (place, has_home): (&StoppedNode, bool),
+    (layer, namespace): (&Celestia, Namespace),
+    stop: impl Future<Output = ()>,
+) -> Result<(), ExitError> {
+    let settings = &place.settings;
+    let genesis = if has_home && place.files.genesis().exists() { Some(place.genesis()?) } else { None };
+    let upstream = match (flags.upstream, &genesis) {
+        (Some(upstream), _) => upstream,
+        (None, Some(_)) => own_upstream(place)?,
+        (None, None) => return Err(no_upstream()),
+    };
+    let url = upstream.reveal().ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    let url =
+        url.ok_or_else(|| ExitError::usage("--upstream must be a URL that begins with http:// or https://"))?;
+    let epoch = genesis.map_or(FORCED_INCLUSION_EPOCH, |genesis| genesis.da_epoch_forced_inclusion);
+    // The rest of the transaction's epoch, and the grace.
+    let da_blocks = u32::try_from(epoch.saturating_mul(2)).unwrap_or(u32::MAX);
+    let inclusion_time = settings.value(table::DA_BLOCK_TIME).saturating_mul(da_blocks);
+    let blob_bytes = settings.value(table::DA_MAX_BLOB_BYTES).saturating_sub(BLOB_OVERHEAD_BYTES);
+    let options = Options {
+        origins: flags.origins,
+        clients: eth_server::config(settings)?.clients,
+        blob_bytes: usize::try_from(blob_bytes).unwrap_or(usize::MAX),
+        pricing: layer.pricing(),
+        budget_utia: (flags.budget * UTIA_PER_TIA).round() as u64,
+        inclusion_time: inclusion_time.max(MIN_INCLUSION_TIME),
+    };
+    let (port, poster) = Port::connect(url.as_str(), options).await.map_err(|cause| {
+        ExitError::retry_later(format!(
+            "{cause}; start that node, or set --upstream to a full node's JSON-RPC URL"
+        ))
+    })?;
+    let limits = Limits { connections: MAX_CONNECTIONS, ..Limits::default() }.within(raise_open_files());
+    let listener = Listener::bind(&bindable(flags.listen), limits, Metrics::default()).await;
+    let listener = listener.map_err(|error| ExitError::config(format!("--listen: {error}")))?;
+    tracing::info!(
+        address = %listener.local_addr(),
+        %upstream,
+        chain_id = port.chain_id(),
+        budget_tia = flags.budget,
+        "forcing the transactions of wallets"
+    );
+    let routes = Routes { port, limits, bodies: Budget::new(limits.bodies) };
+    let router = Router::new().fallback(respond).with_state(routes);
+    let submit = async |txs: Vec<Bytes>| {
+        let blobs: Vec<Blob> = txs.into_iter().map(|data| Blob { namespace, data }).collect();
+        layer.submit(&blobs).await
+    };
+    tokio::select! {
+        biased;
+        () = listener.with_fair_shares().serve(router, stop) => {}
+        () = poster.run(submit) => {}
+    }
+    Ok(())
+}
+
+fn own_upstream(place: &StoppedNode) -> Result<Address, ExitError> {
+    let kind = place.settings.value(table::ENGINE_KIND);
+    let listens = super::find(&kind).and_then(|app| app.listen_address(&place.settings));
+    match listens {
+        Some((setting, address)) if setting == table::ETH_ADDRESS.name => {
+            Ok(Address::new(&format!("http://{address}")))
+        }
+        _ => Err(no_upstream()),
+    }
+}
+
+fn no_upstream() -> ExitError {
+    ExitError::usage(
+        "add --upstream with a full node's JSON-RPC URL, or --home with the home of an Ethereum node",
+    )
+}
+
+/// Refuses other origins outright. CORS alone would only hide the answer, and would not stop a page whose own name
+/// resolves to this machine. A browser sends `Origin` with every POST.
+async fn respond(State(routes): State<Routes>, request: Request) -> Response {
+    let Some(origin) = request.headers().get(header::ORIGIN).cloned() else {
+        return answer(routes, request).await;
+    };
+    if !routes.port.allows_origin(origin.as_bytes()) {
+        return (StatusCode::FORBIDDEN, "origin not allowed: --origin does not name it\n").into_response();
+    }
+    let cors =
+        [(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin), (header::VARY, HeaderValue::from_static("Origin"))];
+    (cors, answer(routes, request).await).into_response()
+}
+
+async fn answer(routes: Routes, request: Request) -> Response {
+    let (request, body) = request.into_parts();
+    if request.method == Method::OPTIONS {
+        let allowed = [
+            (header::ACCESS_CONTROL_ALLOW_METHODS, "POST"),
+            (header::ACCESS_CONTROL_ALLOW_HEADERS, "*"),
+            (header::ACCESS_CONTROL_MAX_AGE, "600"),
+        ];
+        return (StatusCode::NO_CONTENT, allowed).into_response();
+    }
+    if request.method != Method::POST {
+        let text = "forced inclusion: POST Ethereum JSON-RPC requests here\n";
+        return (StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "POST")], text).into_response();
+    }
+    // A page can send other types without a preflight.
+    let kind = request.headers.get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
+    if !kind.is_some_and(|kind| kind.trim().to_ascii_lowercase().starts_with("application/json")) {
+        let text = "invalid content type, only application/json is supported\n";
+        return (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response();
+    }
+    let (body, _held) = match routes.bodies.read(body, routes.limits.body, routes.limits.request).await {
+        Ok(read) => read,
+        Err(error) => {
+            let status = match error {
+                Unread::Broken => StatusCode::BAD_REQUEST,
+                Unread::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
+                Unread::TooSlow(_) => StatusCode::REQUEST_TIMEOUT,
+                Unread::NoRoom(_) => StatusCode::SERVICE_UNAVAILABLE,
+            };
+            return (status, [(header::CONNECTION, "close")], error.to_string()).into_response();
+        }
+    };
+    let peer = request.extensions.get::<ConnectInfo<SocketAddr>>().expect("the listener adds the peer");
+    let answer = routes.port.respond(peer.ip(), &request.headers, &body).await;
+    ([(header::CONTENT_TYPE, "application/json")], answer).into_response()
+}
