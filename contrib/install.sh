@@ -313,6 +313,13 @@ if [ -n "$backup" ] && { [ -d "$backup/config" ] || is_repeated; }; then
     echo "took the settings under da, p2p and archive from the plan"
 fi
 
+# A voter cannot start with a rule whose height has passed. A full node keeps such a file, for `baton rollback`.
+rules=config/eth-genesis.json former_rules=config/eth-genesis.former
+as_node rm -f "$home/$former_rules"
+if [ -z "$backup" ] && [ -e "$from/new-chain.yaml" ] && has_store && [ -e "$home/$rules" ]; then
+    cmp -s "$from/home/$rules" "$home/$rules" || as_node ln "$home/$rules" "$home/$former_rules"
+fi
+
 record_revision
 for file in "$from/home/$account" "$from"/home/config/keys/*/* "$from"/home/config/* "$from"/home/config/tls/*; do
     [ -f "$file" ] || continue
@@ -392,6 +399,7 @@ if [ -e "$from/passphrase" ]; then key=" --signer.passphrase_file $passphrase"; 
 put_former_settings() { printf '%s\n' "$former_settings" | put /dev/stdin config/evnode.yaml; }
 # The node may restart at any time, so it must not be left with refused settings.
 refuse() { # exit code
+    [ ! -e "$home/$former_rules" ] || as_node mv "$home/$former_rules" "$home/$rules"
     if [ -n "$former_settings" ]; then
         put_former_settings
         as_node rm "$home/$undo"
@@ -450,6 +458,7 @@ else
     judge_failures $? "$report"
 fi
 as_node rm "$home/$undo"
+as_node rm -f "$home/$former_rules"
 adopt_program
 if [ -n "$system" ] && has_systemd; then
     echo "installed; start the node with \`systemctl enable --now baton\`, or restart it"

@@ -112,8 +112,8 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
     match cli.command {
         Command::Init(mut args) => {
             args.node = with_home(args.node);
-            let flags = matches.subcommand_matches("init");
-            init::run_with(&args, flags.is_some_and(|flags| flags.get_flag(help::AMSTERDAM)))
+            let flags = matches.subcommand_matches("init").expect("the command is `init`");
+            init::run_with(&args, &init::AddedArgs::from_arg_matches(flags).map_err(ExitError::usage)?)
         }
         Command::Import(mut args) => {
             args.node = with_home(args.node);
@@ -161,7 +161,13 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
         }
         Command::Force(mut args) => {
             args.node = with_home(args.node);
-            run_client(force::run(*args))
+            let flags = matches.subcommand_matches("force").expect("the command is `force`");
+            let port = force::port::PortArgs::from_arg_matches(flags).map_err(ExitError::usage)?;
+            if port.listen.is_some() {
+                force::port::run(port, &args.node)
+            } else {
+                run_client(force::run(*args))
+            }
         }
         Command::Chain(mut args) => {
             args.home = args.home.or(before);

@@ -12,6 +12,9 @@ pub mod engine_api;
 mod eth_server;
 #[cfg(feature = "evm")]
 pub mod evm;
+#[cfg(feature = "evm")]
+#[doc(hidden)]
+pub mod forced;
 pub mod grpc;
 #[cfg(feature = "evm")]
 pub mod pool;
@@ -52,6 +55,7 @@ use crate::engines::{self, OWNER};
 use crate::exit::ExitError;
 use crate::explorer::Explorer;
 use crate::home::Home;
+use crate::init::added::AddedArgs;
 use crate::init::args::InitArgs;
 pub use crate::kv_http::Admit;
 use crate::wiring::{Make, Pool};
@@ -193,14 +197,14 @@ pub trait App: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Like [`App::init`], with `--amsterdam`. The released [`InitArgs`] cannot get another field.
+    /// Like [`App::init`], with the flags of later releases. The released [`InitArgs`] cannot get another field.
     ///
     /// # Errors
     ///
     /// Returns the errors of [`App::init`], or an error if the app has no Ethereum genesis.
     #[doc(hidden)]
-    fn init_with_amsterdam(&self, _: &Home, _: &Settings, _: &InitArgs) -> Result<(), ExitError> {
-        Err(ExitError::usage("--amsterdam needs --engine.kind evm"))
+    fn init_with(&self, _: &Home, _: &Settings, _: &InitArgs, _: &AddedArgs) -> Result<(), ExitError> {
+        Err(ExitError::usage("the flags of an Ethereum chain need --engine.kind evm"))
     }
 }
 

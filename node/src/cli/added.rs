@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
 
-use super::{bundle, da_account, prove, roster, run_client};
+use super::{bundle, da_account, owner, prove, roster, run_client};
 use crate::backup::drill::{self, DrillArgs};
+use crate::chain_tool::added::{self as chain, AcceptArgs, SendersArgs};
 use crate::exit::ExitError;
 use crate::plan::operations::{self, Operation};
 use crate::plan::starter::{self, StarterArgs};
@@ -25,6 +26,8 @@ pub(super) enum Added {
     Account(da_account::AccountCommand),
     /// Print the call with which another operator's admin hands the chain over to a key of this home.
     Prove(prove::ProveArgs),
+    Senders(SendersArgs),
+    Accept(AcceptArgs),
 }
 
 /// Returns the command below which an added one is listed, or `None` for the top level.
@@ -33,6 +36,7 @@ fn group_of(name: &str) -> Option<&'static str> {
         "drill" => Some("backup"),
         "new" | "roster" | "run" => Some("cluster"),
         "account" => Some("da"),
+        "accept" | "senders" => Some("chain"),
         "prove" => Some("keys"),
         _ => None,
     }
@@ -74,6 +78,17 @@ impl Added {
             Self::Run(operation) => operations::run(&operation),
             Self::Account(command) => da_account::run(command, before),
             Self::Prove(args) => prove::run(args, before),
+            Self::Senders(mut args) => {
+                args.home = args.home.or(before);
+                run_client(chain::senders(&args))
+            }
+            Self::Accept(mut args) => {
+                args.home = args.home.or(before);
+                if args.plan.is_none() {
+                    owner::switch_with_file(args.home.as_deref(), Some(("--stdin", &args.file)))?;
+                }
+                chain::accept(&args)
+            }
         }
     }
 }

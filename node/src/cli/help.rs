@@ -4,11 +4,12 @@ use std::ffi::OsString;
 use std::fmt::Write;
 
 use clap::error::ErrorKind;
-use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, CommandFactory};
 
 use super::added::Added;
 use super::args::Cli;
 use crate::config::table;
+use crate::init::AddedArgs;
 
 /// The top-level commands by task.
 const TASKS: [(&str, &[&str]); 6] = [
@@ -31,7 +32,7 @@ const NO_RESTORE: &str = "there are several ways back: `baton backup restore` fo
 /// The id of `baton devnet --reset`. The released type of that command's arguments cannot get another field.
 pub(super) const RESET: &str = "reset";
 
-/// The id of `--amsterdam` of `baton init` and `baton devnet`, for the same reason.
+/// The id of `baton devnet --amsterdam`, for the same reason.
 pub(super) const AMSTERDAM: &str = "amsterdam";
 
 /// The arguments of one example per line.
@@ -66,13 +67,15 @@ pub(super) fn unshaped() -> Command {
         .action(ArgAction::SetTrue)
         .help("Delete the chain in --home, and start a new one");
     let amsterdam = Arg::new(AMSTERDAM).long(AMSTERDAM).action(ArgAction::SetTrue);
-    let of_init = amsterdam
-        .clone()
-        .help("Begin with Ethereum's Amsterdam fork and its system contracts, instead of Osaka")
-        .help_heading(crate::init::ethereum::HEADING);
+    let of_init = AddedArgs::augment_args(Command::new("added"));
+    // Without a key, these commands print the call for an admin that is a contract.
+    let with_optional_key = |command: Command| command.mut_group("delivery", |group| group.required(false));
     let of_devnet = amsterdam.help("With `--engine evm`: a new devnet begins with Ethereum's Amsterdam fork");
     let command = Cli::command()
-        .mut_subcommand("init", |init| init.arg(of_init))
+        .mut_subcommand("init", |init| init.args(of_init.get_arguments()))
+        .mut_subcommand("chain", |chain| chain.mut_subcommand("set", with_optional_key))
+        .mut_subcommand("keys", |keys| keys.mut_subcommand("rotate", with_optional_key))
+        .mut_subcommand("force", super::force::port::add_to)
         .mut_subcommand("devnet", |devnet| devnet.arg(of_devnet).arg(reset));
     Added::add_to(command)
 }

@@ -52,7 +52,7 @@ pub struct RotateArgs {
     #[arg(value_parser = parse_address)]
     pub address: Hash,
 
-    /// A file with the proposer admin's private key in hex, readable by its owner only; `-`: stdin. Do not store it on a member.
+    /// A file with the proposer admin's private key in hex, readable by its owner only; `-`: stdin. Do not store it on a member. Omit it for a Safe.
     #[arg(long, value_name = "FILE", group = "delivery")]
     pub key_file: Option<PathBuf>,
 

@@ -47,3 +47,65 @@ fn only_a_draft_must_state_an_ambiguous_deploy_height() {
     fs::remove_file(site.path("out/chain/draft")).unwrap();
     site.plan(&own).unwrap();
 }
+
+/// Writes a change in UTF-16, as PowerShell does, and returns the output of `baton chain accept`.
+fn accept(site: &Site, height: u64, balance: u64, flags: &str) -> String {
+    let accounts = json!({ format!("0x{}", "34".repeat(20)): { "balance": balance } });
+    let text = format!("\u{feff}{}\r\n", json!({ "height": height, "accounts": accounts }));
+    fs::write(site.path("change.json"), text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>())
+        .unwrap();
+    fs::create_dir_all(site.path("fake")).unwrap();
+    fs::write(site.path("fake.sh"), FAKE_SH).unwrap();
+    let line = format!(
+        "install fake.sh fake/sh; PATH=$PWD/fake:$PATH baton chain accept change.json {flags} 2>&1; echo exit $?"
+    );
+    site.run("sh", &["-c", &line]).unwrap()
+}
+
+#[test]
+fn an_accepted_change_reaches_the_hosts_unless_it_is_late() {
+    let generated = Site::planned(&plan(FUND));
+    let own = Site::new();
+    fs::copy(generated.path(OF_HOST), own.path("own.json")).unwrap();
+    own.plan(&plan("eth_genesis: own.json")).unwrap();
+    fs::remove_file(own.path("out/chain/draft")).unwrap();
+    let status = baton::admin::status::Status {
+        leader: Some(Default::default()),
+        members: vec![baton::admin::status::Line { height: Some(8), ..Default::default() }],
+        ..Default::default()
+    };
+    for (site, keys) in [(generated, FUND), (own, "eth_genesis: own.json")] {
+        fs::create_dir(site.path("fake")).unwrap();
+        fs::write(site.path("fake/b.status"), serde_json::to_vec(&status).unwrap()).unwrap();
+        for (height, balance, flags, text, code) in [
+            (8, 1, "", "has made block 8 already", 64),
+            (9, 2, "--dry-run", "nothing was changed", 0),
+            (9, 1, "", "next: sh out/upgrade.sh out.yaml", 0),
+            (9, 1, "", "already has this change", 0),
+            (9, 2, "", "add --replace", 64),
+            (9, 2, "--replace", "balance 2 wei", 0),
+        ] {
+            let shown = accept(&site, height, balance, &format!("--plan out.yaml {flags}"));
+            assert!(shown.contains(text) && shown.ends_with(&format!("exit {code}\n")), "{shown}");
+        }
+        site.plan(&plan(keys)).unwrap();
+        let accounts = json!({ format!("0x{}", "34".repeat(20)): { "balance": "2" } });
+        let changes = &read(&site, OF_HOST)["config"]["evolve"]["stateChanges"];
+        assert_eq!(changes, &json!([{ "height": 9, "accounts": accounts }]));
+    }
+}
+
+#[test]
+fn a_plan_takes_a_list_of_senders() {
+    let (site, admin) = (Site::new(), format!("0x{}", "12".repeat(20)));
+    site.refuses(&plan(&format!("{FUND}, sender_list: deny")), &["needs chain.sender_list_admin"]);
+    site.refuses(
+        &plan(&format!("{FUND}, safe_owners: [{admin}], safe_threshold: 1")),
+        &["in chain.preinstall"],
+    );
+    let keys = format!("{FUND}, sender_list: allow, sender_list_admin: {admin}, listed_senders: [{admin}]");
+    let site = Site::planned(&plan(&keys));
+    let evolve = &read(&site, OF_HOST)["config"]["evolve"];
+    assert_eq!((&evolve["senderListMode"], &evolve["senderList"]), (&json!("allow"), &json!([admin])));
+    site.refuses(&plan(&keys.replace("allow", "deny")), &["chain.sender_list", "was created with"]);
+}

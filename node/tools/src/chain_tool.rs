@@ -1,9 +1,17 @@
 //! `baton chain`: shows and changes the parameters of an Ethereum chain, through its JSON-RPC.
 
 #[cfg(feature = "evm")]
+mod accept;
+#[doc(hidden)]
+pub mod added;
+#[cfg(feature = "evm")]
+mod multisig;
+#[cfg(feature = "evm")]
 pub mod proposer;
 #[cfg(feature = "evm")]
 mod send;
+#[cfg(feature = "evm")]
+mod senders;
 #[cfg(feature = "evm")]
 mod set;
 #[cfg(feature = "evm")]
@@ -36,7 +44,7 @@ pub struct ChainArgs {
 /// Subcommands of `chain`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ChainCommand {
-    /// Print the gas limit, fees, fee recipient and admin of the next block.
+    /// Print the gas limit, fees, fee recipient and admins of the next block.
     Show {
         /// Print the result of `baton_getChainParameters`.
         #[arg(long)]
@@ -77,7 +85,7 @@ pub struct SetArgs {
     #[arg(long, group = "change", conflicts_with_all = PARAMETER_FLAGS, conflicts_with = "propose_admin")]
     pub accept_admin: bool,
 
-    /// A file with the admin's private key in hex, readable by its owner only; `-`: stdin.
+    /// A file with the admin's private key in hex, readable by its owner only; `-`: stdin. Omit it for a Safe.
     #[arg(long, value_name = "FILE", group = "delivery")]
     pub key_file: Option<PathBuf>,
 

@@ -24,6 +24,8 @@ use baton_base::engines::KV;
 use baton_messages::da::DaError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Height, Timestamp};
+#[doc(hidden)]
+pub use baton_runtime::init::added::AddedArgs;
 pub use baton_runtime::init::{args, ethereum};
 use baton_storage::rocks::Rocks;
 use baton_storage::{OpenError, Store};
@@ -60,18 +62,18 @@ const CHAIN_ID: &str = "baton";
 /// Returns an error if the home is already complete, a setting is invalid, or existing files contradict each
 /// other.
 pub fn run(args: &InitArgs) -> Result<(), ExitError> {
-    run_with(args, false)
+    run_with(args, &AddedArgs::default())
 }
 
-/// Like [`run`]. `amsterdam` is the flag of that name, for which the released [`InitArgs`] has no field.
+/// Like [`run`]. `added` has the flags for which the released [`InitArgs`] has no field.
 ///
 /// # Errors
 ///
 /// Fails like [`run`].
 #[doc(hidden)]
-pub fn run_with(args: &InitArgs, amsterdam: bool) -> Result<(), ExitError> {
+pub fn run_with(args: &InitArgs, added: &AddedArgs) -> Result<(), ExitError> {
     let root = home_to_write(args.node.home.as_deref())?;
-    if !amsterdam && bare::applies(&root, args)? {
+    if !added.is_given() && bare::applies(&root, args)? {
         return bare::create(&root, args);
     }
     let (config, adopted) = configure(&root, args)?;
@@ -82,7 +84,7 @@ pub fn run_with(args: &InitArgs, amsterdam: bool) -> Result<(), ExitError> {
             "--fund, --fund-dev-accounts and --eth-chain-id need --engine.kind evm, but engine.kind is {kind}"
         )));
     }
-    if kind != "evm" && (args.ethereum.is_given() || amsterdam) {
+    if kind != "evm" && (args.ethereum.is_given() || added.is_given()) {
         return Err(ExitError::usage(format!(
             "the flags for the fees, rules and accounts of an Ethereum chain need --engine.kind evm, but engine.kind is \
              {kind}"
@@ -95,8 +97,8 @@ pub fn run_with(args: &InitArgs, amsterdam: bool) -> Result<(), ExitError> {
         && !config.raft.witness
         && !config.node.light
     {
-        if amsterdam {
-            app.init_with_amsterdam(files, &config.settings, args)?;
+        if added.is_given() {
+            app.init_with(files, &config.settings, args, added)?;
         } else {
             app.init(files, &config.settings, args)?;
         }

@@ -18,6 +18,8 @@
 //! never roll a member back (`docs/adr/0038-cluster-plan.md`).
 
 mod accounts;
+#[cfg(feature = "evm")]
+pub(crate) mod amendment;
 mod certificates;
 mod chain;
 mod draft;

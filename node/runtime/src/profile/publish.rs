@@ -63,11 +63,15 @@ impl Publisher {
         let role = Role::of(config);
         let is_founder =
             role == Role::Member && config.node.catch_up.is_none() && !config.files.member_mark().exists();
+        let mut settings = keys::values(&config.settings, role);
+        for key in keys::KEYS.iter().filter(|key| !key.is_published(&config.settings)) {
+            settings.remove(key.name);
+        }
         Ok(Arc::new(Self {
             role,
             first_standing: if is_founder { Standing::Founder } else { Standing::New },
             genesis: genesis.to_json().map_err(ExitError::config)?,
-            settings: keys::values(&config.settings, role),
+            settings,
             da_provider: provider::digest(&config.settings).into(),
             rules,
             digest,

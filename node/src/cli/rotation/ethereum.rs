@@ -70,9 +70,13 @@ pub(super) async fn rotate(node: &RunningNodeArgs, args: &RotateArgs) -> Result<
                 "the admin is {}; just before it sends the call, check it on a member with `baton keys rotate {new} --calldata`",
                 precompile.admin
             ));
-            return precompile.print_call(new);
+            return if args.calldata {
+                precompile.print_call(new)
+            } else {
+                precompile.print_for_safe(new).await
+            };
         }
-        // With --calldata, stdout has a call or nothing.
+        // Without a key, stdout has a call or nothing.
         (Stage::Named | Stage::Signs, None) => {
             note(&format!(
                 "the chain already names {new}, so there is no call to send: see `baton keys status`"

@@ -12,6 +12,7 @@ use baton_messages::types::Hash;
 use serde::Deserialize;
 use serde_json::json;
 
+use super::multisig::Calls;
 use super::send::{self, Target};
 use super::set;
 use super::show::{self, failed, is_temporary};
@@ -151,6 +152,19 @@ impl Precompile {
         set::print_call(PRECOMPILE, &self.call(proposer)?)
     }
 
+    /// Prints the call that names `proposer` as a file for the admin's Safe.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the admin is not a contract, or if the call would fail.
+    #[doc(hidden)]
+    pub async fn print_for_safe(&self, proposer: Hash) -> Result<(), ExitError> {
+        let purpose = format!("sequencer key: {proposer}");
+        let calls =
+            Calls { admin: self.admin, to: PRECOMPILE, data: &[self.call(proposer)?], purpose: &purpose };
+        calls.print(&self.node).await
+    }
+
     fn call(&self, new: Hash) -> Result<Bytes, ExitError> {
         let Some(challenge) = self.challenge else { return Ok(proposer::set_next_proposer(new.0.into())) };
         let proof = self.proof.filter(|proof| proof.proves(new, challenge));
@@ -173,7 +187,7 @@ impl Precompile {
     ) -> Result<u64, ExitError> {
         if key.address() != self.admin {
             return Err(ExitError::usage(format!(
-                "--key-file is the key of {}, but the chain's proposer admin is {}: use that key, or --calldata for a multisig",
+                "--key-file is the key of {}, but the chain's proposer admin is {}: use that key, none for a Safe, or --calldata for another multisig",
                 key.address(),
                 self.admin
             )));

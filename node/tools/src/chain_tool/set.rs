@@ -8,6 +8,7 @@ use baton_evm_engine::dev::Key;
 use baton_evm_engine::rules::fees::units::{parse_address, parse_fee};
 use baton_evm_engine::rules::fees::{Change, PRECOMPILE, Report, abi};
 
+use super::multisig::Calls;
 use super::{ChainArgs, SetArgs, send, show};
 use crate::exit::ExitError;
 use crate::keys;
@@ -24,34 +25,58 @@ enum Wanted {
 pub(super) async fn run(chain: &ChainArgs, args: &SetArgs) -> Result<(), ExitError> {
     let wanted = wanted(args)?;
     let key = args.key_file.as_deref().map(read_key).transpose()?;
-    if let (Wanted::Call(data), None) = (&wanted, &key) {
+    if let Wanted::Call(data) = &wanted
+        && args.calldata
+    {
         return print_call(PRECOMPILE, data);
     }
     let node = show::client(chain)?;
-    let report = show::report(&node).await?;
-    check_admin(&report)?;
+    let report = show::parameters(&node).await?.report;
+    let admin = check_admin(&report)?;
     let data = match wanted {
         Wanted::Call(data) => data,
         Wanted::Several(change) => {
+            if key.is_none() {
+                note(
+                    "the call sets all four parameters: those without a flag get the values that they have now",
+                );
+            }
             let all = Change::from(change.applied_to(report.parameters()));
             all.calldata().expect("all four values have a call")
         }
     };
     let Some(key) = key else {
-        note("the call sets all four parameters: those without a flag get the values that they have now");
-        return print_call(PRECOMPILE, &data);
+        if args.calldata {
+            return print_call(PRECOMPILE, &data);
+        }
+        let admin = report.pending_admin.filter(|_| args.accept_admin).unwrap_or(admin);
+        return Calls { admin, to: PRECOMPILE, data: &[data], purpose: &purpose(args) }.print(&node).await;
     };
     let Report { chain_id, base_fee, .. } = report;
     let target = send::Target { to: PRECOMPILE, chain_id, base_fee, shown_by: "baton chain show" };
     send::call(&node, target, &key, data, args.timeout).await?;
     // The change is made, so a failure to show it is not an error.
-    match show::report(&node).await {
-        Ok(report) => print(&show::text(&report)),
+    match show::parameters(&node).await {
+        Ok(parameters) => print(&show::text(&parameters)),
         Err(error) => {
             note(&format!("warning: cannot show the new values: {error}"));
             Ok(())
         }
     }
+}
+
+/// Describes the change for a multisig's signers.
+fn purpose(args: &SetArgs) -> String {
+    let values = [
+        ("gas limit", args.gas_limit.map(|gas| gas.to_string())),
+        ("minimum base fee", args.min_base_fee.clone()),
+        ("gas per byte", args.gas_per_byte.map(|gas| gas.to_string())),
+        ("fee recipient", args.fee_recipient.clone()),
+        ("proposed admin", args.propose_admin.clone()),
+        ("admin", args.accept_admin.then(|| "this account".to_owned())),
+    ];
+    let given = values.into_iter().filter_map(|(name, value)| Some(format!("{name}: {}", value?)));
+    given.collect::<Vec<_>>().join(", ")
 }
 
 fn wanted(args: &SetArgs) -> Result<Wanted, ExitError> {
@@ -79,10 +104,10 @@ fn wanted(args: &SetArgs) -> Result<Wanted, ExitError> {
     Ok(change.calldata().map_or(Wanted::Several(change), Wanted::Call))
 }
 
-/// Refuses a chain without the precompile, where the call would succeed and change nothing.
-fn check_admin(report: &Report) -> Result<(), ExitError> {
+/// Returns the admin. Refuses a chain without the precompile, where the call would succeed and change nothing.
+fn check_admin(report: &Report) -> Result<Address, ExitError> {
     match (report.admin, report.fee_rules_from.filter(|from| *from > report.block_number)) {
-        (Some(_), _) => Ok(()),
+        (Some(admin), _) => Ok(admin),
         (None, Some(from)) => Err(ExitError::other(format!("the chain's fee rules begin with block {from}"))),
         (None, None) => Err(ExitError::other(
             "the chain has no admin, so its parameters are fixed: see config.evolve.parameterAdmin in \

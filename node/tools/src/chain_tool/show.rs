@@ -1,5 +1,6 @@
 //! `baton chain show`, and the connection to a node.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use alloy_primitives::Address;
 use baton_evm_engine::remote::client::{CallError, Client, code};
 use baton_evm_engine::rules::fees::Report;
 use baton_evm_engine::rules::fees::units::format_fee;
+use serde::{Deserialize, Serialize};
 
 use super::ChainArgs;
 use crate::config::value::reachable;
@@ -20,6 +22,20 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The JSON-RPC error of a node that cannot answer at the moment.
 const UNAVAILABLE: i64 = -32002;
+
+/// The result of `baton_getChainParameters`.
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Parameters {
+    #[serde(flatten)]
+    pub(super) report: Report,
+    /// `allow` or `deny`, on a chain with a list of senders.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) sender_list_mode: Option<String>,
+    /// The current admins, by their keys in the genesis.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) admins: BTreeMap<String, Address>,
+}
 
 pub(super) fn client(args: &ChainArgs) -> Result<Client, ExitError> {
     client_at(args.rpc_url.as_deref(), args.home.as_deref())
@@ -72,21 +88,30 @@ pub(super) fn failed(error: CallError) -> ExitError {
     }
 }
 
-pub(super) async fn report(node: &Client) -> Result<Report, ExitError> {
+pub(super) async fn parameters(node: &Client) -> Result<Parameters, ExitError> {
     node.call("baton_getChainParameters", [(); 0]).await.map_err(failed)
 }
 
 pub(super) async fn run(args: &ChainArgs, is_json: bool) -> Result<(), ExitError> {
-    let report = report(&client(args)?).await?;
+    let parameters = parameters(&client(args)?).await?;
     if is_json {
-        print(&(serde_json::to_string_pretty(&report).map_err(ExitError::other)? + "\n"))
+        print(&(serde_json::to_string_pretty(&parameters).map_err(ExitError::other)? + "\n"))
     } else {
-        print(&text(&report))
+        print(&text(&parameters))
     }
 }
 
-/// Formats a report as a table.
-pub(super) fn text(report: &Report) -> String {
+/// Explains the mode of a list of senders.
+pub(super) fn list_mode(mode: &str) -> String {
+    match mode {
+        "allow" => "allow: only listed accounts may send".to_owned(),
+        "deny" => "deny: listed accounts may not send".to_owned(),
+        other => other.escape_debug().to_string(),
+    }
+}
+
+/// Formats the parameters as a table.
+pub(super) fn text(Parameters { report, sender_list_mode, admins }: &Parameters) -> String {
     let account =
         |address: Option<Address>, none: &str| address.map_or_else(|| none.to_owned(), |one| one.to_string());
     let fee = |wei| format!("{} ({wei} wei)", format_fee(wei));
@@ -104,5 +129,14 @@ pub(super) fn text(report: &Report) -> String {
     rows.extend(report.pending_admin.map(|admin| ("proposed admin", admin.to_string())));
     let scheduled = report.fee_rules_from.filter(|from| *from > report.block_number);
     rows.extend(scheduled.map(|from| ("fee rules", format!("from block {from}"))));
+    rows.extend(sender_list_mode.as_deref().map(|mode| ("sender list", list_mode(mode))));
+    for (key, name) in [
+        ("senderListAdmin", "sender list admin"),
+        ("proposerControlAdmin", "proposer admin"),
+        ("mintAdmin", "mint admin"),
+        ("deployAllowlistAdmin", "deploy admin"),
+    ] {
+        rows.extend(admins.get(key).map(|admin| (name, admin.to_string())));
+    }
     rows.iter().map(|(name, value)| format!("{name:<17} {value}\n")).collect::<Vec<_>>().concat()
 }

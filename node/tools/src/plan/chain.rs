@@ -298,8 +298,9 @@ fn create_engine_file(plan: &Plan, config: &Config, args: &InitArgs) -> Result<(
     if let Some(own) = &plan.chain.eth_genesis {
         update(&kind.path(home, settings), &read_checked(kind, own)?)?;
     }
-    let created = if plan.chain.amsterdam {
-        app.init_with_amsterdam(home, settings, args)
+    let added = plan.chain.added_flags();
+    let created = if added.is_given() {
+        app.init_with(home, settings, args, &added)
     } else {
         app.init(home, settings, args)
     };

@@ -225,6 +225,7 @@ impl Plan {
         let mut chain: Chain = typed(file, "chain", spelling::unquote(chain))?;
         chain.eth_genesis = chain.eth_genesis.map(|named| stored::locate(path, &named, stored::ETH_GENESIS));
         chain.standard_contracts = chain.standard_contracts.map(|file| path.with_file_name("").join(file));
+        chain.preinstall = chain.preinstall.iter().map(|file| path.with_file_name("").join(file)).collect();
         let hosts: Mapping = typed(file, "hosts", hosts.ok_or_else(|| missing("hosts"))?)?;
         if hosts.len() > MAX_HOSTS {
             return Err(refused(

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 
+use crate::init::AddedArgs;
 use crate::init::ethereum::EthereumArgs;
 
 /// The values from which the genesis files are created. Most have the name of their flag.
@@ -40,7 +41,16 @@ pub(super) struct Chain {
     #[serde(default)]
     batch_transactions: bool,
     #[serde(default)]
-    pub(super) amsterdam: bool,
+    amsterdam: bool,
+    #[serde(default)]
+    pub(super) preinstall: Vec<PathBuf>,
+    #[serde(default)]
+    safe_owners: Vec<String>,
+    safe_threshold: Option<usize>,
+    sender_list: Option<String>,
+    sender_list_admin: Option<String>,
+    #[serde(default)]
+    listed_senders: Vec<String>,
 }
 
 impl Chain {
@@ -65,10 +75,26 @@ impl Chain {
         }
     }
 
+    pub(super) fn added_flags(&self) -> AddedArgs {
+        AddedArgs {
+            amsterdam: self.amsterdam,
+            preinstall: self.preinstall.clone(),
+            safe_owners: self.safe_owners.clone(),
+            safe_threshold: self.safe_threshold,
+            sender_list: self.sender_list.clone(),
+            sender_list_admin: self.sender_list_admin.clone(),
+            listed_senders: self.listed_senders.clone(),
+        }
+    }
+
     /// Returns the key of each of those flags, with its value if it is set.
     pub(super) fn options(&self) -> Vec<(&'static str, Option<String>)> {
         let number = |value: Option<u64>| value.map(|value| value.to_string());
         let switch = |is_on: bool| is_on.then(|| "set".to_owned());
+        let list = |items: &[String]| (!items.is_empty()).then(|| items.join(","));
+        // The files are read only for a new chain, so their directory may change.
+        let packages = self.preinstall.iter().filter_map(|path| path.file_name());
+        let packages: Vec<_> = packages.map(|name| name.to_string_lossy().into_owned()).collect();
         vec![
             ("chain.min_base_fee", self.min_base_fee.clone()),
             ("chain.initial_base_fee", self.initial_base_fee.clone()),
@@ -82,9 +108,16 @@ impl Chain {
             ("chain.base_fee_max_change_denominator", number(self.base_fee_max_change_denominator)),
             ("chain.base_fee_elasticity_multiplier", number(self.base_fee_elasticity_multiplier)),
             ("chain.contract_size_limit", number(self.contract_size_limit.map(Into::into))),
-            ("chain.deploy_allowlist", Some(self.deploy_allowlist.join(",")).filter(|list| !list.is_empty())),
+            ("chain.deploy_allowlist", list(&self.deploy_allowlist)),
             ("chain.batch_transactions", switch(self.batch_transactions)),
             ("chain.amsterdam", switch(self.amsterdam)),
+            ("chain.preinstall", list(&packages)),
+            ("chain.safe_owners", list(&self.safe_owners)),
+            ("chain.safe_threshold", self.safe_threshold.map(|threshold| threshold.to_string())),
+            // This key precedes its own prefix, for `with_keys`.
+            ("chain.sender_list_admin", self.sender_list_admin.clone()),
+            ("chain.sender_list", self.sender_list.clone()),
+            ("chain.listed_senders", list(&self.listed_senders)),
             // Every accepted file yields the same code, so the path may change.
             ("chain.standard_contracts", switch(self.standard_contracts.is_some())),
         ]

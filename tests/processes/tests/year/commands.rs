@@ -36,7 +36,7 @@ const COMMANDS: &[(Coverage, &str)] = &[
     (Step("restore"), "backup restore"),
     (Step("start-from-snapshot"), "snapshot create, snapshot restore"),
     (NoChange, "cluster new"),
-    (NoChange, "bundle"),
+    (NoChange, "bundle, chain senders show"),
     (NoChange, "doctor, net-info, profile, version, completions, devnet, load, chain show, store inspect"),
     (
         NoChange,
@@ -53,6 +53,10 @@ const COMMANDS: &[(Coverage, &str)] = &[
         ),
         "cluster run launch, cluster run upgrade, cluster run replace, cluster run rotate, cluster run restore, \
          cluster run drill",
+    ),
+    (
+        Reason("they bar senders and rewrite balances, for which the clients' record has no model"),
+        "chain senders add, chain senders remove, chain accept",
     ),
     (Reason("they begin a chain, and a year begins with `init`"), "import, store generate"),
     (Reason("it is the signal of every restart, after the check of `cluster wait --can-stop`"), "stop"),

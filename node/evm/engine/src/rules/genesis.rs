@@ -1,5 +1,9 @@
 //! Generates the Ethereum genesis file for a new chain.
 
+#[doc(hidden)]
+pub mod amendment;
+#[doc(hidden)]
+pub mod preinstalled;
 pub mod standard;
 
 use std::str::FromStr;
@@ -79,9 +83,11 @@ fn contracts() -> [(Address, Bytes); 5] {
             eip7251::CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS,
             eip7251::CONSOLIDATION_REQUEST_PREDEPLOY_CODE.clone(),
         ),
-        (address!("0x4e59b44847b379578588920cA78FbF26c0B4956C"), FACTORY.clone()),
+        (CREATE2_PROXY, FACTORY.clone()),
     ]
 }
+
+const CREATE2_PROXY: Address = address!("0x4e59b44847b379578588920cA78FbF26c0B4956C");
 
 /// Code of the standard `CREATE2` factory, which tools use to deploy a contract at the same address on every
 /// chain.

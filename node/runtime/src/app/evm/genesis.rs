@@ -18,6 +18,7 @@ use crate::config::{Settings, table};
 use crate::exit::ExitError;
 use crate::home::Home;
 use crate::import::record::Record;
+use crate::init::added::AddedArgs;
 use crate::init::args::InitArgs;
 use crate::keys::KeysError;
 use crate::logging::note;
@@ -110,12 +111,12 @@ fn show(reading: &Reading, settings: &Settings) {
     reading.warnings.iter().chain(&unused).for_each(|warning| note(&format!("  warning: {warning}")));
 }
 
-/// Checks, copies or creates the genesis file of a new home. `amsterdam` is the flag of that name.
+/// Checks, copies or creates the genesis file of a new home.
 pub(super) fn init(
     files: &Home,
     settings: &Settings,
     args: &InitArgs,
-    amsterdam: bool,
+    added: &AddedArgs,
 ) -> Result<(), ExitError> {
     let path = path(files, settings);
     let is_new_chain = args.new_chain || (args.genesis.is_none() && !files.genesis().exists());
@@ -125,7 +126,7 @@ pub(super) fn init(
     };
     if path.exists() {
         let reading = read_with(&path, Reading::for_empty_store)?;
-        refuse_unused_flags(&path, settings, args, amsterdam)?;
+        refuse_unused_flags(&path, settings, args, added)?;
         refuse_for_new_chain(&reading.chain, &path)?;
         note(&format!("using the Ethereum genesis {}", path.display()));
         show(&reading, settings);
@@ -142,7 +143,7 @@ pub(super) fn init(
             ))
         })?;
         let reading = read_with(&other, Reading::for_empty_store)?;
-        refuse_unused_flags(&other, settings, args, amsterdam)?;
+        refuse_unused_flags(&other, settings, args, added)?;
         refuse_for_new_chain(&reading.chain, &other)?;
         write(&bytes)?;
         note(&format!("copied {}", other.display()));
@@ -150,7 +151,7 @@ pub(super) fn init(
         return Ok(());
     }
     new_genesis::refuse_repeated_funds(&args.fund)?;
-    let text = new_genesis::text(settings, args, amsterdam)?;
+    let text = new_genesis::text(settings, args, added)?;
     let reading = Reading::for_empty_store(&text).map_err(ExitError::usage)?;
     write(text.as_bytes())?;
     note(&format!("created {} with Ethereum chain id {}", path.display(), reading.chain.id()));
@@ -172,14 +173,14 @@ fn refuse_unused_flags(
     other: &Path,
     settings: &Settings,
     args: &InitArgs,
-    amsterdam: bool,
+    added: &AddedArgs,
 ) -> Result<(), ExitError> {
     let is_described = || {
-        new_genesis::text(settings, args, amsterdam).is_ok_and(|text| {
+        new_genesis::text(settings, args, added).is_ok_and(|text| {
             std::fs::read_to_string(other).is_ok_and(|old| new_genesis::describes(&text, &old))
         })
     };
-    if !(args.ethereum.is_given() || amsterdam) || is_described() {
+    if !(args.ethereum.is_given() || added.is_given()) || is_described() {
         return Ok(());
     }
     Err(ExitError::usage(format!(

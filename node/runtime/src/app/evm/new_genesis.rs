@@ -1,5 +1,7 @@
 //! Turns the flags of `baton init` into the text of an Ethereum genesis.
 
+mod admins;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -14,9 +16,11 @@ use baton_evm_engine::rules::genesis::{self, Fund};
 use baton_messages::types::Hash;
 use flate2::read::GzDecoder;
 use serde_json::{Map, Value, json};
+use zeroize::Zeroizing;
 
 use crate::config::{Settings, table};
 use crate::exit::ExitError;
+use crate::init::added::AddedArgs;
 use crate::init::args::InitArgs;
 use crate::init::ethereum::EthereumArgs;
 use crate::logging::note;
@@ -29,7 +33,7 @@ pub(super) const CONTRACTS_FLAG: &str =
     r#"--standard-contracts "$(npm pack --silent @eth-optimism/contracts-bedrock@0.17.3)""#;
 
 /// Returns the genesis that the flags describe.
-pub(super) fn text(settings: &Settings, args: &InitArgs, amsterdam: bool) -> Result<String, ExitError> {
+pub(super) fn text(settings: &Settings, args: &InitArgs, added: &AddedArgs) -> Result<String, ExitError> {
     let funds = args.fund.iter().map(|fund| fund.parse::<Fund>()).collect::<Result<Vec<_>, _>>();
     let mut funds = funds.map_err(invalid("--fund"))?;
     if args.fund_dev_accounts {
@@ -42,7 +46,7 @@ pub(super) fn text(settings: &Settings, args: &InitArgs, amsterdam: bool) -> Res
     let number = u32::from_be_bytes([of_name[0], of_name[1], of_name[2], of_name[3]]) >> 1;
     let id = args.eth_chain_id.unwrap_or(u64::from(number).max(1 << 20));
     let mut file: Value = serde_json::from_str(&genesis::new(id, &funds)).map_err(ExitError::other)?;
-    if amsterdam {
+    if added.amsterdam {
         genesis::add_amsterdam(&mut file, 0);
     }
     let has_imported_funds = import(&mut file["alloc"], &args.ethereum.import_accounts, &funds)?;
@@ -60,12 +64,13 @@ pub(super) fn text(settings: &Settings, args: &InitArgs, amsterdam: bool) -> Res
             install(&mut file["alloc"], &contract);
         }
     }
-    add_rules(&mut file, &args.ethereum, configured_recipient(settings).map_err(ExitError::config)?)?;
+    let safe = admins::preinstall(&mut file["alloc"], id, added)?;
+    let flags = safe.as_ref().map_or_else(|| args.ethereum.clone(), |safe| safe.named_in(&args.ethereum));
+    let configured = configured_recipient(settings).map_err(ExitError::config)?;
+    add_rules(&mut file, &flags, configured, admins::sender_list(added, safe.as_ref())?)?;
     // The precompile keeps its values in this account, so an import could bring another chain's admin.
     let parameters = &file["alloc"][PRECOMPILE.to_string()];
-    if args.ethereum.parameter_admin.is_some()
-        && !(parameters["code"].is_null() && parameters["storage"].is_null())
-    {
+    if flags.parameter_admin.is_some() && !(parameters["code"].is_null() && parameters["storage"].is_null()) {
         return Err(invalid("--import-accounts")(format!(
             "account {PRECOMPILE} holds the values of --parameter-admin: remove it from the file"
         )));
@@ -94,7 +99,12 @@ fn account(flag: &'static str, text: &str) -> Result<Address, ExitError> {
     }
 }
 
-fn add_rules(file: &mut Value, args: &EthereumArgs, configured: Option<Address>) -> Result<(), ExitError> {
+fn add_rules(
+    file: &mut Value,
+    args: &EthereumArgs,
+    configured: Option<Address>,
+    sender_list: Vec<(&'static str, Value)>,
+) -> Result<(), ExitError> {
     let fee = |flag, text: &Option<String>| text.as_deref().map(parse_fee).transpose().map_err(invalid(flag));
     let optional = |flag, text: &Option<String>| text.as_deref().map(|text| account(flag, text)).transpose();
     let min_base_fee = fee("--min-base-fee", &args.min_base_fee)?;
@@ -133,7 +143,7 @@ fn add_rules(file: &mut Value, args: &EthereumArgs, configured: Option<Address>)
         ("provenRotations", json!(args.proposer_admin.as_ref().map(|_| true))),
         ("pendingRotations", json!(args.proposer_admin.as_ref().map(|_| true))),
     ];
-    let given = rules.into_iter().filter(|(_, value)| !value.is_null());
+    let given = rules.into_iter().chain(sender_list).filter(|(_, value)| !value.is_null());
     let mut evolve: Map<String, Value> = given.map(|(key, value)| (key.to_owned(), value)).collect();
     if args.evolve || !evolve.is_empty() {
         evolve.insert("strictPrecompiles".to_owned(), json!(true));
@@ -230,10 +240,14 @@ fn read_accounts(path: &Path, dumps: &mut Dumps) -> Result<ImportedAccounts, Str
 
 fn read_contracts(path: &Path, chain_id: u64) -> Result<[Contract; 2], ExitError> {
     let refuse = |why: String| ExitError::usage(format!("--standard-contracts {}: {why}", path.display()));
-    let bytes = read_public(path, MAX_IMPORT_BYTES).map_err(|error| refuse(error.to_string()))?;
-    let text = utf8(unpacked(bytes).map_err(|error| refuse(error.to_string()))?.into());
-    standard::supplied(&text, chain_id)
+    standard::supplied(&read_package(path).map_err(refuse)?, chain_id)
         .map_err(|error| refuse(format!("{error}; see docs/ethereum/genesis.md for a source")))
+}
+
+/// Reads a text file or an npm package.
+fn read_package(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
+    let bytes = read_public(path, MAX_IMPORT_BYTES).map_err(|error| error.to_string())?;
+    Ok(utf8(unpacked(bytes).map_err(|error| error.to_string())?.into()))
 }
 
 /// Decompresses gzip up to the size limit, and returns other bytes unchanged. A tar archive holds its files verbatim.
@@ -276,12 +290,15 @@ mod tests {
     struct Init {
         #[command(flatten)]
         args: InitArgs,
+        #[command(flatten)]
+        added: AddedArgs,
     }
 
     fn created(flags: &str) -> Result<String, String> {
-        let args = Init::parse_from(format!("init --eth-chain-id 7 {flags}").split_whitespace()).args;
+        let Init { args, added } =
+            Init::parse_from(format!("init --eth-chain-id 7 {flags}").split_whitespace());
         let settings = Settings::gather(None, &args.node.flags, &Env::default()).unwrap();
-        text(&settings, &args, false).map_err(|error| error.message)
+        text(&settings, &args, &added).map_err(|error| error.message)
     }
 
     fn chain(flags: &str) -> Chain {
@@ -322,7 +339,8 @@ mod tests {
         let flags = format!(
             "--fund {ONE} --min-base-fee 2gwei --parameter-admin {ONE} --gas-limit 9000000 --base-fee-sink {ONE} \
              --base-fee-max-change-denominator 50 --base-fee-elasticity-multiplier 4 --contract-size-limit 50000 \
-             --gas-per-byte 100 --deploy-allowlist {ONE} --mint-admin {ONE} --proposer-admin {ONE}"
+             --gas-per-byte 100 --deploy-allowlist {ONE} --mint-admin {ONE} --proposer-admin {ONE} \
+             --sender-list allow --sender-list-admin {ONE} --listed-senders {ONE}"
         );
         let file: Value = serde_json::from_str(&created(&flags).unwrap()).unwrap();
         let evolve = json!({
@@ -330,6 +348,7 @@ mod tests {
             "proposerControlAdmin": ONE, "provenRotations": true, "pendingRotations": true,
             "baseFeeMaxChangeDenominator": 50, "baseFeeElasticityMultiplier": 4, "contractSizeLimit": 50_000,
             "deployAllowlist": [ONE], "strictPrecompiles": true, "batchTransactions": false,
+            "senderListMode": "allow", "senderListAdmin": ONE, "senderList": [ONE],
         });
         assert_eq!(file["config"]["evolve"], evolve);
         let mut earlier = file.clone();
@@ -367,6 +386,14 @@ mod tests {
             (format!("--parameter-admin {}", Address::ZERO), "--parameter-admin: "),
             (format!("--parameter-admin {ONE} --gas-limit 100000"), "the gas limit must be from"),
             ("--evm.fee_recipient owner".to_owned(), "evm.fee_recipient: "),
+            ("--sender-list deny".to_owned(), "needs --sender-list-admin"),
+            (format!("--sender-list block --sender-list-admin {ONE}"), "allow or deny"),
+            (format!("--listed-senders {ONE}"), "--sender-list: it is missing"),
+            ("--sender-list deny --sender-list-admin safe".to_owned(), "--sender-list-admin: "),
+            (format!("--safe-owners {ONE}"), "both --safe-owners and --safe-threshold"),
+            (format!("--safe-owners {ONE} --safe-threshold 2"), "--safe-threshold: "),
+            (format!("--safe-owners {ONE} --safe-threshold 1"), "npm pack @safe-global"),
+            ("--preinstall Cargo.toml".to_owned(), "neither Safe 1.4.1 nor"),
         ] {
             let error = created(&format!("--fund {ONE} {flags}")).unwrap_err();
             assert!(error.contains(reason), "{flags}: {error}");

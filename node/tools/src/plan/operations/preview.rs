@@ -69,7 +69,9 @@ impl Run<'_> {
             }
         }
         let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for (change, hosts) in changes {
+        for (change, mut hosts) in changes {
+            // A file may get the same line several times.
+            hosts.dedup();
             groups.entry(hosts.join(", ")).or_default().push(change);
         }
         for (hosts, lines) in &groups {

@@ -11,12 +11,12 @@ use super::args::RotateArgs;
 use super::reach::{awaiting_da, later, output};
 use crate::admin::keys::KeysStatus;
 use crate::config::table;
-use crate::exit::ExitError;
+use crate::exit::{ExitCode, ExitError};
 use crate::keys::{Keyring, KeysError, Source, layout};
 use crate::logging::{note, print};
 use crate::plan::nodes::ETH_PORT;
 use crate::plan::secrets::{self, NEXT_PASSPHRASE, PASSPHRASE, STOLEN, WITHDRAWN};
-use crate::plan::{accounts, chain, names_in};
+use crate::plan::{accounts, chain, names_in, update};
 
 /// Returns `baton keys WORDS` for this machine.
 fn local_keys(words: &[&str]) -> Result<Command, ExitError> {
@@ -138,6 +138,7 @@ impl Run<'_> {
                         ));
                     }
                     print(&format!("  send this call for {new} from the proposer admin's account:\n{call}"))?;
+                    self.write_call_for_safe(&address)?;
                 }
             }
         }
@@ -156,6 +157,23 @@ impl Run<'_> {
         let tip = &self.public_status(&member).unwrap_or_default()["tip"];
         let block = tip["hash"].as_str().map(|hash| format!(", and its block {}:{hash}", tip["height"]));
         print(&format!("  announce the new key {new}{}\n", block.unwrap_or_default()))
+    }
+
+    /// Writes the call as a file for a Safe. The member refuses that form unless the admin is a contract.
+    fn write_call_for_safe(&self, address: &str) -> Result<(), ExitError> {
+        let path = self.out.join("call.json");
+        layout::remove(&path)?;
+        match self.patiently(|| self.baton(&self.status()?.node, &["keys", "rotate", address])) {
+            Ok(file) if !file.is_empty() => {
+                update(&path, file.as_bytes())?;
+                print(&format!("  the admin is a contract: a Safe's owners can sign {}\n", path.display()))
+            }
+            Err(error) if error.code != ExitCode::Usage => {
+                note(&format!("  warning: there is no file for a Safe: {error}"));
+                Ok(())
+            }
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     /// Sends the call from this machine, so that no member sees the admin's key.

@@ -10,7 +10,7 @@ use alloy_sol_types::eip712_domain;
 /// The address of the wrapped coin, as on OP Stack chains.
 pub const WRAPPED_COIN: Address = address!("0x4200000000000000000000000000000000000006");
 
-const SAFE_FACTORY: Address = address!("0x914d7Fec6aaC8cd542e72Bca78B30650d45643d7");
+pub(super) const SAFE_FACTORY: Address = address!("0x914d7Fec6aaC8cd542e72Bca78B30650d45643d7");
 
 const MULTICALL3: Known = Known {
     name: "Multicall3",

@@ -1,0 +1,158 @@
+//! Adds a state change to the text of a genesis file.
+//!
+//! The change is inserted as text, so every other byte stays: a rewritten file would round large numbers.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use crate::rules::chain::{Chain, GenesisError, Reading};
+use crate::rules::state_change::StateChange;
+
+const BOM: char = '\u{feff}';
+
+/// The reason why a genesis cannot take a change.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    #[error("the Ethereum genesis is invalid: {0}")]
+    Genesis(String),
+    #[error("the chain cannot take this change: {0}")]
+    Change(String),
+}
+
+/// A genesis with a state change.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Amended {
+    /// The new text, or `None` if the file has the change already.
+    pub text: Option<String>,
+    /// Whether the change takes the place of another one for its height.
+    pub replaces: bool,
+    /// The name of the change in the record of the cluster's settings.
+    pub recorded_name: String,
+}
+
+/// Adds a state change to `genesis`.
+///
+/// # Errors
+///
+/// Returns an error if the genesis is invalid, or if its other rules do not allow the change.
+pub fn amend(genesis: &str, change: &StateChange) -> Result<Amended, Error> {
+    let before = read(genesis).map_err(|error| Error::Genesis(error.to_string()))?;
+    let text = spliced(genesis, &before, change).map_err(Error::Genesis)?;
+    let after = read(&text).map_err(|error| Error::Change(error.to_string()))?;
+    let earlier_rules = |chain: &Chain| chain.rules_at(change.height().saturating_sub(1), u64::MAX);
+    if after.fingerprint() != before.fingerprint() || earlier_rules(&after) != earlier_rules(&before) {
+        return Err(Error::Change("it would alter earlier blocks".to_owned()));
+    }
+    let hash = change.hash().to_string();
+    let recorded_name = after.rules().forks.into_keys().find(|name| name.contains(&hash));
+    let recorded_name = recorded_name.ok_or_else(|| Error::Change("it has no effect".to_owned()))?;
+    match before.state_change_at(change.height()) {
+        Some(present) if present == change => Ok(Amended { text: None, replaces: false, recorded_name }),
+        present => Ok(Amended { text: Some(text), replaces: present.is_some(), recorded_name }),
+    }
+}
+
+fn read(text: &str) -> Result<Chain, GenesisError> {
+    Ok(Reading::for_existing_chain(text)?.chain.release_accounts("".as_ref()))
+}
+
+/// Returns the genesis of `chain` with the change, in place of any other one for that height.
+fn spliced(genesis: &str, chain: &Chain, change: &StateChange) -> Result<String, String> {
+    let height = change.height();
+    let changes: BTreeMap<_, _> = chain
+        .state_changes()
+        .iter()
+        .chain([change])
+        .map(|change| (change.height(), change.to_json()))
+        .collect();
+    let list = format!("{:#}", Value::from_iter(changes.into_values())).replace('\n', "\n      ");
+    let config = field(genesis.trim_start_matches(BOM), "config")?.ok_or("config is missing")?;
+    match field(config, "evolve")? {
+        Some(evolve) if evolve != "null" => {
+            Ok(with_field(genesis, evolve, ("stateChanges", field(evolve, "stateChanges")?), &list))
+        }
+        // `config.evolve` has rules of its own, which earlier blocks must not get.
+        absent => {
+            let evolve = format!(
+                r#"{{ "activationHeight": {height}, "batchTransactions": false, "stateChanges": {list} }}"#
+            );
+            Ok(with_field(genesis, config, ("evolve", absent), &evolve))
+        }
+    }
+}
+
+/// Returns the part of `object` that is the value of a field.
+fn field<'a>(object: &'a str, name: &str) -> Result<Option<&'a str>, String> {
+    let fields: BTreeMap<String, &RawValue> =
+        serde_json::from_str(object).map_err(|error| error.to_string())?;
+    Ok(fields.get(name).copied().map(RawValue::get))
+}
+
+/// Sets a field of `object`. The object and the field's `present` value are parts of `text`.
+fn with_field(text: &str, object: &str, (name, present): (&str, Option<&str>), value: &str) -> String {
+    let offset = |part: &str| part.as_ptr().addr() - text.as_ptr().addr();
+    let mut changed = text.to_owned();
+    if let Some(present) = present {
+        changed.replace_range(offset(present)..offset(present) + present.len(), value);
+    } else {
+        let fields = object[..object.len() - 1].trim_end();
+        let comma = if fields == "{" { "" } else { "," };
+        changed.insert_str(offset(object) + fields.len(), &format!("{comma}\n      \"{name}\": {value}"));
+    }
+    changed
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::Address;
+    use serde_json::json;
+
+    use super::*;
+    use crate::rules::genesis;
+
+    fn change(height: u64, balance: u8) -> StateChange {
+        let accounts = json!({ Address::repeat_byte(0x11).to_string(): { "balance": balance } });
+        StateChange::read(&json!({ "height": height, "accounts": accounts }).to_string()).unwrap()
+    }
+
+    fn added(genesis: &str, height: u64) -> String {
+        amend(genesis, &change(height, 1)).unwrap().text.unwrap()
+    }
+
+    #[test]
+    fn the_rest_of_the_file_keeps_its_bytes() {
+        let plain = genesis::new(7, &genesis::dev_accounts()[..1]);
+        let plain = plain.replace(r#""0x21e19e0c9bab2400000""#, "10000000000000000000001");
+        assert!(plain.contains("10000000000000000000001"));
+        for evolve in ["", r#""evolve": {},"#, r#""evolve": { "minBaseFee": 9, "stateChanges": [] },"#] {
+            let text = format!("{BOM}{}", plain.replace("\"chainId\"", &format!("{evolve}\"chainId\"")));
+            let text = text.replace('\n', "\r\n");
+            let amended = added(&text, 5);
+            let kept = text.bytes().zip(amended.bytes()).take_while(|(old, new)| old == new).count();
+            assert!(amended.ends_with(&text[kept..]), "{amended}");
+        }
+    }
+
+    #[test]
+    fn a_height_has_one_change() {
+        let text = added(&added(&added(&genesis::new(7, &[]), 5), 9), 7);
+        for height in [5, 7, 9] {
+            assert_eq!(amend(&text, &change(height, 1)).unwrap().text, None);
+            let other = amend(&text, &change(height, 2)).unwrap();
+            let chain = read(&other.text.unwrap()).unwrap();
+            assert!(other.replaces && chain.state_changes().len() == 3);
+            assert_eq!(chain.state_change_at(height), Some(&change(height, 2)));
+        }
+    }
+
+    #[test]
+    fn a_change_that_needs_another_rule_is_refused() {
+        let change = json!({ "height": 5, "senders": { "add": [Address::repeat_byte(0x11)] } });
+        let change = StateChange::read(&change.to_string()).unwrap();
+        assert!(matches!(amend(&genesis::new(7, &[]), &change), Err(Error::Change(_))));
+    }
+}

@@ -1,0 +1,124 @@
+//! The Safe and the list of senders of a new chain.
+
+use std::collections::BTreeSet;
+
+use alloy_primitives::Address;
+use baton_evm_engine::rules::genesis::preinstalled::{Error, Preinstalled};
+use serde_json::{Value, json};
+
+use super::{account, install, invalid, read_package};
+use crate::exit::ExitError;
+use crate::init::added::AddedArgs;
+use crate::init::ethereum::EthereumArgs;
+use crate::logging::note;
+
+/// The word that stands for the Safe's address in other flags.
+const SAFE: &str = "safe";
+
+/// The Safe of block 0.
+pub(super) struct Safe {
+    address: Address,
+    owners: Vec<Address>,
+}
+
+/// Adds the contracts of `--preinstall` and the Safe to `alloc`.
+pub(super) fn preinstall(
+    alloc: &mut Value,
+    chain_id: u64,
+    args: &AddedArgs,
+) -> Result<Option<Safe>, ExitError> {
+    let mut preinstalled = Preinstalled::new(chain_id);
+    for path in &args.preinstall {
+        let refuse = |why: String| ExitError::usage(format!("--preinstall {}: {why}", path.display()));
+        let names = preinstalled.add(&read_package(path).map_err(refuse)?);
+        let names =
+            names.map_err(|error| refuse(format!("{error}; see docs/ethereum/genesis.md for a source")))?;
+        note(&format!("read {} from {}", names.join(", "), path.display()));
+    }
+    let safe = add_safe(&mut preinstalled, args)?;
+    for contract in preinstalled.contracts() {
+        // An imported Safe may have other owners, and other code may give it any.
+        let is_safe = safe.as_ref().is_some_and(|safe| safe.address == contract.address);
+        let imported = alloc[contract.address.to_string()].get("code").filter(|code| *code != "0x");
+        if imported.is_some_and(|code| is_safe || *code != json!(contract.account.code)) {
+            return Err(invalid("--import-accounts")(format!(
+                "account {} belongs to {}: remove it from the file",
+                contract.address, contract.name
+            )));
+        }
+        install(alloc, &contract);
+    }
+    Ok(safe)
+}
+
+fn add_safe(preinstalled: &mut Preinstalled, args: &AddedArgs) -> Result<Option<Safe>, ExitError> {
+    let threshold = match (args.safe_owners.is_empty(), args.safe_threshold) {
+        (true, None) => return Ok(None),
+        (false, Some(threshold)) => threshold,
+        _ => return Err(ExitError::usage("a Safe needs both --safe-owners and --safe-threshold")),
+    };
+    let owners = args.safe_owners.iter().map(|text| account("--safe-owners", text));
+    let owners = owners.collect::<Result<Vec<_>, _>>()?;
+    let address = preinstalled.add_safe(&owners, threshold).map_err(|error| match error {
+        Error::NoSafe => ExitError::usage(format!(
+            "{error}: name the file of `npm pack @safe-global/safe-contracts@1.4.1` in --preinstall"
+        )),
+        Error::Threshold(_) => invalid("--safe-threshold")(error.to_string()),
+        _ => invalid("--safe-owners")(error.to_string()),
+    })?;
+    note(&format!("the Safe is {address}, and needs {threshold} of its {} owners", owners.len()));
+    Ok(Some(Safe { address, owners }))
+}
+
+impl Safe {
+    /// Returns the flags with this Safe in place of the word `safe`, and as the admin of fees and keys by default.
+    pub(super) fn named_in(&self, args: &EthereumArgs) -> EthereumArgs {
+        let resolved = |value: &Option<String>| value.as_ref().map(|text| self.resolve(text));
+        EthereumArgs {
+            parameter_admin: Some(self.admin(args.parameter_admin.as_deref())),
+            proposer_admin: Some(self.admin(args.proposer_admin.as_deref())),
+            mint_admin: resolved(&args.mint_admin),
+            fee_recipient: resolved(&args.fee_recipient),
+            base_fee_sink: resolved(&args.base_fee_sink),
+            ..args.clone()
+        }
+    }
+
+    fn admin(&self, given: Option<&str>) -> String {
+        self.resolve(given.unwrap_or(SAFE))
+    }
+
+    fn resolve(&self, text: &str) -> String {
+        if text.eq_ignore_ascii_case(SAFE) { self.address.to_string() } else { text.to_owned() }
+    }
+}
+
+/// Returns the keys of `config.evolve` for the list of senders.
+pub(super) fn sender_list(
+    args: &AddedArgs,
+    safe: Option<&Safe>,
+) -> Result<Vec<(&'static str, Value)>, ExitError> {
+    let mode = match args.sender_list.as_deref() {
+        Some(mode @ ("allow" | "deny")) => mode,
+        Some(_) => return Err(invalid("--sender-list")("it must be allow or deny".to_owned())),
+        None if args.sender_list_admin.is_none() && args.listed_senders.is_empty() => return Ok(vec![]),
+        None => return Err(invalid("--sender-list")("it is missing: choose allow or deny".to_owned())),
+    };
+    let admin = match (safe, args.sender_list_admin.as_deref()) {
+        (Some(safe), given) => safe.admin(given),
+        (None, Some(given)) => given.to_owned(),
+        (None, None) => return Err(ExitError::usage("a list of senders needs --sender-list-admin")),
+    };
+    let admin = account("--sender-list-admin", &admin)?;
+    let listed = args.listed_senders.iter().map(|text| account("--listed-senders", text));
+    let mut listed = listed.collect::<Result<BTreeSet<_>, _>>()?;
+    // A Safe acts only through another account's transaction.
+    if let Some(safe) = safe.filter(|_| mode == "allow") {
+        listed.extend(&safe.owners);
+    }
+    let mut keys = vec![("senderListAdmin", json!(admin)), ("senderListMode", json!(mode))];
+    if !listed.is_empty() {
+        keys.push(("senderList", json!(listed)));
+    }
+    Ok(keys)
+}

@@ -1,0 +1,221 @@
+//! `baton chain accept`: read the change -> amend the genesis in memory -> check the height -> replace the file.
+
+use std::fs::File;
+use std::io::Read;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_evm_engine::rules::genesis::amendment::{self, Amended};
+use baton_evm_engine::rules::state_change::{self, StateChange};
+use baton_evm_engine::state::records;
+use baton_runtime::backup::failed;
+use baton_storage::Store;
+use baton_storage::rocks::{Rocks, retry_while_changing};
+
+use super::added::AcceptArgs;
+use crate::app;
+use crate::config::{Flags, table};
+use crate::exit::ExitError;
+use crate::logging::{note, print};
+use crate::place::{NodeArgs, StoppedNode, open_options};
+use crate::plan::PlanArgs;
+use crate::plan::amendment::PlannedChain;
+use crate::profile::MAX_FILE_BYTES;
+
+/// Adds a change to the genesis of a home or a plan.
+///
+/// # Errors
+///
+/// Returns an error if the change is invalid, or too late. No file has changed then.
+pub fn run(args: &AcceptArgs) -> Result<(), ExitError> {
+    if args.rpc_url.is_some() || (args.plan.is_some() && args.home.is_some()) {
+        return Err(ExitError::usage("`chain accept` changes a file: name either --home or --plan"));
+    }
+    let change = read_change(args)?;
+    if let Some(file) = &args.plan {
+        let plan = PlannedChain::read(PlanArgs {
+            file: file.clone(),
+            out: args.out.clone(),
+            insecure_fast_kdf: false,
+        })?;
+        return accept(args, &change, &plan.genesis(), |amended| {
+            plan.next_steps(change.height(), amended.text.is_some())
+        });
+    }
+    let node = StoppedNode::to_write(&NodeArgs { home: args.home.clone(), flags: Flags::default() })?;
+    let kind = node.settings.value(table::ENGINE_KIND);
+    let Some(genesis) = app::find(&kind).and_then(|app| app.chain_file()).filter(|_| kind == "evm") else {
+        let home = node.files.root().display();
+        return Err(ExitError::usage(format!("{home} is not the home of an evm node: set --home or --plan")));
+    };
+    accept(args, &change, &genesis.path(&node.files, &node.settings), |amended| {
+        next_steps(&node, amended, change.height())
+    })
+}
+
+fn read_change(args: &AcceptArgs) -> Result<StateChange, ExitError> {
+    let refuse = |why: &dyn std::fmt::Display| ExitError::usage(format!("{}: {why}", args.file.display()));
+    let (mut bytes, limit) = (vec![], state_change::MAX_FILE_BYTES as u64);
+    if args.stdin {
+        std::io::stdin().take(limit + 1).read_to_end(&mut bytes).map_err(|error| refuse(&error))?;
+    } else {
+        bytes = files::read_public(&args.file, limit).map_err(ExitError::usage)?;
+    }
+    let bytes = files::utf8(bytes.into());
+    let text = std::str::from_utf8(&bytes).map_err(|error| refuse(&error))?;
+    StateChange::read(text).map_err(|error| refuse(&error))
+}
+
+/// `judge` refuses the change, or returns the operator's next steps.
+fn accept(
+    args: &AcceptArgs,
+    change: &StateChange,
+    genesis: &Path,
+    judge: impl FnOnce(&Amended) -> Result<String, ExitError>,
+) -> Result<(), ExitError> {
+    // A link must keep leading to the file.
+    let path = genesis.canonicalize().map_err(failed("read", genesis))?;
+    let directory = path.parent().unwrap_or(&path);
+    let lock = File::open(directory).map_err(failed("open", directory))?;
+    lock.try_lock()
+        .map_err(|_| ExitError::retry_later(format!("another command is writing {}", directory.display())))?;
+    let bytes = files::read_public(&path, MAX_FILE_BYTES).map_err(ExitError::config)?;
+    let text = String::from_utf8(bytes)
+        .map_err(|error| ExitError::config(format!("{}: {error}", path.display())))?;
+    let amended = amendment::amend(&text, change).map_err(|error| match error {
+        amendment::Error::Genesis(_) => ExitError::config(format!("{}: {error}", path.display())),
+        _ => ExitError::usage(format!("{}: {error}", args.file.display())),
+    })?;
+    let height = change.height();
+    if amended.replaces && !args.replace {
+        return Err(ExitError::usage(format!(
+            "{} has another change for block {height}: choose another height, or add --replace",
+            path.display()
+        )));
+    }
+    let steps = judge(&amended)?;
+    let (effects, hash) = (change.summary().join("\n  "), change.hash());
+    print(&format!("before the transactions of block {height}:\n  {effects}\nhash {hash}\n"))?;
+    match &amended.text {
+        _ if args.dry_run => return print("dry run: nothing was changed\n"),
+        None => print(&format!("{} already has this change\n", path.display()))?,
+        Some(text) => {
+            replace(&path, text)?;
+            print(&format!("added the change to {}\n", path.display()))?;
+        }
+    }
+    note(&steps);
+    Ok(())
+}
+
+/// Replaces a file atomically, and keeps its owner and its mode.
+fn replace(path: &Path, text: &str) -> Result<(), ExitError> {
+    let before = path.metadata().map_err(failed("read", path))?;
+    files::write_private(path, text.as_bytes(), Overwrite::Replace).map_err(ExitError::other)?;
+    if rustix::process::geteuid().is_root() {
+        std::os::unix::fs::chown(path, Some(before.uid()), Some(before.gid()))
+            .map_err(failed("restore the owner of", path))?;
+    }
+    std::fs::set_permissions(path, before.permissions()).map_err(failed("restore the mode of", path))
+}
+
+/// The progress of a node, as its store has it.
+#[derive(Clone, Copy, Debug, Default)]
+struct Progress {
+    is_member: bool,
+    /// Whether the record of the cluster's settings has the change.
+    is_recorded: bool,
+    tip: u64,
+    executed: u64,
+    /// The oldest block to which the engine can roll back.
+    oldest: u64,
+}
+
+/// Reads the store without a lock, because the node may run.
+fn progress(node: &StoppedNode, amended: &Amended) -> Result<Progress, ExitError> {
+    let store = Store::rehearse_open(open_options(&node.files, &node.genesis()?))?;
+    let reader = store.reader();
+    let progress = records::head(store.backend().as_ref()).map(|head| Progress {
+        is_member: reader.follow().is_none(),
+        is_recorded: reader
+            .settings()
+            .is_some_and(|record| record.settings.rules.forks.contains_key(&amended.recorded_name)),
+        tip: reader.tip().height.0,
+        executed: head.as_ref().map_or(0, |head| head.number),
+        oldest: head.as_ref().map_or(0, |head| head.oldest),
+    });
+    store.close();
+    Ok(progress?)
+}
+
+fn next_steps(node: &StoppedNode, amended: &Amended, height: u64) -> Result<String, ExitError> {
+    if amended.text.is_none() {
+        return Ok("next: restart the node, unless it has started with this file".to_owned());
+    }
+    let store = node.files.store();
+    if !Rocks::exists(&store) {
+        return Ok("next: start the node".to_owned());
+    }
+    let progress = retry_while_changing(&store, || progress(node, amended))?;
+    judge(progress, height).map_err(ExitError::usage)
+}
+
+/// Returns the next steps for a node that lacks the change for block `height`, or the reason why it is too late.
+fn judge(node: Progress, height: u64) -> Result<String, String> {
+    let before = height.saturating_sub(1);
+    let is_undecided = node.is_member && !node.is_recorded;
+    if is_undecided && node.tip >= height {
+        return Err(format!(
+            "the chain has made block {height} without this change: run `baton pause`, and choose a height above \
+             the last block, now {}",
+            node.tip
+        ));
+    }
+    if is_undecided {
+        return Ok(format!(
+            "next: accept the file on every member and full node, and restart each. The members must restart before \
+             block {height}, so keep the chain paused until then if that is near: its last block is {}",
+            node.tip
+        ));
+    }
+    if node.executed < height {
+        return Ok("next: restart the node".to_owned());
+    }
+    if node.oldest > before {
+        return Err(format!(
+            "this node has executed block {height} without the change, and cannot roll back below block {}: if the \
+             change is the chain's, set the node up anew",
+            node.oldest
+        ));
+    }
+    Ok(format!(
+        "this node has executed block {height} without the change\nnext: stop the node, run `baton rollback --height \
+         {before}`, and start it"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_passed_height_is_refused_unless_the_node_can_catch_up() {
+        let full = Progress { tip: 10, executed: 10, ..Progress::default() };
+        let member = Progress { is_member: true, ..full };
+        for (node, height, expected) in [
+            (member, 11, Ok("every member")),
+            (member, 10, Err("has made block 10")),
+            (Progress { executed: 9, ..member }, 10, Err("has made block 10")),
+            (Progress { executed: 9, is_recorded: true, ..member }, 10, Ok("restart the node")),
+            (full, 11, Ok("restart the node")),
+            (Progress { oldest: 9, ..full }, 10, Ok("rollback --height 9")),
+            (Progress { oldest: 10, ..full }, 10, Err("cannot roll back")),
+        ] {
+            match (judge(node, height), expected) {
+                (Ok(text), Ok(part)) | (Err(text), Err(part)) => assert!(text.contains(part), "{text}"),
+                (found, _) => panic!("{node:?}, {height}: {found:?}"),
+            }
+        }
+    }
+}

@@ -1,0 +1,117 @@
+#!/usr/bin/env bash
+# Runs the code of docs/ethereum/safe.md on a chain with a private pool: two of three owners change a fee, the list of
+# senders and the sequencer key. Also checks the contracts of `--preinstall`. Uses the loopback ports from $BASE_PORT
+# (default 28950) to $BASE_PORT + 3. $BATON_BIN selects the binary (default: the release build). With --fetch, only
+# installs the packages. Reports a skip if Node.js 22 or the packages are unavailable.
+set -euo pipefail
+# shellcheck source=scripts/lib.sh
+. "$(dirname "$0")/lib.sh"
+# shellcheck source=scripts/guide.sh
+. "$root/scripts/guide.sh"
+
+skip() { # capability, reason
+    echo "BATON-SKIP safe $*" | tee -a "${BATON_SKIPS:-/dev/null}"
+    exit 0
+}
+blocks() { # page, marker
+    awk -v marker="\`\`\`$2" '/^```/ { inside = ($0 == marker); next } inside' "$root/docs/ethereum/$1.md" | grep .
+}
+
+nodejs=$("$root/scripts/nodejs.sh") || skip nodejs "Node.js 22 is not available"
+PATH=$nodejs:$PATH
+fetch=$(blocks safe 'sh fetch' && blocks genesis 'sh fetch')
+place=$cache/safe-$(sha256sum <<<"$fetch" | cut -c 1-12)
+lock_cached "$place"
+if [ ! -e "$place/complete" ]; then
+    rm -rf "$place"
+    mkdir "$place"
+    (cd "$place" && sh -ec "$fetch") || skip safe-sdk "npm failed"
+    touch "$place/complete"
+fi
+exec 9>&-
+[ "${1:-}" != --fetch ] || exit 0
+
+begin_work
+ln -s "$place/node_modules" .
+cp "$place"/*.tgz "$root/tests/contracts/preinstalled.mjs" .
+blocks safe js >safe.mjs
+port=${BASE_PORT:-28950}
+export RPC_URL=http://127.0.0.1:$((port + 1)) BATON_HOME=$work/node BATON_SIGNER_PASSPHRASE_FILE=$work/passphrase
+umask 077
+echo 'a passphrase for this trial' >passphrase
+owner() { node preinstalled.mjs new-key "$1.key"; }
+ALICE=$(owner alice) BOB=$(owner bob) CAROL=$(owner carol) MALLORY=$(owner mallory)
+export ALICE BOB CAROL
+
+say "== a plan and baton init give the same genesis"
+cat >cluster.yaml <<END
+chain:
+  id: safe-trial
+  eth_chain_id: 726001
+  fund: ["$ALICE=10", "$MALLORY=10"]
+  min_base_fee: 4.5gwei
+  fee_recipient: safe
+$(eval "$(blocks safe 'sh plan')")
+engine: evm
+da: { address: "http://127.0.0.1:$port", namespace: safe-trial, start_height: 1 }
+hosts: { node1: 127.0.0.11, node2: 127.0.0.12, node3: 127.0.0.13 }
+END
+run da baton da --listen "127.0.0.1:$port" --home da
+until_true "the DA layer" answers "127.0.0.1:$port"
+baton cluster plan cluster.yaml --insecure-fast-kdf >plan.log 2>&1
+init() { # flags
+    baton init --engine.kind evm --chain_id safe-trial --eth-chain-id 726001 --fund "$ALICE=10" --fund "$MALLORY=10" \
+        --min-base-fee 4.5gwei --fee-recipient safe --preinstall safe-global-safe-contracts-1.4.1.tgz \
+        --safe-owners "$ALICE,$BOB,$CAROL" --safe-threshold 2 --sender-list deny --insecure-fast-kdf \
+        --da.address "http://127.0.0.1:$port" --eth.address "${RPC_URL#http://}" --rpc.address "127.0.0.1:$((port + 2))" \
+        --p2p.listen_address "/ip4/127.0.0.1/tcp/$((port + 3))" --node.block_time 200ms --eth.private_pool "$@" >>init.log 2>&1
+}
+init --home same
+cmp {same,cluster/chain}/config/eth-genesis.json
+
+entry_points=()
+for package in account-abstraction-*.tgz; do entry_points+=(--preinstall "$package"); done
+init "${entry_points[@]}"
+new_key=$(baton keys add --generate --insecure-fast-kdf 2>>init.log)
+run node baton start
+shows() { baton "${@:2}" 2>&1 | grep -E "$1" >/dev/null; } # pattern, command...
+until_true "the first block" shows '^next block +([2-9]|[0-9]{2})' chain show
+SAFE=$(baton chain show | awk '$1 == "admin" { print $2 }')
+grep "the Safe is $SAFE" plan.log
+step "the contracts, and the address that the SDK predicts" node preinstalled.mjs check "$SAFE" "$root/docs/ethereum/safe.md"
+
+refused() { # text, command...
+    if "${@:2}" >refusal 2>&1; then die "this should fail: ${*:2}"; fi
+    grep -qE "$1" refusal || die "${*:2}: $(cat refusal)"
+}
+say "== one owner changes nothing, even with a stranger's signature"
+baton chain set --min-base-fee 6gwei >call.json
+refused '1 signature missing' node safe.mjs send alice.key call.json
+node preinstalled.mjs forge "$SAFE" mallory.key call.json >mallory.json
+refused GS026 node safe.mjs send alice.key call.json mallory.json
+refused 'the chain refuses' baton chain set --min-base-fee 6gwei --key-file alice.key
+refused 'the chain refuses' baton chain set --accept-admin
+shows '^minimum base fee +4.5 ?gwei' chain show
+
+say "== two owners change the fee"
+eval "$(blocks safe 'sh change')"
+shows '^minimum base fee +5 ?gwei' chain show
+refused GS026 node safe.mjs send alice.key call.json bob.json
+
+approve() { # command...
+    "$@" >call.json
+    node safe.mjs sign carol.key call.json >carol.json
+    node safe.mjs send alice.key call.json carol.json
+}
+say "== they bar two accounts in one transaction, and free one"
+approve baton chain senders add "$MALLORY" "$BOB"
+shows "$MALLORY +listed, may not send" chain senders show "$MALLORY"
+approve baton chain senders remove "$BOB"
+shows "$BOB +not listed, may send" chain senders show "$BOB"
+shows '^sender list +deny' chain show
+shows "^proposer admin +$SAFE" chain show
+
+say "== they replace the sequencer key"
+approve baton keys rotate "$new_key"
+until_true "the new key" shows "proposer +$new_key" keys status
+say "passed"
