@@ -18,7 +18,7 @@ tests:
             exp_annotations:
               runbook: "docs/ethereum/transactions.md#monitoring"
               summary: "Chain c: 8 senders are stuck at a nonce gap"
-              description: "txpool_inspect on the leader lists them as queued. Each sender must send its missing nonce."
+              description: "baton queue list on the leader shows their nonces. Each sender must send its missing nonce."
   - name: an old ready transaction alerts, except during a pause
     interval: 1m
     input_series:

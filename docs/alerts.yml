@@ -436,4 +436,4 @@ groups:
         annotations:
           runbook: "docs/ethereum/transactions.md#monitoring"
           summary: "Chain {{ $labels.chain_id }}: {{ $value }} senders are stuck at a nonce gap"
-          description: "txpool_inspect on the leader lists them as queued. Each sender must send its missing nonce."
+          description: "baton queue list on the leader shows their nonces. Each sender must send its missing nonce."

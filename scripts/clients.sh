@@ -5,6 +5,7 @@
 #   scripts/clients.sh --devnet    starts a devnet with $BATON_BIN (default: the build of `make test`) and tests it
 #
 # The accounts of the mnemonic "test … junk" must be funded, as they are in `baton devnet --engine evm`.
+# Set PRIVATE_POOL=true for an endpoint with `eth.private_pool`. The devnet then gets that setting.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -46,7 +47,8 @@ stop() {
 trap stop EXIT
 if [ "$url" = --devnet ]; then
     baton=${BATON_BIN:-${CARGO_TARGET_DIR:-$root/target}/ci/baton}
-    "$baton" devnet --engine evm --nodes 3 --sample --home "$work/net" --base-port 28300 >"$work/devnet.log" &
+    "$baton" devnet --engine evm --nodes 3 --sample --home "$work/net" --base-port 28300 \
+        -- "--eth.private_pool=${PRIVATE_POOL:-false}" >"$work/devnet.log" &
     devnet=$!
     # Wait for the sample transfer, which shows that the chain produces blocks.
     for _ in $(seq 600); do if grep -q "1 ether" "$work/devnet.log"; then break; fi; sleep 0.1; done

@@ -23,16 +23,24 @@ await run(async (url) => {
         assert.rejects(promise, (error) => check(error.walk((inner) => inner instanceof kind)) ?? false);
 
     // A transfer, and what the web socket says of it.
-    const [heads, pending] = [[], []];
+    const [heads, pending, errors] = [[], [], []];
     const stops = [
         socket.watchBlocks({ onBlock: (block) => heads.push(block.number) }),
-        socket.watchPendingTransactions({ onTransactions: (hashes) => pending.push(...hashes) }),
+        socket.watchPendingTransactions({
+            onTransactions: (hashes) => pending.push(...hashes),
+            onError: (error) => errors.push(error.message),
+        }),
     ];
     await until("new heads", () => heads.length > 0);
     const sent = await alice.sendTransaction({ to: other.address, value: parseEther("1") });
     assert.equal((await mined(sent)).status, "success");
     assert.equal(await reader.getBalance(other), parseEther("1"));
-    await until("the pending transaction over the web socket", () => pending.includes(sent));
+    if (process.env.PRIVATE_POOL === "true") {
+        await until("the refusal of the subscription", () => errors.join().includes("eth.private_pool"));
+        assert.deepEqual(pending, []);
+    } else {
+        await until("the pending transaction over the web socket", () => pending.includes(sent));
+    }
 
     // A contract: events, reverts, logs.
     const { contractAddress: address } = await mined(await alice.deployContract(box));

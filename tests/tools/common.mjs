@@ -1,5 +1,6 @@
 // The harness of the tool tests: a devnet, child processes and JSON-RPC.
 // A test runs in a copy of its directory. Logs and the devnet's home are stored in the parent directory.
+import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { appendFileSync, readFileSync } from "node:fs";
@@ -9,6 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 const WAIT_MS = 600_000;
 const TEST_MS = 1_800_000;
 const basePort = Number(process.env.BASE_PORT);
+const isPrivate = process.env.PRIVATE_POOL === "true";
 const running = new Set();
 
 /** The port for a tool's own server. */
@@ -92,7 +94,7 @@ export async function rpc(url, method, ...params) {
 async function startCluster() {
     const devnet = start("devnet", process.env.BATON_BIN, [
         ...["devnet", "--engine", "evm", "--nodes", 3, "--json", "--home", resolve("../net"), "--base-port", basePort],
-        ...["--block-time", "500ms"],
+        ...["--block-time", "500ms", "--", `--eth.private_pool=${isPrivate}`],
     ]);
     const lines = () => devnet.stdout.split("\n").slice(0, -1).map((line) => JSON.parse(line));
     const events = (kind) => lines().filter(({ event }) => event === kind);
@@ -101,6 +103,7 @@ async function startCluster() {
 
     const members = lines().filter(({ event, role }) => !event && role === "node");
     const { url } = events("url")[0];
+    if (isPrivate) await assert.rejects(rpc(url, "txpool_content"), /eth\.private_pool/);
     const leader = () => {
         const { name } = events("role").findLast(({ role }) => role === "leader");
         return members.find((member) => member.name === name);

@@ -94,7 +94,7 @@ impl Gateway {
             }),
             "newPendingTransactions" => {
                 let full = params.optional()?.unwrap_or(false);
-                return Ok(Feed::Pending { txs: self.shared.pool.subscribe(), full });
+                return Ok(Feed::Pending { txs: self.listable_pool()?.subscribe(), full });
             }
             "syncing" => return Ok(Feed::Syncing),
             other => return Err(RpcError::no_subscription(other)),

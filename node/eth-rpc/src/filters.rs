@@ -5,7 +5,6 @@
 
 use std::sync::{Arc, PoisonError};
 
-use baton_evm_engine::pool::Pool;
 use baton_messages::sync::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -62,13 +61,14 @@ impl Source {
     ///
     /// # Errors
     ///
-    /// Returns an error if the budget has no room for them.
-    pub(crate) fn new(criteria: Criteria, terms: &TermBudget, pool: &Pool) -> Result<Self, RpcError> {
+    /// Returns an error if the budget has no room for them, or if they select from a private pool.
+    pub(crate) fn new(criteria: Criteria, terms: &TermBudget, server: &Server) -> Result<Self, RpcError> {
         Ok(match criteria {
             Criteria::Blocks => Self::Blocks,
             Criteria::Logs(query) => Self::Logs(LogWatch::new(*query, terms)?),
             Criteria::Pending { full } => {
-                Self::Pending(Arc::new(Mutex::new(PendingWatch::new(pool.subscribe(), full))))
+                let feed = server.listable_pool()?.subscribe();
+                Self::Pending(Arc::new(Mutex::new(PendingWatch::new(feed, full))))
             }
         })
     }

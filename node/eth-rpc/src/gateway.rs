@@ -2,27 +2,30 @@
 //!
 //! Read-only methods are passed to the client, with limits on size, concurrency and time. A submitted
 //! transaction is offered to the client's pool, which validates it, and then goes into the node's durable queue.
+//! With a private pool, only the node validates it.
 
 mod filters;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use alloy_consensus::Transaction as _;
 use alloy_primitives::{Bytes, U128};
 use baton_evm_engine::remote::client::{CallError, Client};
 use baton_evm_engine::remote::{RemoteHandle, code_limit};
+use baton_evm_engine::rules::tx::{self, Refusal};
 use baton_messages::types::Tx;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::value::RawValue;
 use tracing::debug;
 
-use super::Config;
 use super::capacity::{Capacity, Cost, Slots};
 use super::error::RpcError;
 use super::front::Front;
 use super::table::Answer;
 use super::watch::MAX_EXTERNAL_TERMS;
+use super::{Config, Visibility};
 
 /// The server's back end for an external Ethereum client. Clones share their state.
 #[derive(Clone)]
@@ -32,6 +35,7 @@ pub struct Gateway {
     pub(crate) front: Front,
     eth: Client,
     pub(crate) shared: RemoteHandle,
+    pub(crate) visibility: Visibility,
 }
 
 baton_ports::debug_with!(Gateway { eth, config });
@@ -81,6 +85,15 @@ fn is_ignorable(message: &str) -> bool {
         .any(|text| message.contains(text))
 }
 
+/// Refuses a transaction without a chain id, as geth does. The node's pool leaves this rule to the client.
+fn check_protection(tx: &Tx) -> Result<(), RpcError> {
+    match tx::decode(&tx.0) {
+        Ok(decoded) if decoded.chain_id().is_none() => Err(Refusal::Unprotected.into()),
+        // The node's pool judges all others.
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
 impl Gateway {
     /// Timeout of each request to the Ethereum client.
     pub const TIMEOUT: Duration = Duration::from_secs(30);
@@ -90,7 +103,14 @@ impl Gateway {
     pub fn new(config: Config, eth: Client, shared: RemoteHandle) -> Self {
         let config = Arc::new(config);
         let capacity = Capacity::new(Arc::clone(&config), Slots::EXTERNAL);
-        Self { config, capacity, front: Front::new(MAX_EXTERNAL_TERMS), eth, shared }
+        Self {
+            config,
+            capacity,
+            front: Front::new(MAX_EXTERNAL_TERMS),
+            eth,
+            shared,
+            visibility: Visibility::Public,
+        }
     }
 
     /// Sends a request to the Ethereum client in a slot of its cost class, and returns the result as text.
@@ -138,12 +158,16 @@ impl Gateway {
         room.and_then(|()| Ok(result?))
     }
 
-    /// Offers a transaction to the client's pool, which validates it by the client's own rules.
+    /// Offers a transaction to the client's pool, which validates it by the client's own rules. A private
+    /// pool keeps it from the client.
     ///
     /// # Errors
     ///
     /// Returns the client's refusal, whose wording wallets expect.
     pub(crate) async fn offer(&self, tx: &Tx) -> Result<(), RpcError> {
+        if !self.shares_pool() {
+            return check_protection(tx);
+        }
         let _slot = self.capacity.enter(Cost::Submit).await?;
         match self.eth.call::<IgnoredAny>("eth_sendRawTransaction", [Bytes(tx.0.clone())]).await {
             Err(error) if error.is_gateways() => Ok(()),

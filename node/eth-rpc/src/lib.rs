@@ -34,6 +34,8 @@ mod feed;
 mod fees;
 mod fill;
 mod filters;
+#[doc(hidden)]
+pub mod forced;
 pub mod forward;
 mod freshness;
 pub mod front;
@@ -62,6 +64,7 @@ mod parameters;
 mod params;
 pub mod pending;
 mod precompiles;
+mod privacy;
 pub mod proof;
 mod queued;
 mod raw;
@@ -112,6 +115,8 @@ use self::error::RpcError;
 use self::forward::Forward;
 use self::gateway::Gateway;
 pub use self::metrics::Metrics;
+#[doc(hidden)]
+pub use self::privacy::Visibility;
 
 /// Limits and access rules of the JSON-RPC server.
 #[derive(Clone, Debug)]
@@ -206,6 +211,7 @@ pub struct Api {
     backend: Arc<dyn Backend>,
     reader: Reader,
     submission: Arc<Submission>,
+    visibility: Visibility,
     next_block: Arc<next_block::Latest>,
     tips: Arc<oracle::Samples>,
     front: front::Front,
@@ -247,6 +253,7 @@ impl Api {
             backend,
             reader,
             submission: Arc::new(submission),
+            visibility: Visibility::Public,
             next_block: Arc::default(),
             tips: Arc::default(),
             front: front::Front::new(watch::MAX_TERMS),

@@ -2,7 +2,7 @@
 //!
 //! The block is built when a request needs it, and shared until the head, the pool or the second changes. If the
 //! pool has only appended transactions, the previous block is extended. One request builds at a time, within a
-//! fraction of a request's budget. The result is never stored.
+//! fraction of a request's budget. The result is never stored. With a private pool, the block is empty.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError};
@@ -73,7 +73,7 @@ impl NextBlock {
     /// Executes a transaction and adds it to the block, unless it is invalid or does not fit.
     fn append(&mut self, chain: &Chain, sandbox: &mut Sandbox<'_>, tx: &Arc<Sent>) -> Result<(), RpcError> {
         self.tried.push(*tx.tx_hash());
-        if tx.gas_limit() > self.gas.available(&self.env) {
+        if tx.gas_limit() > self.gas.available(&self.env) || sandbox.bars(tx)? {
             return Ok(());
         }
         let Ok(done) = sandbox.run(&Runnable::of(tx))? else { return Ok(()) };
@@ -135,7 +135,7 @@ impl Api {
         let gas_limit = self.shared.chain.next_gas_limit(&head);
         let most = usize::try_from(gas_limit / TRANSFER_GAS * 2).unwrap_or(usize::MAX).min(MAX_CANDIDATES);
         // Read the pool before the parent block. A transaction that has left the pool is then in the parent's state.
-        let ready = pool.ready(most);
+        let ready = self.listable_pool().map(|pool| pool.ready(most)).unwrap_or_default();
         let previous = built.take().map(|built| built.block);
         let block = self.build_next(self.block_with_state(None)?, &ready, previous)?;
         *built = Some(Built { block: Arc::clone(&block), pool_version, sequence });

@@ -69,6 +69,15 @@ impl Server {
 
     /// Handles `baton_getTransactionStatus`.
     pub(super) async fn transaction_status(&self, hash: B256) -> Result<TransactionStatus, RpcError> {
+        Ok(match self.find_status(hash).await? {
+            TransactionStatus::Dropped { cause, reason } => {
+                TransactionStatus::Dropped { cause, reason: self.visibility().redact(reason) }
+            }
+            status => status,
+        })
+    }
+
+    async fn find_status(&self, hash: B256) -> Result<TransactionStatus, RpcError> {
         match self {
             Self::Embedded(api) => {
                 match (api.run(Cost::Read, move |api| api.transaction_status(&hash)).await, api.members()) {
@@ -138,6 +147,7 @@ impl Server {
         let api = match self {
             Self::Embedded(api) => api,
             Self::External(gateway) => {
+                let request = if gateway.shares_pool() { request } else { self.numbered(request).await? };
                 return gateway.call(Cost::Execute, "eth_fillTransaction", [request]).await;
             }
         };
@@ -152,6 +162,16 @@ impl Server {
             to_raw(&api.fill(TransactionRequest { nonce: request.nonce.or(nonce), ..request })?)
         };
         api.run(Cost::Execute, fill).await
+    }
+
+    /// Adds the sender's pending nonce to a transaction object that has no nonce.
+    async fn numbered(&self, request: Box<RawValue>) -> Answer {
+        let Ok(Numbering { from: Some(sender), nonce: None }) = serde_json::from_str(request.get()) else {
+            return Ok(request);
+        };
+        let nonce = self.transaction_count(sender, Some(BlockId::pending())).await?;
+        let numbered = format!(r#"{{"nonce":"{nonce:#x}",{}"#, &request.get()[1..]);
+        RawValue::from_string(numbered).map_err(|error| RpcError::internal(&error))
     }
 }
 

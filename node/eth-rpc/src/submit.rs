@@ -95,6 +95,9 @@ impl Server {
             {
                 *answer = Ok(hash);
             }
+            if let Err(refusal) = answer {
+                refusal.message = self.visibility().redact(std::mem::take(&mut refusal.message));
+            }
             let error = answer.as_ref().err().map(|error| &*error.message);
             baton_ports::step!("tx.submit", [Trace::Tx(id)], began.elapsed(), eth.hash = %hash, error);
         }
@@ -217,7 +220,7 @@ impl Server {
                 if let Some(fate) = &fate {
                     return Err(RpcError {
                         data: Some(hash.to_string().into()),
-                        ..RpcError::server(fate.to_string())
+                        ..RpcError::server(self.visibility().redact(fate.to_string()))
                     });
                 }
                 if heads.changed().await.is_err() {

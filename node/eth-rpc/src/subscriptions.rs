@@ -125,7 +125,7 @@ impl Api {
             }
             "newPendingTransactions" => {
                 let full = params.optional()?.unwrap_or(false);
-                let watch = PendingWatch::new(self.shared.pool.subscribe(), full);
+                let watch = PendingWatch::new(self.listable_pool()?.subscribe(), full);
                 Source::Pending { watch, not_before: Instant::now() }
             }
             "syncing" => Source::Syncing(false),

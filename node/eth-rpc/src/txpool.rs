@@ -55,7 +55,7 @@ impl Server {
                 "too many transactions to list: use txpool_status, txpool_contentFrom or baton_getTransactionStatus",
             )
         };
-        let content = self.pool().content_up_to(only, MAX_LISTED_TXS).ok_or_else(too_many)?;
+        let content = self.listable_pool()?.content_up_to(only, MAX_LISTED_TXS).ok_or_else(too_many)?;
         let all = content.values().flat_map(|txs| txs.gapless.iter().chain(&txs.gapped));
         if all.map(|tx| tx.raw.0.len()).sum::<usize>() > MAX_LISTED_BYTES {
             return Err(too_many());

@@ -101,6 +101,7 @@ eth.trace_bytes: bytes
 eth.log_blocks: number
 eth.order: text
 eth.min_tip: number
+eth.private_pool: bool
 eth.allow_unprotected_txs: bool
 eth.sender_txs: number
 eth.max_tx_gas: number

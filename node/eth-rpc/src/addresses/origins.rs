@@ -35,12 +35,14 @@ impl Api {
         Ok(found.map(|tx| *tx.tx_hash()))
     }
 
-    /// Handles `eth_getTransactionBySenderAndNonce`, which also finds pending transactions.
+    /// Handles `eth_getTransactionBySenderAndNonce`, which also finds pending transactions in a public pool.
     pub(crate) fn transaction_by_nonce(&self, sender: Address, nonce: u64) -> Result<Value, RpcError> {
         // Read the pool first. In the other order, both lookups miss a transaction that is executed between them.
-        let content = self.shared.pool.content(Some(sender)).into_values();
-        let pending =
-            content.flat_map(|own| own.gapless.into_iter().chain(own.gapped)).find(|tx| tx.nonce == nonce);
+        let content = self.listable_pool().map(|pool| pool.content(Some(sender))).unwrap_or_default();
+        let pending = content
+            .into_values()
+            .flat_map(|own| own.gapless.into_iter().chain(own.gapped))
+            .find(|tx| tx.nonce == nonce);
         match self.hash_by_nonce(sender, nonce)? {
             Some(hash) => to_json(self.transaction(&hash)?.ok_or_else(chain_changed)?),
             None => pending.as_ref().map_or(Ok(Value::Null), txpool::listed),

@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use baton_evm_engine::pool::Pool;
 use baton_messages::types::MemberId;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -204,11 +203,11 @@ impl Directory {
     }
 
     /// Answers another member's request about copies, as JSON.
-    pub(super) fn serve_copies(&self, request: CopyRequest, pool: &Pool) -> serde_json::Result<Vec<u8>> {
+    pub(super) fn serve_copies(&self, request: CopyRequest, server: &Server) -> serde_json::Result<Vec<u8>> {
         match request {
             CopyRequest::Keep { updates, adopt } => {
                 let verdicts: Vec<Verdict> =
-                    updates.into_iter().map(|update| self.keep(update, adopt, pool)).collect();
+                    updates.into_iter().map(|update| self.keep(update, adopt, server)).collect();
                 serde_json::to_vec(&verdicts)
             }
             CopyRequest::Find(keys) => {
@@ -223,9 +222,11 @@ impl Directory {
         }
     }
 
-    fn keep(&self, mut update: Update, adopt: bool, pool: &Pool) -> Verdict {
-        let source =
-            update.criteria.take().and_then(|criteria| Source::new(criteria, &self.copied_terms, pool).ok());
+    fn keep(&self, mut update: Update, adopt: bool, server: &Server) -> Verdict {
+        let source = update
+            .criteria
+            .take()
+            .and_then(|criteria| Source::new(criteria, &self.copied_terms, server).ok());
         let mut registry = self.lock();
         let verdict = registry.keep(&update, source, Instant::now());
         if adopt && verdict == Verdict::Kept {

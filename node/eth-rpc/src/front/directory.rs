@@ -135,7 +135,7 @@ impl Directory {
     /// Returns an error if the criteria are invalid, a limit is exceeded, or the external client does not reply.
     pub(super) async fn install(&self, server: &Server, criteria: Criteria) -> Result<U256, RpcError> {
         criteria.check(server).await?;
-        let source = Source::new(criteria, self.make_room(), server.pool())?;
+        let source = Source::new(criteria, self.make_room(), server)?;
         let delivered = source.start(server).await?;
         let (client, epoch) = (server.capacity().client(), Epoch { number: 0, owner: self.own() });
         let record = Record { source, client, epoch, delivered, expires_at: Instant::now() + FILTER_TIMEOUT };

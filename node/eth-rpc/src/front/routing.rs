@@ -208,7 +208,7 @@ impl Server {
             self.capacity().run(parsing, parse).await.ok()?;
         let directory = Arc::clone(&self.front().directory);
         if let Some(request) = copies {
-            return directory.serve_copies(request, self.pool()).ok().map(Bytes::from);
+            return directory.serve_copies(request, &self).ok().map(Bytes::from);
         }
         // The other member has applied the limits on rate and concurrency.
         let server = self.for_client(Client { address: client, is_exempt: true });

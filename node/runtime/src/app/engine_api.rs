@@ -138,7 +138,8 @@ fn serve(
     let client = Client::new(&config.eth_url, None, Gateway::TIMEOUT);
     Box::new(move |intake| {
         let client = client.expect("the engine has made such a client");
-        let gateway = Gateway::new(rpc::Config { reads: intake.reads.clone(), ..rpc }, client, shared);
+        let gateway = Gateway::new(rpc::Config { reads: intake.reads.clone(), ..rpc }, client, shared)
+            .with_visibility(submissions.visibility);
         tokio::spawn(gateway.clone().refill(queued));
         let server = submissions.apply(Server::External(gateway)).with_metrics(metrics);
         super::eth_server::router(server, intake, &stop)

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::Router;
 use baton_eth_rpc::clients::{ClientLimits, Network};
-use baton_eth_rpc::{Config, Server, history};
+use baton_eth_rpc::{Config, Server, Visibility, history};
 use baton_messages::types::MemberId;
 use baton_storage::Reader;
 use tokio::runtime::Handle;
@@ -45,12 +45,18 @@ pub(super) fn config(settings: &Settings) -> Result<Config, ExitError> {
     Ok(Config { origins, hosts, history, namespaces, clients, ..Config::default() })
 }
 
+/// Returns the visibility of pending transactions, for the server and the explorer.
+pub(super) fn visibility(settings: &Settings) -> Visibility {
+    if settings.value(table::ETH_PRIVATE_POOL) { Visibility::Private } else { Visibility::Public }
+}
+
 /// The settings of the server's path for new transactions.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Submissions {
     client_backlog: usize,
     /// The block time, if transactions wait for a quorum. Otherwise zero.
     block_time: Duration,
+    pub(super) visibility: Visibility,
 }
 
 impl Submissions {
@@ -60,11 +66,15 @@ impl Submissions {
         Self {
             client_backlog: usize::try_from(settings.value(table::ETH_CLIENT_BACKLOG)).unwrap_or(usize::MAX),
             block_time: if needs_quorum { settings.value(table::NODE_BLOCK_TIME) } else { Duration::ZERO },
+            visibility: visibility(settings),
         }
     }
 
     pub(super) fn apply(self, server: Server) -> Server {
-        server.with_client_backlog(self.client_backlog).with_block_time(self.block_time)
+        server
+            .with_client_backlog(self.client_backlog)
+            .with_block_time(self.block_time)
+            .with_visibility(self.visibility)
     }
 }
 

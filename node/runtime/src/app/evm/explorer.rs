@@ -16,8 +16,8 @@ mod tokens;
 mod transaction;
 
 use alloy_primitives::{Address, B256};
-use baton_eth_rpc::Api;
 use baton_eth_rpc::error::RpcError;
+use baton_eth_rpc::{Api, Visibility};
 use baton_messages::chain::Block;
 use baton_messages::types::{Hash, Height, Tx};
 use baton_storage::Reader;
@@ -31,13 +31,17 @@ use self::answers::Header;
 use self::cache::Cache;
 use self::cells::{Unit, unreadable};
 use self::tokens::Token;
+use crate::app::eth_server;
 use crate::config::{Settings, table};
 use crate::explorer::{Explorer, Located, Part, Sheet, Wallet};
 
-/// The chain's id, URL and coin, as users know them.
+/// The chain's id, URL and coin, as users know them, and the visibility of its pool.
 pub(super) struct Network {
     wallet: Option<Wallet>,
     coin: Unit,
+    visibility: Visibility,
+    /// The first block and the mode of the chain's list of senders.
+    pub(super) sender_list: Option<(u64, String)>,
 }
 
 impl Network {
@@ -47,7 +51,7 @@ impl Network {
         let port = settings.value(table::ETH_ADDRESS).rsplit(':').next().and_then(|port| port.parse().ok());
         let (coin, chain_id) = (Unit::coin(&symbol), format!("{chain_id:#x}"));
         let wallet = (url.is_some() || port.is_some()).then_some(Wallet { chain_id, symbol, url, port });
-        Self { wallet, coin }
+        Self { wallet, coin, visibility: eth_server::visibility(settings), sender_list: None }
     }
 }
 
@@ -63,6 +67,7 @@ pub(super) struct Accounts {
 
 impl Accounts {
     pub(super) fn new(api: Api, reader: Reader, network: Network) -> Self {
+        let api = api.with_visibility(network.visibility);
         Self { api, reader, network, tokens: Cache::new(), reasons: Cache::new() }
     }
 
@@ -133,6 +138,10 @@ impl Explorer for Accounts {
 
     fn wallet(&self) -> Option<Wallet> {
         self.network.wallet.clone()
+    }
+
+    fn sender_list(&self) -> Option<(u64, String)> {
+        self.network.sender_list.clone()
     }
 }
 

@@ -1,6 +1,7 @@
 //! Transactions that are not mined, found by Ethereum hash or by sender, and why they wait or were dropped.
 
 use alloy_primitives::{Address, B256, U256};
+use baton_eth_rpc::Visibility;
 use baton_eth_rpc::error::RpcError;
 use baton_evm_engine::rules::ev_tx::hash_of;
 use baton_messages::types::Height;
@@ -46,6 +47,9 @@ impl Accounts {
         let (count, tables) = match self.waiting_table(sender).await {
             Ok(None) => (Cell::text("none on this node"), vec![]),
             Ok(Some((count, table))) => (Cell::text(count.to_string()).state(State::Waits), vec![table]),
+            Err(_) if self.network.visibility == Visibility::Private => {
+                (Cell::text("private: search for one by its hash"), vec![])
+            }
             Err(error) => (unreadable(&error), vec![]),
         };
         Part { fields: vec![field("Waiting transactions", count)], tables }
