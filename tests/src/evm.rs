@@ -8,6 +8,7 @@ mod abuse;
 mod careless;
 mod fates;
 mod files;
+pub(crate) mod governed;
 pub(crate) mod plain;
 mod pools;
 mod wallets;

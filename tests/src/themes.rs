@@ -2,6 +2,8 @@
 
 #[cfg(feature = "evm")]
 mod busy;
+#[cfg(feature = "evm")]
+mod exploit;
 #[doc(hidden)]
 pub mod firewall;
 #[cfg(feature = "evm")]
@@ -71,6 +73,9 @@ pub enum Theme {
     Busy,
     /// Ports stay closed and links stay cut, while clients use the one URL.
     Firewall,
+    /// The list of senders changes, and state changes reach some nodes late, also during a long pause.
+    #[cfg(feature = "evm")]
+    Exploit,
 }
 
 impl Theme {
@@ -93,6 +98,8 @@ impl Theme {
         #[cfg(feature = "evm")]
         Self::Busy,
         Self::Firewall,
+        #[cfg(feature = "evm")]
+        Self::Exploit,
     ];
 
     /// Returns the CPU time of one history in the test build, in milliseconds, as `sim run --kind` prints it. A table
@@ -108,6 +115,8 @@ impl Theme {
             Self::Floor => 4_000,
             Self::Forgetful => 1_000,
             Self::Firewall => 600,
+            #[cfg(feature = "evm")]
+            Self::Exploit => 1_400,
             #[cfg(feature = "evm")]
             Self::Busy => 3_000,
             #[cfg(feature = "evm")]
@@ -165,6 +174,8 @@ impl Theme {
             Self::Floor => floor::play(seed, faults),
             Self::Firewall => firewall::play(seed, faults),
             Self::Forgetful => forgetful::play(seed, faults),
+            #[cfg(feature = "evm")]
+            Self::Exploit => exploit::play(seed, faults),
             #[cfg(feature = "evm")]
             Self::Busy => busy::play(seed, faults),
             #[cfg(feature = "evm")]

@@ -88,6 +88,11 @@ fn clients_are_served_while_ports_are_closed() {
 }
 
 #[test]
+fn all_nodes_bar_the_same_senders_and_apply_the_same_changes() {
+    run(Theme::Exploit);
+}
+
+#[test]
 fn a_seed_repeats_its_run() {
     for theme in [Theme::Da, Theme::Lasting] {
         for seed in 0..3 {

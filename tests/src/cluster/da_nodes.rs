@@ -298,7 +298,12 @@ impl DaCluster {
 
     /// Makes a DA block with a forced transaction.
     pub fn force(&self, text: &str) -> Tx {
-        let (machine, tx) = (self.cluster.machine(0), crate::tx(text));
+        self.force_tx(crate::tx(text))
+    }
+
+    /// Like [`Self::force`], for a transaction that is not text.
+    pub(crate) fn force_tx(&self, tx: Tx) -> Tx {
+        let machine = self.cluster.machine(0);
         machine.oracle.attempt(&tx);
         self.note_block();
         machine.ledger.append(vec![Blob { namespace: Namespace::of("forced"), data: tx.0.clone() }]);

@@ -55,6 +55,7 @@ pub(crate) struct Full {
     net: Option<P2pNet>,
     /// Whether the node verifies forced inclusion.
     forced: bool,
+    on_omission: Cell<OnOmission>,
     /// Whether the node follows only headers.
     light: bool,
     /// Number of blocks between two snapshots of the engine state. `None` disables these snapshots.
@@ -88,6 +89,12 @@ impl Full {
     /// Returns whether the node verifies forced inclusion.
     pub(crate) const fn judges_forced(&self) -> bool {
         self.forced
+    }
+
+    /// Sets `da.forced_omission` for the node's next start.
+    #[cfg(feature = "evm")]
+    pub(crate) fn set_on_omission(&self, reaction: OnOmission) {
+        self.on_omission.set(reaction);
     }
 
     pub(crate) const fn is_light(&self) -> bool {
@@ -186,7 +193,7 @@ async fn run_node(full: Rc<Full>) {
     // The start fails if the node loses power. The caller detects that through `Full::power`.
     let adjust = |following: &mut Following| full.adjust.iter().for_each(|adjust| adjust(following));
     let plan = full.plan();
-    let started = FollowingNode::start_restoring(&plan, OnOmission::Stop, full.restore, adjust).await;
+    let started = FollowingNode::start_restoring(&plan, full.on_omission.get(), full.restore, adjust).await;
     let Some(node) = started else { return };
     let node = Rc::new(node);
     *full.node.borrow_mut() = Some(node.clone());
@@ -276,6 +283,7 @@ impl Cluster {
             sources,
             net: self.plan.p2p.clone().filter(|_| sources.peers),
             forced: sources.da && !light && self.plan.forced_epoch.is_some(),
+            on_omission: Cell::new(OnOmission::Stop),
             light,
             snapshots_every: self.plan.snapshots_every.filter(|_| !light),
             dials: (0..self.hosts.len()).map(name).collect(),

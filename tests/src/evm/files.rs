@@ -38,6 +38,11 @@ impl Files {
     pub(super) fn draw(history: &History) -> Option<Self> {
         SeededRng::new(history.seed ^ 0x0066_696c_6573).percent(PERCENT).then(Self::default)
     }
+
+    /// Replaces the file that a member reads at its next start.
+    pub(super) fn give(&self, node: usize, file: Arc<Chain>) {
+        self.own.borrow_mut().insert(node, file);
+    }
 }
 
 impl RuleFiles for Files {

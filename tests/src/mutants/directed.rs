@@ -128,6 +128,10 @@ pub(super) fn of(mutation: M) -> Directed {
         // The theme is missing from this build.
         #[cfg(not(feature = "evm"))]
         M::RepeatWithNewTip => Store(|| None),
+        #[cfg(feature = "evm")]
+        M::BarredRuns | M::NoticeUnchecked => Themed(Theme::Exploit, 0),
+        #[cfg(not(feature = "evm"))]
+        M::BarredRuns | M::NoticeUnchecked => Store(|| None),
         M::PostSlowBlock => Themed(Theme::Overload, 90_000_001),
         M::ForgetSharedHeader => Themed(Theme::Da, 90_000_263),
         M::SickLeaderRepairsNothing => Themed(Theme::Spare, 90_000_006),

@@ -103,7 +103,8 @@ pub const EXCLUDED: &[(&str, &str)] = &[
         "rpc.address rpc.advertise rpc.enable_da_visualization control.* kv.* instrumentation.* log.* audit.* \
          node.strict_env node.readiness_* eth.address eth.public_url eth.coin_symbol eth.origins eth.hosts \
          eth.namespaces eth.client_* eth.exempt_clients eth.proxies eth.proxy_header eth.call_* eth.threads \
-         eth.trace_bytes eth.log_blocks eth.announced_proposer eth.strict_lookups rpc.idle_timeout",
+         eth.trace_bytes eth.log_blocks eth.announced_proposer eth.strict_lookups eth.private_pool \
+         rpc.idle_timeout",
     ),
     (
         "it configures a disk, socket or service that the simulation replaces",
