@@ -38,6 +38,12 @@ find_programs() {
     export BATON_GETH BATON_GO_ENGINE
 }
 
+find_hyperlane() {
+    BATON_NODEJS=$("$root/scripts/nodejs.sh")
+    BATON_HYPERLANE=$(PATH=$BATON_NODEJS:$PATH "$root/scripts/hyperlane.sh")
+    export BATON_NODEJS BATON_HYPERLANE
+}
+
 follow() { # scenario, release
     local stage=$work/$1-$2 status=0
     mkdir "$stage"
@@ -64,6 +70,7 @@ if (($# == 0)); then
     find_programs
     mapfile -t scenarios < <(basename -s .sh "$guides"/scenarios/*.sh)
 fi
+if [[ " ${scenarios[*]} " == *" bridge "* ]]; then find_hyperlane; fi
 failed=()
 for release in ${RELEASES:-$(cd "$root/tests/outside" && dirname -- */guides.txt)}; do
     unpack "$work/$release" <"$root/tests/outside/$release/guides.txt"

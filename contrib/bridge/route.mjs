@@ -1,19 +1,22 @@
 // Reads chains and routes from the Hyperlane registry in the directory $REGISTRY, and connects to their contracts.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Contract, JsonRpcProvider } from "ethers";
+import { Contract, FetchRequest, JsonRpcProvider } from "ethers";
 import { parse } from "yaml";
 
 const MAILBOX = [
     "event Dispatch(address indexed sender, uint32 indexed destination, bytes32 indexed recipient, bytes message)",
     "function delivered(bytes32 id) view returns (bool)",
     "function process(bytes metadata, bytes message)",
+    "function requiredHook() view returns (address)",
 ];
 const ROUTER = [
     "event ReceivedTransferRemote(uint32 indexed origin, bytes32 indexed recipient, uint256 amount)",
     "function enrollRemoteRouter(uint32 domain, bytes32 router)",
     "function handle(uint32 origin, bytes32 sender, bytes body)",
+    "function interchainSecurityModule() view returns (address)",
     "function minted() view returns (uint256)",
+    "function setInterchainSecurityModule(address ism)",
     "function transferRemote(uint32 destination, bytes32 recipient, uint256 amount) payable returns (bytes32)",
 ];
 
@@ -23,6 +26,15 @@ export const precompile = new Contract("0x000000000000000000000000000000000000F1
     "function mint(address to, uint256 amount)",
     "function burn(address from, uint256 amount)",
 ]);
+
+const REQUEST_TIMEOUT_MS = 60_000;
+const RECEIPT_TIMEOUT_MS = 120_000;
+
+export const mined = async (sent) => (await sent).wait(1, RECEIPT_TIMEOUT_MS);
+
+/** Prefers the node's own message to the summary by ethers. */
+export const reasonOf = (error) =>
+    error.info?.error?.message ?? error.error?.message ?? error.shortMessage ?? error.cause?.message ?? error.message;
 
 export function env(name) {
     if (!process.env[name]) throw new Error(`${name} is not set`);
@@ -37,9 +49,12 @@ export function openChain(name, url) {
     const { chainId, domainId, rpcUrls } = read(`chains/${name}/metadata.yaml`);
     // With ethers' cache, consecutive transactions can get the same nonce.
     const options = { staticNetwork: true, cacheTimeout: -1, pollingInterval: 500 };
-    const provider = new JsonRpcProvider(url ?? rpcUrls[0].http, Number(chainId), options);
-    const mailbox = new Contract(read(`chains/${name}/addresses.yaml`).mailbox, MAILBOX, provider);
-    return { name, domain: Number(domainId), provider, mailbox };
+    const request = new FetchRequest(url ?? rpcUrls[0].http);
+    request.timeout = REQUEST_TIMEOUT_MS;
+    const provider = new JsonRpcProvider(request, Number(chainId), options);
+    const addresses = read(`chains/${name}/addresses.yaml`);
+    const mailbox = new Contract(addresses.mailbox, MAILBOX, provider);
+    return { name, chainId: Number(chainId), domain: Number(domainId), provider, addresses, mailbox };
 }
 
 /** Connects to both ends of a route. The minting chain is the one with a `foreignDeployment`. */

@@ -1,38 +1,28 @@
-// The checks of scripts/bridge.sh, in the order in which it runs them. The argument names one check.
+// The checks of scripts/bridge.sh. The argument names one check.
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
-import { concat, dataSlice, formatEther, parseEther, parseUnits, toBeHex } from "ethers";
+import { concat, formatEther, hexlify, parseEther, parseUnits, randomBytes, toBeHex } from "ethers";
 import { audit } from "./audit.mjs";
 import {
-    MEMBERS, NODES, ROUTE, account, allPaid, app, baton, countPaid, hub, killLeader, leaderOf, receipt,
-    recordedTransfers, routeAt, send, succeeds, until, word,
+    MEMBERS, NODES, ROUTE, account, allPaid, app, baton, countPaid, hub, killLeader, leaderOf, minter,
+    recordedTransfers, refused, routeAt, send, succeeds, until, word,
 } from "./common.mjs";
+import { rateLimit } from "./guards.mjs";
 import { precompile } from "./route.mjs";
+import { delivery, forge } from "./signatures.mjs";
+import { checks as validatorChecks } from "./validators.mjs";
 
 // Amounts in the guide.
-const GENESIS_SUPPLY = parseEther("2");
+const GENESIS_SUPPLY = parseEther("6");
 const BRIDGED_BY_GUIDE = parseEther("60");
 const MIN_BASE_FEE = parseUnits("4.5", "gwei");
 
+const DIRECTIONS = [[hub, app], [app, hub]];
+
 const sum = (values) => values.reduce((total, value) => total + BigInt(value), 0n);
 
-/** Returns the guide's deposit, and a copy with a nonce that the hub has not used. */
-async function messages() {
-    const [{ args }] = await hub.mailbox.queryFilter("Dispatch");
-    const forged = concat([dataSlice(args.message, 0, 1), "0xffffffff", dataSlice(args.message, 5)]);
-    return { delivered: args.message, forged };
-}
-
-/** Asserts that a call fails with this reason in a simulation, and that it also fails in a block. */
-async function refused(sender, reason, method, ...args) {
-    const wallet = account(sender, app);
-    const tx = await method.populateTransaction(...args);
-    await assert.rejects(wallet.call(tx), (error) => reason.test(error.info?.error?.message));
-    const { hash } = await wallet.sendTransaction({ ...tx, gasLimit: 500_000 });
-    assert.equal((await receipt(app, hash)).status, 0, `${method.name} by ${sender}`);
-}
-
 const checks = {
+    ...validatorChecks,
+
     async deliveries_continue_after_a_kill() {
         const deposits = await send(hub, app, 12);
         await until("the first delivery", () => countPaid(deposits));
@@ -74,31 +64,53 @@ const checks = {
         assert.equal(surplus, 0n);
     },
 
+    // The relayer is stopped, and the last two transfers are in flight.
+    async a_pause_stops_transfers_and_deliveries() {
+        const denied = minter("relayer", "pause", ROUTE);
+        assert.equal(denied.status, 1);
+        assert.equal(denied.stderr.match(/not the owner: the owner must send 0x8456cb59 to 0x/g)?.length, 4, denied.stderr);
+
+        assert.equal(minter("guardian", "pause", ROUTE).status, 0);
+        const deliveries = [];
+        for (const [from, to] of DIRECTIONS) {
+            const signed = await delivery(["v2", "v3"], from, recordedTransfers().findLast((transfer) => transfer.to === to.name));
+            await refused(to, "relayer", /Pausable: paused/, to.mailbox.process, ...signed);
+            const recipient = word(account("alice").address);
+            await refused(from, "alice", /Pausable: paused/, from.router.transferRemote, to.domain, recipient, 1, { value: 1 });
+            deliveries.push(() => to.mailbox.process.staticCall(...signed));
+        }
+        assert.equal(minter("guardian", "unpause", ROUTE).status, 0);
+        for (const simulate of deliveries) await simulate();
+    },
+
     async invalid_calls_are_refused() {
         const { router, mailbox } = app;
         const alice = account("alice").address;
-        await refused("alice", /precompile failed/, precompile.mint, alice, 1);
-        await refused("alice", /precompile failed/, precompile.addToAllowList, alice);
-        await refused("relayer", /precompile failed/, precompile.burn, alice, 1);
+        await refused(app, "alice", /precompile failed/, precompile.mint, alice, 1);
+        await refused(app, "alice", /precompile failed/, precompile.addToAllowList, alice);
+        await refused(app, "relayer", /precompile failed/, precompile.burn, alice, 1);
 
-        const { delivered, forged } = await messages();
+        const [{ args: { message: delivered } }] = await hub.mailbox.queryFilter("Dispatch");
+        const forged = (...signers) => forge(signers, hub, app, alice, 1);
         const body = concat([word(alice), toBeHex(1, 32)]);
-        await refused("alice", /sender not mailbox/, router.handle, hub.domain, word(hub.router.target), body);
-        await refused("alice", /ISM verification failed/, mailbox.process, "0x", forged);
-        await refused("relayer", /already delivered/, mailbox.process, "0x", delivered);
+        await refused(app, "alice", /sender not mailbox/, router.handle, hub.domain, word(hub.router.target), body);
+        await refused(app, "relayer", /!threshold/, mailbox.process, ...(await forged("v1", "relayer")));
+        // This metadata leaves out all three modules.
+        await refused(app, "relayer", /!threshold/, mailbox.process, toBeHex(0, 24), (await forged("v1"))[1]);
+        await refused(app, "relayer", /already delivered/, mailbox.process, "0x", delivered);
 
         const withdrawal = (amount, value) => [router.transferRemote, hub.domain, word(alice), amount, { value }];
-        await refused("alice", /value below amount/, ...withdrawal(2, 1));
+        await refused(app, "alice", /value below amount/, ...withdrawal(2, 1));
 
         const admin = precompile.connect(account("owner", app));
         const excess = (await router.minted()) + 1n;
         await succeeds(app, admin.mint(alice, excess));
-        await refused("alice", /above bridged supply/, ...withdrawal(excess, excess));
+        await refused(app, "alice", /above bridged supply/, ...withdrawal(excess, excess));
         await succeeds(app, admin.burn(alice, excess));
 
         await succeeds(app, admin.removeFromAllowList(router.target));
-        await refused("alice", /not on the allow-list/, ...withdrawal(1, 1));
-        await refused("relayer", /not on the allow-list/, mailbox.process, "0x", forged);
+        await refused(app, "alice", /not on the allow-list/, ...withdrawal(1, 1));
+        await refused(app, "relayer", /not on the allow-list/, mailbox.process, ...(await forged("v1", "v2")));
         await succeeds(app, admin.addToAllowList(router.target));
     },
 
@@ -123,7 +135,7 @@ const checks = {
             assert.deepEqual(await audit(route), { locked: minted, minted, inFlight: 0n, surplus: 0n, transfers: [] });
 
             // The treasury receives all fees, so only the router changes the supply.
-            const holders = ["owner", "relayer", "alice", "treasury"].map((name) => account(name).address);
+            const holders = ["owner", "relayer", "alice", "treasury", "guardian", "v1", "v2", "v3"].map((name) => account(name).address);
             const balances = await Promise.all(holders.map((holder) => provider.getBalance(holder)));
             assert.equal(sum(balances) + total(deposits), GENESIS_SUPPLY + minted);
             assert.equal(await provider.getBalance(router.target), 0n);
@@ -131,13 +143,34 @@ const checks = {
         console.log(`${deposits.length + 1} in, ${withdrawals.length + 1} out, ${formatEther(minted)} locked and minted`);
     },
 
-    async audit_detects_a_dishonest_relayer() {
-        const { forged } = await messages();
-        const tx = await app.mailbox.connect(account("relayer", app)).process("0x", forged);
-        await succeeds(app, tx);
-        const { status, stdout, stderr } = spawnSync("node", ["bridge/minter.mjs", "audit", ROUTE], { encoding: "utf8" });
+    // A thief has the keys of two validators.
+    async the_rate_limit_bounds_a_theft() {
+        const coin = parseEther("1");
+        let stolen = 0n;
+        for (const [from, to] of DIRECTIONS) {
+            const thief = hexlify(randomBytes(20));
+            const theft = (amount) => forge(["v1", "v3"], from, to, thief, amount);
+            const available = await (await rateLimit(to)).calculateCurrentLevel();
+            assert(available > 0n && available < parseEther({ app: "250", hub: "60" }[to.name]));
+            await refused(to, "relayer", /RateLimitExceeded/, to.mailbox.process, ...(await theft(available + coin)));
+            await succeeds(to, to.mailbox.connect(account("relayer", to)).process(...(await theft(available))));
+            await refused(to, "relayer", /RateLimitExceeded/, to.mailbox.process, ...(await theft(coin)));
+            assert.equal(await to.provider.getBalance(thief), available);
+            console.log(`${formatEther(available)} stolen on ${to.name}`);
+            stolen += available;
+        }
+        assert((await hub.provider.getBalance(hub.router.target)) > coin, "the collateral bounded the theft");
+        const { status, stdout, stderr } = minter("alice", "audit", ROUTE);
         assert.equal(status, 2, stderr);
-        assert.match(stdout, /^surplus +-100\.0$/m);
+        assert(stdout.includes(`surplus     -${formatEther(stolen)}\n`), stdout);
+    },
+
+    // The theft has used up the limit on `hub`.
+    async a_transfer_above_the_limit_waits() {
+        const [withdrawal] = await send(app, hub, 1);
+        await refused(hub, "relayer", /RateLimitExceeded/, hub.mailbox.process, ...(await delivery(["v1", "v2"], app, withdrawal)));
+        assert.match(minter("guardian", "limit", ROUTE, "hub", "1000000").stderr, /not the owner/);
+        assert.equal(minter("owner", "limit", ROUTE, "hub", "1000000").status, 0);
     },
 };
 

@@ -1,6 +1,6 @@
 // Accounts, nodes and transfers of the bridge that scripts/bridge.sh has set up in the working directory.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Wallet, hexlify, parseEther, randomBytes, zeroPadValue } from "ethers";
@@ -12,7 +12,8 @@ export const NODES = [...MEMBERS, "full"];
 export const { locking: hub, minting: app } = openRoute(ROUTE);
 
 const read = (file) => readFileSync(file, "utf8").trim();
-const url = (node, offset) => `http://127.0.0.1:${Number(env("PORT")) + (NODES.indexOf(node) + 1) * 10 + offset}`;
+export const port = (offset) => Number(env("PORT")) + offset;
+const url = (node, offset) => `http://127.0.0.1:${port((NODES.indexOf(node) + 1) * 10 + offset)}`;
 
 /** The route as one node reports it, without the load balancer. */
 export const routeAt = (node) => openRoute(ROUTE, url(node, 1));
@@ -34,6 +35,19 @@ export const receipt = (chain, hash) => until(`receipt ${hash}`, () => chain.pro
 export const succeeds = async (chain, tx) => assert.equal((await receipt(chain, (await tx).hash)).status, 1);
 export const leaderOf = (members) =>
     until("a leader", async () => (await Promise.all(members.map(raft))).find((node) => node.is_leader)?.node_id);
+
+/** Asserts that a call fails with this reason in a simulation, and that it also fails in a block. */
+export async function refused(chain, sender, reason, method, ...args) {
+    const wallet = account(sender, chain);
+    const tx = await method.populateTransaction(...args);
+    await assert.rejects(wallet.call(tx), (error) => reason.test(error.info?.error?.message));
+    const { hash } = await wallet.sendTransaction({ ...tx, gasLimit: 1_000_000 });
+    assert.equal((await receipt(chain, hash)).status, 0, `${method.name} by ${sender}`);
+}
+
+/** Runs minter.mjs with a key, and returns its exit code and output. */
+export const minter = (signer, ...args) =>
+    spawnSync("node", ["bridge/minter.mjs", ...args], { encoding: "utf8", env: { ...process.env, HYP_KEY: read(`${signer}.key`) } });
 
 /** Kills the leader, records its name for the restart, and returns its successor. */
 export async function killLeader() {
