@@ -11,6 +11,7 @@ const INSTALL: &str = include_str!("../../../contrib/install.sh");
 /// Replaces the first part of the script. A host's "settings" are the report that they cause.
 const PRELUDE: &str = r#"set -eu
 home=home settings=planned undo=config/evnode.former system=yes
+rules=config/eth-genesis.json former_rules=config/eth-genesis.former
 former_settings=$(cat former) known_report=$(cat like) allow_failures=$(cat allow) move=''
 as_node() { "$@"; }
 put() { cat "$1" >"$home/$2"; }
@@ -18,6 +19,8 @@ examine() { cat $home/config/evnode.yaml; ! grep -q ^FAIL $home/config/evnode.ya
 mkdir -p home/config
 put former $undo
 put planned config/evnode.yaml
+echo former >$home/$former_rules
+echo planned >$home/$rules
 "#;
 
 const WELL: &str = "ok    da          is at DA height 7\n";
@@ -57,6 +60,9 @@ fn only_a_new_failure_or_one_of_the_start_stops_a_host() {
         assert!(outcome.is_err() || outcome.unwrap().contains("warning: continuing") == (planned != WELL));
         let kept = if continues || former.is_empty() { planned } else { former };
         assert_eq!(fs::read_to_string(site.path("home/config/evnode.yaml")).unwrap(), kept);
+        let rules = fs::read_to_string(site.path("home/config/eth-genesis.json")).unwrap();
+        assert_eq!(rules, if continues { "planned\n" } else { "former\n" });
+        assert!(!site.path("home/config/eth-genesis.former").exists());
         // A repeated installation must not take the refused settings of a new host for its former ones.
         assert_eq!(site.path("home/config/evnode.former").exists(), !continues && former.is_empty());
     }
