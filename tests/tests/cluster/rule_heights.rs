@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use baton_messages::cluster::ChangeError;
-use baton_messages::settings::{AdoptSettings, ClusterSettings, Rules};
+use baton_messages::cluster::{ChangeError, Pause, Resume};
+use baton_messages::settings::{ANNOUNCED, AdoptSettings, ClusterSettings, Rules};
 use baton_messages::types::Hash;
 use baton_wiring::wiring::Wiring;
 use sim::{Cluster, ClusterPlan, cluster_run, name};
@@ -16,7 +16,7 @@ use super::highest_tip;
 type Files = Rc<RefCell<[Option<u64>; 3]>>;
 
 fn settings(from: Option<u64>) -> ClusterSettings {
-    let rule = from.map(|from| (format!("fees from block {from}"), Some(u64::MAX)));
+    let rule = from.map(|from| (format!("fees{ANNOUNCED} from block {from}"), Some(u64::MAX)));
     let rules =
         Rules { forks: rule.into_iter().chain([("osaka".into(), None)]).collect(), ..Rules::default() };
     ClusterSettings { hash: Hash::of(format!("{from:?}").as_bytes()), rules, ..ClusterSettings::default() }
@@ -70,6 +70,49 @@ fn a_rule_for_the_very_next_block_takes_effect() {
         let from = highest_tip(&cluster).0 + 1;
         update(&mut cluster, &files, 0, from);
         assert_eq!(recorded(&cluster, 0), settings(Some(from)));
+    });
+}
+
+#[test]
+fn a_paused_chain_takes_an_announced_rule_for_its_next_block() {
+    cluster_run(1, |seed| {
+        let (mut cluster, files) = start(3, seed, ClusterPlan::default());
+        let leader = cluster.wait_for_leader();
+        cluster.until("a record", |cluster| cluster.reader(leader).settings().is_some());
+        let pause = Pause { reason: "an exploit".to_owned() };
+        let paused = cluster.ask(leader, |node| async move { node.ports().pause.send(pause).await });
+        assert!(matches!(paused, Some(Ok(Ok(_)))), "{paused:?}");
+        cluster.pass(Duration::from_secs(1));
+        let from = highest_tip(&cluster).next();
+        let restart_and_resume = |cluster: &mut Cluster, index: usize| {
+            files.borrow_mut()[index] = Some(from.0);
+            cluster.kill(index);
+            cluster.restart(index);
+            cluster.pass(Duration::from_secs(5));
+            let leader = cluster.wait_for_leader();
+            // A rolling restart waits for this.
+            let members = cluster.view(leader).members;
+            let mut reasons =
+                members.iter().flat_map(|member| &member.condition).flat_map(|report| &report.reasons);
+            assert!(!reasons.any(|reason| reason.starts_with("rules")), "{members:?}");
+            cluster
+                .ask(leader, |node| async move { node.ports().resume.send(Resume).await })
+                .unwrap()
+                .unwrap()
+        };
+        let early = restart_and_resume(&mut cluster, (leader + 1) % 3);
+        assert!(
+            matches!(&early, Err(ChangeError::Refused(why)) if why.contains("would lack a rule")),
+            "{early:?}"
+        );
+        restart_and_resume(&mut cluster, (leader + 2) % 3).unwrap();
+        cluster.reach(from.0 + 2);
+        let reader = cluster.reader(cluster.leader().unwrap());
+        let announced = |height| Rules::announced_by(reader.block(height).unwrap().unwrap().header());
+        assert_eq!(
+            [from, from.next()].map(announced),
+            [vec![format!("fees{ANNOUNCED} from block {}", from.0)], vec![]]
+        );
     });
 }
 

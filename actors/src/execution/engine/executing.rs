@@ -7,6 +7,7 @@ use actix::{ActorFutureExt, AsyncContext, Context, Handler, ResponseFuture, Wrap
 use baton_messages::engine::{EngineError, ExecuteBlock, Executed};
 use baton_messages::hint::HintShared;
 use baton_messages::raft::LeadershipChanged;
+use baton_messages::settings::Rules;
 use baton_messages::types::Role;
 use baton_ports::engine::{HintOutcome, Sharing};
 use baton_ports::step;
@@ -96,6 +97,13 @@ impl Engine {
             let error = answer.as_ref().err().map(tracing::field::display);
             step!("block.execute", [Trace::Block(height)], took, error);
             step!("tx.execute", block.txs().iter().map(|tx| Trace::Tx(tx.hash())), took, error);
+            // The syncer retries until the operator has added the rule, which can take days.
+            if let Err(error @ EngineError::Unavailable(_)) = answer
+                && !Rules::announced_by(block.header()).is_empty()
+                && this.health.record_declined(error.to_string())
+            {
+                return;
+            }
             this.end_execute(ctx, ended.began.get(), answer);
         };
         self.queue_call(ctx, "execute_block", lookup, call, end)

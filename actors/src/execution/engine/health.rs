@@ -14,6 +14,9 @@ pub(super) struct Health {
     hung: Option<String>,
     /// Set if the last call returned `Unavailable`.
     unavailable: Option<String>,
+    /// Set if the engine lacks a rule that the next block announces. Other calls still succeed, so only a successful
+    /// execution or a rollback clears it.
+    declined: Option<String>,
     /// Set if a block fails on every member. Cleared by a successful execution or a rollback.
     poison: Option<String>,
     /// Set if the engine's state is damaged. Never cleared.
@@ -49,20 +52,28 @@ impl Health {
         }
     }
 
+    /// Records that the engine has declined a block with an announced rule. Returns whether it did so before, for the same
+    /// reason.
+    pub(super) fn record_declined(&mut self, reason: String) -> bool {
+        self.declined.replace(reason.clone()) == Some(reason)
+    }
+
     /// Records a successful execution.
     pub(super) fn executed(&mut self) {
+        self.declined = None;
         self.poison = None;
     }
 
     /// Records a successful rollback.
     pub(super) fn rolled_back(&mut self) {
+        self.declined = None;
         self.poison = None;
     }
 
     /// Returns the most severe problem if it differs from the last report. `Some(None)` means that the engine
     /// has recovered.
     pub(super) fn changed(&mut self) -> Option<Option<String>> {
-        let reason = [&self.corrupt, &self.poison, &self.hung, &self.unavailable];
+        let reason = [&self.corrupt, &self.poison, &self.hung, &self.unavailable, &self.declined];
         let reason = reason.into_iter().flatten().next().cloned();
         if reason == self.reported {
             return None;

@@ -418,6 +418,26 @@ async fn an_unavailable_engine_is_unhealthy_until_a_call_succeeds() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_missing_rule_is_reported_once_until_its_block_runs() {
+    local(async {
+        let fixture = Fixture::new();
+        let validator_hash = Bytes::from_static(b"baton rules\na rule");
+        let block =
+            Block::shared(Header { validator_hash, ..block(1, "a").header().clone() }, Data::default());
+        let lacking = EngineError::Unavailable("this node lacks a rule".into());
+        for _ in 0..3 {
+            fixture.script.0.failures.borrow_mut().extend([lacking.clone()]);
+            assert_eq!(fixture.execute(&block).await, Err(lacking.clone()));
+            fixture.position().await.unwrap();
+        }
+        fixture.execute(&block).await.unwrap();
+        fixture.position().await.unwrap();
+        assert_eq!(fixture.health(), [Some(lacking.to_string()), None]);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn every_request_reaches_the_engine() {
     local(async {
         let Fixture { engine, script, .. } = Fixture::new();

@@ -1,5 +1,7 @@
 //! Tests the pool under a list of senders.
 
+use std::time::Duration;
+
 use baton_messages::sequencer::QueueChanged;
 use serde_json::{Value, json};
 
@@ -48,6 +50,8 @@ async fn waiting_transactions_of_a_barred_signer_are_dropped() {
     let bar = single(0, 0, call(PRECOMPILE, 0, add(Key::of(1).address())));
     assert_eq!(rig.mine_with(vec![mined.clone(), bar]).await.len(), 2);
     assert!(rig.mine().await.is_empty());
+    // A transaction that is no candidate goes when the pool rereads its sender. The time is virtual.
+    tokio::time::sleep(Duration::from_secs(2)).await;
     for tx in [&ready, &gapped, &sponsored] {
         assert_eq!(rig.status(tx), Status::Dropped(Fate::Invalid(barred(1))));
     }
