@@ -13,6 +13,7 @@ mod extensions;
 mod external;
 mod fee_rules;
 mod fees;
+mod forced;
 mod freshness;
 mod front;
 mod full_nodes;
@@ -28,6 +29,7 @@ mod otterscan;
 mod overload;
 mod overrides;
 mod parity;
+mod private_pool;
 mod proofs;
 mod receipts;
 mod relaying;
@@ -35,6 +37,7 @@ mod repeats;
 mod sockets;
 mod spelling;
 mod stalls;
+mod state_changes;
 mod tip_cap;
 
 use std::sync::Arc;
@@ -114,6 +117,7 @@ impl Node {
             time,
             last_header_hash: if tip == Tip::default() { bytes::Bytes::new() } else { tip.hash.to_bytes() },
             data_hash: data.commitment().to_bytes(),
+            validator_hash: self.shared.chain.rules().notice(height),
             chain_id: "geth".to_owned(),
             ..Header::default()
         };
