@@ -253,7 +253,7 @@ methods! {
     Scan txpool_inspect() -> Box<RawValue> = shared(server) { server.run(Cost::Scan, Server::pool_summary).await? }
 
     // baton
-    Read baton_getChainParameters(block: Option<BlockId>) -> baton_evm_engine::rules::fees::Report = local(api) {
+    Read baton_getChainParameters(block: Option<BlockId>) -> crate::parameters::ChainParameters = local(api) {
         api.chain_parameters(block)?
     }
     Read baton_getTransactionStatus(hash: B256) -> TransactionStatus = shared(server) {
