@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use baton_actors::consensus::raft::transport::{CallError, Caller, Class, Serve, Transport};
@@ -109,10 +109,10 @@ fn concurrent_reads_share_their_rounds() {
     });
 }
 
-/// A transport that removes the commit index from appends while its flag is set.
-struct WithoutCommits(Arc<dyn Transport>, Arc<AtomicBool>);
+/// A transport that shows each request to a function, which may change it.
+struct Intercepted<F>(Arc<dyn Transport>, F);
 
-impl Transport for WithoutCommits {
+impl<F: Fn(&mut Request) + Send + Sync + 'static> Transport for Intercepted<F> {
     fn call(
         &self,
         to: Member,
@@ -122,9 +122,7 @@ impl Transport for WithoutCommits {
     ) -> BoxFuture<'static, Result<(Caller, Bytes), CallError>> {
         // Queries are no `Request`.
         let Ok(mut request) = wire::request(&request) else { return self.0.call(to, class, request, within) };
-        if let Request::Raft(RaftCall { call: Call::Append(append), .. }) = &mut request {
-            append.committed.take_if(|_| self.1.load(Ordering::Relaxed));
-        }
+        self.1(&mut request);
         self.0.call(to, class, wire::encode(&request), within)
     }
 
@@ -142,12 +140,69 @@ impl Transport for WithoutCommits {
 }
 
 #[test]
+fn a_round_queries_only_a_quorum() {
+    for voters in [3, 5, 7] {
+        cluster_run(12, move |seed| {
+            let queries = Arc::new(AtomicUsize::new(0));
+            let counter = queries.clone();
+            let adjust = move |_, wiring: &mut Wiring| {
+                let counter = counter.clone();
+                let count = move |request: &mut Request| {
+                    counter.fetch_add(usize::from(matches!(request, Request::ReadIndex)), Ordering::Relaxed);
+                };
+                wiring.parts.transport = Arc::new(Intercepted(wiring.parts.transport.clone(), count));
+            };
+            let (mut cluster, _) =
+                start_with(voters, seed, ClusterPlan { adjust: Some(Rc::new(adjust)), ..plan() });
+            for index in 0..voters {
+                let per_read = [(); 10].map(|()| {
+                    queries.store(0, Ordering::Relaxed);
+                    read(&mut cluster, index).0.expect("the cluster is healthy");
+                    queries.load(Ordering::Relaxed)
+                });
+                // One round per second queries all voters.
+                let of_a_quorum = per_read.iter().filter(|count| **count == voters / 2).count();
+                assert!(of_a_quorum >= 9, "n{index} of {voters}: {per_read:?}");
+            }
+        });
+    }
+}
+
+#[test]
+fn a_silent_voter_delays_one_read() {
+    cluster_run(13, |seed| {
+        let (mut cluster, leader) = start(5, seed);
+        let mut delayed = 0;
+        for silent in (0..5).filter(|index| *index != leader) {
+            read(&mut cluster, leader).0.expect("the cluster is healthy");
+            cluster.freeze(silent, true);
+            let times = [(); 10].map(|()| {
+                let (height, took) = read(&mut cluster, leader);
+                height.expect("a quorum replies");
+                took
+            });
+            cluster.freeze(silent, false);
+            assert!(times[0] < LATENCY * 8, "n{silent} is silent: {times:?}");
+            assert!(times[1..].iter().all(|took| *took < LATENCY * 3), "n{silent} is silent: {times:?}");
+            delayed += usize::from(times[0] >= LATENCY * 3);
+        }
+        assert!(delayed > 0, "no silent voter was among the quickest");
+    });
+}
+
+#[test]
 fn a_follower_learns_of_a_commit_from_its_own_round() {
     cluster_run(3, |seed| {
         let hides_commits = Arc::new(AtomicBool::new(false));
         let flag = hides_commits.clone();
         let adjust = move |_, wiring: &mut Wiring| {
-            wiring.parts.transport = Arc::new(WithoutCommits(wiring.parts.transport.clone(), flag.clone()));
+            let flag = flag.clone();
+            let hide_commit = move |request: &mut Request| {
+                if let Request::Raft(RaftCall { call: Call::Append(append), .. }) = request {
+                    append.committed.take_if(|_| flag.load(Ordering::Relaxed));
+                }
+            };
+            wiring.parts.transport = Arc::new(Intercepted(wiring.parts.transport.clone(), hide_commit));
         };
         let (mut cluster, leader) =
             start_with(3, seed, ClusterPlan { adjust: Some(Rc::new(adjust)), ..plan() });

@@ -4,10 +4,14 @@
 //! commit index and, concurrently, the terms of the voters. If a quorum is in no later term than the leader, no
 //! later leader existed when the round began. The argument does not depend on clocks.
 
-use std::cell::Cell;
+mod quickest;
+
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::command::SHARED_VERSION;
@@ -20,8 +24,9 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use openraft::ServerState;
 use openraft::raft::AppendEntriesRequest;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
+use self::quickest::{Participants, Quickest};
 use crate::consensus::members::admit::Denial;
 use crate::consensus::members::shared::{ClusterState, View, record};
 use crate::consensus::members::transport::Class;
@@ -40,10 +45,33 @@ pub(crate) struct ReadRounds {
     calls: BTreeMap<MemberId, Rc<()>>,
     /// The highest commit index that a round has passed to openraft.
     passed_on: Rc<Cell<u64>>,
+    quickest: Rc<RefCell<Option<Quickest>>>,
 }
 
 /// A member's id and its report, or `None` if it sent none in time.
 type Reply = (MemberId, Option<ReadReport>);
+
+/// A request, which is sent when it is first polled.
+type Query = LocalBoxFuture<'static, Reply>;
+
+/// The requests of one round.
+struct Round {
+    leader: MemberId,
+    first: Vec<Query>,
+    /// The requests that are sent if one of `first` fails, or takes longer than `late_after`.
+    spare: Vec<Query>,
+    late_after: Duration,
+}
+
+/// The result of a successful round.
+#[derive(Debug)]
+struct Confirmed {
+    vote: VoteRecord,
+    /// The leader's last committed entry.
+    committed: LogIdRecord,
+    /// `None` if the round left out its spare members.
+    quickest: Option<Quickest>,
+}
 
 /// Serves another member's request.
 pub(crate) async fn answer(shared: &ClusterState, caller: MemberId) -> Result<Answer, Denial> {
@@ -85,13 +113,25 @@ impl Handler<GetReadIndex> for Raft {
         };
         let membership = view.membership_config.membership();
         self.read_rounds.calls.retain(|_, token| Rc::strong_count(token) > 1);
-        let members = participants(self.shared.id(), leader, membership.get_joint_config());
-        let calls = members.into_iter().map(|id| self.request_report(id, membership.get_node(&id).cloned()));
-        let calls = calls.collect();
+        let Participants { first, spare, late_after } = Participants::choose(
+            self.shared.id(),
+            leader,
+            membership.get_joint_config(),
+            self.read_rounds.quickest.borrow().as_ref(),
+            Instant::now(),
+        );
+        let mut query = |id| self.request_report(id, membership.get_node(&id).cloned());
+        let first = first.into_iter().map(&mut query).collect();
+        let spare = spare.into_iter().map(&mut query).collect();
+        let round = Round { leader, first, spare, late_after };
         let shared = self.shared.clone();
         let passed_on = self.read_rounds.passed_on.clone();
+        let last_full_round = self.read_rounds.quickest.clone();
         Box::pin(async move {
-            let (vote, committed) = confirm(leader, calls).await?;
+            let Confirmed { vote, committed, quickest } = confirm(round).await?;
+            if quickest.is_some() {
+                last_full_round.replace(quickest);
+            }
             if planted(Mutation::ReadBeforeCommitIsKnown) {
                 return Ok(LogIndex(view.local_committed.map_or(0, |id| id.index)));
             }
@@ -102,7 +142,7 @@ impl Handler<GetReadIndex> for Raft {
 }
 
 impl Raft {
-    fn request_report(&mut self, id: MemberId, member: Option<Member>) -> LocalBoxFuture<'static, Reply> {
+    fn request_report(&mut self, id: MemberId, member: Option<Member>) -> Query {
         let shared = self.shared.clone();
         let token = self.read_rounds.calls.entry(id).or_default().clone();
         let has_room = Rc::strong_count(&token) <= 1 + MAX_CALLS_PER_MEMBER;
@@ -149,22 +189,43 @@ async fn remote_report(shared: &Arc<ClusterState>, member: Member) -> Option<Rea
     }
 }
 
-/// Collects replies until they decide the round. Returns the leader's vote and its last committed entry.
-async fn confirm(
-    leader: MemberId,
-    mut calls: FuturesUnordered<LocalBoxFuture<'static, Reply>>,
-) -> Result<(VoteRecord, LogIdRecord), ReadError> {
-    let mut replies = Vec::with_capacity(calls.len());
-    while let Some(reply) = calls.next().await {
-        replies.push(reply);
-        let Some(verdict) = verdict(leader, &replies) else { continue };
-        if !calls.is_empty() {
-            // The remaining requests count against their member's limit until they end.
-            actix::spawn(calls.count());
+/// Collects replies until they decide the round.
+async fn confirm(Round { leader, first, mut spare, late_after }: Round) -> Result<Confirmed, ReadError> {
+    let mut calls: FuturesUnordered<Query> = first.into_iter().collect();
+    let mut replies: Vec<Reply> = Vec::with_capacity(calls.len());
+    let mut late = pin!(sleep(late_after));
+    let mut last_sent = Instant::now();
+    loop {
+        // No spare voter can replace the leader.
+        let awaits_only_leader = calls.len() == 1 && replies.iter().all(|(id, _)| *id != leader);
+        let reply = tokio::select! {
+            biased;
+            reply = calls.next() => reply,
+            () = &mut late, if !spare.is_empty() && !awaits_only_leader => None,
+        };
+        let needs_spares = reply.as_ref().is_none_or(|(_, report)| report.is_none());
+        replies.extend(reply);
+        if let Some(verdict) = verdict(leader, &replies) {
+            if !calls.is_empty() {
+                // The remaining requests count against their member's limit until they end.
+                actix::spawn(calls.count());
+            }
+            let (vote, committed) = verdict?;
+            let quickest = spare.is_empty().then(|| Quickest {
+                members: replies.iter().filter(|reply| confirms(reply, vote)).map(|(id, _)| *id).collect(),
+                took: last_sent.elapsed(),
+                ended: Instant::now(),
+            });
+            return Ok(Confirmed { vote, committed, quickest });
         }
-        return verdict;
+        if needs_spares && !spare.is_empty() {
+            calls.extend(spare.drain(..));
+            last_sent = Instant::now();
+        }
+        if calls.is_empty() && spare.is_empty() {
+            return Err(ReadError::NoQuorum);
+        }
     }
-    Err(ReadError::NoQuorum)
 }
 
 /// Notifies this node's openraft of the commit, which it would otherwise learn with the leader's next append.
@@ -187,17 +248,13 @@ fn pass_on(shared: &ClusterState, view: &View, vote: VoteRecord, id: LogIdRecord
     }
 }
 
-/// Returns the members that a round queries. The leader and this node suffice if they form a quorum.
-fn participants(own: MemberId, leader: MemberId, voters: &[BTreeSet<MemberId>]) -> BTreeSet<MemberId> {
-    let mut members = BTreeSet::from([own, leader]);
-    if !is_quorum(voters, |id| members.contains(id)) {
-        members.extend(voters.iter().flatten());
-    }
-    members
-}
-
 fn is_quorum(voters: &[BTreeSet<MemberId>], counts: impl Fn(&MemberId) -> bool) -> bool {
     !voters.is_empty() && voters.iter().all(|set| set.iter().filter(|id| counts(id)).count() * 2 > set.len())
+}
+
+/// Returns whether a member is in no later term than the leader, which has this vote.
+fn confirms((_, report): &Reply, leader: VoteRecord) -> bool {
+    report.as_ref().is_some_and(|report| report.vote.term <= leader.term)
 }
 
 /// Decides a round, or returns `None` if it needs further replies.
@@ -206,9 +263,8 @@ fn verdict(leader: MemberId, replies: &[Reply]) -> Option<Result<(VoteRecord, Lo
     let Some(ReadReport { vote, commit: Some(commit) }) = reply_of(leader)? else {
         return Some(Err(ReadError::NoLeader));
     };
-    let confirms =
-        |id: &MemberId| matches!(reply_of(*id), Some(Some(report)) if report.vote.term <= vote.term);
-    let is_confirmed = is_quorum(&commit.voters, confirms) || planted(Mutation::ReadFromDeposedLeader);
+    let counts = |id: &MemberId| replies.iter().any(|reply| reply.0 == *id && confirms(reply, *vote));
+    let is_confirmed = is_quorum(&commit.voters, counts) || planted(Mutation::ReadFromDeposedLeader);
     is_confirmed.then_some(Ok((*vote, commit.id)))
 }
 
@@ -268,13 +324,49 @@ mod tests {
         }
     }
 
+    const LATE_AFTER: Duration = Duration::from_millis(10);
+
+    fn after(millis: u64, reply: Reply) -> Query {
+        async move {
+            sleep(Duration::from_millis(millis)).await;
+            reply
+        }
+        .boxed_local()
+    }
+
+    /// Runs a round of five voters in which 2 reads, 3 is queried first, and 4 and 5 are spare.
+    /// Returns its duration in milliseconds, and the members that it found quickest.
+    fn round(third: Query, spare: [Query; 2]) -> Result<(u128, Option<Vec<u64>>), ReadError> {
+        let first = vec![after(0, in_term(2, 5)), after(1, leading(&[&[1, 2, 3, 4, 5]])), third];
+        let round = Round { leader: LEADER, first, spare: spare.into(), late_after: LATE_AFTER };
+        actix::System::new().block_on(async {
+            tokio::time::pause();
+            let began = Instant::now();
+            let quickest = confirm(round).await?.quickest;
+            let members = quickest.map(|quickest| quickest.members.iter().map(|id| id.0).collect());
+            // Timers have a resolution of one millisecond.
+            Ok((began.elapsed().as_millis() / 10 * 10, members))
+        })
+    }
+
     #[test]
-    fn a_round_queries_other_voters_only_if_it_needs_them() {
-        let queried = |own, voters: &[u64]| vec![participants(MemberId(own), LEADER, &sets(&[voters]))];
-        assert_eq!(queried(1, &[1]), sets(&[&[1]]));
-        assert_eq!(queried(2, &[1, 2, 3]), sets(&[&[1, 2]]));
-        assert_eq!(queried(1, &[1, 2, 3]), sets(&[&[1, 2, 3]]));
-        assert_eq!(queried(7, &[1, 2, 3]), sets(&[&[1, 2, 3, 7]]));
-        assert_eq!(queried(2, &[1, 2, 3, 4, 5]), sets(&[&[1, 2, 3, 4, 5]]));
+    fn spare_voters_are_not_queried_in_a_timely_round() {
+        let unused = || async { panic!("a spare voter was queried") }.boxed_local();
+        assert_eq!(round(after(2, in_term(3, 5)), [unused(), unused()]), Ok((0, None)));
+    }
+
+    #[test]
+    fn spare_voters_replace_one_that_is_late_or_fails() {
+        let spare = || [after(3, in_term(4, 5)), after(2, in_term(5, 5))];
+        let quickest = Some(vec![2, 1, 5]);
+        assert_eq!(round(after(400, in_term(3, 5)), spare()), Ok((10, quickest.clone())), "silent");
+        assert_eq!(round(after(0, (MemberId(3), None)), spare()), Ok((0, quickest.clone())), "refused");
+        assert_eq!(round(after(2, in_term(3, 6)), spare()), Ok((0, quickest)), "a later term");
+    }
+
+    #[test]
+    fn a_round_fails_once_every_voter_has_failed() {
+        let failed = |member| after(2, (MemberId(member), None));
+        assert_eq!(round(failed(3), [failed(4), failed(5)]), Err(ReadError::NoQuorum));
     }
 }
