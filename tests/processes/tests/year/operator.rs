@@ -144,9 +144,11 @@ impl Year {
             let status = self.network.status(self.leader().await).await;
             let Some(members) = status["cluster"]["members"].as_array() else { return false };
             let member = members.iter().find(|member| member["name"] == host.to_string());
-            member.is_some_and(|member| member["executed"].as_u64() >= Some(height))
+            member.is_some_and(|member| {
+                member["executed"].as_u64() >= Some(height) && member["eligible"] == true
+            })
         };
-        self.until(&format!("the leader to learn that {host} has executed {height}"), is_reported).await;
+        self.until(&format!("the leader to learn that {host} is eligible at {height}"), is_reported).await;
     }
 
     /// Stops a voter once the cluster allows it, and checks that the chain continues without it.
