@@ -116,7 +116,7 @@ impl Theme {
             Self::Forgetful => 1_000,
             Self::Firewall => 600,
             #[cfg(feature = "evm")]
-            Self::Exploit => 1_400,
+            Self::Exploit => 1_200,
             #[cfg(feature = "evm")]
             Self::Busy => 3_000,
             #[cfg(feature = "evm")]
