@@ -74,10 +74,11 @@ impl Eth {
         Self::at(SocketAddr::from((Ipv4Addr::LOCALHOST, port)))
     }
 
-    /// Creates a client of the node at this loopback address.
+    /// Creates a client of the node at this IPv4 address.
     #[must_use]
     pub fn at(server: SocketAddr) -> Self {
-        Self::between(Ipv4Addr::LOCALHOST, server)
+        let source = if server.ip().is_loopback() { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
+        Self::between(source, server)
     }
 
     /// Returns a client of the same node that connects from `127.0.0.host`.
