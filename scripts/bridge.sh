@@ -89,6 +89,10 @@ check all_validators_sign_the_same_checkpoints
 
 say "== a full node starts from a snapshot"
 baton snapshot create --home hub
+# A node passes over a snapshot until its peer has two later blocks.
+hub_height() { baton cluster status --home hub | awk '$2 == "leader" { print $5 }'; }
+usable_from=$(($(hub_height) + 3))
+until (($(hub_height) >= usable_from)); do sleep 1; done
 init late $((PORT + 70)) --node.aggregator=false --node.keep_blocks 10000 --snapshot.join_blocks 1 \
     --p2p.peers "$(baton net-info --home hub | grep -o '/ip4/127[^ ]*/p2p/[[:alnum:]]*' | sed -n 1p)" >late.log
 start late
