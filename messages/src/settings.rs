@@ -76,7 +76,12 @@ impl Rules {
             Some((from, name, own, cluster))
         });
         let (from, name, own, cluster) = differing.min()?;
-        let difference = Difference { name: name.clone(), own: fork_text(own), cluster: fork_text(cluster) };
+        // A fork that begins at a block has no meaningful time.
+        let text = |time: Option<u64>| match time {
+            Some(_) if Self::first_block_in(name).is_some() => "set".to_owned(),
+            time => fork_text(time),
+        };
+        let difference = Difference { name: name.clone(), own: text(own), cluster: text(cluster) };
         Some(Conflict { from: Timestamp(from.saturating_mul(NANOS_PER_SECOND)), difference })
     }
 
@@ -288,6 +293,13 @@ pub struct AdoptSettings {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_fork_by_height_differs_by_its_presence() {
+        let with = forks(&[("a", Some(0)), ("b from block 7", Some(u64::MAX))]);
+        let conflict = forks(&[("a", Some(0))]).conflict(&with).unwrap();
+        assert_eq!(conflict.difference.to_string(), "b from block 7 is unset instead of set");
+    }
 
     #[test]
     fn the_encoding_of_a_notice_is_fixed() {

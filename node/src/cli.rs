@@ -18,6 +18,7 @@ mod prove;
 pub mod queue;
 mod remote;
 mod remote_backup;
+mod resume;
 mod roster;
 pub mod rotation;
 mod running;
@@ -145,7 +146,8 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
         }
         Command::Resume(mut node) => {
             node.home = node.home.or(before);
-            run_client(cluster::resume(node))
+            let flags = matches.subcommand_matches("resume").expect("the command is `resume`");
+            run_client(resume::run(node, flags))
         }
         Command::LogLevel(mut args) => {
             args.node.home = args.node.home.or(before);

@@ -75,6 +75,7 @@ pub(super) fn unshaped() -> Command {
         .mut_subcommand("init", |init| init.args(of_init.get_arguments()))
         .mut_subcommand("chain", |chain| chain.mut_subcommand("set", with_optional_key))
         .mut_subcommand("keys", |keys| keys.mut_subcommand("rotate", with_optional_key))
+        .mut_subcommand("resume", super::resume::add_to)
         .mut_subcommand("force", super::force::port::add_to)
         .mut_subcommand("devnet", |devnet| devnet.arg(of_devnet).arg(reset));
     Added::add_to(command)

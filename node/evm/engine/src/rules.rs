@@ -1,6 +1,8 @@
 //! A chain's specification, its transactions, and the checks that need no state.
 
 pub mod admission;
+#[doc(hidden)]
+pub mod amendment;
 pub mod chain;
 pub mod checks;
 pub(crate) mod deployers;

@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use baton_actors::signing::signer::files::{self, Overwrite};
-use baton_evm_engine::rules::genesis::amendment::{self, Amended};
+use baton_evm_engine::rules::amendment::{self, Amended};
 use baton_evm_engine::rules::state_change::{self, StateChange};
 use baton_evm_engine::state::records;
 use baton_runtime::backup::failed;
@@ -32,7 +32,7 @@ pub fn run(args: &AcceptArgs) -> Result<(), ExitError> {
     if args.rpc_url.is_some() || (args.plan.is_some() && args.home.is_some()) {
         return Err(ExitError::usage("`chain accept` changes a file: name either --home or --plan"));
     }
-    let change = read_change(args)?;
+    let change = read_change(&args.file, args.stdin)?;
     if let Some(file) = &args.plan {
         let plan = PlannedChain::read(PlanArgs {
             file: file.clone(),
@@ -54,13 +54,23 @@ pub fn run(args: &AcceptArgs) -> Result<(), ExitError> {
     })
 }
 
-fn read_change(args: &AcceptArgs) -> Result<StateChange, ExitError> {
-    let refuse = |why: &dyn std::fmt::Display| ExitError::usage(format!("{}: {why}", args.file.display()));
+/// Returns the height and the hash of the change in a file.
+///
+/// # Errors
+///
+/// Returns an error if the file is unreadable or invalid.
+pub fn identify(file: &Path) -> Result<(u64, String), ExitError> {
+    let change = read_change(file, false)?;
+    Ok((change.height(), change.hash().to_string()))
+}
+
+fn read_change(file: &Path, is_stdin: bool) -> Result<StateChange, ExitError> {
+    let refuse = |why: &dyn std::fmt::Display| ExitError::usage(format!("{}: {why}", file.display()));
     let (mut bytes, limit) = (vec![], state_change::MAX_FILE_BYTES as u64);
-    if args.stdin {
+    if is_stdin {
         std::io::stdin().take(limit + 1).read_to_end(&mut bytes).map_err(|error| refuse(&error))?;
     } else {
-        bytes = files::read_public(&args.file, limit).map_err(ExitError::usage)?;
+        bytes = files::read_public(file, limit).map_err(ExitError::usage)?;
     }
     let bytes = files::utf8(bytes.into());
     let text = std::str::from_utf8(&bytes).map_err(|error| refuse(&error))?;
@@ -126,6 +136,8 @@ struct Progress {
     is_member: bool,
     /// Whether the record of the cluster's settings has the change.
     is_recorded: bool,
+    /// The height of a change in the genesis file that the cluster has passed without it.
+    missed: Option<u64>,
     tip: u64,
     executed: u64,
     /// The oldest block to which the engine can roll back.
@@ -136,12 +148,14 @@ struct Progress {
 fn progress(node: &StoppedNode, amended: &Amended) -> Result<Progress, ExitError> {
     let store = Store::rehearse_open(open_options(&node.files, &node.genesis()?))?;
     let reader = store.reader();
+    let (record, tip) = (reader.settings(), reader.tip().height.0);
+    let has = |name: &String| record.as_ref().map(|record| record.settings.rules.forks.contains_key(name));
+    let missed = amended.earlier.iter().find(|(height, name)| *height <= tip && has(name) == Some(false));
     let progress = records::head(store.backend().as_ref()).map(|head| Progress {
         is_member: reader.follow().is_none(),
-        is_recorded: reader
-            .settings()
-            .is_some_and(|record| record.settings.rules.forks.contains_key(&amended.recorded_name)),
-        tip: reader.tip().height.0,
+        is_recorded: has(&amended.recorded_name) == Some(true),
+        missed: missed.map(|(height, _)| *height),
+        tip,
         executed: head.as_ref().map_or(0, |head| head.number),
         oldest: head.as_ref().map_or(0, |head| head.oldest),
     });
@@ -150,19 +164,26 @@ fn progress(node: &StoppedNode, amended: &Amended) -> Result<Progress, ExitError
 }
 
 fn next_steps(node: &StoppedNode, amended: &Amended, height: u64) -> Result<String, ExitError> {
-    if amended.text.is_none() {
-        return Ok("next: restart the node, unless it has started with this file".to_owned());
-    }
     let store = node.files.store();
     if !Rocks::exists(&store) {
         return Ok("next: start the node".to_owned());
     }
     let progress = retry_while_changing(&store, || progress(node, amended))?;
+    if amended.text.is_none() && progress.missed.is_none() {
+        return Ok("next: restart the node, unless it has started with this file".to_owned());
+    }
     judge(progress, height).map_err(ExitError::usage)
 }
 
 /// Returns the next steps for a node that lacks the change for block `height`, or the reason why it is too late.
 fn judge(node: Progress, height: u64) -> Result<String, String> {
+    if let Some(missed) = node.missed {
+        return Err(format!(
+            "the chain has made block {missed} without the change that this node has accepted for it, so the node would \
+             not start again: delete that change from config.evolve.stateChanges in the Ethereum genesis of every node. \
+             Then run `baton pause`, and choose a height above the last block"
+        ));
+    }
     let before = height.saturating_sub(1);
     let is_undecided = node.is_member && !node.is_recorded;
     if is_undecided && node.tip >= height {
@@ -208,6 +229,7 @@ mod tests {
             (member, 10, Err("has made block 10")),
             (Progress { executed: 9, ..member }, 10, Err("has made block 10")),
             (Progress { executed: 9, is_recorded: true, ..member }, 10, Ok("restart the node")),
+            (Progress { missed: Some(5), ..member }, 11, Err("has made block 5 without")),
             (full, 11, Ok("restart the node")),
             (Progress { oldest: 9, ..full }, 10, Ok("rollback --height 9")),
             (Progress { oldest: 10, ..full }, 10, Err("cannot roll back")),

@@ -92,7 +92,7 @@ pub struct AcceptArgs {
 }
 
 #[cfg(feature = "evm")]
-pub use super::{accept::run as accept, senders::run as senders};
+pub use super::{accept::identify, accept::run as accept, senders::run as senders};
 
 /// Refuses the command, because this build has no EVM.
 ///
@@ -112,4 +112,14 @@ pub fn accept(_: &AcceptArgs) -> Result<(), ExitError> {
 #[cfg(not(feature = "evm"))]
 pub fn senders(_: &SendersArgs) -> impl Future<Output = Result<(), ExitError>> {
     std::future::ready(Err(ExitError::usage("`baton chain` needs a build with the feature `evm`")))
+}
+
+/// Refuses the file, because this build has no EVM.
+///
+/// # Errors
+///
+/// Always returns an error.
+#[cfg(not(feature = "evm"))]
+pub fn identify(_: &std::path::Path) -> Result<(u64, String), ExitError> {
+    Err(ExitError::usage("a change of state needs a build with the feature `evm`"))
 }

@@ -53,7 +53,7 @@ impl PlannedChain {
         }
         let Some(status) = self.status() else {
             note(&format!(
-                "warning: no member reports a leader: check that the chain has not reached block {height}"
+                "warning: no member with a leader replies over SSH: check that the chain has not reached block {height}"
             ));
             return Ok(steps);
         };

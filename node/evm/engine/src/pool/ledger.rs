@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 
 use super::PendingTx;
 use crate::rules::chain::Chain;
-use crate::rules::deployers::{self, Listed};
+use crate::rules::deployers;
 use crate::rules::senders::Senders;
 use crate::rules::tx::Refusal;
 use crate::rules::{admission, checks, sender_list};
@@ -266,7 +266,7 @@ impl StoreLedger {
         }
         let Some(extensions) = self.chain.extensions() else { return false };
         let read = |slot| state::slot(self.backend.as_ref(), deployers::PRECOMPILE, slot);
-        matches!(Listed::of(extensions).may_deploy(tx.sender, read), Ok(false))
+        matches!(extensions.deployers().may_deploy(tx.sender, read), Ok(false))
     }
 
     /// Returns the reason why the list of senders keeps a new transaction out of the pool, if it does.

@@ -10,8 +10,6 @@
 
 use alloy_primitives::{Address, U256, address, keccak256};
 
-use super::chain::extensions::Extensions;
-
 /// The address of the precompile.
 pub(crate) const PRECOMPILE: Address = address!("0x000000000000000000000000000000000000F102");
 
@@ -41,10 +39,6 @@ pub(crate) struct Listed<'a>(&'a [Address]);
 impl<'a> Listed<'a> {
     pub(crate) const fn new(sorted: &'a [Address]) -> Self {
         Self(sorted)
-    }
-
-    pub(crate) fn of(extensions: &'a Extensions) -> Self {
-        Self(extensions.deploy_allowlist.as_ref().map(|list| list.value.as_slice()).unwrap_or_default())
     }
 
     pub(crate) const fn count(self) -> usize {

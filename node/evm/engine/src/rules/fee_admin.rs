@@ -7,11 +7,7 @@ use super::chain::Chain;
 use super::fees::abi::IChainParameters::{
     AdminChanged, AdminProposed, IChainParametersCalls, ParametersChanged,
 };
-use super::fees::{Change, OutOfBounds, PARAMETERS_SLOT, Parameters};
-
-/// The slots of the admin, where zero stands for the genesis' admin, and of its proposed successor.
-pub(crate) const ADMIN_SLOT: U256 = U256::from_limbs([1, 0, 0, 0]);
-pub(crate) const PENDING_ADMIN_SLOT: U256 = U256::from_limbs([2, 0, 0, 0]);
+use super::fees::{ADMIN_SLOT, Change, OutOfBounds, PARAMETERS_SLOT, PENDING_ADMIN_SLOT, Parameters};
 
 /// The gas of a call that only reads, and of one that may write.
 const READ_GAS: u64 = 2_100;

@@ -1,8 +1,6 @@
 //! Generates the Ethereum genesis file for a new chain.
 
 #[doc(hidden)]
-pub mod amendment;
-#[doc(hidden)]
 pub mod preinstalled;
 pub mod standard;
 

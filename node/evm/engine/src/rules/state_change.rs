@@ -10,8 +10,6 @@ use alloy_primitives::utils::format_ether;
 use alloy_primitives::{Address, B256, Bytes, Keccak256, U256, keccak256};
 use serde_json::{Value, json};
 
-use super::chain::{GenesisError, extensions};
-
 /// Maximum size of a file with one change, in bytes.
 pub const MAX_FILE_BYTES: usize = 4 << 20;
 
@@ -73,15 +71,6 @@ pub struct StateChange {
 impl StateChange {
     pub(crate) fn new(height: u64, effects: Effects) -> Self {
         Self { height, hash: hash(height, &effects), effects }
-    }
-
-    /// Reads a file with one change. The checks against a chain's other rules run when its genesis is read.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the file is malformed or too large, or if the change could halt a chain.
-    pub fn read(text: &str) -> Result<Self, GenesisError> {
-        extensions::changes::from_file(text)
     }
 
     /// Returns the block that begins with this change.

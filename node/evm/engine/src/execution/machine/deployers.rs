@@ -85,7 +85,7 @@ impl Permissions {
     }
 
     fn listed(&self) -> Listed<'_> {
-        Listed::of(&self.extensions)
+        self.extensions.deployers()
     }
 
     fn is_deployer(&self, state: &mut EvmInternals<'_>, account: Address) -> Result<bool, Failure> {

@@ -19,7 +19,7 @@ use revm::interpreter::{GasTracker, InitialAndFloorGas};
 use super::Revm;
 use crate::rules::chain::extensions::Extensions;
 use crate::rules::checks::check_fixed_cost;
-use crate::rules::deployers::{self, Listed};
+use crate::rules::deployers;
 use crate::rules::envelope::Batch;
 use crate::rules::ev_tx::{Call, Prices};
 use crate::rules::fees::floor;
@@ -70,7 +70,7 @@ impl<'a, DB, I> Extended<'a, DB, I> {
         }
         // A caching database expects an account to be loaded before its slots.
         database.basic(deployers::PRECOMPILE)?;
-        Listed::of(self.extensions).may_deploy(sender, |slot| database.storage(deployers::PRECOMPILE, slot))
+        self.extensions.deployers().may_deploy(sender, |slot| database.storage(deployers::PRECOMPILE, slot))
     }
 
     fn sponsor(&self) -> Result<Option<Address>, InvalidTransaction> {

@@ -8,8 +8,7 @@ use revm::bytecode::opcode;
 
 use super::Chain;
 use super::extensions::{Rule, active};
-use crate::rules::fee_admin::{ADMIN_SLOT, PENDING_ADMIN_SLOT};
-use crate::rules::fees;
+use crate::rules::fees::{self, ADMIN_SLOT, PENDING_ADMIN_SLOT};
 use crate::rules::sender_list::{self, Mode, SenderList};
 use crate::rules::state_change::{self, Patch, Role, StateChange};
 

@@ -13,6 +13,7 @@ use alloy_eips::eip1559::BaseFeeParams;
 use alloy_primitives::{Address, keccak256};
 use baton_messages::settings::FROM_BLOCK;
 
+use crate::rules::deployers::Listed;
 use crate::rules::fees::FeeRules;
 use crate::rules::proposer::ProposerControl;
 use crate::rules::sender_list::SenderList;
@@ -148,6 +149,11 @@ impl Extensions {
     #[must_use]
     pub fn may_deploy(&self, sender: Address, number: u64) -> bool {
         active(&self.deploy_allowlist, number).is_none_or(|list| list.binary_search(&sender).is_ok())
+    }
+
+    /// Returns the deployers that the genesis lists.
+    pub(crate) fn deployers(&self) -> Listed<'_> {
+        Listed::new(self.deploy_allowlist.as_ref().map(|list| list.value.as_slice()).unwrap_or_default())
     }
 
     /// Returns the account that receives the base fee in block `number`, which has this `beneficiary`.

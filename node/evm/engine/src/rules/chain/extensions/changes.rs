@@ -31,15 +31,21 @@ const LAST_STANDARD_PRECOMPILE: u64 = 0x1ff;
 /// The address of the mint precompile.
 const MINT: u64 = 0xf100;
 
-/// Reads a file with one change.
-pub(crate) fn from_file(text: &str) -> Result<StateChange, GenesisError> {
-    let invalid = |rule: String| GenesisError::Invalid { field: "the state change".to_owned(), rule };
-    if text.len() > MAX_FILE_BYTES {
-        return Err(invalid(format!("the file has {} bytes, and may have {MAX_FILE_BYTES}", text.len())));
+impl StateChange {
+    /// Reads a file with one change. The checks against a chain's other rules run when its genesis is read.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file is malformed or too large, or if the change could halt a chain.
+    pub fn read(text: &str) -> Result<Self, GenesisError> {
+        let invalid = |rule: String| GenesisError::Invalid { field: "the state change".to_owned(), rule };
+        if text.len() > MAX_FILE_BYTES {
+            return Err(invalid(format!("the file has {} bytes, and may have {MAX_FILE_BYTES}", text.len())));
+        }
+        let raw = serde_json::from_str(text.trim_start_matches('\u{feff}'));
+        let raw = raw.map_err(|error| invalid(format!("it is not valid JSON: {error}")))?;
+        change(&Field::at("change", raw))
     }
-    let raw = serde_json::from_str(text.trim_start_matches('\u{feff}'));
-    let raw = raw.map_err(|error| invalid(format!("it is not valid JSON: {error}")))?;
-    change(&Field::at("change", raw))
 }
 
 /// Reads `stateChanges`, and returns the changes by height.

@@ -32,6 +32,8 @@ pub struct Amended {
     pub replaces: bool,
     /// The name of the change in the record of the cluster's settings.
     pub recorded_name: String,
+    /// The height and the recorded name of each change that the file had before.
+    pub earlier: Vec<(u64, String)>,
 }
 
 /// Adds a state change to `genesis`.
@@ -47,13 +49,21 @@ pub fn amend(genesis: &str, change: &StateChange) -> Result<Amended, Error> {
     if after.fingerprint() != before.fingerprint() || earlier_rules(&after) != earlier_rules(&before) {
         return Err(Error::Change("it would alter earlier blocks".to_owned()));
     }
-    let hash = change.hash().to_string();
-    let recorded_name = after.rules().forks.into_keys().find(|name| name.contains(&hash));
-    let recorded_name = recorded_name.ok_or_else(|| Error::Change("it has no effect".to_owned()))?;
-    match before.state_change_at(change.height()) {
-        Some(present) if present == change => Ok(Amended { text: None, replaces: false, recorded_name }),
-        present => Ok(Amended { text: Some(text), replaces: present.is_some(), recorded_name }),
+    let recorded_name =
+        name_in(&after, change).ok_or_else(|| Error::Change("it has no effect".to_owned()))?;
+    let earlier = before.state_changes().iter();
+    let earlier = earlier.filter_map(|change| Some((change.height(), name_in(&before, change)?))).collect();
+    let present = before.state_change_at(change.height());
+    if present == Some(change) {
+        return Ok(Amended { text: None, replaces: false, recorded_name, earlier });
     }
+    Ok(Amended { text: Some(text), replaces: present.is_some(), recorded_name, earlier })
+}
+
+/// Returns the name of a change in the record of the cluster's settings.
+fn name_in(chain: &Chain, change: &StateChange) -> Option<String> {
+    let hash = change.hash().to_string();
+    chain.announced_at(change.height()).into_iter().find(|name| name.contains(&hash))
 }
 
 fn read(text: &str) -> Result<Chain, GenesisError> {
@@ -143,6 +153,7 @@ mod tests {
         for height in [5, 7, 9] {
             assert_eq!(amend(&text, &change(height, 1)).unwrap().text, None);
             let other = amend(&text, &change(height, 2)).unwrap();
+            assert_eq!(other.earlier.iter().map(|(height, _)| *height).collect::<Vec<_>>(), [5, 7, 9]);
             let chain = read(&other.text.unwrap()).unwrap();
             assert!(other.replaces && chain.state_changes().len() == 3);
             assert_eq!(chain.state_change_at(height), Some(&change(height, 2)));

@@ -1,0 +1,87 @@
+//! `baton resume --change FILE`: keeps the chain paused unless its next block begins with that change of state.
+//!
+//! The leader itself refuses a resume while its rules for the next block differ from the cluster's. It cannot know of a
+//! change that it has not loaded, so this command checks that it has.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Arg, ArgMatches, Command, value_parser};
+
+use super::cluster;
+use super::running::{RunningNodeArgs, ask, unexpected_reply};
+use crate::admin::protocol::{Answer, Command as Request};
+use crate::chain_tool::added::identify;
+use crate::exit::ExitError;
+
+const CHANGE: &str = "change";
+
+/// Adds the flag. The released type of the command's arguments cannot get another field.
+pub(super) fn add_to(resume: Command) -> Command {
+    let help = "Stay paused unless the next block begins with this change of state";
+    resume
+        .arg(Arg::new(CHANGE).long(CHANGE).value_name("FILE").value_parser(value_parser!(PathBuf)).help(help))
+}
+
+/// Runs `baton resume`.
+///
+/// # Errors
+///
+/// Returns an error if the next block would lack the named change, or if the cluster does not resume.
+pub(super) async fn run(node: RunningNodeArgs, flags: &ArgMatches) -> Result<(), ExitError> {
+    if let Some(file) = flags.get_one::<PathBuf>(CHANGE) {
+        require_change(&node, file).await?;
+    }
+    cluster::resume(node).await
+}
+
+async fn require_change(node: &RunningNodeArgs, file: &Path) -> Result<(), ExitError> {
+    let (height, hash) = identify(file)?;
+    let status = match ask(node, Request::Status).await? {
+        Answer::Status(status) => status,
+        other => return Err(unexpected_reply(&other)),
+    };
+    let settings = match ask(node, Request::Settings).await? {
+        Answer::Settings(settings) => settings,
+        other => return Err(unexpected_reply(&other)),
+    };
+    let of_leader = status.leader.as_ref().and_then(|leader| settings.get(&leader.name));
+    let Some(of_leader) = of_leader else {
+        return Err(ExitError::retry_later("no leader replies: try again in a moment"));
+    };
+    let is_loaded = of_leader.keys().any(|name| name.contains(&hash));
+    let tip = status.members.iter().filter_map(|line| line.height).max().unwrap_or(0);
+    check(height, tip, is_loaded).map_err(|reason| ExitError::usage(format!("not resumed: {reason}")))
+}
+
+/// Checks that the change for block `height` is due, or has run already.
+fn check(height: u64, tip: u64, is_loaded: bool) -> Result<(), String> {
+    let next = tip.saturating_add(1);
+    if height > next || (height < next && !is_loaded) {
+        return Err(format!(
+            "the change is for block {height}, but the next block is {next}: correct its height, and install it again"
+        ));
+    }
+    if !is_loaded {
+        return Err(
+            "the leader runs without this change: accept the file and restart every member, with a plan by \
+                    upgrade.sh"
+                .to_owned(),
+        );
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_change_must_be_loaded_and_due() {
+        assert_eq!(check(302, 301, true), Ok(()));
+        assert_eq!(check(302, 310, true), Ok(()), "a repeated command");
+        assert!(check(302, 301, false).unwrap_err().contains("restart every member"));
+        for (height, is_loaded) in [(3020, true), (3020, false), (301, false)] {
+            assert!(check(height, 301, is_loaded).unwrap_err().contains("the next block is 302"));
+        }
+    }
+}
