@@ -58,7 +58,7 @@ fn check(height: u64, tip: u64, is_loaded: bool) -> Result<(), String> {
     let next = tip.saturating_add(1);
     if height > next || (height < next && !is_loaded) {
         return Err(format!(
-            "the change is for block {height}, but the next block is {next}: correct its height, and install it again"
+            "the change is for block {height}, but the next block is {next}: correct its height, accept it with --replace, and restart the members"
         ));
     }
     if !is_loaded {

@@ -80,7 +80,9 @@ fn an_accepted_change_reaches_the_hosts_unless_it_is_late() {
         for (height, balance, flags, text, code) in [
             (8, 1, "", "has made block 8 already", 64),
             (9, 2, "--dry-run", "nothing was changed", 0),
-            (9, 1, "", "next: sh out/upgrade.sh out.yaml", 0),
+            (90, 1, "", "next: sh out/upgrade.sh out.yaml", 0),
+            (9, 1, "", "another change for block 90", 64),
+            (9, 1, "--replace", "next: sh out/upgrade.sh out.yaml", 0),
             (9, 1, "", "already has this change", 0),
             (9, 2, "", "add --replace", 64),
             (9, 2, "--replace", "balance 2 wei", 0),

@@ -117,6 +117,43 @@ fn a_paused_chain_takes_an_announced_rule_for_its_next_block() {
 }
 
 #[test]
+fn one_member_beside_a_witness_resumes_with_an_adopted_rule() {
+    cluster_run(1, |seed| {
+        let (mut cluster, files) = start(3, seed, ClusterPlan { witness: Some(2), ..ClusterPlan::default() });
+        let leader = cluster.wait_for_leader();
+        cluster.until("a record", |cluster| cluster.reader(leader).settings().is_some());
+        let pause = Pause { reason: "an exploit".to_owned() };
+        let paused = cluster.ask(leader, |node| async move { node.ports().pause.send(pause).await });
+        assert!(matches!(paused, Some(Ok(Ok(_)))), "{paused:?}");
+        cluster.pass(Duration::from_secs(1));
+        let from = highest_tip(&cluster).next().0;
+        files.borrow_mut()[leader] = Some(from);
+        cluster.kill(1 - leader);
+        cluster.kill(leader);
+        cluster.restart(leader);
+        cluster.until("the same leader", |cluster| cluster.leader() == Some(leader));
+        cluster.pass(Duration::from_secs(5));
+        let resume = |cluster: &mut Cluster| {
+            cluster
+                .ask(leader, |node| async move { node.ports().resume.send(Resume).await })
+                .unwrap()
+                .unwrap()
+        };
+        let early = resume(&mut cluster);
+        assert!(
+            matches!(&early, Err(ChangeError::Refused(why)) if why.contains("adopt-settings")),
+            "{early:?}"
+        );
+        let order = AdoptSettings { name: name(leader), force: false };
+        let adopted = cluster.ask(leader, |node| async move { node.ports().cluster.adopt.send(order).await });
+        assert!(matches!(adopted, Some(Ok(Ok(_)))), "{adopted:?}");
+        resume(&mut cluster).unwrap();
+        cluster.reach(from + 2);
+        assert_eq!(recorded(&cluster, leader), settings(Some(from)));
+    });
+}
+
+#[test]
 fn a_rule_is_recorded_while_blocks_are_always_in_flight() {
     cluster_run(1, |seed| {
         let (block_time, fsync) = (Duration::from_millis(1), Duration::from_millis(5));

@@ -242,9 +242,10 @@ pub(crate) async fn check_resume(shared: &ClusterState, view: &View) -> Result<(
         let Ok(settings) = reply else { continue };
         if let Some(rule) = settings.rules.announced_at(next).iter().find(|rule| !recorded.contains(rule)) {
             return Err(ChangeError::Refused(format!(
-                "the next block would lack a rule that {} has: {rule}. Restart most voters with that rule, or remove it \
-                 from that member, and resume again",
-                voter.member.name
+                "the next block would lack a rule that {name} has: {rule}. Restart most voters with that rule, or remove \
+                 it from that member, and resume again. If half of the members with an engine are down, run `baton \
+                 cluster adopt-settings {name} --forward`",
+                name = voter.member.name
             )));
         }
     }

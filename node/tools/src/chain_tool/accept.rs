@@ -98,10 +98,12 @@ fn accept(
         _ => ExitError::usage(format!("{}: {error}", args.file.display())),
     })?;
     let height = change.height();
-    if amended.replaces && !args.replace {
+    if !amended.replaced.is_empty() && !args.replace {
+        let heights: Vec<String> = amended.replaced.iter().map(u64::to_string).collect();
         return Err(ExitError::usage(format!(
-            "{} has another change for block {height}: choose another height, or add --replace",
-            path.display()
+            "{} has another change for block {}: choose a greater height, or add --replace to withdraw it",
+            path.display(),
+            heights.join(" and ")
         )));
     }
     let steps = judge(&amended)?;

@@ -72,7 +72,7 @@ pub struct AcceptArgs {
     #[arg(long, value_name = "DIR", requires = "plan")]
     pub out: Option<PathBuf>,
 
-    /// Replace another change for the same height.
+    /// Withdraw any other change for this height or a later one.
     #[arg(long)]
     pub replace: bool,
 

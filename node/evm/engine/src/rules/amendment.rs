@@ -28,8 +28,9 @@ pub enum Error {
 pub struct Amended {
     /// The new text, or `None` if the file has the change already.
     pub text: Option<String>,
-    /// Whether the change takes the place of another one for its height.
-    pub replaces: bool,
+    /// The heights of the changes that it replaces: one for its own height, and all later ones. A change whose height
+    /// was mistyped would otherwise run again.
+    pub replaced: Vec<u64>,
     /// The name of the change in the record of the cluster's settings.
     pub recorded_name: String,
     /// The height and the recorded name of each change that the file had before.
@@ -53,11 +54,12 @@ pub fn amend(genesis: &str, change: &StateChange) -> Result<Amended, Error> {
         name_in(&after, change).ok_or_else(|| Error::Change("it has no effect".to_owned()))?;
     let earlier = before.state_changes().iter();
     let earlier = earlier.filter_map(|change| Some((change.height(), name_in(&before, change)?))).collect();
-    let present = before.state_change_at(change.height());
-    if present == Some(change) {
-        return Ok(Amended { text: None, replaces: false, recorded_name, earlier });
+    if before.state_change_at(change.height()) == Some(change) {
+        return Ok(Amended { text: None, replaced: vec![], recorded_name, earlier });
     }
-    Ok(Amended { text: Some(text), replaces: present.is_some(), recorded_name, earlier })
+    let heights = before.state_changes().iter().map(StateChange::height);
+    let replaced = heights.filter(|height| *height >= change.height()).collect();
+    Ok(Amended { text: Some(text), replaced, recorded_name, earlier })
 }
 
 /// Returns the name of a change in the record of the cluster's settings.
@@ -70,29 +72,35 @@ fn read(text: &str) -> Result<Chain, GenesisError> {
     Ok(Reading::for_existing_chain(text)?.chain.release_accounts("".as_ref()))
 }
 
-/// Returns the genesis of `chain` with the change, in place of any other one for that height.
+/// Returns the genesis of `chain` with the change as its last one.
 fn spliced(genesis: &str, chain: &Chain, change: &StateChange) -> Result<String, String> {
     let height = change.height();
-    let changes: BTreeMap<_, _> = chain
-        .state_changes()
-        .iter()
-        .chain([change])
-        .map(|change| (change.height(), change.to_json()))
-        .collect();
-    let list = format!("{:#}", Value::from_iter(changes.into_values())).replace('\n', "\n      ");
+    let kept = chain.state_changes().iter().filter(|other| other.height() < height);
+    let list = Value::from_iter(kept.chain([change]).map(StateChange::to_json));
+    let list = format!("{list:#}").replace('\n', "\n      ");
     let config = field(genesis.trim_start_matches(BOM), "config")?.ok_or("config is missing")?;
     match field(config, "evolve")? {
-        Some(evolve) if evolve != "null" => {
+        Some(evolve) if evolve != "null" && !is_only_for_later_changes(evolve, height) => {
             Ok(with_field(genesis, evolve, ("stateChanges", field(evolve, "stateChanges")?), &list))
         }
         // `config.evolve` has rules of its own, which earlier blocks must not get.
-        absent => {
+        unused => {
             let evolve = format!(
                 r#"{{ "activationHeight": {height}, "batchTransactions": false, "stateChanges": {list} }}"#
             );
-            Ok(with_field(genesis, config, ("evolve", absent), &evolve))
+            Ok(with_field(genesis, config, ("evolve", unused), &evolve))
         }
     }
+}
+
+/// Returns whether `spliced` has created `config.evolve` for a change above `height`.
+fn is_only_for_later_changes(evolve: &str, height: u64) -> bool {
+    let Ok(Value::Object(keys)) = serde_json::from_str(evolve) else { return false };
+    let is_later = keys.get("activationHeight").and_then(Value::as_u64).is_some_and(|from| from > height);
+    is_later
+        && keys.len() == 3
+        && keys.contains_key("stateChanges")
+        && keys.get("batchTransactions") == Some(&false.into())
 }
 
 /// Returns the part of `object` that is the value of a field.
@@ -148,15 +156,20 @@ mod tests {
     }
 
     #[test]
-    fn a_height_has_one_change() {
-        let text = added(&added(&added(&genesis::new(7, &[]), 5), 9), 7);
-        for height in [5, 7, 9] {
+    fn a_change_replaces_those_from_its_height_on() {
+        let text = added(&added(&added(&genesis::new(7, &[]), 5), 7), 9);
+        let all = [5, 7, 9];
+        for height in all {
             assert_eq!(amend(&text, &change(height, 1)).unwrap().text, None);
-            let other = amend(&text, &change(height, 2)).unwrap();
-            assert_eq!(other.earlier.iter().map(|(height, _)| *height).collect::<Vec<_>>(), [5, 7, 9]);
-            let chain = read(&other.text.unwrap()).unwrap();
-            assert!(other.replaces && chain.state_changes().len() == 3);
-            assert_eq!(chain.state_change_at(height), Some(&change(height, 2)));
+        }
+        for height in 4..=10 {
+            let amended = amend(&text, &change(height, 2)).unwrap();
+            let (kept, replaced): (Vec<u64>, _) = all.iter().partition(|other| **other < height);
+            assert_eq!(amended.replaced, replaced);
+            assert_eq!(amended.earlier.iter().map(|(height, _)| *height).collect::<Vec<_>>(), all);
+            let expected: Vec<_> =
+                kept.iter().map(|kept| change(*kept, 1)).chain([change(height, 2)]).collect();
+            assert_eq!(read(&amended.text.unwrap()).unwrap().state_changes(), expected);
         }
     }
 
