@@ -56,6 +56,9 @@ const CHORE_RETRY_ROUNDS: u32 = 10;
 /// block concludes that every member has.
 const HELP_AFTER_ROUNDS: u32 = 8;
 const SKIP_AFTER_ROUNDS: u32 = 90;
+/// Number of rounds for which an object outlives its entry in the head. The round of a second writer may have read the
+/// head before, and then lists the object again.
+const SWEEP_AFTER_ROUNDS: u32 = 10;
 /// Number of rounds between two spot checks.
 const SPOT_CHECK_ROUNDS: u32 = 30;
 
@@ -214,8 +217,10 @@ pub struct Archiver {
     /// The release of blocks and the check, while they run.
     reading: Option<SpawnHandle>,
     spot_checked: Instant,
-    /// The newest snapshot at the last removal of old objects.
+    /// The newest snapshot of the head whose old objects were removed last.
     swept: Option<Height>,
+    /// The head whose old objects are removed next, and the earliest time for that.
+    next_sweep: Option<(Head, Instant)>,
     /// The block for which a reachable archive waits, and the number of rounds since.
     stuck_at: Option<Height>,
     stuck_rounds: u32,
@@ -252,6 +257,7 @@ impl Archiver {
             reading: None,
             spot_checked: Instant::now(),
             swept: None,
+            next_sweep: None,
             stuck_at: None,
             stuck_rounds: 0,
             chore: Chore::Idle,
@@ -390,16 +396,21 @@ impl Archiver {
             return;
         }
         let Some(head) = self.head.clone() else { return };
-        let newest = head.snapshots.last().map(|listed| listed.height);
+        let newest = |head: &Head| head.snapshots.last().map(|listed| listed.height);
+        let now = Instant::now();
+        if self.next_sweep.is_none() && self.swept != newest(&head) {
+            self.next_sweep = Some((head.clone(), now + self.task.setup.interval * SWEEP_AFTER_ROUNDS));
+        }
+        let earlier = self.next_sweep.clone().filter(|(_, due)| *due <= now).map(|(earlier, _)| earlier);
+        let sweeps = earlier.is_some();
         let task = self.task.clone();
         let has_failed = self.chore_error.message.is_some();
-        let sweeps = self.swept != newest;
         self.chore = Chore::Running;
         let chore = async move {
             // A removal that fails must not keep new snapshots out.
-            match task.upload_due_snapshot(&head, has_failed).await? {
-                None if sweeps => task.sweep(&head).await,
-                done => Ok(done),
+            match (task.upload_due_snapshot(&head, has_failed).await?, earlier) {
+                (None, Some(earlier)) => task.sweep(&head, &earlier).await,
+                (done, _) => Ok(done),
             }
         };
         ctx.spawn(chore.into_actor(self).map(move |done: Result<_, Error>, this, ctx| {
@@ -407,7 +418,10 @@ impl Archiver {
             this.chore = if done.is_ok() { Chore::Idle } else { Chore::BackingOff };
             match done {
                 Ok(Some(done)) => this.done.push(done),
-                Ok(None) => this.swept = newest,
+                Ok(None) if sweeps => {
+                    this.swept = this.next_sweep.take().and_then(|(earlier, _)| newest(&earlier));
+                }
+                Ok(None) => {}
                 Err(_) => {
                     ctx.run_later(this.task.setup.interval * CHORE_RETRY_ROUNDS, |this, _| {
                         this.chore = Chore::Idle;

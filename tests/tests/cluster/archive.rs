@@ -17,6 +17,8 @@ use sim::{
 
 use super::highest_tip;
 
+const FIRST_RUN: &str = "blocks/000000/000000000001";
+
 fn plan(keep_blocks: Option<u64>) -> ClusterPlan {
     ClusterPlan {
         snapshots_every: Some(40),
@@ -47,6 +49,10 @@ pub(super) fn archive(cluster: &mut Cluster, bucket: &Bucket, more: u64) {
         cluster.submit(leader, &format!("key={:?}", cluster.elapsed()));
         cluster.pass(Duration::from_millis(250));
     }
+}
+
+fn has(bucket: &Bucket, prefix: &str) -> bool {
+    bucket.lock().objects.keys().any(|name| name.starts_with(prefix))
 }
 
 /// Returns the first and the last block that a new node gets from the archive alone.
@@ -198,18 +204,39 @@ fn old_objects_are_removed_and_a_broken_snapshot_is_passed_over() {
         let (mut cluster, bucket) = start(seed, None, 50);
         bucket.lock().objects.insert("snapshots/7/000000".to_owned(), "of a killed upload".into());
         archive(&mut cluster, &bucket, 430);
+        // Objects outlive their entries.
+        cluster.pass(Duration::from_secs(5));
         (cluster.machine(0), bucket)
     });
     let head = bucket.head();
-    let has = |prefix: &str| bucket.lock().objects.keys().any(|name| name.starts_with(prefix));
-    assert!(
-        head.first == Height(256) && !has("blocks/0") && !has("snapshots/7/") && !has("snapshots/40/"),
-        "{head:?}"
-    );
+    let removed = ["blocks/0", "snapshots/7/", "snapshots/40/"];
+    assert!(head.first == Height(256) && !removed.iter().any(|prefix| has(&bucket, prefix)), "{head:?}");
     let [.., older, newest] = &head.snapshots[..] else { panic!("{head:?}") };
     bucket.lock().objects.insert(format!("snapshots/{}/000000", newest.height), "damaged".into());
     let (first, last) = read(&chain, true);
     assert!(first == older.height && last >= head.last, "{first} to {last}");
+}
+
+#[test]
+fn the_late_head_of_a_second_writer_lists_no_removed_object() {
+    cluster_run(3, |seed| {
+        let (mut cluster, bucket) = start(seed, None, 50);
+        let mut late = bucket.head();
+        cluster.until("the retirement of the first blocks", |_| {
+            let head = bucket.head();
+            let is_retired = head.first > Height(1);
+            if !is_retired {
+                late = head;
+            }
+            is_retired
+        });
+        cluster.pass(Duration::from_secs(2));
+        let oldest = format!("snapshots/{}/", late.snapshots[0].height);
+        assert_ne!(bucket.head().snapshots[0], late.snapshots[0]);
+        bucket.lock().objects.insert(HEAD.to_owned(), serde_json::to_vec(&late).expect("a head").into());
+        assert_eq!((has(&bucket, &oldest), has(&bucket, FIRST_RUN)), (true, true), "{late:?}");
+        cluster.until("the removal", |_| !has(&bucket, &oldest) && !has(&bucket, FIRST_RUN));
+    });
 }
 
 #[test]
@@ -406,7 +433,9 @@ fn retention_removes_no_block_for_a_damaged_snapshot() {
 fn a_new_member_imports_the_snapshot_that_only_the_archive_has() {
     cluster_run(13, |seed| {
         let (mut cluster, bucket) = start(seed, Some(30), 60);
-        cluster.until("an archive without the first blocks", |_| bucket.head().first > Height(1));
+        cluster.until("an archive without the first blocks", |_| {
+            bucket.head().first > Height(1) && !has(&bucket, FIRST_RUN)
+        });
         let leader = cluster.wait_for_leader();
         cluster.record(leader, Command::Pause(Some("no more snapshots".to_owned()))).expect("it leads");
         cluster.pass(Duration::from_secs(5));

@@ -96,10 +96,10 @@ impl Task {
         Ok(())
     }
 
-    /// Removes the objects that the head has given up, and the remains of interrupted snapshots.
+    /// Removes the objects that the head and an `earlier` one have given up, and the remains of interrupted uploads.
     ///
     /// The head alone removes nothing: the snapshots that stay must exist, and reach back as far as the retention.
-    pub(super) async fn sweep(&self, head: &Head) -> Result<Option<Done>, Error> {
+    pub(super) async fn sweep(&self, head: &Head, earlier: &Head) -> Result<Option<Done>, Error> {
         let anchor = self.setup.retention.anchor(head, self.reader.tip().height);
         if anchor.is_none() && head.first > self.reader.initial_height() {
             return Ok(None);
@@ -111,16 +111,14 @@ impl Task {
                 return Ok(Some(Done::LostSnapshot(listed.height)));
             }
         }
-        let hidden = head.check.gap.iter().flat_map(|gap| &gap.snapshots);
-        let kept: Vec<_> = hidden.chain(&head.snapshots).map(|listed| listed.height).collect();
-        self.remove("snapshots", 1, |height| Some(&height) < kept.iter().max() && !kept.contains(&height))
+        self.remove("snapshots", 1, |height| has_given_up(head, height) && has_given_up(earlier, height))
             .await?;
         if self.setup.retention.blocks == 0 {
             return Ok(None);
         }
         let Some(anchor) = anchor else { return Ok(None) };
         // No run crosses such a multiple.
-        let end = head.owed_from().min(anchor).0 / MAX_RUN_BLOCKS * MAX_RUN_BLOCKS;
+        let end = head.owed_from().min(earlier.owed_from()).min(anchor).0 / MAX_RUN_BLOCKS * MAX_RUN_BLOCKS;
         self.remove("blocks", 2, |first| first.0 < end).await.map(|()| None)
     }
 
@@ -145,4 +143,11 @@ impl Task {
         }
         Ok(())
     }
+}
+
+/// Returns whether a head has no use for the snapshot at `height`. One above its newest may still be on its way.
+fn has_given_up(head: &Head, height: Height) -> bool {
+    let hidden = head.check.gap.iter().flat_map(|gap| &gap.snapshots);
+    let kept: Vec<_> = hidden.chain(&head.snapshots).map(|listed| listed.height).collect();
+    Some(&height) < kept.iter().max() && !kept.contains(&height)
 }
