@@ -21,6 +21,8 @@ const HOUR: i64 = 3_600;
 const DAY: i64 = 24 * HOUR;
 /// Seconds for which a forecast must stay near before it is announced, so that a burst of load raises no alert.
 const FORECAST_DELAY: i64 = HOUR / 2;
+/// A forecast wavers, so its page lasts until more than this time is left.
+const FORECAST_PAGE_END: i64 = 3 * DAY;
 
 /// Ends the note of a node that runs on certificates which its files no longer hold.
 #[doc(hidden)]
@@ -154,12 +156,19 @@ impl Deadlines {
                 ((deadline.kind, deadline.subject), deadline.left(now), deadline.describe(now));
             let before = earlier.get(&key);
             let since = before.and_then(|entry| entry.near_since).unwrap_or(now);
-            let may_pass = matches!(deadline.kind, Kind::Funds | Kind::Space)
-                && left > HOUR
-                && now - since < FORECAST_DELAY;
-            let urgency = if may_pass { Urgency::None } else { deadline.urgency(now) };
+            let last_urgency = before.map_or(Urgency::None, |entry| entry.urgency);
+            let is_forecast = matches!(deadline.kind, Kind::Funds | Kind::Space);
+            let urgency = match deadline.urgency(now) {
+                _ if is_forecast && left > HOUR && now - since < FORECAST_DELAY => Urgency::None,
+                Urgency::Ticket
+                    if is_forecast && last_urgency == Urgency::Page && left <= FORECAST_PAGE_END =>
+                {
+                    Urgency::Page
+                }
+                urgency => urgency,
+            };
             match urgency {
-                _ if urgency == before.map_or(Urgency::None, |entry| entry.urgency) => {}
+                _ if urgency == last_urgency => {}
                 Urgency::None => info!("no action is needed any more: {text}"),
                 _ => warn!(urgency = urgency.name(), "{text}: see \"Deadlines\" in docs/operate/monitor.md"),
             }
@@ -245,6 +254,19 @@ mod tests {
     fn a_fresh_certificate_does_not_hide_its_authoritys_end() {
         let chain = vec![ending(Kind::Certificate, 500, 600), ending(Kind::Certificate, 3 * DAY, 999 * DAY)];
         assert_eq!(Deadlines::default().update(chain, NOW), ["a certificate of s expires in 3 days"]);
+    }
+
+    #[test]
+    fn a_forecast_that_wavers_around_two_days_keeps_paging() {
+        for kind in [Kind::Space, Kind::Funds] {
+            let list = Deadlines::default();
+            list.update(vec![ending(kind, 50 * HOUR, NOW)], NOW - FORECAST_DELAY);
+            let found = [50, 47, 50, 45, 72, 73, 50].map(|hours| {
+                list.update(vec![ending(kind, hours * HOUR, NOW)], NOW);
+                list.entries()[&(kind, "s")].urgency.name()
+            });
+            assert_eq!(found, ["ticket", "page", "page", "page", "page", "ticket", "ticket"]);
+        }
     }
 
     #[test]
