@@ -37,8 +37,6 @@ const BUSY_MACHINE: &[&str] =
     &["slow", "a read timed out", "quorum lost", "differs from the measured block time"];
 /// The warning of a node whose settings still name a removed host.
 const LOST_PEER: &str = "peer unreachable";
-/// A forecast that is true in a long run, because DA, the archive and `keeper` fill the disk that all nodes share.
-const FILLING_DISK: &str = "disk runs out of space in";
 
 /// Returns the trouble that a status reports.
 pub fn troubles(status: &Value) -> Vec<String> {
@@ -219,10 +217,7 @@ impl Year {
         let is_outdated = planned != fs::read(self.sh.path(&format!("{host}/config/evnode.yaml"))).ok();
         let log = self.log(host);
         let text = String::from_utf8_lossy(&log[length..]);
-        let is_long = self.script.has(Feature::Endurance);
-        let is_excused = |line: &str| {
-            (is_outdated && line.contains(LOST_PEER)) || (is_long && line.contains(FILLING_DISK))
-        };
+        let is_excused = |line: &str| is_outdated && line.contains(LOST_PEER);
         if let Some(line) = text.lines().find(|line| is_warning(line) && !is_excused(line)) {
             self.report(format!("the healthy {host} warns: {line}"));
         }
