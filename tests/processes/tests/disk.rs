@@ -4,23 +4,42 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use baton_actors::support::record_file::{RecordFile, Rotation};
 use baton_messages::supervisor::LOW_DISK_MARKER;
-use sim::process::{Load, Site, verify};
+use sim::process::{Load, Site, is_logged, verify};
+use tokio::time::sleep;
 
 const BLOCKS: [&str; 4] = ["--node.block_time", "50ms", "--da.block_time", "300ms"];
+/// Logs the end of the producers.
+const DETAIL: [&str; 2] = ["--log.filter", "baton_actors::leadership::supervisor=debug"];
 
 fn load(site: &Site) -> Load {
     Load::start(&site.kv_url(), &site.oracle, 2, Duration::from_millis(10))
+}
+
+/// Waits until the producers have stopped, and returns the time in nanoseconds. A block that they have
+/// already proposed still commits. So the height can grow once more, but no block may have a later time.
+async fn end_of_production(site: &Site) -> u128 {
+    site.until("an end of production", || async {
+        is_logged(&site.log(), "DEBUG", "baton_actors::leadership::supervisor", &["producers have stopped"])
+            && site.status().await.is_some_and(|status| status["supervisor"]["grant"].is_null())
+    })
+    .await;
+    SystemTime::now().duration_since(UNIX_EPOCH).expect("a time after 1970").as_nanos()
+}
+
+async fn time_of_tip(site: &Site) -> u128 {
+    let status = site.status().await.expect("the node answers");
+    status["tip"]["time"].as_u64().expect("a time").into()
 }
 
 /// The node checks its free disk space once per second. A fail point makes 15 consecutive checks report
 /// almost no free space.
 #[tokio::test(flavor = "multi_thread")]
 async fn production_stops_on_low_disk_space_and_resumes_with_room() {
-    let site = Site::new(&BLOCKS).await;
+    let site = Site::new(&[&BLOCKS[..], &DETAIL].concat()).await;
     let low = "disk.free=4*off->15*return(100000)->off".to_owned();
     let node = site.start(&[("FAILPOINTS", low)]);
     site.until("readiness", || async { site.unready().await.is_empty() }).await;
@@ -28,11 +47,7 @@ async fn production_stops_on_low_disk_space_and_resumes_with_room() {
     let is_low = |why: &str| why.contains(LOW_DISK_MARKER) && why.contains("100000");
     let low = || async { is_low(&site.unready().await) };
     site.until("the disk to be low", low).await;
-    site.until("an end of production", || async {
-        site.status().await.is_some_and(|status| status["supervisor"]["grant"].is_null())
-    })
-    .await;
-    let height = site.height().await;
+    let stopped = end_of_production(&site).await;
     let (code, answer) = site.post("while-the-disk-is-low=1", "accepted").await;
     assert_eq!(code, 503, "{answer}");
     assert!(answer.contains("not_ready") && is_low(&answer), "{answer}");
@@ -42,11 +57,15 @@ async fn production_stops_on_low_disk_space_and_resumes_with_room() {
         (scrape.value("evnode_node_ready"), scrape.value("evnode_node_eligible")),
         (Some(0.0), Some(0.0))
     );
-    assert_eq!(site.height().await, height, "a block was made on a disk without room");
+    // Ten blocks would be due in this time.
+    sleep(Duration::from_millis(500)).await;
+    let height = site.height().await;
+    assert!(time_of_tip(&site).await < stopped, "a block was made on a disk without room");
     assert!(low().await, "the test was too slow to see it");
 
     site.until("readiness", || async { site.unready().await.is_empty() }).await;
     site.until("blocks", || async { site.height().await > height + 5 }).await;
+    assert!(time_of_tip(&site).await > stopped);
     load.stop().await;
     site.drain().await;
     assert_eq!(node.terminate().await, Some(0));
@@ -168,7 +187,7 @@ async fn a_full_file_system_stops_production_and_loses_nothing() {
     };
     assert_no_torn_line(&small);
     let data = small.path().join("data").display().to_string();
-    let flags = [&BLOCKS[..], &["--db_path", &data, "--disk.min_free", "16777216"]].concat();
+    let flags = [&BLOCKS[..], &DETAIL, &["--db_path", &data, "--disk.min_free", "16777216"]].concat();
     let mut site = Site::new(&flags).await;
     site.home = site.home.clone().with_db_path(&data);
     let node = site.started().await;
@@ -180,6 +199,7 @@ async fn a_full_file_system_stops_production_and_loses_nothing() {
     // Below `disk.min_free`, production stops.
     let filler = small.fill(12 << 20);
     site.until("the disk to be low", || async { site.unready().await.contains(LOW_DISK_MARKER) }).await;
+    let stopped = end_of_production(&site).await;
     let (code, answer) = site.post("while-the-disk-is-low=1", "accepted").await;
     assert_eq!(code, 503, "{answer}");
     assert!(answer.contains(LOW_DISK_MARKER), "{answer}");
@@ -199,7 +219,7 @@ async fn a_full_file_system_stops_production_and_loses_nothing() {
         assert_eq!(code, 503, "{answer}");
         assert!(site.unready().await.contains(LOW_DISK_MARKER));
     }
-    assert_eq!(site.height().await, height, "a block was made on a full disk");
+    assert!(time_of_tip(&site).await < stopped, "a block was made on a full disk");
 
     fs::remove_file(filler).expect("the filler goes");
     site.until("readiness", || async { site.unready().await.is_empty() }).await;
