@@ -42,7 +42,8 @@ async fn production_stops_on_low_disk_space_and_resumes_with_room() {
     let site = Site::new(&[&BLOCKS[..], &DETAIL].concat()).await;
     let low = "disk.free=4*off->15*return(100000)->off".to_owned();
     let node = site.start(&[("FAILPOINTS", low)]);
-    site.until("readiness", || async { site.unready().await.is_empty() }).await;
+    // A slow node may never be ready before the disk is low, and a wait for that would miss the low period.
+    site.until("a block", || async { site.height().await > 0 }).await;
     let load = load(&site);
     let is_low = |why: &str| why.contains(LOW_DISK_MARKER) && why.contains("100000");
     let low = || async { is_low(&site.unready().await) };
