@@ -212,7 +212,6 @@ if [ -n "$system" ]; then environment_files='/etc/baton.env /etc/baton.restore.e
 if [ -n "$drill" ]; then environment_files="/etc/baton.env $from/restore.env"; fi
 # shellcheck source=contrib/environment.sh
 . "$from/environment.sh"
-check_environment
 if [ -n "$check" ]; then
     list_changes
     exit 0

@@ -9,6 +9,6 @@ set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 cd "$root"
 
-# The crates in tests/outside are frozen, so their links cannot follow a page.
+# The last release's files in tests/outside are frozen, so their links cannot follow a page.
 find . \( -name .git -o -name target -o -name node_modules -o -path './tests/outside/*/*' \) -prune -o -printf '%y %P\n' |
     LC_ALL=C awk -f scripts/links.awk >&2

@@ -64,16 +64,8 @@ tests_check() {
     return "$status"
 }
 
-# They show that programs of earlier releases still work, so they never change, and paths.rs only grows.
-outside_check() (
-    cd tests/outside || exit
-    {
-        sha256sum -- */*
-        { sed -n 's/.*  paths\.rs://p' SHA256SUMS && grep -c '' paths.rs; } | while read -r lines; do
-            head -n "$lines" paths.rs | sha256sum | sed "s/-/paths.rs:$lines/"
-        done
-    } | sort -u | diff <(sort SHA256SUMS) -
-)
+# They show that the last release's programs, scripts and stores still work, so they never change.
+outside_check() (cd tests/outside && sha256sum -- */* | diff SHA256SUMS -)
 
 check "format" cargo fmt --all --check
 if [ "${1:-}" != --quick ]; then
@@ -82,7 +74,7 @@ if [ "${1:-}" != --quick ]; then
     check "simulation without evm" check_sim_without_evm
 fi
 check "test files" tests_check
-check "outside crates" outside_check
+check "pinned files" outside_check
 check "licences and sources" deny
 check "scripts" scripts_check
 check "step runner" scripts/check-steps.sh

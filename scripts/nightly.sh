@@ -13,7 +13,7 @@ cd "$root"
 
 # The shortest form of each step. A variable that is set keeps its value.
 short_form=(
-    SEEDS=2 MINUTES=3 KILLS=4 UPGRADE_FROM=be040c8c CHART_FROM=be040c8c
+    SEEDS=2 MINUTES=3 KILLS=4 STORES_FROM=be040c8c
     BATON_BEHIND=3000 BATON_ELECTIONS=10 BATON_PROOF_CHANGES=2900 BATON_QUIET_SECONDS=20
     BATON_ABUSE_SECONDS=10 BATON_WORKLOADS=KECCAK SOAK_SECONDS=90
     FUZZ_SECONDS=5 GENESIS_FUZZ_CASES=20000 RPC_FUZZ_SECONDS=10
@@ -82,7 +82,20 @@ define_step archive 30 'run processes backup::bucket'
 define_step celestia 60 'run processes real_celestia --include-ignored --test-threads 1'
 define_step ev-node 45 'run processes guide::a_chain_moves_from_ev_nodes_cluster --ignored'
 define_seeded ev-reth 30 3 50 'run processes ev_reth:: --test-threads 1'
-define_step upgrade 220 'for commit in ${UPGRADE_FROM:-be040c8c 45e7e7f1 3fd3fb4b fef9ebf8 80f2df9}; do scripts/upgrade.sh "$commit"; done'
+define_step upgrade 90 'scripts/upgrade.sh "${UPGRADE_FROM:-3ea38191}"'
+# The suite opens the last release's stores. Each earlier release is built, and writes its own.
+define_step stores 220 'scripts/cargo.sh ci build --bin baton
+    for commit in ${STORES_FROM:-be040c8c 45e7e7f1 3fd3fb4b fef9ebf8 e4200db2 80f2df9 3f39aef}; do
+        case $commit in
+            3f39aef) lacking=(evm backup archive) ;;
+            80f2df9) lacking=(backup archive) ;;
+            e4200db2) lacking=(archive) ;;
+            *) lacking=() ;;
+        esac
+        old=$(scripts/upgrade.sh "$commit" --build-only)
+        scripts/released-stores.sh write "$old" "$target/stores-$commit.tar.gz" "${lacking[@]}"
+        scripts/released-stores.sh open "${BATON_BIN:-$target/ci/baton}" "$target/stores-$commit.tar.gz"
+    done'
 define_step released-guides 90 'BATON_BIN=${BATON_BIN:-$target/ci/baton} scripts/released-guides.sh'
 define_step year 300 'if [ -n "${SHORT:-}" ]; then BATON_SEEDS=$SEEDS scripts/year.sh; else scripts/year.sh features; fi
     scripts/year.sh known'
@@ -90,7 +103,7 @@ define_step year-pairs 360 'BATON_RESULTS=$target/year/$(git rev-parse HEAD).txt
 define_step endurance $((2 * ${MINUTES:-60} + 90)) 'BATON_MINUTES=${MINUTES:-60} scripts/year.sh endurance'
 define_step packages 240 scripts/packages.sh
 for kind in tarball deb image compose; do define_step "$kind" 30 "tests/packages/$kind.sh" packages; done
-define_step chart 150 'export CHART_FROM=${CHART_FROM:-e4200db2}
+define_step chart 150 'export CHART_FROM=${CHART_FROM:-3ea38191}
     old=${BATON_OLD:-$(scripts/upgrade.sh "$CHART_FROM" --build-only)}
     BATON_OLD=$old scripts/chart.sh' packages
 define_step ethereum 90 scripts/ethereum-tests.sh
@@ -102,7 +115,7 @@ define_step rpc 30 'BATON_RPC_FUZZ_SECONDS=${RPC_FUZZ_SECONDS:-600} run_tests --
 inputs() {
     git diff --binary HEAD
     git ls-files -z --others --exclude-standard | xargs -0r sha256sum
-    env | sed -nE '/^((BATON|SOAK|PROPTEST)_\w+|\w*FUZZ_\w+|(UPGRADE|CHART)_FROM|SHORT|SEEDS|MINUTES|KILLS|ARCHS|PROFILE)=/p' | LC_ALL=C sort
+    env | sed -nE '/^((BATON|SOAK|PROPTEST)_\w+|\w*FUZZ_\w+|(UPGRADE|CHART|STORES)_FROM|SHORT|SEEDS|MINUTES|KILLS|ARCHS|PROFILE)=/p' | LC_ALL=C sort
 }
 
 if [ "${1:-}" = --jobs ]; then

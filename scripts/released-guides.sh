@@ -1,9 +1,7 @@
 #!/usr/bin/env bash
-# Runs the commands of earlier releases' guides against $BATON_BIN, as root. See tests/guides/README.md.
+# Runs the commands of the last release's guides against $BATON_BIN, as root. See tests/guides/README.md.
 #
 #     scripts/released-guides.sh [SCENARIO...]    default: all, and a check that no block is left out
-#
-# $RELEASES selects directories of tests/outside.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -38,31 +36,16 @@ find_programs() {
     export BATON_GETH BATON_GO_ENGINE
 }
 
-find_hyperlane() {
-    BATON_NODEJS=$("$root/scripts/nodejs.sh")
-    BATON_HYPERLANE=$(PATH=$BATON_NODEJS:$PATH "$root/scripts/hyperlane.sh")
-    export BATON_NODEJS BATON_HYPERLANE
-}
-
-follow() { # scenario, release
-    local stage=$work/$1-$2 status=0
+follow() { # scenario
+    local stage=$work/$1 status=0
     mkdir "$stage"
     printf '. %q\n' "$guides/lib.sh" "$guides/scenarios/$1.sh" >"$stage/after.sh"
-    SOURCE=$root BLOCKS=$work/$2 timeout --foreground --signal KILL 30m \
+    SOURCE=$root BLOCKS=$work/blocks timeout --foreground --signal KILL 30m \
         unshare --net --mount --pid --fork --kill-child --mount-proc \
         bash "$root/tests/hosts/run.sh" /dev/null "$program" "$stage" </dev/null >"$stage/output" 2>&1 || status=$?
-    if ((status == 0)); then cp "$stage/ran" "$work/$1-$2.ran" || status=1; else tail -n 400 "$stage/output" >&2; fi
+    if ((status == 0)); then cp "$stage/ran" "$work/$1.ran" || status=1; else tail -n 400 "$stage/output" >&2; fi
     rm -rf "$stage"
     return "$status"
-}
-
-# Succeeds if the scenario has passed with blocks that this release has too.
-has_passed() { # scenario, release
-    local ran
-    for ran in "$work/$1"-*.ran; do
-        if [ -s "$ran" ] && ! grep -qvxFf <(digests "$work/$2"/*) "$ran"; then return 0; fi
-    done
-    return 1
 }
 
 scenarios=("$@")
@@ -70,20 +53,11 @@ if (($# == 0)); then
     find_programs
     mapfile -t scenarios < <(basename -s .sh "$guides"/scenarios/*.sh)
 fi
-if [[ " ${scenarios[*]} " == *" bridge "* ]]; then find_hyperlane; fi
+unpack "$work/blocks" <"$root/tests/outside/3ea38191/guides.txt"
 failed=()
-for release in ${RELEASES:-$(cd "$root/tests/outside" && dirname -- */guides.txt)}; do
-    unpack "$work/$release" <"$root/tests/outside/$release/guides.txt"
-    for scenario in "${scenarios[@]}"; do
-        [ -e "$guides/scenarios/$scenario.sh" ] || die "there is no scenario $scenario"
-        if has_passed "$scenario" "$release"; then
-            say "== $scenario of $release: the same commands have passed"
-        else
-            step "$scenario of $release" follow "$scenario" "$release" || failed+=("$scenario of $release;")
-        fi
-    done
-    if (($# == 0 && ${#failed[@]} == 0)); then
-        step "all blocks of $release" check_coverage "$work/$release" "$work"/*.ran || failed+=("blocks of $release;")
-    fi
+for scenario in "${scenarios[@]}"; do
+    [ -e "$guides/scenarios/$scenario.sh" ] || die "there is no scenario $scenario"
+    step "$scenario" follow "$scenario" || failed+=("$scenario")
 done
 ((${#failed[@]} == 0)) || die "failed: ${failed[*]}"
+if (($# == 0)); then step "all blocks" check_coverage "$work/blocks" "$work"/*.ran; fi

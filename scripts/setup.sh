@@ -6,8 +6,7 @@ set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-# The EVM crates need a newer compiler than the rest of the workspace.
-wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$root/Cargo.toml" "$root/node/evm/Cargo.toml" | sort -V | tail -n 1)
+wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$root/Cargo.toml")
 
 check_rust() {
     { command -v cargo && command -v rustc; } >/dev/null ||

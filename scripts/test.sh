@@ -90,6 +90,7 @@ has_capability() {
         # The operations that sim::process::Apart needs.
         network-namespaces) unshare --net --mount sh -c 'ip link add v0 type veth peer name v1 && ip link add b0 type bridge && mount -t tmpfs none /mnt' 2>/dev/null ;;
         mount) unshare --mount mount -t tmpfs none /mnt 2>/dev/null || unshare --user --map-root-user --mount mount -t tmpfs none /mnt 2>/dev/null ;;
+        netem) PATH=$PATH:/usr/sbin unshare --net tc qdisc add dev lo root netem delay 1ms 2>/dev/null ;;
         ipv6) [ -e /proc/net/if_inet6 ] ;;
         sshd) [ -e /usr/sbin/sshd ] ;;
         go) command -v go >/dev/null ;;

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Tests a rolling upgrade of three nodes under load: from an older commit ($1) to the working tree, back, and forward
-# again (docs/internals/testing.md). The older commit is built in a worktree at $UPGRADE_DIR, and its binary is kept in the cache.
-# With --build-only after the commit, only prints the path of that binary.
+# Tests a rolling upgrade of three nodes under load: from the last release's commit ($1) to the working tree, back, and
+# forward again (docs/internals/testing.md). The commit is built in a worktree at $UPGRADE_DIR, and its binary is kept in the cache.
+# With --build-only after the commit, only prints the path of that binary. The commit can then be of any release.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -26,22 +26,13 @@ if [ ! -x "$old" ]; then
     mv "$old.$$" "$old"
 fi >&2
 if [ "${2:-}" = --build-only ]; then exec echo "$old"; fi
-version=$(git show "$commit:messages/src/command.rs" | sed -n 's/^pub const COMMAND_VERSION: u8 = \([0-9]*\);/\1/p')
 step "this version" scripts/cargo.sh ci build --bins
-export BATON_OLD=$old BATON_OLD_VERSION=$version
+export BATON_OLD=$old
 status=0
 trial() { step "$1" run_tests --test=processes --include-ignored "$2" || status=1; }
 trial "the upgrade" an_upgrade_rolls_through_and_back_under_load
-if git cat-file -e "$commit:node/evm" 2>/dev/null; then
-    trial "the upgrade of an Ethereum chain" evm_long::upgrade::
-    trial "an abused chain in a mixed cluster" evm_abuse::an_old_release
-else
-    say "$commit has no EVM: the Ethereum trials are skipped"
-fi
-# Version 4 brings the replicated queue and consistent reads.
-if ((version >= 4)); then trial "settings in a mixed cluster" a_weaker_member_shows; fi
-if git cat-file -e "$commit:actors/src/supervisor/verdict.rs" 2>/dev/null ||
-    git cat-file -e "$commit:actors/src/leadership.rs" 2>/dev/null; then
-    trial "hand-overs in a mixed cluster" two_releases_hand_over
-fi
+trial "the upgrade of an Ethereum chain" evm_long::upgrade::
+trial "an abused chain in a mixed cluster" evm_abuse::an_old_release
+trial "settings in a mixed cluster" a_weaker_member_shows
+trial "hand-overs in a mixed cluster" two_releases_hand_over
 exit "$status"

@@ -21,7 +21,7 @@ for variable in BATON_BIN BATON_OLD; do
 done
 cd "$root"
 
-last_release=be040c8c
+last_release=3ea38191
 usage="usage: $0 [features | pairs [--again|--failed] [STEP|FIRST:SECOND]… | known [STEP…] | endurance]"
 mode=${1:-seeds}
 shift || true

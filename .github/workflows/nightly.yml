@@ -44,7 +44,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The upgrade trials build earlier releases.
+          # The trials of upgrades and stores build earlier releases.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/run

@@ -14,11 +14,8 @@
 pub mod da;
 pub mod da_backlog;
 pub mod da_cost;
-#[doc(hidden)]
 pub mod da_network;
 pub mod da_pace;
-#[doc(hidden)]
 pub mod da_reader;
 pub mod da_submitter;
-#[doc(hidden)]
 pub mod da_tail;

@@ -13,6 +13,5 @@
 
 pub mod barrier;
 pub mod engine;
-#[doc(hidden)]
 pub mod slow_block_monitor;
 pub mod syncer;

@@ -12,16 +12,12 @@
 //!
 //! **Promises.** Only executed blocks are published (P10). Two blocks for one height raise an alert (P13).
 
-#[doc(hidden)]
 pub mod archive_source;
-#[doc(hidden)]
 pub mod candidates;
-#[doc(hidden)]
 pub mod catch_up;
 pub mod da_retriever;
 pub mod header_verifier;
 pub mod health_observer;
-#[doc(hidden)]
 pub mod inclusion;
 pub mod p2p;
 pub mod peer_sync;

@@ -72,11 +72,5 @@ pub mod retention;
 pub mod signing;
 pub mod support;
 
-mod released_paths;
 #[cfg(test)]
 mod test_chain;
-
-use baton_ports::serde_formats;
-pub use baton_ports::{key, metrics, vote_store, world};
-#[doc(hidden)]
-pub use released_paths::*;

@@ -13,7 +13,6 @@
 //! **Promises.** An accepted transaction stays queued until a committed block holds it, or its removal is
 //! recorded (P3). No client can stop the others (P11).
 
-#[doc(hidden)]
 pub mod da_meter;
 pub mod executor;
 mod forced_switch;

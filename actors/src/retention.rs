@@ -1,6 +1,6 @@
 //! Keeps old blocks available after nodes have pruned them.
 //!
-//! - `keeper`: fetches the old blocks that a node lacks, and prunes those that nothing holds. `keeping` has its types.
+//! - `keeper`: fetches the old blocks that a node lacks, and prunes those that nothing holds. [`keeping`] has its types.
 //! - `old_blocks`: verifies the old blocks that `keeper` and `history` fetch.
 //! - `import`: the steps that replace the engine's state by a snapshot.
 //! - `archiver`: copies blocks and snapshots to an object store, and reads them back.
@@ -12,19 +12,17 @@
 //! **Promises.** A node reports a missing old block as an error (P12). An archive counts as complete only after it
 //! was read back (P14). Pruning never removes the last way back (P15).
 
-#[doc(hidden)]
 pub mod archive;
-#[doc(hidden)]
 pub mod archiver;
 pub mod history;
 pub(crate) mod import;
 mod keeper;
-pub(crate) mod keeping;
+pub mod keeping;
 mod old_blocks;
 
 use actix::{Actor, Recipient};
 
-/// Starts a keeper on this thread. A released syncer comes with its backfill and its pruning, so it calls this itself.
+/// Starts a keeper on this thread.
 pub(crate) fn start_keeper(setup: keeping::Setup) -> Recipient<keeping::SyncReport> {
     keeper::Keeper::new(setup).start().recipient()
 }

@@ -14,11 +14,8 @@ pub(crate) mod blocking;
 pub(crate) mod history_pieces;
 pub mod journal;
 pub mod log_throttle;
-#[doc(hidden)]
 pub mod patience;
-#[doc(hidden)]
 pub mod planner;
-#[doc(hidden)]
 pub mod progress;
 pub(crate) mod proofs;
 pub mod record_file;

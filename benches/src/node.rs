@@ -14,17 +14,18 @@ use baton_actors::execution::engine::kv::{self, Kv};
 use baton_actors::execution::{engine, syncer};
 use baton_actors::leadership::supervisor;
 use baton_actors::production::{executor, sequencer};
+use baton_actors::retention::keeping::BackfillConfig;
 use baton_actors::signing::signer::audit::{Audit, FileAudit, MemoryAudit};
 use baton_actors::signing::signer::guard::{GuardStore, Progress};
 use baton_actors::signing::signer::key::{FileKey, Key};
 use baton_actors::signing::signer::slot::ChainId;
 use baton_actors::signing::signer::{self, FileGuard, MemoryGuard};
-use baton_actors::world::{Clock, World};
 use baton_messages::chain::Signer;
 use baton_messages::da::Namespace;
 use baton_messages::sequencer::{AwaitTx, Level, SubmitTxs};
 use baton_messages::supervisor::{IntegrityStop, Shutdown};
 use baton_messages::types::{Hash, Height, Member, Timestamp, Tx};
+use baton_ports::world::{Clock, World};
 use baton_storage::memory::Disk;
 use baton_storage::{Completion, OpenOptions, Store};
 use tempfile::TempDir;
@@ -340,7 +341,7 @@ fn settings(store: &Store, signer: &Signer, pace: Pace) -> Settings {
             reply_within: REPLY_TIMEOUT,
             retry_after: Duration::from_millis(250),
             log_every: 1_000,
-            backfill: syncer::backfill::Config::default(),
+            backfill: BackfillConfig::default(),
             executes: true,
         },
         supervisor: supervisor::Config::default(),

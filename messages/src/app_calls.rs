@@ -27,8 +27,6 @@ pub struct CallApp {
 /// The reason why a delegated request got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppCallError {
-    #[error("the cluster has not activated the command version that delegates requests")]
-    Inactive,
     #[error("no other member has this id")]
     NoMember,
     #[error("no reply from the member: {0}")]

@@ -12,7 +12,6 @@ pub struct GetArchiveView;
 
 /// The archive as one member sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ArchiveView {
     /// The last archived block. `None` until the member has read the archive.
     pub height: Option<Height>,

@@ -15,7 +15,6 @@ pub const READING_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A member's clock. Its encoding is part of the protocol between members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ClockReading {
     /// The unadjusted wall clock time.
     pub wall: Timestamp,
@@ -36,7 +35,6 @@ impl ClockReading {
 /// Sent by the timekeeper to Raft. Members of earlier versions, and members that reply late, are omitted.
 #[derive(Clone, Copy, Debug, Default, Message)]
 #[rtype(result = "Vec<ClockReading>")]
-#[non_exhaustive]
 pub struct ReadClocks;
 
 /// Reply once this node's time is confirmed or corrected, or no second opinion is available.
@@ -45,13 +43,11 @@ pub struct ReadClocks;
 /// earlier request.
 #[derive(Clone, Copy, Debug, Default, Message)]
 #[rtype(result = "()")]
-#[non_exhaustive]
 pub struct CheckClock;
 
 /// This node's clock became the outlier, or agrees with the others again. Sent by the timekeeper to the supervisor.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
-#[non_exhaustive]
 pub struct ClockHealthChanged {
     /// A description of the error, or `None` if it has ended.
     pub trouble: Option<String>,

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::chain::{Block, Signer};
 use crate::control::Principal;
-use crate::reason::Kind;
+use crate::reason::{Kind, Reason};
 use crate::sequencer::Receipt;
 use crate::signer::KeyView;
 use crate::types::{DaHeight, Hash, Height, LogIndex, Member, MemberId, Term, Tx};
@@ -46,9 +46,8 @@ pub struct Condition {
     /// The member's current term.
     pub term: Term,
     /// The member's [reasons](crate::reason). There are at most eight, each up to 200 bytes long.
-    ///
-    /// They include warnings, which [`Condition::reasons_without_warnings`] leaves out.
-    pub reasons: Vec<String>,
+    /// They include warnings.
+    pub reasons: Vec<Reason>,
     /// Whether the member is a witness, which never produces blocks.
     pub witness: bool,
     /// Whether the member is shutting down and will not become a candidate.
@@ -100,14 +99,9 @@ impl Condition {
         self.kinds().all(Kind::is_warning) && !self.witness && !self.closing
     }
 
-    /// Returns the reasons that make [`Condition::is_eligible`] false. A healthy member has none.
-    pub fn reasons_without_warnings(&self) -> impl Iterator<Item = &str> + Clone {
-        self.reasons.iter().map(String::as_str).filter(|reason| !Kind::of(reason).is_warning())
-    }
-
     /// Returns the kinds of the member's reasons.
     pub fn kinds(&self) -> impl Iterator<Item = Kind> + Clone + '_ {
-        Kind::all_of(&self.reasons)
+        self.reasons.iter().map(|reason| reason.kind)
     }
 }
 
@@ -115,9 +109,6 @@ impl Condition {
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct BroadcastCondition(pub Condition);
-
-#[doc(hidden)]
-pub use self::BroadcastCondition as TellCondition;
 
 /// Another member sent a status report. Sent by Raft to the supervisor.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
@@ -132,9 +123,6 @@ pub struct ConditionReceived {
     pub leads: bool,
 }
 
-#[doc(hidden)]
-pub use self::ConditionReceived as MemberTold;
-
 /// Collect the DA head height that each voter sees, including this node.
 ///
 /// A leader's supervisor sends this to Raft when its blocks do not reach DA. Raft queries the other members.
@@ -143,9 +131,6 @@ pub use self::ConditionReceived as MemberTold;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "BTreeMap<MemberId, DaHeight>")]
 pub struct CollectDaHeads;
-
-#[doc(hidden)]
-pub use self::CollectDaHeads as AskDa;
 
 /// The effective membership changed. Sent by Raft to the supervisor.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Message)]
@@ -172,9 +157,6 @@ pub struct MembershipDenialChanged {
     pub stranger_to: Option<String>,
 }
 
-#[doc(hidden)]
-pub use self::MembershipDenialChanged as StandingChanged;
-
 /// Allow or forbid this node to start an election when it has no leader. Sent by the supervisor to Raft.
 ///
 /// The setting applies only to elections that a timeout triggers. A leadership transfer to this node and
@@ -192,9 +174,6 @@ pub struct Campaign {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct StartElection;
-
-#[doc(hidden)]
-pub use self::StartElection as Stand;
 
 /// Enable or disable the leader's heartbeats.
 ///
@@ -570,6 +549,9 @@ pub enum StopRefused {
 /// A member's settings by name, as printed by `baton config show`, without secrets and addresses.
 pub type MemberSettings = BTreeMap<String, String>;
 
+/// The entry of [`MemberSettings`] that holds the member's release, such as `0.6.0`.
+pub const VERSION_KEY: &str = "version";
+
 /// Collect the settings of all members, keyed by member name.
 ///
 /// Sent by the admin socket to Raft, which queries the other members. Members that do not reply in time are
@@ -616,7 +598,6 @@ pub struct ClusterView {
 
 impl ClusterView {
     /// Returns whether a majority acknowledges a leader that this node follows or is, or else could elect one.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_quorum(&self) -> bool {
         if self.leader.is_some() {

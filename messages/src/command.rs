@@ -164,18 +164,15 @@ pub const COMMAND_VERSION: u8 = 5;
 /// The command version with which every chain starts.
 pub const FIRST_COMMAND_VERSION: u8 = 1;
 
-/// The first command version that allows [`Command::Pause`].
-pub const PAUSE_VERSION: u8 = 2;
-
 /// The first command version that tracks the forced-inclusion position. From this version on, each block
 /// advances the position or leaves it unchanged, but never moves it backwards.
 pub const FORCED_VERSION: u8 = 3;
 
 /// The first command version with a replicated queue, a record of the cluster's settings and consistent reads.
+/// Every log reaches it at once, because a leader activates it without the other voters' reports.
 pub const SHARED_VERSION: u8 = 4;
 
-/// The first command version with a roster. Only the first roster activates it, so a cluster without one can return
-/// to the previous release.
+/// The first command version with a roster.
 pub const ROSTER_VERSION: u8 = 5;
 
 /// Maximum length of the reason in [`Command::Pause`], in bytes.

@@ -80,7 +80,6 @@ pub struct SubmitBlobs {
 /// Like [`SubmitBlobs`], but no DA block above `timeout_height` includes the blobs.
 ///
 /// Sent by the DA submitter to an adapter whose layer enforces that height.
-#[doc(hidden)]
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<DaReceipt, SubmitFailure>")]
 pub struct SubmitUntil {
@@ -91,10 +90,8 @@ pub struct SubmitUntil {
 /// Get the id of the transaction that carries a [`SubmitUntil`]. The reply is `None` until it is signed.
 ///
 /// Sent by the DA submitter while the submission is open. A repeat is harmless.
-#[doc(hidden)]
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Option<Hash>")]
-#[non_exhaustive]
 pub struct GetTxId {
     pub blobs: Vec<Blob>,
     pub timeout_height: DaHeight,
@@ -110,14 +107,12 @@ impl GetTxId {
 /// Get the DA block that includes a transaction of any account. The reply `None` proves nothing.
 ///
 /// Sent by the DA submitter before it searches DA. A repeat is harmless.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Option<DaHeight>")]
 pub struct GetTxHeight(pub Hash);
 
 /// What a DA layer reports about an included submission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DaReceipt {
     /// The DA block that includes the blobs.
     pub height: DaHeight,
@@ -142,7 +137,6 @@ impl DaReceipt {
 /// A failed submission, and whether DA may have its blobs anyway.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{error}")]
-#[non_exhaustive]
 pub struct SubmitFailure {
     pub error: DaError,
     /// Whether a DA block may include the blobs, now or later.
@@ -184,6 +178,7 @@ impl From<DaError> for SubmitFailure {
             | DaError::FromTheFuture(_)
             | DaError::Pruned(_)
             | DaError::Unavailable(_)
+            | DaError::NotCalled { .. }
             | DaError::Other(_) => Self::open(error),
         }
     }
@@ -230,24 +225,19 @@ pub struct AwaitDaBlock {
 /// Sent by the supervisor to Raft. A repeat is harmless. The reply omits members that do not reply or reach no DA node.
 #[derive(Clone, Copy, Debug, Default, Message)]
 #[rtype(result = "BTreeMap<MemberId, DaReading>")]
-#[non_exhaustive]
 pub struct CollectDaReadings {}
 
 /// A member's ability to read DA. It is sent between members, so new variants go at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum DaReading {
     Works,
     /// The DA node serves its newest block, but a due epoch of forced transactions is unread.
     Behind,
     /// The DA node does not serve the blobs of its newest block.
     Fails,
-    /// The member's release lacks the test.
-    Untested,
 }
 
 /// Get the result of this member's recent trial of posting. Without one, begin a trial, which pays for a tiny blob.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "DaTrial")]
 pub struct TryPosting;
@@ -255,20 +245,17 @@ pub struct TryPosting;
 /// Send [`TryPosting`] to the other voters.
 ///
 /// Sent to Raft by the supervisor of a leader whose submissions fail. The reply omits members that do not reply.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "BTreeMap<MemberId, DaTrial>")]
 pub struct CollectDaTrials;
 
 /// A member's ability to post to DA. It is sent between members, so new variants go at the end.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum DaTrial {
     Running,
     Included,
     Failed,
-    /// The member's release makes no trials.
+    /// The member makes no trials.
     Untested,
 }
 
@@ -315,6 +302,9 @@ pub enum DaError {
     /// The grant is from an earlier term.
     #[error("the grant is of the earlier term {0}")]
     StaleGrant(u64),
+    /// The DA node's JSON-RPC server refused the request before it called the method.
+    #[error("the DA layer refused: {message} (code {code})")]
+    NotCalled { code: i64, message: String },
     /// Any other error, with the DA layer's message.
     #[error("the DA layer refused: {0}")]
     Other(String),
@@ -333,8 +323,22 @@ impl DaError {
             Self::Pruned(_) => "pruned",
             Self::Unavailable(_) | Self::NotSent(_) => "timeout",
             Self::StaleGrant(_) => "stale_grant",
-            Self::Rejected(message) | Self::Other(message) => refusal_label(message),
+            Self::Rejected(_) | Self::NotCalled { .. } | Self::Other(_) => match self.refusal() {
+                Some(DaRefusal::InsufficientFee) => "insufficient_fee",
+                Some(DaRefusal::InsufficientFunds) => "insufficient_funds",
+                Some(DaRefusal::Unauthorized) => "unauthorized",
+                None => "unknown",
+            },
         }
+    }
+
+    /// Returns the cause of a refusal, if the DA node's message names a known one.
+    #[must_use]
+    pub fn refusal(&self) -> Option<DaRefusal> {
+        let (Self::Rejected(message) | Self::NotCalled { message, .. } | Self::Other(message)) = self else {
+            return None;
+        };
+        DaRefusal::of(message)
     }
 
     /// Returns the DA layer's size limit in bytes, if this is a `TooBig` error whose message states the
@@ -351,23 +355,33 @@ impl DaError {
     }
 }
 
-/// Maps a DA node's error message about funds, fees or the auth token to a metric label.
-fn refusal_label(message: &str) -> &'static str {
-    const KINDS: [(&str, &str); 4] = [
-        ("insufficient fee", "insufficient_fee"),
-        ("insufficient funds", "insufficient_funds"),
-        ("missing permission", "unauthorized"),
-        ("unauthorized", "unauthorized"),
-    ];
-    if message.starts_with("401") || message.starts_with("403") {
-        return "unauthorized";
+/// A cause for which a DA node refuses a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DaRefusal {
+    InsufficientFee,
+    InsufficientFunds,
+    Unauthorized,
+}
+
+impl DaRefusal {
+    /// Classifies a DA node's error message.
+    fn of(message: &str) -> Option<Self> {
+        const CAUSES: [(&str, DaRefusal); 4] = [
+            ("insufficient fee", DaRefusal::InsufficientFee),
+            ("insufficient funds", DaRefusal::InsufficientFunds),
+            ("missing permission", DaRefusal::Unauthorized),
+            ("unauthorized", DaRefusal::Unauthorized),
+        ];
+        if message.starts_with("401") || message.starts_with("403") {
+            return Some(Self::Unauthorized);
+        }
+        // On Celestia, an account does not exist until it has received funds, so a missing account means missing
+        // funds.
+        if message.contains("account") && message.contains("not found") {
+            return Some(Self::InsufficientFunds);
+        }
+        CAUSES.into_iter().find(|(part, _)| message.contains(part)).map(|(_, cause)| cause)
     }
-    // On Celestia, an account does not exist until it has received funds, so a missing account means missing
-    // funds.
-    if message.contains("account") && message.contains("not found") {
-        return "insufficient_funds";
-    }
-    KINDS.iter().find(|(part, _)| message.contains(part)).map_or("unknown", |(_, reason)| reason)
 }
 
 /// The state of DA posting changed. Sent by the DA submitter to the supervisor, for health checks and
@@ -386,7 +400,6 @@ pub struct DaStateChanged {
 
 /// The DA submitter has begun or ended a wait for a submission that DA's mempool may hold. Sent to the supervisor,
 /// which does not count a first wait as a refusal. A repeat is harmless.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub enum MempoolWaitChanged {

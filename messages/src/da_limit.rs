@@ -6,7 +6,6 @@ use actix::Message;
 
 /// The limit on the queued transactions of the next block. Forced transactions are exempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DaLimit {
     /// The measured rate at which DA takes transactions.
     pub bytes_per_second: usize,

@@ -208,7 +208,6 @@ pub struct EngineHealthChanged {
 
 /// A slow block on which the engine is still working.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Work {
     /// The height of the block. The engine has executed its parent.
     pub height: Height,

@@ -61,7 +61,6 @@ impl Epochs {
     }
 
     /// Returns the same epochs, continued down to the first DA heights. They apply after a change of the DA network.
-    #[doc(hidden)]
     #[must_use]
     pub fn extended_down(self) -> Self {
         Self { start: DaHeight(self.start.0 % self.size.max(1)), ..self }

@@ -15,7 +15,6 @@ use crate::types::{Hash, Height, MemberId};
 pub const FLOOR_KEY: Hash = Hash(*b"baton: the floor of kept blocks.");
 
 /// The idempotency key whose value, a `bool`, states whether the chain has an archive. It is stored like [`FLOOR_KEY`].
-#[doc(hidden)]
 pub const ARCHIVE_KEY: Hash = Hash(*b"baton: the chain has an archive.");
 
 /// The log's record of the floor.

@@ -139,9 +139,6 @@ pub enum PieceStatus {
     Fork,
 }
 
-#[doc(hidden)]
-pub use self::PieceStatus as Judged;
-
 /// Read this DA height now, ahead of the sequential scan, because it may hold blocks.
 ///
 /// The hint comes from a header or data that a peer sent. A wrong hint costs one DA request.

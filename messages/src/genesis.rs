@@ -50,7 +50,6 @@ impl Genesis {
     }
 
     /// Returns the name and value, as in the file, of each field that differs in `other`.
-    #[doc(hidden)]
     #[must_use]
     pub fn fields_unlike(&self, other: &Self) -> Vec<String> {
         let [own, other] = [self, other].map(|genesis| -> Map<String, Value> {
@@ -171,10 +170,9 @@ fn read(text: &str) -> Result<GenesisFile, GenesisError> {
 struct Entries(#[serde_as(as = "serde_with::Map<_, _>")] Vec<(String, Value)>);
 
 /// Returns the keys that occur more than once in a genesis file, each with its last value.
-#[doc(hidden)]
 #[must_use]
 pub fn repeated_keys(text: &str) -> Map<String, Value> {
-    let entries: Entries = serde_json::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_default();
+    let entries: Entries = serde_json::from_str(text).unwrap_or_default();
     let mut seen = BTreeSet::new();
     entries.0.into_iter().filter(|(name, _)| !seen.insert(name.clone())).collect()
 }
@@ -219,7 +217,7 @@ impl Genesis {
     /// Returns an error if the JSON is malformed, a key is missing or unknown, or a value is invalid. The
     /// error names the key.
     pub fn from_json(text: &str) -> Result<Self, GenesisError> {
-        let file = read(text.trim_start_matches('\u{feff}'))?;
+        let file = read(text)?;
         let nanos = u64::try_from(file.start_time.as_nanosecond())
             .map_err(|_| GenesisError::StartTime(file.start_time.to_string()))?;
         let genesis = Self {

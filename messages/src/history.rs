@@ -51,7 +51,6 @@ pub trait EngineHistory: fmt::Debug + Send + Sync {
 
     /// Notifies the engine whether the backfill has found no source for older records, so that its clients need not
     /// wait for them.
-    #[doc(hidden)]
     fn set_backfill_stuck(&self, is_stuck: bool) {
         let _ = is_stuck;
     }

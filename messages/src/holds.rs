@@ -18,7 +18,6 @@ use crate::types::Height;
 /// The party that needs old data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Holder {
     /// `node.keep_blocks` and `node.prune_headers`.
     Retention,
@@ -97,7 +96,6 @@ impl Holder {
 /// The data that a hold protects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Need {
     /// Bodies and receipts, against pruning and against the removal of their last copy.
     Blocks,
@@ -111,7 +109,6 @@ pub enum Need {
 
 /// One party's need of all data of one kind from a height on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Hold {
     pub holder: Holder,
     pub need: Need,
@@ -210,7 +207,7 @@ impl Facts {
     fn blocks(&self) -> [(Holder, Option<Height>); 13] {
         let retention = match self.role {
             Role::Light => Height(0),
-            // Members of earlier releases record no floor. A witness that keeps its blocks then closes a gap itself.
+            // The floor may stay below a gap. A witness that keeps its blocks then closes the gap itself.
             Role::Witness if !self.prunes_headers => {
                 self.unfillable.map_or(Height(0), |last| last.next().min(self.window_below(self.tip)))
             }

@@ -14,32 +14,26 @@ pub mod command;
 mod commitment;
 pub mod control;
 pub mod da;
-#[doc(hidden)]
 pub mod da_deadline;
 pub mod da_limit;
-#[doc(hidden)]
 pub mod da_move;
-#[doc(hidden)]
 pub mod da_network;
 pub mod engine;
 pub mod epoch;
 pub mod executor;
-#[doc(hidden)]
 pub mod floor;
 pub mod follow;
 pub mod forced;
-#[doc(hidden)]
 pub mod forced_network;
 pub mod genesis;
 pub mod hint;
 pub mod history;
-#[doc(hidden)]
 pub mod holds;
-#[doc(hidden)]
 pub mod key_proof;
 pub mod mutation;
 pub mod p2p;
 pub mod pace;
+pub mod pause;
 pub mod raft;
 pub mod reads;
 pub mod reason;
@@ -53,9 +47,9 @@ pub mod signer;
 pub mod snapshot;
 pub mod status;
 pub mod supervisor;
-#[doc(hidden)]
 pub mod sync;
 pub mod syncer;
+pub mod text;
 pub mod timing;
 pub mod tips;
 pub mod types;

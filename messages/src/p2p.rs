@@ -185,18 +185,12 @@ pub struct Gossiped {
 /// Maximum number of pending [`Gossiped`] requests.
 pub const MAX_PENDING_GOSSIP: usize = 64;
 
-#[doc(hidden)]
-pub use self::MAX_PENDING_GOSSIP as MAX_JUDGED;
-
 /// An item and the peer that sent it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FromPeer<T> {
     pub peer: PeerId,
     pub item: Arc<T>,
 }
-
-#[doc(hidden)]
-pub use self::FromPeer as Given;
 
 /// Fetched items with consecutive heights, starting at the first requested height.
 ///
@@ -216,9 +210,6 @@ pub struct ExchangePeerAddresses {
     /// This node's listen addresses.
     pub own: Vec<String>,
 }
-
-#[doc(hidden)]
-pub use self::ExchangePeerAddresses as MeetMembers;
 
 /// Maximum length of an address exchanged between members, in bytes.
 pub const MAX_ADDRESS: usize = 256;
@@ -251,7 +242,6 @@ pub struct FetchData {
 ///
 /// Sent by a restored sequencer, for the metadata that no signature covers. The reply omits a source that is
 /// unreachable or lacks the block.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Fetched<P2pData>")]
 pub struct FetchTrustedData {

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 /// A step of a block that leader and followers both take. New variants go at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Step {
     /// A sync of the store.
     Disk,
@@ -48,7 +47,6 @@ impl Step {
 /// A step has ended. Sent by the engine, the signer and Raft to the supervisor.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
-#[non_exhaustive]
 pub struct StepTimed {
     pub step: Step,
     pub took: Duration,
@@ -74,7 +72,6 @@ impl StepTimes {
 /// Get this node's times. Sent by Raft to the supervisor, for another member.
 #[derive(Clone, Copy, Debug, Default, Message)]
 #[rtype(result = "StepTimes")]
-#[non_exhaustive]
 pub struct GetStepTimes {}
 
 /// Collect the times of the other members that have an engine. Sent by the supervisor to Raft.
@@ -82,5 +79,4 @@ pub struct GetStepTimes {}
 /// The reply omits members that are unreachable, or whose release measures nothing.
 #[derive(Clone, Copy, Debug, Default, Message)]
 #[rtype(result = "Vec<StepTimes>")]
-#[non_exhaustive]
 pub struct SurveyStepTimes {}

@@ -88,8 +88,6 @@ pub enum ReadMode {
     /// Reads return this node's state, which may lag behind.
     #[default]
     Local,
-    /// Consistent reads are configured, but stay local until every voter supports them.
-    AwaitingVersion,
     /// Reads wait until this node has caught up.
     Consistent,
 }
@@ -98,7 +96,6 @@ impl fmt::Display for ReadMode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Local => "local",
-            Self::AwaitingVersion => "local, consistent once every voter is upgraded",
             Self::Consistent => "consistent",
         })
     }

@@ -1,16 +1,20 @@
 //! The reasons why a member is not in order, and the one table of their effects (ADR 67).
 //!
-//! Every decision reads a reason's [`Kind`]. Its text is for people. Types that hold reasons as strings, such as
-//! `Condition` and `Eligibility`, hold `name: text`, and [`Kind::of`] decodes the name.
+//! Every decision reads a reason's [`Kind`]. Its text is for people. JSON and status reports carry a reason as
+//! `name: text`, which only [`Reason::decode`] reads.
 
 use std::fmt;
 
 use actix::Message;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+
+use crate::types::Member;
+
+/// Maximum length of a reason in a status report, in its displayed form.
+const MAX_REASON_BYTES: usize = 200;
 
 /// One consequence of a reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Effect {
     /// A leader loses its grant at once. With any other effect, it continues until a better member takes over.
     Stops,
@@ -36,7 +40,6 @@ pub enum Effect {
 
 /// Whether the next leader would inherit a reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Scope {
     /// The cause is on this member, so a hand-over or a spare can cure it.
     Own,
@@ -46,7 +49,6 @@ pub enum Scope {
 
 /// The event that ends a reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Ends {
     /// The member catches up, or a rollout completes.
     ByItself,
@@ -63,7 +65,6 @@ pub enum Ends {
 /// The weight with which the status and the page show a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Severity {
     /// Everything works, but an operator should check the cause.
     Warning,
@@ -75,12 +76,9 @@ pub enum Severity {
 
 /// One row of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Row {
     /// The name in status output and metrics, and between members.
     pub name: &'static str,
-    /// The kind that is sent to a release without this row. With `None`, that release is not notified.
-    pub fallback: Option<Kind>,
     /// A reason without effects is a warning.
     pub effects: &'static [Effect],
     pub scope: Scope,
@@ -90,10 +88,9 @@ pub struct Row {
 }
 
 macro_rules! table {
-    ($($kind:ident $name:literal $(as $fallback:ident)?, [$($effect:ident)*], $scope:ident, $ends:ident, $meaning:literal;)*) => {
+    ($($kind:ident $name:literal, [$($effect:ident)*], $scope:ident, $ends:ident, $meaning:literal;)*) => {
         /// The type of a reason.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        #[non_exhaustive]
         pub enum Kind {
             $(#[doc = $meaning] $kind,)*
         }
@@ -108,7 +105,6 @@ macro_rules! table {
                 match self {
                     $(Self::$kind => Row {
                         name: $name,
-                        fallback: table!(@fallback $($fallback)?),
                         effects: &[$(Effect::$effect),*],
                         scope: Scope::$scope,
                         ends: Ends::$ends,
@@ -118,49 +114,46 @@ macro_rules! table {
             }
         }
     };
-    (@fallback) => { None };
-    (@fallback $kind:ident) => { Some(Kind::$kind) };
 }
 
-// A fallback must be a kind of version 0.2.0, which are those that are their own fallback.
 table! {
-    Raft "raft" as Raft, [Stops Produces Votes Serves], Own, ByItself, "Raft is restarting";
-    Engine "engine" as Engine, [Stops Produces Serves], Own, OnRepair, "The engine fails or does not reply";
-    Execution "execution" as Execution, [Stops Produces Serves], Own, ByItself, "The engine is behind the tip";
-    Disk "disk" as Disk, [Stops Produces Serves], Own, OnRepair, "The disk is full or fails";
-    Storage "storage" as Storage, [Stops Produces Votes Serves], Own, OnRecovery, "A write to the disk hangs";
-    Bodies "bodies" as Bodies, [Stops Produces Serves], Own, ByItself, "Old blocks are being fetched";
-    Takeover "takeover" as Takeover, [Stops Produces Serves], Own, ByItself, "The last block is not confirmed";
-    Signer "signer" as Signer, [Stops Produces Serves], Own, OnRepair, "The node is ending with exit code 70";
-    Guard "guard" as Guard, [Produces Serves], Own, OnRecovery, "The guard refuses to sign";
-    Key "key" as Key, [Produces], Own, OnRepair, "A needed key is missing, or its signer is unavailable";
-    Progress "progress" as Progress, [Produces Stalls Serves], Own, OnRecovery, "A due block was not produced";
+    Raft "raft", [Stops Produces Votes Serves], Own, ByItself, "Raft is restarting";
+    Engine "engine", [Stops Produces Serves], Own, OnRepair, "The engine fails or does not reply";
+    Execution "execution", [Stops Produces Serves], Own, ByItself, "The engine is behind the tip";
+    Disk "disk", [Stops Produces Serves], Own, OnRepair, "The disk is full or fails";
+    Storage "storage", [Stops Produces Votes Serves], Own, OnRecovery, "A write to the disk hangs";
+    Bodies "bodies", [Stops Produces Serves], Own, ByItself, "Old blocks are being fetched";
+    Takeover "takeover", [Stops Produces Serves], Own, ByItself, "The last block is not confirmed";
+    Signer "signer", [Stops Produces Serves], Own, OnRepair, "The node is ending with exit code 70";
+    Guard "guard", [Produces Serves], Own, OnRecovery, "The guard refuses to sign";
+    Key "key", [Produces], Own, OnRepair, "A needed key is missing, or its signer is unavailable";
+    Progress "progress", [Produces Stalls Serves], Own, OnRecovery, "A due block was not produced";
     Stalled "stalled", [Stalls], Own, InTime, "No block has followed since the member stalled as leader";
-    Settings "settings" as Settings, [Advisory], Own, ByItself, "The settings differ from the cluster's";
-    Rules "rules" as Rules, [Stops Produces Serves], Own, OnRecovery, "The next block's rules are not the cluster's";
-    Witness "witness" as Witness, [Stops Produces], Own, Never, "The node has no engine and no key";
-    Vote "vote" as Vote, [Produces Votes Serves], Own, OnRecovery, "The node was removed, or its disk was rolled back";
-    Connections "connections" as Connections, [TakesOver Votes], Own, OnRepair, "The certificate has expired, or new connections reach no majority";
-    Majority "majority" as Connections, [Votes], Own, OnRepair, "New connections reach a majority only with the leader";
-    Da "da" as Da, [Posts], Own, OnRepair, "A follower's DA node fails, or its account cannot pay one fee, while the leader posts";
-    DaNode "da_node" as Da, [Posts], Own, OnRecovery, "The member's DA node fails, lags or lacks blobs while another works";
-    DaNetwork "da_network" as Da, [Posts], Own, OnRepair, "The member's DA node is on another network than the chain";
-    Refused "refused" as Da, [Posts], Own, InTime, "DA took no block from the member, and none from another since";
+    Settings "settings", [Advisory], Own, ByItself, "The settings differ from the cluster's";
+    Rules "rules", [Stops Produces Serves], Own, OnRecovery, "The next block's rules are not the cluster's";
+    Witness "witness", [Stops Produces], Own, Never, "The node has no engine and no key";
+    Vote "vote", [Produces Votes Serves], Own, OnRecovery, "The node was removed, or its disk was rolled back";
+    Connections "connections", [TakesOver Votes], Own, OnRepair, "The certificate has expired, or new connections reach no majority";
+    Majority "majority", [Votes], Own, OnRepair, "New connections reach a majority only with the leader";
+    Da "da", [Posts], Own, OnRepair, "A follower's DA node fails, or its account cannot pay one fee, while the leader posts";
+    DaNode "da_node", [Posts], Own, OnRecovery, "The member's DA node fails, lags or lacks blobs while another works";
+    DaNetwork "da_network", [Posts], Own, OnRepair, "The member's DA node is on another network than the chain";
+    Refused "refused", [Posts], Own, InTime, "DA took no block from the member, and none from another since";
     Unproven "unproven", [Unproven], Own, InTime, "DA took no block from the member, but took its successor's";
-    Clock "clock" as Settings, [Advisory], Own, OnRecovery, "The clock is wrong";
-    Slow "slow" as Settings, [Pace], Own, OnRecovery, "The disk, engine, signer or link is too slow for the block time";
+    Clock "clock", [Advisory], Own, OnRecovery, "The clock is wrong";
+    Slow "slow", [Pace], Own, OnRecovery, "The disk, engine, signer or link is too slow for the block time";
     Deadline "deadline", [], Own, OnRepair, "Something expires or fills up soon";
     Files "files", [], Own, OnRepair, "The member's certificate on disk would fail the next start";
     Fork "fork", [], Shared, InTime, "The key signed two blocks of one height";
     DaLimit "da_limit", [], Shared, ByItself, "Demand exceeds the DA layer's rate, so blocks are smaller";
     HeldBack "held_back", [], Shared, OnRecovery, "The leader waits for DA or the genesis time, or its next block is overdue";
-    Unknown "unknown" as Unknown, [Produces Serves], Own, OnRecovery, "A reason without a known name";
+    Unknown "unknown", [Produces Serves], Own, OnRecovery, "A reason without a known name";
     DaRead "da_read", [], Own, OnRecovery, "The member's DA node serves no blobs";
     DaMove "da_move", [], Own, ByItself, "The member has moved to another DA network, and the chain has not yet";
     Archive "archive", [], Own, OnRecovery, "The member cannot read or write the archive, or the archive has lost blocks";
     Retention "retention", [], Own, OnRepair, "Pruning or snapshots have stood still for half an hour";
-    Inbound "inbound" as Connections, [TakesOver Votes Advisory], Own, OnRecovery, "The leader, or a majority, cannot call the member";
-    Outbound "outbound" as Connections, [TakesOver Serves], Own, OnRecovery, "The member cannot call a majority, although that runs";
+    Inbound "inbound", [TakesOver Votes Advisory], Own, OnRecovery, "The leader, or a majority, cannot call the member";
+    Outbound "outbound", [TakesOver Serves], Own, OnRecovery, "The member cannot call a majority, although that runs";
     LeaderLink "leader_link", [Serves], Own, OnRecovery, "The member cannot call the leader";
     Link "link", [], Own, OnRecovery, "The member cannot call another running member";
 }
@@ -176,17 +169,6 @@ impl Kind {
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|kind| kind.name() == name)
-    }
-
-    /// Decodes the kind of a reason in the form `name: text`.
-    #[must_use]
-    pub fn of(reason: &str) -> Self {
-        reason.split(':').next().and_then(Self::named).unwrap_or(Self::Unknown)
-    }
-
-    /// Decodes the kinds of a list of reasons.
-    pub fn all_of(reasons: &[String]) -> impl Iterator<Item = Self> + Clone + '_ {
-        reasons.iter().map(|reason| Self::of(reason))
     }
 
     /// Returns whether the table lists `effect` for this kind.
@@ -252,62 +234,106 @@ impl Kind {
     /// Creates a reason of this kind.
     #[must_use]
     pub fn because(self, text: impl Into<String>) -> Reason {
-        Reason { kind: self, text: text.into() }
+        Reason { kind: self, text: text.into(), callee: None }
     }
 
     /// Returns the message that replaces this node's reasons of this kind. Without `texts`, they end.
     #[must_use]
     pub fn found(self, texts: impl IntoIterator<Item = String>) -> ReasonsFound {
-        ReasonsFound { kind: self, texts: texts.into_iter().collect() }
+        ReasonsFound { kind: self, reasons: texts.into_iter().map(|text| self.because(text)).collect() }
     }
 }
 
-/// A reason, displayed as `name: text`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
+/// A reason, displayed and serialized as `name: text`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
 pub struct Reason {
     pub kind: Kind,
     /// The cause and the remedy, for people.
     pub text: String,
+    /// The member that cannot be called, in a [`Kind::Link`] or [`Kind::LeaderLink`].
+    callee: Option<String>,
 }
 
 impl Reason {
-    /// Decodes the displayed form.
+    /// Creates a [`Kind::Link`] or [`Kind::LeaderLink`].
+    #[must_use]
+    pub fn cut_link(kind: Kind, callee: &Member, error: &str) -> Self {
+        let Member { name, address, .. } = callee;
+        Self { kind, text: format!("cannot call {name} at {address}: {error}"), callee: Some(name.clone()) }
+    }
+
+    /// Decodes the displayed form. Text without a known name is a [`Kind::Unknown`].
     #[must_use]
     pub fn decode(reason: &str) -> Self {
-        let known =
-            reason.split_once(':').and_then(|(name, text)| Some((Kind::named(name)?, text.trim_start())));
-        let (kind, text) = known.unwrap_or((Kind::Unknown, reason));
-        kind.because(text)
+        let Some((kind, text)) = split_name(reason) else { return Kind::Unknown.because(reason) };
+        let callee = match kind {
+            Kind::Link | Kind::LeaderLink => {
+                text.strip_prefix("cannot call ").and_then(|rest| rest.split_once(" at "))
+            }
+            _ => None,
+        };
+        Self { kind, text: text.to_owned(), callee: callee.map(|(name, _)| name.to_owned()) }
     }
+
+    /// Fits the reason into a status report. It ends after a word, unless that would lose half of it.
+    pub fn shorten(&mut self) {
+        let name_bytes = self.to_string().len() - self.text.len();
+        let limit = MAX_REASON_BYTES - name_bytes;
+        if self.text.len() <= limit {
+            return;
+        }
+        let kept = &self.text[..self.text.floor_char_boundary(limit - '…'.len_utf8())];
+        match kept.rfind(' ').filter(|space| name_bytes + space > MAX_REASON_BYTES / 2) {
+            Some(space) => self.text.replace_range(space.., " …"),
+            None => self.text.truncate(self.text.floor_char_boundary(limit)),
+        }
+    }
+}
+
+fn split_name(reason: &str) -> Option<(Kind, &str)> {
+    let (name, text) = reason.split_once(':')?;
+    Some((Kind::named(name)?, text.trim_start()))
 }
 
 impl fmt::Display for Reason {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // A reason without a known name is shown as it arrived.
+        if self.kind == Kind::Unknown && split_name(&self.text).is_none() {
+            return out.write_str(&self.text);
+        }
         write!(out, "{}: {}", self.kind.name(), self.text)
     }
 }
 
-/// Returns the start of the text of a [`Kind::Link`] or [`Kind::LeaderLink`]. Other members read the callee from it.
-#[doc(hidden)]
+impl From<String> for Reason {
+    fn from(reason: String) -> Self {
+        Self::decode(&reason)
+    }
+}
+
+impl From<Reason> for String {
+    fn from(reason: Reason) -> Self {
+        reason.to_string()
+    }
+}
+
+/// Formats reasons as one line.
 #[must_use]
-pub fn cut_link_prefix(callee: &str) -> String {
-    format!("cannot call {callee} at ")
+pub fn describe(reasons: &[Reason]) -> String {
+    reasons.iter().map(Reason::to_string).collect::<Vec<_>>().join("; ")
 }
 
 /// Returns the size of a group that can all call each other, given the name and the reasons of each member.
-#[doc(hidden)]
 #[must_use]
-pub fn count_connected(mut members: Vec<(&str, Vec<&String>)>) -> usize {
-    let names_callee = |reasons: &[&String], callee: &str| {
-        reasons.iter().map(|reason| Reason::decode(reason)).any(|Reason { kind, text }| {
-            matches!(kind, Kind::Link | Kind::LeaderLink) && text.starts_with(&cut_link_prefix(callee))
-        })
+pub fn count_connected(mut members: Vec<(&str, Vec<&Reason>)>) -> usize {
+    let names_callee = |reasons: &[&Reason], callee: &str| {
+        reasons.iter().any(|reason| reason.callee.as_deref() == Some(callee))
     };
     loop {
         let count_cuts = |index: usize| {
             let (name, reasons) = &members[index];
-            let is_cut = |(other, other_reasons): &&(&str, Vec<&String>)| {
+            let is_cut = |(other, other_reasons): &&(&str, Vec<&Reason>)| {
                 names_callee(reasons, other) || names_callee(other_reasons, name)
             };
             members.iter().filter(is_cut).count()
@@ -324,9 +350,48 @@ pub fn count_connected(mut members: Vec<(&str, Vec<&String>)>) -> usize {
 /// A repeat is harmless. The supervisor applies the kind's effects, and reports the reasons to the other members.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
-#[non_exhaustive]
 pub struct ReasonsFound {
     pub kind: Kind,
     /// Empty if the cause has ended.
-    pub texts: Vec<String>,
+    pub reasons: Vec<Reason>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::Condition;
+
+    #[test]
+    fn a_reason_keeps_its_meaning_in_json() {
+        let callee = Member { name: "n2".to_owned(), address: "h2:5001".to_owned(), ..Member::default() };
+        for (reason, text) in [
+            (Kind::Disk.because("engine: full"), "disk: engine: full"),
+            (Reason::cut_link(Kind::Link, &callee, "refused"), "link: cannot call n2 at h2:5001: refused"),
+            (Kind::Unknown.because("later: a new kind"), "later: a new kind"),
+            (Kind::Unknown.because("disk: full"), "unknown: disk: full"),
+        ] {
+            let json = serde_json::to_value(&reason).unwrap();
+            assert_eq!(json, text);
+            assert_eq!(serde_json::from_value::<Reason>(json).unwrap(), reason);
+        }
+    }
+
+    #[test]
+    fn only_a_warning_leaves_a_member_eligible() {
+        for (kind, is_eligible) in [(Kind::Deadline, true), (Kind::Disk, false), (Kind::Unknown, false)] {
+            let condition = Condition { reasons: vec![kind.because("a cause")], ..Condition::default() };
+            assert_eq!(condition.is_eligible(), is_eligible, "{kind:?}");
+        }
+        assert!(Kind::Disk.has(Effect::Stops));
+    }
+
+    #[test]
+    fn a_long_reason_ends_after_a_word() {
+        for shift in 0..8 {
+            let mut reason = Kind::Engine.because("x".repeat(shift) + &" größe".repeat(40));
+            reason.shorten();
+            let shown = reason.to_string();
+            assert!(shown.ends_with(" größe …") && shown.len() <= MAX_REASON_BYTES, "{shown}");
+        }
+    }
 }

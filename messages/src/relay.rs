@@ -16,7 +16,8 @@ use crate::sequencer::{PostTxs, Posted, SubmitError};
 use crate::types::{Height, LogIndex, Tx};
 
 /// The durability that a transaction must have before this node acknowledges it (`sequencer.acknowledge`).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Acknowledge {
     /// The transaction is on this node's disk.
     #[default]
@@ -25,23 +26,11 @@ pub enum Acknowledge {
     Quorum,
 }
 
-/// The durability that this node's acknowledgements have now.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Acknowledging {
-    #[default]
-    Local,
-    Quorum,
-    /// `Quorum` is configured, but acknowledgements are local until every voter supports the shared queue.
-    AwaitingVersion,
-}
-
-impl fmt::Display for Acknowledging {
+impl fmt::Display for Acknowledge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Local => "local",
             Self::Quorum => "quorum",
-            Self::AwaitingVersion => "local, quorum once every voter is upgraded",
         })
     }
 }
@@ -67,7 +56,6 @@ pub struct ProposeQueue {
 pub struct HoldQueue(pub Duration);
 
 /// A pool's refusal of a transaction that it has stored before, under [`Repeats::Refuse`].
-#[doc(hidden)]
 pub const ALREADY_KNOWN: &str = "already known";
 
 /// The treatment of a transaction that is already pending or mined.
@@ -154,16 +142,13 @@ pub struct Admitted {
     pub tip: Height,
 }
 
-/// The reason why relayed posts have no result.
+/// The reason why relayed posts have no result. A leader replies with `NoLeader`, so that must stay the second variant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum RelayError {
-    /// A voter runs a version without the shared queue. Nothing was sent.
-    #[error("a voter does not support the shared queue")]
-    Unsupported,
-    /// The leader is unknown, has changed or does not reply. It may have admitted the posts.
-    #[error("{0}")]
-    NoLeader(String),
     /// The posts exceed the size limit of a request between members. Nothing was sent.
     #[error("a request of {bytes} bytes exceeds the limit of {limit}")]
     TooLarge { bytes: usize, limit: usize },
+    /// The leader is unknown, has changed or does not reply. It may have admitted the posts.
+    #[error("{0}")]
+    NoLeader(String),
 }

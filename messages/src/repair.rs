@@ -7,7 +7,6 @@ use crate::types::{LogIndex, MemberId};
 
 /// One step of a repair. It has ids, because two disks of one machine have the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Repair {
     /// Add the node that has this silent member's name and address, but another disk, as a learner.
     Readmit(MemberId),
@@ -24,7 +23,6 @@ pub enum Repair {
 /// Sent by the supervisor to Raft on the leader. A repeat is refused, because the version has changed.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<LogIndex, ChangeError>")]
-#[non_exhaustive]
 pub struct RepairMembers {
     pub step: Repair,
     /// The config version on which the decision rests.

@@ -30,7 +30,6 @@ pub const STATEMENTS: &str = "admit NODE[=PRIORITY]…, forget NODE…, members 
 
 /// The named members, the rules for self-repair, and the revoked certificates. Names are in lower case.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Roster {
     /// Increases by one with every change. Zero if the roster is not in the log.
     pub revision: u64,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use actix::Message;
 
 use crate::engine::TxResult;
-use crate::relay::Acknowledging;
+use crate::relay::Acknowledge;
 use crate::types::{Hash, Height, Place, Tx};
 
 /// Add transactions to the queue, and reply once they are durable (*accepted*, P3): on this node's disk, or in
@@ -60,9 +60,6 @@ pub struct FindTxs(pub Vec<Hash>);
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Vec<bool>")]
 pub struct CheckQueued(pub Vec<Hash>);
-
-#[doc(hidden)]
-pub use self::CheckQueued as WhichWait;
 
 /// The result of a lookup in the replay window.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -200,7 +197,6 @@ pub const DROPPED_BY_OPERATOR: &str = "dropped by an operator";
 
 /// The party that has dropped a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DroppedBy {
     Operator,
     /// The engine or its pool.
@@ -256,7 +252,6 @@ pub struct AwaitTxs;
 /// Sent by the executor to the app's pool in lazy mode. The reply is `false` until the pool knows the block `after`.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "bool")]
-#[non_exhaustive]
 pub struct CheckBacklog {
     /// The height of the tip.
     pub after: Height,
@@ -346,7 +341,7 @@ pub struct QueueView {
     /// The number of transactions in the replay window.
     pub window: usize,
     /// The durability of this node's acknowledgements.
-    pub acknowledging: Acknowledging,
+    pub acknowledging: Acknowledge,
 }
 
 /// The engine's per-transaction results for an executed block, shared among the waiting requests.

@@ -27,7 +27,6 @@ pub const FROM_BLOCK: &str = " from block ";
 
 /// Precedes [`FROM_BLOCK`] in the name of a fork that the header of its first block names. A full node has no record, and
 /// learns from that header that it lacks the fork.
-#[doc(hidden)]
 pub const ANNOUNCED: &str = " (announced)";
 
 /// Distinguishes a notice from the values that other applications put into a header's `validator_hash`.
@@ -116,7 +115,6 @@ impl Rules {
     }
 
     /// Returns the names of the [`ANNOUNCED`] forks that begin at this height.
-    #[doc(hidden)]
     #[must_use]
     pub fn announced_at(&self, height: Height) -> Vec<String> {
         let ending = format!("{ANNOUNCED}{FROM_BLOCK}{}", height.0);
@@ -124,7 +122,6 @@ impl Rules {
     }
 
     /// Returns the `validator_hash` of the header at this height. It is empty unless an [`ANNOUNCED`] fork begins there.
-    #[doc(hidden)]
     #[must_use]
     pub fn notice(&self, height: Height) -> Bytes {
         let names = self.announced_at(height);
@@ -132,7 +129,6 @@ impl Rules {
     }
 
     /// Returns the names in a header's [notice](Rules::notice).
-    #[doc(hidden)]
     #[must_use]
     pub fn announced_by(header: &Header) -> Vec<String> {
         let Some(names) = header.validator_hash.strip_prefix(NOTICE_PREFIX.as_bytes()) else { return vec![] };

@@ -203,7 +203,6 @@ pub enum ImportState {
 /// Sent by a full node's syncer to the engine, after each [`ImportState::Begin`]. `Finish` reports the outcome.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<(), EngineError>")]
-#[non_exhaustive]
 pub struct RequireTrial {
     pub block: Arc<Block>,
     /// The state root in the signed header of the block's child.

@@ -60,11 +60,7 @@ impl NodeStatus {
     /// for a membership.
     #[must_use]
     pub fn removal(&self) -> Option<&str> {
-        let is_denied =
-            Kind::all_of(&self.supervisor.as_ref()?.eligibility.reasons).any(|kind| kind == Kind::Vote);
-        if !is_denied {
-            return None;
-        }
+        self.supervisor.as_ref()?.eligibility.reason(Kind::Vote)?;
         self.cluster.as_ref()?.waits_for.as_deref()
     }
 }

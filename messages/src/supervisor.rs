@@ -5,6 +5,8 @@
 
 use actix::Message;
 
+use crate::pause::Pause;
+use crate::reason::{Kind, Reason};
 use crate::types::{Grant, Height, MemberId, Term};
 
 /// Start producing. A producer is created for one grant and stops when that grant ends.
@@ -61,12 +63,9 @@ pub struct CheckAgain {
 #[non_exhaustive]
 pub struct FollowerLagged {}
 
-/// A substring of the reason that a member reports when its disk space is low. Until command version 4 is
-/// active, the other members search for this substring in `Condition::reasons`.
+/// A substring of the reason that a member reports when its disk space is low. In one form of the status report
+/// of 0.6.0, it is the only sign of that.
 pub const LOW_DISK_MARKER: &str = "bytes are free";
-
-#[doc(hidden)]
-pub use self::LOW_DISK_MARKER as FILLS_UP;
 
 /// The disk became full or unresponsive, or recovered. Sent by the node's disk watch.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
@@ -95,7 +94,15 @@ pub struct Shutdown;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Eligibility {
     /// The reasons why the node is not eligible. Empty if it is eligible.
-    pub reasons: Vec<String>,
+    pub reasons: Vec<Reason>,
+}
+
+impl Eligibility {
+    /// Returns the first reason of this kind.
+    #[must_use]
+    pub fn reason(&self, kind: Kind) -> Option<&Reason> {
+        self.reasons.iter().find(|reason| reason.kind == kind)
+    }
 }
 
 /// The supervisor's current state.
@@ -109,7 +116,7 @@ pub struct SupervisorView {
     /// The reason why this node produces no blocks although it is the leader.
     pub pause: Option<String>,
     /// The operator's reason for pausing production in the whole cluster, if it is paused.
-    pub paused: Option<String>,
+    pub paused: Option<Pause>,
     /// Whether this node is the leader but currently has no acknowledgement from a quorum.
     pub lease_lapsed: bool,
     /// Whether this node is a leader that cannot produce, and leads only until an eligible member takes over

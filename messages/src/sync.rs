@@ -1,6 +1,6 @@
 //! The blocking locks of all Baton crates.
 //!
-//! They are those of the standard library. With the feature `checked-locks`, a thread panics if it takes a lock twice,
+//! They are those of `parking_lot`. With the feature `checked-locks`, a thread panics if it takes a lock twice,
 //! or takes two locks in an order that any thread has reversed. A test thus finds a deadlock without meeting the race.
 //!
 //! The types are aliases, because clippy's `disallowed_types` sees through a re-export.
@@ -8,12 +8,11 @@
 #![allow(clippy::disallowed_types)]
 
 #[cfg(not(feature = "checked-locks"))]
-use std::sync as locks;
+use parking_lot as locks;
 
 #[cfg(feature = "checked-locks")]
-use tracing_mutex::stdsync::tracing as locks;
+use tracing_mutex::parkinglot::tracing as locks;
 
-pub type Condvar = locks::Condvar;
 pub type Mutex<T> = locks::Mutex<T>;
 pub type MutexGuard<'a, T> = locks::MutexGuard<'a, T>;
 pub type RwLock<T> = locks::RwLock<T>;

@@ -47,10 +47,6 @@ pub struct MemberTiming {
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
     Measured(Measurement),
-    /// The member runs a version that cannot measure.
-    EarlierVersion,
-    /// The member was not asked, because the cluster has not activated the command version of the request.
-    AwaitsUpgrade,
     /// The voter is a record in an external store. It has no process, and receives no heartbeats.
     Record,
     /// The member is unreachable or refused the request.

@@ -19,9 +19,6 @@ mod sequence;
 mod signature_cache;
 pub mod validate;
 
-#[doc(hidden)]
-pub use self::lenient as glance;
-
 use prost::Message;
 
 use crate::chain::{

@@ -113,10 +113,9 @@ fn a_field_that_cannot_be_read_is_named_with_its_rule() {
 }
 
 #[test]
-fn parsing_ignores_bom_line_endings_white_space_and_key_case() {
+fn parsing_ignores_line_endings_white_space_and_key_case() {
     let clean = serde_json::to_string_pretty(&file()).unwrap();
     for saved in [
-        format!("\u{feff}{clean}"),
         clean.replace('\n', "\r\n"),
         format!("\n  {clean}  \n\n"),
         clean.replace("chain_id", "Chain_ID").replace("start_time", "START_TIME"),

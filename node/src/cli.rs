@@ -2,65 +2,59 @@
 //!
 //! Commands write data to stdout and all other output to stderr.
 
-mod added;
-pub mod args;
+mod args;
 mod bundle;
-pub mod cluster;
-pub mod da;
+mod cluster;
+mod da;
 mod da_account;
-pub mod force;
+mod force;
 mod help;
 mod members;
-pub mod net_info;
+mod net_info;
 mod owner;
 mod profile;
 mod prove;
-pub mod queue;
+mod queue;
 mod remote;
 mod remote_backup;
 mod resume;
 mod roster;
-pub mod rotation;
+mod rotation;
 mod running;
-pub mod snapshot;
-pub mod timing;
-pub mod tools;
-pub mod wait;
+mod snapshot;
+mod timing;
+mod tools;
+mod wait;
 
 use std::ffi::OsString;
 use std::future::Future;
 use std::io;
 
-pub use baton_core::place;
-use baton_core::signer_service::{self, args::SignerArgs};
-use baton_core::{start, this_thread};
-use clap::FromArgMatches;
+use baton_base::exit::{ExitCode, ExitError};
+use baton_base::logging::{self, print};
+use baton_devtools::{dev_da, devnet, load};
+use baton_runtime::config::{Env, Flags, Settings};
+use baton_runtime::place::NodeArgs;
+use baton_runtime::{run, start, this_thread};
+use baton_tools::backup::BackupCommand;
+use baton_tools::chain_tool::ChainCommand;
+use baton_tools::signer_service::args::SignerArgs;
+use baton_tools::{backup, chain_tool, doctor, import, init, recover, signer_service, store_tool, tls_tool};
+use clap::CommandFactory;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::cli::added::Added;
-use crate::cli::args::{Cli, Command, DaArgs, KeysCommand, NodeArgs, StoreCommand};
+use crate::cli::args::{Cli, Command, DaArgs, KeysCommand, StoreCommand};
 use crate::cli::cluster::{ClusterArgs, ClusterCommand};
 use crate::cli::da::DaCommand;
 use crate::cli::snapshot::SnapshotCommand;
-use crate::config::{Env, Flags, Settings, text};
-use crate::exit::{ExitCode, ExitError};
-use crate::logging::{self, print};
-use crate::{
-    backup, chain_tool, dev_da, devnet, doctor, import, init, load, recover, run, store_tool, tls_tool,
-};
 
 /// Runs the command given on the process's command line. On failure, the last line on stderr states the cause
 /// and the remedy.
 #[must_use]
 pub fn main() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().map(expand_tilde).collect();
-    let matches = help::parse(&words);
-    let ended = matches.and_then(|matches| match Added::of(&matches)? {
-        Some(command) => Ok(command.run(matches.get_one("home_before").cloned())),
-        None => Ok(run(Cli::from_arg_matches(&matches)?, &matches)),
-    });
-    let ended = match ended {
-        Ok(ended) => ended,
+    let ended = match help::parse(&words) {
+        Ok(cli) => run(cli),
         Err(error) => return refuse(&error),
     };
     logging::end();
@@ -76,17 +70,16 @@ pub fn main() -> ExitCode {
 /// Expands the `~` in an argument like `--home=~/x`, which shells leave unexpanded.
 fn expand_tilde(argument: OsString) -> OsString {
     let flag = argument.to_str().filter(|text| text.starts_with("--")).and_then(|text| text.split_once('='));
-    match flag.filter(|(_, value)| *value == "~" || value.starts_with("~/")) {
-        Some((name, value)) => format!("{name}={}", text::path(value).display()).into(),
-        None => argument,
-    }
+    let Some((name, value)) = flag else { return argument };
+    let home = || std::env::home_dir()?.into_os_string().into_string().ok();
+    format!("{name}={}", shellexpand::tilde_with_context(value, home)).into()
 }
 
 /// Returns the version of this release, followed by the Git commit if the build recorded one.
 #[must_use]
 pub fn version() -> String {
     let commit = option_env!("BATON_COMMIT").map(|commit| format!(" ({commit})")).unwrap_or_default();
-    format!("{}{commit}", baton_core::version())
+    format!("{}{commit}", baton_runtime::version())
 }
 
 /// Prints a clap error and returns the exit code. clap also reports `--help` and `--version` as errors. For
@@ -103,7 +96,7 @@ fn refuse(error: &clap::Error) -> ExitCode {
     ExitCode::Usage
 }
 
-fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
+fn run(cli: Cli) -> Result<(), ExitError> {
     let before = cli.home;
     refuse_home(before.is_some(), &cli.command)?;
     let with_home = |mut args: NodeArgs| {
@@ -113,8 +106,7 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
     match cli.command {
         Command::Init(mut args) => {
             args.node = with_home(args.node);
-            let flags = matches.subcommand_matches("init").expect("the command is `init`");
-            init::run_with(&args, &init::AddedArgs::from_arg_matches(flags).map_err(ExitError::usage)?)
+            init::run(&args)
         }
         Command::Import(mut args) => {
             args.node = with_home(args.node);
@@ -126,7 +118,7 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
         }
         Command::Start(args) => {
             ignore_hangup()?;
-            run::run(start::prepare_build(&with_home(*args), &version())?)
+            run::run(start::prepare(&with_home(*args), &version())?)
         }
         Command::Doctor(mut args) => {
             args.node = with_home(args.node);
@@ -144,10 +136,9 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
             args.node.home = args.node.home.or(before);
             run_client(cluster::pause(args))
         }
-        Command::Resume(mut node) => {
-            node.home = node.home.or(before);
-            let flags = matches.subcommand_matches("resume").expect("the command is `resume`");
-            run_client(resume::run(node, flags))
+        Command::Resume(mut args) => {
+            args.node.home = args.node.home.or(before);
+            run_client(resume::run(args))
         }
         Command::LogLevel(mut args) => {
             args.node.home = args.node.home.or(before);
@@ -163,19 +154,22 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
         }
         Command::Force(mut args) => {
             args.node = with_home(args.node);
-            let flags = matches.subcommand_matches("force").expect("the command is `force`");
-            let port = force::port::PortArgs::from_arg_matches(flags).map_err(ExitError::usage)?;
-            if port.listen.is_some() {
-                force::port::run(port, &args.node)
+            if args.port.listen.is_some() {
+                force::port::run(args.port, &args.node)
             } else {
                 run_client(force::run(*args))
             }
         }
         Command::Chain(mut args) => {
             args.home = args.home.or(before);
-            run_client(chain_tool::run(&args))
+            if let ChainCommand::Accept(accept) = &args.command
+                && accept.plan.is_none()
+            {
+                owner::switch_with_file(args.home.as_deref(), Some(("--stdin", &accept.file)))?;
+            }
+            chain_tool::run(&args)
         }
-        Command::Cluster(args) => run_cluster(args.command.with_home(before), matches),
+        Command::Cluster(args) => cluster::run(args.command.with_home(before)),
         Command::Da(DaArgs { command: Some(DaCommand::Repost { blocks, mut node }), .. }) => {
             node.home = node.home.or(before);
             run_client(da::repost(blocks, node))
@@ -183,22 +177,13 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
         Command::Da(DaArgs { command: Some(DaCommand::Move { yes, node }), .. }) => {
             da::move_chain(yes, &with_home(*node))
         }
-        Command::Da(args) => serve_da(args, matches),
-        Command::Devnet(mut args) => {
+        Command::Da(DaArgs { command: Some(DaCommand::Account(command)), .. }) => {
+            da_account::run(command, before)
+        }
+        Command::Da(args) => serve_da(args),
+        Command::Devnet(args) => {
             log_from_env()?;
-            let is_given = |id: &str| {
-                let source = matches.subcommand_matches("devnet").and_then(|flags| flags.value_source(id));
-                source == Some(clap::parser::ValueSource::CommandLine)
-            };
-            devnet::existing::adopt_shape(&mut args, is_given)?;
-            let amsterdam = is_given(help::AMSTERDAM);
-            if amsterdam && args.engine != "evm" {
-                return Err(ExitError::usage("--amsterdam needs --engine evm"));
-            }
-            if is_given(help::RESET) {
-                devnet::existing::reset(&args, &crate::app::names())?;
-            }
-            block_on(devnet::run_with(args, &crate::app::names(), amsterdam))
+            block_on(devnet::run(args, &baton_runtime::engines::names()))
         }
         Command::Load(args) => {
             log_from_env()?;
@@ -234,14 +219,13 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
             }
             command => snapshot::run(&command),
         },
-        Command::Backup(args) => {
-            let remote =
-                remote_backup::flags(matches).map_or(Ok(None), |flags| flags.client(before.as_deref()))?;
-            match (args.command, remote) {
-                (backup::BackupCommand::Create(args), Some(remote)) => remote_backup::run(&args, &remote),
-                (command, _) => backup::run(command, before),
+        Command::Backup(args) => match args.command {
+            BackupCommand::Create(args) if args.remote.is_some() => {
+                remote_backup::run(&args, before.as_deref())
             }
-        }
+            command => backup::run(command, before),
+        },
+        Command::Bundle(args) => run_client(bundle::run(*args, before)),
         Command::Queue(args) => run_client(queue::run(args.command, before)),
         Command::Tls(args) => tls_tool::run(&args.command),
         Command::Rollback(mut args) => {
@@ -254,7 +238,7 @@ fn run(cli: Cli, matches: &clap::ArgMatches) -> Result<(), ExitError> {
         }
         Command::Completions { shell } => {
             let mut script = vec![];
-            clap_complete::generate(shell, &mut help::unshaped(), "baton", &mut script);
+            clap_complete::generate(shell, &mut Cli::command(), "baton", &mut script);
             print(&String::from_utf8_lossy(&script))
         }
     }
@@ -267,6 +251,8 @@ fn refuse_home(home_given: bool, command: &Command) -> Result<(), ExitError> {
     let name = match command {
         Command::Da(DaArgs { command: None, .. }) => "da",
         Command::Cluster(ClusterArgs { command: ClusterCommand::Plan(_) }) => "cluster plan",
+        Command::Cluster(ClusterArgs { command: ClusterCommand::New(_) }) => "cluster new",
+        Command::Cluster(ClusterArgs { command: ClusterCommand::Run(_) }) => "cluster run",
         Command::Devnet(_) => "devnet",
         Command::Load(_) => "load",
         Command::Version => "version",
@@ -294,6 +280,7 @@ fn refuse_home(home_given: bool, command: &Command) -> Result<(), ExitError> {
         | Command::Store(_)
         | Command::Snapshot(_)
         | Command::Backup(_)
+        | Command::Bundle(_)
         | Command::Queue(_)
         | Command::Rollback(_)
         | Command::UnsafeClean(_) => return Ok(()),
@@ -310,24 +297,15 @@ fn log_from_env() -> Result<(), ExitError> {
     let env = Env::of_process();
     let about_logs = env.0.into_iter().filter(|(name, _)| name.starts_with("BATON_LOG_")).collect();
     let settings = Settings::gather(None, &Flags::default(), &Env(about_logs))?;
-    logging::start(&settings.log())
+    logging::start(&settings.log(), None)
 }
 
-fn run_cluster(command: ClusterCommand, matches: &clap::ArgMatches) -> Result<(), ExitError> {
-    match command {
-        ClusterCommand::Wait(args) => run_client(wait::wait_from(wait::TimeoutStart::of(matches), args)),
-        command => run_client(cluster::cluster(command)),
-    }
-}
-
-fn serve_da(args: DaArgs, matches: &clap::ArgMatches) -> Result<(), ExitError> {
+fn serve_da(args: DaArgs) -> Result<(), ExitError> {
     ignore_hangup()?;
-    let flags = matches.subcommand_matches("da").expect("the command is `da`");
-    let mode = dev_da::StrictConfig::from_arg_matches(flags).map_err(ExitError::usage)?;
     log_from_env()?;
     block_on(async {
         let stop = stop_signal()?;
-        let server = dev_da::bind_with(args.into(), mode).await?;
+        let server = dev_da::bind(args.into()).await?;
         server.serve(stop).await;
         Ok(())
     })
@@ -342,7 +320,7 @@ fn run_signer(args: &SignerArgs) -> Result<(), ExitError> {
     block_on(async {
         signer_service::serve(config, key, stop_signal()?).await?;
         // The runtime waits for its threads, and one may be blocked on a stalled disk.
-        crate::exit::leave_soon(ExitCode::Clean);
+        baton_base::exit::leave_soon(ExitCode::Clean);
         Ok(())
     })
 }
@@ -386,7 +364,7 @@ fn block_on(work: impl Future<Output = Result<(), ExitError>>) -> Result<(), Exi
 mod tests {
     use baton_actors::signing::signer::guard::Refusal;
     use baton_messages::types::Height;
-    use clap::{CommandFactory, Parser};
+    use clap::Parser;
 
     use super::*;
 

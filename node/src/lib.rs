@@ -1,18 +1,12 @@
 //! Baton's command line, and re-exports of everything needed to build a node with a custom app.
 
-pub mod cli;
-
-// Re-export the modules of the node's subcrates under `baton::`.
-pub use baton_base::{body, exit, failpoints, genesis, home, logging, memory};
-pub use baton_core::{
-    app, backup, catch_up, chain_tool, config, disk, doctor, following, import, init, keys, namespaces, plan,
-    profile, record, recover, run, start, store_tool, tls_tool, wiring, witness,
-};
-pub use baton_devtools::{dev_da, devnet, load};
-pub use baton_transport::{cluster, inquiry, p2p};
-pub use baton_web::{admin, control, explorer, kv_http, metrics, rpc, service, status};
+mod cli;
 
 // With these re-exports, an app needs to depend on this crate only.
+pub use baton_base::{exit, home};
+pub use baton_runtime::{app, config};
+pub use baton_web::explorer;
+pub use baton_wiring::wiring;
 pub use {baton_actors as actors, baton_messages as messages, baton_storage as storage};
 
 /// Runs the command line with custom apps in addition to the built-in ones, then exits the process.
@@ -42,9 +36,9 @@ pub use {baton_actors as actors, baton_messages as messages, baton_storage as st
 /// }
 /// ```
 pub fn run_with(apps: Vec<Box<dyn app::App>>) -> ! {
-    memory::tune_allocator();
-    devnet::die_with_parent();
-    failpoints::arm();
+    baton_base::memory::tune_allocator();
+    baton_devtools::devnet::die_with_parent();
+    baton_base::failpoints::arm();
     app::register(apps);
     exit::leave(cli::main())
 }

@@ -6,7 +6,6 @@ mod bundle;
 mod cli;
 mod config;
 mod da;
-mod deprecated;
 #[cfg(feature = "kms")]
 mod keys;
 mod member;

@@ -8,7 +8,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use baton::admin::status::{Line, Status};
+use baton_web::admin::status::{Line, Status};
 use serde_json::json;
 
 /// Every planted secret contains this text.

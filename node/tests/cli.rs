@@ -13,14 +13,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use baton::app::grpc::connection::Address;
-use baton::config::settings::Source;
-use baton::config::table;
-use baton::genesis;
-use baton::home::Home;
-use baton::start::NoProducer;
-use baton::tls_tool::TlsToolError;
+use baton_base::genesis;
+use baton_base::home::Home;
 use baton_messages::da::DaError;
+use baton_runtime::config::settings::Source;
+use baton_runtime::config::table;
+use baton_runtime::start::NoProducer;
 use baton_storage::{Completion, OpenError, OpenOptions, Store};
+use baton_tools::tls_tool::TlsToolError;
 
 const DA: &str = "--da.address=http://127.0.0.1:1";
 

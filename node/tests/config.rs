@@ -5,11 +5,13 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use baton::config::settings::Source;
-use baton::config::table::{KEYS, find};
-use baton::config::{BootstrapMode, Config, ConfigError, Env, Flags, Warning, YamlValueError, config_file};
 use baton_actors::availability::da_submitter::batching::Strategy;
 use baton_messages::genesis::Genesis;
+use baton_runtime::config::settings::Source;
+use baton_runtime::config::table::{KEYS, find};
+use baton_runtime::config::{
+    BootstrapMode, Config, ConfigError, Env, Flags, Warning, YamlValueError, config_file,
+};
 
 const EVNODE: &str = include_str!("data/evnode.yaml");
 
@@ -311,8 +313,8 @@ fn ev_nodes_raft_settings_configure_a_member_if_raft_is_on() {
 
 #[test]
 fn every_ignored_key_warns_when_it_is_changed() {
-    use baton::config::key::Treatment;
-    use baton::config::value::Kind;
+    use baton_runtime::config::key::Treatment;
+    use baton_runtime::config::value::Kind;
     for key in KEYS.iter().filter(|key| matches!(key.treatment, Treatment::Ignored(_))) {
         let changed = match key.kind {
             Kind::Bool if key.default == "true" => "false",
@@ -337,11 +339,11 @@ fn peers_are_addresses_that_end_in_an_id() {
     let two = format!("/ip4/1.2.3.4/tcp/1/p2p/{ID}, /dns4/a.example/tcp/2/p2p/{ID}");
     let (config, warnings) = aggregator().load(&[("p2p.peers", &two)], &[]).unwrap();
     assert_eq!(warnings, []);
-    let network = baton::p2p::Config::of(&config.p2p).unwrap().expect("it is on");
+    let network = baton_transport::p2p::Config::of(&config.p2p).unwrap().expect("it is on");
     assert_eq!(network.peers.len(), 2);
     for wrong in ["x", "/ip4/1.2.3.4/tcp/1", "/ip4/1.2.3.4/tcp/1/p2p/x"] {
         let (config, _) = aggregator().load(&[("p2p.peers", wrong)], &[]).unwrap();
-        let error = baton::p2p::Config::of(&config.p2p).unwrap_err().to_string();
+        let error = baton_transport::p2p::Config::of(&config.p2p).unwrap_err().to_string();
         assert!(error.contains("p2p.peers") && error.contains(wrong), "{error}");
     }
 }
@@ -349,7 +351,7 @@ fn peers_are_addresses_that_end_in_an_id() {
 #[test]
 fn an_empty_listen_address_turns_the_network_off() {
     let (config, _) = aggregator().load(&[("p2p.listen_address", "")], &[]).unwrap();
-    assert!(baton::p2p::Config::of(&config.p2p).unwrap().is_none());
+    assert!(baton_transport::p2p::Config::of(&config.p2p).unwrap().is_none());
 }
 
 #[test]
@@ -359,7 +361,7 @@ fn peers_are_blocked_as_in_ev_node() {
     let both = format!("{ONE},{OTHER}");
     let blocked = |flags: &[(&'static str, &str)]| {
         let (config, _) = aggregator().load(flags, &[]).unwrap();
-        baton::p2p::Config::of(&config.p2p).unwrap().expect("it is on").blocked.len()
+        baton_transport::p2p::Config::of(&config.p2p).unwrap().expect("it is on").blocked.len()
     };
     assert_eq!(blocked(&[("p2p.blocked_peers", &both)]), 0, "the gater is off");
     let on = ("p2p.disable_connection_gater", "false");
@@ -614,7 +616,8 @@ fn one_setting_makes_an_archive_node() {
     // `baton init` writes the defaults into the file.
     let home =
         Home::with("node:\n  archive: true\neth:\n  keep_states: 90000\nsnapshot:\n  join_blocks: 2000\n");
-    let states = |config: &Config| config.settings.history_limit(baton::config::table::ETH_KEEP_STATES);
+    let states =
+        |config: &Config| config.settings.history_limit(baton_runtime::config::table::ETH_KEEP_STATES);
     let limits = |flags: &[(&'static str, &str)]| {
         let (config, _) = home.load(flags, &[]).unwrap();
         (config.node.keep_blocks, states(&config), config.snapshot.join_blocks)

@@ -16,10 +16,10 @@ use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
-use baton::dev_da::{DevDaConfig, bind};
 use baton_actors::availability::da::celestia::{AuthToken, BalanceError, Celestia, Config, DaEvent};
 use baton_actors::availability::da::credentials::advice;
 use baton_actors::availability::da::{self, Da, DaLayer, Proof};
+use baton_devtools::dev_da::{DevDaConfig, bind};
 use baton_messages::da::{Blob, DaError, GetBlobs, GetDaHead, Namespace, SubmitBlobs, blob_commitment};
 use baton_messages::types::{DaHeight, Grant, Hash, Term};
 use bytes::Bytes;
@@ -184,7 +184,7 @@ async fn the_actor_puts_blobs_on_the_dev_da_layer() {
     let local = async {
         let server = run(quiet()).await;
         let layer = Rc::new(server.client("ws"));
-        let da = Da::new(layer, da::Config::default(), da::Metrics::default()).start();
+        let da = Da::new(layer, da::Config::default(), da::Metrics::default(), None).start();
         let grant = Grant { term: Term(1) };
         let submit = SubmitBlobs { grant, blobs: vec![blob(1, b"one")] };
         assert_eq!(da.send(submit).await.unwrap(), Ok(DaHeight(1)));

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use baton::home::Home;
-use baton::keys::{Import, import};
 use baton_actors::signing::signer::key::FileKey;
 use baton_actors::signing::signer::key_file::{Kdf, Passphrase};
+use baton_base::home::Home;
 use baton_messages::types::Hash;
+use baton_runtime::keys::{Import, import};
 use signer_fixtures::{AwsKms, Fault};
 use tokio::net::TcpSocket;
 

@@ -7,10 +7,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use baton::home::Home;
-use baton::keys::Committed;
-use baton::start::NoProducer;
+use baton_base::home::Home;
 use baton_messages::types::{Hash, Height, Tip};
+use baton_runtime::keys::Committed;
+use baton_runtime::start::NoProducer;
 
 /// Runs the binary and returns its exit code, stdout and stderr.
 fn run(args: &[&str]) -> (i32, String, String) {
@@ -99,10 +99,10 @@ fn init_member_copies_genesis_and_key_but_not_the_guard() {
 fn a_restored_sequencer_keeps_the_guard_and_starts_no_new_chain() {
     let site = TestDir::new();
     let first = site.first();
-    let chain = baton::genesis::load(&first.genesis()).unwrap();
+    let chain = baton_base::genesis::load(&first.genesis()).unwrap();
     let tip = Tip { height: Height(7), hash: Hash::of(b"seven"), ..Tip::default() };
     let signed = Committed { tip, last_signed: Some((tip.height, tip.hash)) };
-    baton::keys::guard_from_committed(&first, &chain, &signed, true).unwrap();
+    baton_runtime::keys::guard_from_committed(&first, &chain, &signed, true).unwrap();
 
     let (genesis, config) = (show(&first.genesis()), show(&first.root().join("config")));
     let (passphrase, namespace) = (show(&site.passphrase()), ["--da.namespace", "ns"]);
@@ -128,7 +128,7 @@ fn a_restored_sequencer_keeps_the_guard_and_starts_no_new_chain() {
         let home = site.home(name);
         fs::create_dir_all(home.root().join("config")).unwrap();
         fs::copy(first.genesis(), home.genesis()).unwrap();
-        baton::keys::guard_from_committed(&home, &chain, &signed, true).unwrap();
+        baton_runtime::keys::guard_from_committed(&home, &chain, &signed, true).unwrap();
         fs::read(home.guard()).unwrap()
     };
     let later = place("later", 9);
@@ -163,7 +163,7 @@ fn init_resumes_if_interrupted_but_not_after_a_lost_store() {
     // names the new key. The next `init` resumes only if the marker names this home's key.
     fs::write(first.beginning_mark(), Hash::of(b"another").to_string()).unwrap();
     assert_eq!(again().0, 64);
-    fs::write(first.beginning_mark(), baton::keys::address(&first).unwrap().to_string()).unwrap();
+    fs::write(first.beginning_mark(), baton_runtime::keys::address(&first).unwrap().to_string()).unwrap();
     let (code, _, message) = again();
     assert_eq!(code, 0, "{message}");
     assert!(first.guard().exists() && !first.beginning_mark().exists());

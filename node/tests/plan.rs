@@ -19,7 +19,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use baton::config::{Env, Flags, Settings, config_file};
+use baton_runtime::config::{Env, Flags, Settings, config_file};
 use tokio::net::TcpSocket;
 
 const BATON: &str = env!("CARGO_BIN_EXE_baton");

@@ -6,8 +6,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
-use baton::config::recommended::{RECOMMENDED, unset};
-use baton::config::{Env, Flags, Settings, config_file};
+use baton_runtime::config::recommended::{RECOMMENDED, unset};
+use baton_runtime::config::{Env, Flags, Settings, config_file};
 
 const MEMBER: &str = "--member --genesis first/config/genesis.json --signer-from first";
 const FULL_NODE: &str = "--node.aggregator=false --genesis first/config/genesis.json";

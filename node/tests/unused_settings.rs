@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
-use baton::config::{Config, ConfigError, Env, Flags};
+use baton_runtime::config::{Config, ConfigError, Env, Flags};
 
 /// Loads a configuration file, and returns its warnings.
 fn warnings(yaml: &str) -> Result<Vec<String>, ConfigError> {

@@ -85,7 +85,7 @@ bad_values_are_refused() {
     grep -q '{"role":"signer"}' "$work/signer.yaml" || die "the service account lacks its annotation"
     grep -q 'resource: requests.memory' "$work/signer.yaml" || die "the store is not sized by the pod's request"
     local values message
-    for values in settings.node.memory=1GiB members.resources.limits.memory=4Gi image.tag=0.4.0; do
+    for values in settings.node.memory=1GiB members.resources.limits.memory=4Gi; do
         "${render[@]}" --set "$values" >"$work/sized.yaml"
         if grep -q 'resource: requests.memory' "$work/sized.yaml"; then die "the request overrides $values"; fi
     done

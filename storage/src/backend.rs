@@ -9,7 +9,6 @@ use std::path::Path;
 use baton_messages::engine::EngineError;
 use bytes::Bytes;
 
-#[doc(hidden)]
 pub use self::bulk::{Bulk, Ingest, Table};
 use crate::stats::Usage;
 
@@ -135,6 +134,9 @@ pub enum StoreError {
     /// The device or file system failed. The caller should reopen the store with backoff (P8).
     #[error("storage i/o: {0}")]
     Io(String),
+    /// The store serves no call at present, although its device may be healthy.
+    #[error("storage i/o: {0}")]
+    Down(Downtime),
     /// The disk is full. Block production must stop until space is available (P9).
     #[error("no space left for the store: {0}")]
     Full(String),
@@ -150,42 +152,26 @@ pub enum StoreError {
 impl From<StoreError> for EngineError {
     fn from(error: StoreError) -> Self {
         match error {
-            StoreError::Io(_) | StoreError::Full(_) => Self::Unavailable(error.to_string()),
+            StoreError::Io(_) | StoreError::Down(_) | StoreError::Full(_) => {
+                Self::Unavailable(error.to_string())
+            }
             StoreError::Corrupt(reason) | StoreError::Newer(reason) => Self::Corrupt(reason),
         }
     }
 }
 
-/// A state in which a healthy device serves no call. [`StoreError`] cannot grow, so it carries these in `Io`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Downtime {
+/// A state in which a healthy device serves no call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Downtime {
     /// The store was shut down.
+    #[error("the store is closed")]
     Closed,
     /// The backend is being reopened.
+    #[error("the store is being reopened after a failure")]
     Reopening,
     /// The batch is of an earlier generation.
+    #[error("the store was reopened before this write: retry")]
     Reopened,
-}
-
-impl Downtime {
-    const fn encode(self) -> &'static str {
-        match self {
-            Self::Closed => "the store is closed",
-            Self::Reopening => "the store is being reopened after a failure",
-            Self::Reopened => "the store was reopened before this write: retry",
-        }
-    }
-
-    fn of(error: &StoreError) -> Option<Self> {
-        let StoreError::Io(encoded) = error else { return None };
-        [Self::Closed, Self::Reopening, Self::Reopened]
-            .into_iter()
-            .find(|state| state.encode() == encoded.as_str())
-    }
-
-    fn error(self) -> StoreError {
-        StoreError::Io(self.encode().to_owned())
-    }
 }
 
 impl StoreError {
@@ -213,29 +199,28 @@ impl StoreError {
 
     /// Creates the error for calls made while the backend is being reopened.
     pub(crate) fn reopening() -> Self {
-        Downtime::Reopening.error()
+        Self::Down(Downtime::Reopening)
     }
 
     /// Creates the error for calls made after a clean shutdown.
-    #[doc(hidden)]
     pub fn closed() -> Self {
-        Downtime::Closed.error()
+        Self::Down(Downtime::Closed)
     }
 
     /// Returns `true` if the store was closed on purpose, which is not a device failure.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        Downtime::of(self) == Some(Downtime::Closed)
+        *self == Self::Down(Downtime::Closed)
     }
 
     /// Creates the error for a batch from an earlier generation.
     pub(crate) fn reopened() -> Self {
-        Downtime::Reopened.error()
+        Self::Down(Downtime::Reopened)
     }
 
     /// Returns `true` if a reopen caused the error. The device may be healthy.
     pub(crate) fn is_reopening(&self) -> bool {
-        matches!(Downtime::of(self), Some(Downtime::Reopening | Downtime::Reopened))
+        matches!(self, Self::Down(Downtime::Reopening | Downtime::Reopened))
     }
 }
 
@@ -244,9 +229,6 @@ pub type ReadMeta<'a> = dyn Fn(&[u8]) -> Result<Option<Bytes>, StoreError> + 'a;
 
 /// A callback that performs a sync that was delayed (see `Backend::wait_to_sync`).
 pub type SyncContinuation = Box<dyn FnOnce() + Send>;
-
-#[doc(hidden)]
-pub use self::SyncContinuation as Go;
 
 /// Direction of a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -280,7 +262,6 @@ pub trait View {
 pub type ReadView<'a> = dyn FnMut(&dyn View) -> Result<(), StoreError> + 'a;
 
 /// A callback that writes a whole state into a staging area.
-#[doc(hidden)]
 pub type FillState<'a> = dyn FnMut(&dyn Backend) -> Result<(), StoreError> + 'a;
 
 /// A key-value store with a single write-ahead log.
@@ -344,13 +325,11 @@ pub trait Backend: Send + Sync + 'static {
     }
 
     /// Returns the files of a staging area. Other backends, and staging areas in memory, have none.
-    #[doc(hidden)]
     fn bulk(&self) -> Option<&dyn Bulk> {
         None
     }
 
     /// Returns the database, if it can adopt table files.
-    #[doc(hidden)]
     fn table_files(&self) -> Option<&dyn Ingest> {
         None
     }
@@ -361,7 +340,6 @@ pub trait Backend: Send + Sync + 'static {
     /// # Errors
     ///
     /// Returns an error if the device or `fill` fails.
-    #[doc(hidden)]
     fn replace_state(&self, fill: &mut FillState<'_>) -> Result<bool, StoreError> {
         let _ = fill;
         Ok(false)

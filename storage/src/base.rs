@@ -7,7 +7,7 @@
 //! The expected base is written before the engine's state is replaced. After a crash, the store therefore has
 //! either the old state with the old tip, or the new state with a record of its base.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::chain::Block;
 use baton_messages::codec::encode;
@@ -106,7 +106,7 @@ impl Writer {
         let inner = &*self.inner;
         let _maintenance = inner.maintenance_lock.lock().await;
         let (before, tip) = {
-            let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+            let chain = inner.chain.read();
             (chain.bases.clone(), chain.tip().height)
         };
         let mut bases = before.clone();
@@ -140,7 +140,7 @@ impl Writer {
         record: &FollowRecord,
     ) -> Result<Tip, StoreError> {
         let inner = &*self.inner;
-        let chain_lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let chain_lock = inner.chain_lock.lock();
         let written = self.write_base(block, signature, record);
         let tip = written.inspect_err(|error| inner.jobs.report(error))?;
         drop(chain_lock);
@@ -161,7 +161,7 @@ impl Writer {
         }
         let (height, hash) = (block.height(), block.hash());
         let (mut applied, pruned, base) = {
-            let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+            let chain = inner.chain.read();
             (chain.applied, chain.pruned, expected(&chain.bases, chain.tip().height))
         };
         if base != Some(Base { height, hash }) || !verdict::agrees_with_itself(block) {

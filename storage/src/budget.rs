@@ -28,7 +28,6 @@ static OF_PROCESS: OnceLock<Budget> = OnceLock::new();
 
 /// The memory of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Budget {
     /// Capacity of the block cache, which also holds indices and filters.
     pub cache_bytes: usize,
@@ -66,7 +65,6 @@ impl Budget {
 
 /// Returns the descriptors that are reserved for the store's table and blob files, given the process's limit of open
 /// files. No budget exceeds them.
-#[doc(hidden)]
 #[must_use]
 pub fn max_open_files(limit: u64) -> usize {
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);

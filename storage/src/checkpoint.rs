@@ -56,7 +56,6 @@ const DA_OVERLAP_BLOCKS: u64 = 16;
 
 /// The state of a backup's cluster that blocks do not record. The default is the state before the first block.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RestorePoint {
     /// The backup's last block.
     pub height: Height,
@@ -220,7 +219,7 @@ impl Store {
         self.accepted()?.replace_queue(&mut batch);
         if reader.follow().is_none() {
             let (tip, da) = (reader.tip(), reader.da_progress());
-            let pause = reader.pause().as_deref().map(str::to_owned);
+            let pause = reader.pause().map(String::from);
             let point = RestorePoint { height: tip.height, forced: reader.forced(), pause };
             batch.put(Family::Meta, meta::RESTORE_POINT, encode(&point));
             batch.put(

@@ -15,7 +15,6 @@ use crate::store::Store;
 
 impl Reader {
     /// Returns the log's record of the last move.
-    #[doc(hidden)]
     #[must_use]
     pub fn da_move(&self) -> Option<DaMove> {
         DaMove::of(&self.idempotency_keys())
@@ -26,7 +25,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or the record is damaged.
-    #[doc(hidden)]
     pub fn own_namespaces(&self) -> Result<Option<PerLane<Hash>>, StoreError> {
         Ok(self.noted::<Namespaces>(meta::NAMESPACES)?.map(|namespaces| namespaces.hashes()))
     }
@@ -36,7 +34,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or the record is damaged.
-    #[doc(hidden)]
     pub fn left_namespaces(&self) -> Result<Option<PerLane<Hash>>, StoreError> {
         Ok(self.noted::<Namespaces>(meta::LEFT_NAMESPACES)?.map(|namespaces| namespaces.hashes()))
     }
@@ -46,7 +43,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or the record is damaged.
-    #[doc(hidden)]
     pub fn left_namespaces_after(&self) -> Result<Option<Height>, StoreError> {
         self.noted(meta::LEFT_NAMESPACES_AFTER)
     }
@@ -56,7 +52,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or the record is damaged.
-    #[doc(hidden)]
     pub fn last_moved(&self) -> Result<Option<Height>, StoreError> {
         self.noted(meta::LAST_MOVED)
     }
@@ -71,7 +66,6 @@ impl Reader {
     }
 
     /// Returns whether a block's blob is noted as lost.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_lost(&self, lane: Lane, height: Height) -> bool {
         self.da_notes(lane).lost.iter().any(|(from, to)| (*from..=*to).contains(&height))
@@ -82,7 +76,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or the data is corrupt.
-    #[doc(hidden)]
     pub fn next_repost(&self, lane: Lane, skipped: &[BlockRange]) -> Result<Option<BlockRange>, StoreError> {
         let lost = without(&self.da_notes(lane).lost, skipped);
         if lost.is_empty() {
@@ -105,7 +98,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or the data is corrupt.
-    #[doc(hidden)]
     pub fn first_repost_of(
         &self,
         lane: Lane,
@@ -120,7 +112,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or the data is corrupt.
-    #[doc(hidden)]
     pub fn last_of_proposer(&self, from: Height, to: Height) -> Result<Height, StoreError> {
         let proposer =
             |height: Height| self.header(height).map(|header| header.map(|header| header.proposer_address));
@@ -155,7 +146,6 @@ impl Store {
     /// # Errors
     ///
     /// Returns an error if the device fails or the record is damaged.
-    #[doc(hidden)]
     pub async fn note_last_moved(&self, height: Option<Height>) -> Result<(), StoreError> {
         if self.reader().last_moved()? == height {
             return Ok(());

@@ -1,7 +1,6 @@
 //! The DA network that holds the chain: the log's record, and this node's copy (ADR 66).
 
 use std::path::Path;
-use std::sync::PoisonError;
 
 use baton_messages::codec::encode;
 use baton_messages::command::{ForcedPosition, Lane};
@@ -21,7 +20,6 @@ use crate::store::Store;
 
 impl Reader {
     /// Returns the network that the log records.
-    #[doc(hidden)]
     #[must_use]
     pub fn logged_da_network(&self) -> Option<String> {
         self.idempotency_keys().get(&DA_NETWORK_KEY).map(|id| String::from_utf8_lossy(id).into_owned())
@@ -32,7 +30,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or the copy is damaged.
-    #[doc(hidden)]
     pub fn da_network(&self) -> Result<Option<String>, StoreError> {
         self.logged_da_network().map_or_else(|| self.network_at(meta::DA_NETWORK), |id| Ok(Some(id)))
     }
@@ -42,7 +39,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or the record is damaged.
-    #[doc(hidden)]
     pub fn da_destination(&self) -> Result<Option<String>, StoreError> {
         self.network_at(meta::DA_DESTINATION)
     }
@@ -52,7 +48,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or the record is damaged.
-    #[doc(hidden)]
     pub fn first_da_height(&self) -> Result<DaHeight, StoreError> {
         let start = self.genesis().da_start_height;
         let has_moved = self.moved_after()?.is_some() || is_far_below(self.last_da_height()?, start);
@@ -64,7 +59,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or a record is damaged.
-    #[doc(hidden)]
     pub fn last_da_height(&self) -> Result<DaHeight, StoreError> {
         let progress = self.da_progress();
         // Lost blocks are posted again from the lowest one.
@@ -74,7 +68,7 @@ impl Reader {
         if self.moved_after()?.is_some() {
             return Ok(place);
         }
-        // The recorded maximum covers all networks, and a move by an earlier release may have no record.
+        // The recorded maximum covers all networks, and a stored move may have no record.
         Ok(if lost.is_none() && is_far_below(place, progress.da_height) { place } else { progress.da_height })
     }
 
@@ -84,7 +78,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or a record is damaged.
-    #[doc(hidden)]
     pub fn da_arrival(&self) -> Result<Option<DaHeight>, StoreError> {
         let Some(last) = self.moved_after()? else { return Ok(None) };
         let recorded = self.da_move().filter(|record| record.to.network == self.logged_da_network());
@@ -103,7 +96,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or a record is damaged.
-    #[doc(hidden)]
     pub fn forced_network(&self, logged: ForcedPosition) -> Result<ForcedNetwork, StoreError> {
         let network = ForcedNetwork::of(logged, Epochs::of(self.genesis()));
         if self.moved_after()?.is_none() && network.is_first() {
@@ -117,7 +109,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or a record is damaged.
-    #[doc(hidden)]
     pub fn present_place(&self, height: Height) -> Result<Option<DaHeight>, StoreError> {
         if self.moved_after()?.is_some_and(|last| height <= last) {
             return Ok(Some(DaHeight(0)));
@@ -130,7 +121,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or a record is damaged.
-    #[doc(hidden)]
     pub fn present_header_place(&self, height: Height) -> Result<Option<DaHeight>, StoreError> {
         if self.is_lost(Lane::Header, height) || self.moved_after()?.is_some_and(|last| height <= last) {
             return Ok(None);
@@ -143,7 +133,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or the record is damaged.
-    #[doc(hidden)]
     pub fn moved_after(&self) -> Result<Option<Height>, StoreError> {
         if let Some(bytes) = self.inner.report_err(self.inner.backend.get(Family::Meta, meta::DA_MOVED))? {
             return self.inner.report_err(decode("DA move", &bytes)).map(Some);
@@ -168,7 +157,6 @@ impl Reader {
 
 impl Store {
     /// Reads this node's copy and the allowed destination, if possible, from a store that may be in use.
-    #[doc(hidden)]
     #[must_use]
     pub fn peek_da_network(path: &Path) -> Option<(String, Option<String>)> {
         let peek = |key| decode("DA network", &Rocks::peek(path, Family::Meta, key).ok()??).ok();
@@ -180,7 +168,6 @@ impl Store {
     /// # Errors
     ///
     /// Returns an error if the device fails.
-    #[doc(hidden)]
     pub async fn keep_da_network(&self, id: &str) -> Result<(), StoreError> {
         let (reader, mut batch) = (self.reader(), Batch::default());
         match reader.network_at(meta::DA_NETWORK)? {
@@ -212,7 +199,6 @@ impl Store {
     /// # Errors
     ///
     /// Returns an error if the device fails.
-    #[doc(hidden)]
     pub async fn allow_da_move(&self, id: &str) -> Result<(), StoreError> {
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::DA_DESTINATION, encode(&id));
@@ -226,7 +212,6 @@ impl Store {
     /// # Errors
     ///
     /// Returns an error if the device fails or a record is damaged.
-    #[doc(hidden)]
     pub async fn note_former_da_network(&self) -> Result<(), StoreError> {
         let reader = self.reader();
         if reader.moved_after()?.is_some() || reader.da_progress().headers >= reader.initial_height() {
@@ -247,7 +232,7 @@ impl Store {
             follow::put(&mut batch, record);
         }
         self.inner.jobs.run(Kind::Other, batch, true).await?;
-        self.inner.chain.write().unwrap_or_else(PoisonError::into_inner).follow = record;
+        self.inner.chain.write().follow = record;
         Ok(())
     }
 }

@@ -10,7 +10,6 @@ use crate::store::Store;
 
 impl Store {
     /// Returns the saved progress of the search with this id. Progress that cannot be read counts as none.
-    #[doc(hidden)]
     #[must_use]
     pub fn da_searched(&self, search: Hash) -> Option<DaHeight> {
         let bytes = self.inner.backend.get(Family::Meta, meta::DA_SEARCHED).ok()??;
@@ -23,7 +22,6 @@ impl Store {
     /// # Errors
     ///
     /// Returns an error if the device fails.
-    #[doc(hidden)]
     pub async fn save_da_searched(&self, search: Hash, next: DaHeight) -> Result<(), StoreError> {
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::DA_SEARCHED, encode(&(search, next)));

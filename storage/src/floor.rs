@@ -24,7 +24,6 @@ const SIGNATURES_PER_SEARCH: usize = 16;
 
 impl Reader {
     /// Returns the log's record of the floor. Without a record, its heights are that of the chain's first block.
-    #[doc(hidden)]
     #[must_use]
     pub fn floor_record(&self) -> Floor {
         let keys = self.idempotency_keys();
@@ -34,7 +33,6 @@ impl Reader {
     }
 
     /// Returns whether the chain has an archive, or `None` if the log has no record of one.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_archive(&self) -> Option<bool> {
         self.idempotency_keys().get(&ARCHIVE_KEY).and_then(|value| codec::decode(value).ok())
@@ -53,14 +51,12 @@ impl Reader {
     }
 
     /// Returns the lowest block that the Raft log refers to. Pruning stops below it.
-    #[doc(hidden)]
     #[must_use]
     pub fn lowest_logged_block(&self) -> Option<Height> {
         self.inner.log.lock().lowest_block()
     }
 
     /// Returns the inclusive ranges of the stored blocks, in ascending order.
-    #[doc(hidden)]
     #[must_use]
     pub fn stored_ranges(&self) -> Vec<(Height, Height)> {
         let chain = self.chain();
@@ -76,7 +72,6 @@ impl Reader {
     }
 
     /// Returns the ranges that DA has lost, except those that are pruned entirely, or that a leader could not sign.
-    #[doc(hidden)]
     #[must_use]
     pub fn lost_ranges(&self) -> Vec<LostRange> {
         let mut ranges = vec![];
@@ -92,7 +87,6 @@ impl Reader {
     /// # Errors
     ///
     /// Returns an error if the device fails or the data is corrupt.
-    #[doc(hidden)]
     pub fn first_lost(&self, lane: Lane) -> Result<Option<(Height, Height)>, StoreError> {
         self.first_stored_of(lane, self.signable_lost(lane))
     }

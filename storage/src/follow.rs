@@ -4,8 +4,6 @@
 //! misbehaviour by the proposer. It has no Raft log. The syncer verifies the blocks from DA and from peers,
 //! and applies them through the `Writer`.
 
-use std::sync::PoisonError;
-
 use baton_messages::chain::{SignedHeader, Signer};
 use baton_messages::codec::encode;
 use baton_messages::command::{BlockEntry, Command, Verdict};
@@ -32,7 +30,7 @@ pub struct FollowRecord {
     /// format that adds a second signature to a header. Headers posted above this height must use that
     /// format.
     ///
-    /// The value is stored under a separate key, which older versions of baton ignore.
+    /// The value is stored under a separate key.
     #[serde(skip)]
     pub strict_from: Option<DaHeight>,
     /// Whether the node stores only headers. Stored under a separate key and never changed.
@@ -78,9 +76,6 @@ pub struct LeftOut {
 
 /// Maximum number of stored evidence records. One record is enough to prove a fork.
 pub const MAX_EVIDENCE: usize = 16;
-
-#[doc(hidden)]
-pub use self::MAX_EVIDENCE as MOST_EVIDENCE;
 
 /// The reason why a store cannot be used by a full or light node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -197,7 +192,7 @@ impl Writer {
             };
         }
         let has_log = {
-            let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+            let chain = inner.chain.read();
             chain.applied.log.is_some() || chain.membership.log_id().is_some()
         };
         if has_log || inner.log.lock().last.is_some() {
@@ -207,12 +202,12 @@ impl Writer {
         let mut batch = Batch::default();
         put(&mut batch, &record);
         inner.jobs.run(Kind::Other, batch, true).await?;
-        inner.chain.write().unwrap_or_else(PoisonError::into_inner).follow = Some(record.clone());
+        inner.chain.write().follow = Some(record.clone());
         Ok(record)
     }
 
     fn follow_record(&self) -> Option<FollowRecord> {
-        self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).follow.clone()
+        self.inner.chain.read().follow.clone()
     }
 
     /// Applies the blocks, signatures and DA progress that a full node has received.
@@ -233,7 +228,6 @@ impl Writer {
     /// # Errors
     ///
     /// Returns an error if the device fails. The block is not stored in that case.
-    #[doc(hidden)]
     pub fn follow_block(&self, entry: BlockEntry) -> Result<Verdict, StoreError> {
         let mut verdicts = self.apply_followed(&[Command::Block(entry)], None)?;
         Ok(verdicts.pop().expect("each command has a verdict"))
@@ -250,7 +244,7 @@ impl Writer {
         // Serialize concurrent calls, so that each record gets its own index.
         let _maintenance = inner.maintenance_lock.lock().await;
         let number = {
-            let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+            let chain = inner.chain.read();
             let known = |kept: &Evidence| kept.first == evidence.first && kept.second == evidence.second;
             if chain.evidence.len() >= MAX_EVIDENCE || chain.evidence.iter().any(known) {
                 return Ok(());
@@ -261,7 +255,7 @@ impl Writer {
         let number = u8::try_from(number).unwrap_or(u8::MAX);
         batch.put(Family::Meta, evidence_key(number), encode(&evidence));
         inner.jobs.run(Kind::Other, batch, true).await?;
-        inner.chain.write().unwrap_or_else(PoisonError::into_inner).evidence.push(evidence);
+        inner.chain.write().evidence.push(evidence);
         Ok(())
     }
 }
@@ -275,20 +269,14 @@ impl Writer {
     /// Returns an error if the device fails.
     pub async fn keep_left_out(&self, left_out: LeftOut) -> Result<(), StoreError> {
         let inner = &*self.inner;
-        let known = inner
-            .chain
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .left_out
-            .as_ref()
-            .map(|known| known.height);
+        let known = inner.chain.read().left_out.as_ref().map(|known| known.height);
         if known.is_some_and(|known| known >= left_out.height) {
             return Ok(());
         }
         let mut batch = Batch::default();
         batch.put(Family::Meta, Bytes::from_static(meta::LEFT_OUT), encode(&left_out));
         inner.jobs.run(Kind::Other, batch, true).await?;
-        inner.chain.write().unwrap_or_else(PoisonError::into_inner).left_out = Some(left_out);
+        inner.chain.write().left_out = Some(left_out);
         Ok(())
     }
 }

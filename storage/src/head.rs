@@ -64,8 +64,7 @@ const fn first_command_version() -> u8 {
 
 /// Tag byte of an encoded head that includes the active command version.
 ///
-/// While the first command version is active, the head is encoded without a tag, so that older binaries can
-/// still read it.
+/// While the first command version is active, the head is encoded without a tag.
 const WITH_COMMAND_VERSION: u8 = 2;
 
 /// Tag byte of an encoded head that includes both the version and a pause reason. Pauses require command

@@ -3,7 +3,7 @@
 //! A header must extend the tip under the same rules as a full block (see `verdict`). Only the checks that
 //! need a body are skipped. Readers see all bodies up to the tip as missing.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::chain::SignedHeader;
 use baton_messages::codec::encode;
@@ -33,10 +33,10 @@ impl Writer {
         record: &FollowRecord,
     ) -> Result<Tip, StoreError> {
         let inner = &*self.inner;
-        let chain_lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let chain_lock = inner.chain_lock.lock();
         let tips = self.write_headers(headers, record).inspect_err(|error| inner.jobs.report(error))?;
         drop(chain_lock);
-        let tip = inner.chain.read().unwrap_or_else(PoisonError::into_inner).tip();
+        let tip = inner.chain.read().tip();
         let blocks = tips.into_iter().map(|tip| (LogIndex(0), tip)).collect();
         (self.notify)(AppliedEvent { tip, index: LogIndex(0), term: Term(0), blocks, refused: vec![] });
         Ok(tip)
@@ -52,7 +52,7 @@ impl Writer {
             return Err(trouble);
         }
         let mut applied = {
-            let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+            let chain = inner.chain.read();
             if !record.headers_only || !chain.follow.as_ref().is_some_and(|follow| follow.headers_only) {
                 return Err(StoreError::Corrupt(
                     "this store has whole blocks and cannot continue with headers only".into(),

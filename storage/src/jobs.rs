@@ -7,12 +7,12 @@
 //! After the first error, every job fails with that error until the store is reopened.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
-use std::thread::JoinHandle;
+use std::thread::{JoinHandle, Thread};
 use std::time::Duration;
 
-use baton_messages::sync::{Condvar, Mutex, MutexGuard};
+use baton_messages::sync::{Mutex, MutexGuard};
 use fail::fail_point;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::Instant;
@@ -97,7 +97,6 @@ struct JobRunner {
     backend: Arc<dyn Backend>,
     completion: Completion,
     queue: Mutex<Queue>,
-    wake: Condvar,
     slot: Arc<Semaphore>,
     counters: Counters,
     trouble: Mutex<Option<StoreError>>,
@@ -111,11 +110,9 @@ struct JobRunner {
 pub(crate) struct Jobs {
     runner: Arc<JobRunner>,
     thread: Mutex<Option<JoinHandle<()>>>,
+    /// The storage thread, which parks while the queue is empty.
+    worker: Option<Thread>,
     closed: Mutex<bool>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Jobs {
@@ -124,7 +121,6 @@ impl Jobs {
             backend,
             completion,
             queue: Mutex::default(),
-            wake: Condvar::new(),
             slot: Arc::new(Semaphore::new(MAX_JOBS)),
             counters: Counters::default(),
             trouble: Mutex::default(),
@@ -138,7 +134,14 @@ impl Jobs {
                 Some(std::thread::Builder::new().name("storage".into()).spawn(move || runner.work())?)
             }
         };
-        Ok(Self { runner, thread: Mutex::new(thread), closed: Mutex::new(false) })
+        let worker = thread.as_ref().map(|thread| thread.thread().clone());
+        Ok(Self { runner, thread: Mutex::new(thread), worker, closed: Mutex::new(false) })
+    }
+
+    fn wake(&self) {
+        if let Some(worker) = &self.worker {
+            worker.unpark();
+        }
     }
 
     /// Waits for a free slot in the queue.
@@ -148,7 +151,7 @@ impl Jobs {
 
     /// Queues a job and returns its sequence number. In inline mode, also runs the queue.
     pub(crate) fn push(&self, job: Job) -> u64 {
-        let mut queue = lock(&self.runner.queue);
+        let mut queue = self.runner.queue.lock();
         if queue.closing {
             drop(queue);
             (job.done)(Err(StoreError::closed()));
@@ -169,7 +172,7 @@ impl Jobs {
                 queue.jobs.push_back(job);
                 self.runner.counters.queue_length.fetch_add(1, Ordering::Relaxed);
                 drop(queue);
-                self.runner.wake.notify_one();
+                self.wake();
             }
         }
         number
@@ -193,19 +196,19 @@ impl Jobs {
     ///
     /// There is no backpressure, so the caller must bound the amount of data.
     pub(crate) fn background(&self, batch: Batch) {
-        let mut queue = lock(&self.runner.queue);
+        let mut queue = self.runner.queue.lock();
         queue.background.operations.extend(batch.operations);
         drop(queue);
         match self.runner.completion {
             Completion::Inline => self.runner.run_inline(),
-            Completion::Thread => self.runner.wake.notify_one(),
+            Completion::Thread => self.wake(),
         }
     }
 
     /// Sets an optional change (a *hint*) to be written with the next job, or when the store closes. Replaces
     /// any earlier hint.
     pub(crate) fn hint(&self, change: Operation) {
-        lock(&self.runner.queue).hint = Some(change);
+        self.runner.queue.lock().hint = Some(change);
     }
 
     /// Returns the sequence number of the last written job.
@@ -229,7 +232,7 @@ impl Jobs {
     }
 
     pub(crate) fn trouble(&self) -> Option<StoreError> {
-        lock(&self.runner.trouble).clone()
+        self.runner.trouble.lock().clone()
     }
 
     /// Marks the store as failed. All later jobs fail with the first reported error.
@@ -243,28 +246,28 @@ impl Jobs {
 
     /// Clears the failed state after the backend has been reopened.
     pub(crate) fn clear_failure(&self) {
-        let mut queue = lock(&self.runner.queue);
+        let mut queue = self.runner.queue.lock();
         // Discard the hint. It holds Raft's commit position, and the reopen may have lost the log entries at
         // that position.
         queue.hint = None;
-        *lock(&self.runner.trouble) = None;
+        *self.runner.trouble.lock() = None;
         self.runner.written.send_replace(queue.pushed);
     }
 
     /// Finishes the queued jobs, stops the thread, syncs and closes the backend.
     pub(crate) fn close(&self) {
-        let mut over = lock(&self.closed);
+        let mut over = self.closed.lock();
         if std::mem::replace(&mut *over, true) {
             return;
         }
-        lock(&self.runner.queue).closing = true;
-        self.runner.wake.notify_one();
-        if let Some(thread) = lock(&self.thread).take() {
+        self.runner.queue.lock().closing = true;
+        self.wake();
+        if let Some(thread) = self.thread.lock().take() {
             // Ignore the result. If the thread panicked, it has already reported the failure.
             let _ = thread.join();
         }
         let (left, background) = {
-            let mut queue = lock(&self.runner.queue);
+            let mut queue = self.runner.queue.lock();
             (std::mem::take(&mut queue.jobs), queue.take_background())
         };
         // Jobs are left over only in inline mode, if they were queued behind a delayed sync. They will never
@@ -293,7 +296,7 @@ struct ExitGuard<'a>(&'a JobRunner);
 
 impl Drop for ExitGuard<'_> {
     fn drop(&mut self) {
-        let mut queue = lock(&self.0.queue);
+        let mut queue = self.0.queue.lock();
         queue.closing = true;
         if std::thread::panicking() {
             self.0.report(&StoreError::Io("the storage thread panicked".into()));
@@ -309,7 +312,7 @@ impl Drop for ExitGuard<'_> {
 
 impl JobRunner {
     fn report(&self, trouble: &StoreError) {
-        let mut first = lock(&self.trouble);
+        let mut first = self.trouble.lock();
         if first.is_none() {
             if trouble.is_closed() {
                 debug!("the store was used after it was closed");
@@ -323,9 +326,9 @@ impl JobRunner {
     fn work(&self) {
         let _exit_guard = ExitGuard(self);
         loop {
-            let mut queue = lock(&self.queue);
+            let mut queue = self.queue.lock();
             while queue.is_empty() && !queue.closing {
-                queue = self.wake.wait(queue).unwrap_or_else(PoisonError::into_inner);
+                MutexGuard::unlocked(&mut queue, std::thread::park);
             }
             if queue.is_empty() {
                 return;
@@ -345,7 +348,7 @@ impl JobRunner {
     /// Runs the queued jobs on the calling thread, unless a delayed sync is pending.
     fn run_inline(self: &Arc<Self>) {
         loop {
-            let mut queue = lock(&self.queue);
+            let mut queue = self.queue.lock();
             if queue.sync_pending || queue.is_empty() {
                 return;
             }
@@ -366,7 +369,7 @@ impl JobRunner {
                 let written = self.write_group(&mut group, background, number);
                 (group, written)
             };
-            *lock(&self.counters.busy_since) = Some(began);
+            *self.counters.busy_since.lock() = Some(began);
             let go = Box::new(move || {
                 let result = written.and_then(|()| {
                     // If the store was reopened during the delay, the group's writes may be lost.
@@ -378,8 +381,8 @@ impl JobRunner {
                 });
                 let nanos = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
                 runner.counters.last_fsync_nanos.store(nanos, Ordering::Relaxed);
-                *lock(&runner.counters.busy_since) = None;
-                lock(&runner.queue).sync_pending = false;
+                *runner.counters.busy_since.lock() = None;
+                runner.queue.lock().sync_pending = false;
                 runner.finish(group, &result);
                 runner.run_inline();
             });
@@ -396,10 +399,10 @@ impl JobRunner {
             return;
         }
         let result = {
-            let _lock = lock(&self.group_lock);
-            *lock(&self.counters.busy_since) = self.now();
+            let _lock = self.group_lock.lock();
+            *self.counters.busy_since.lock() = self.now();
             let result = self.write(&mut group, background, number);
-            *lock(&self.counters.busy_since) = None;
+            *self.counters.busy_since.lock() = None;
             result
         };
         self.finish(group, &result);
@@ -412,7 +415,7 @@ impl JobRunner {
             // the same lock, so a concurrent reopen cannot clear the failure between these two steps. Without
             // the lock, a store that looks healthy could be left with `written` at `u64::MAX`. Every job
             // would then count as written.
-            let _queue = lock(&self.queue);
+            let _queue = self.queue.lock();
             self.report(trouble);
             // Wake all `until_written` callers, which then see the failure.
             self.written.send_replace(u64::MAX);
@@ -434,7 +437,7 @@ impl JobRunner {
     }
 
     fn write_group(&self, group: &mut [Job], background: Batch, number: u64) -> Result<(), StoreError> {
-        if let Some(trouble) = lock(&self.trouble).clone() {
+        if let Some(trouble) = self.trouble.lock().clone() {
             return Err(trouble);
         }
         fail_point!("storage.full", |_| Err(StoreError::Full("fail point".into())));

@@ -19,7 +19,6 @@ mod da_searched;
 mod filler;
 mod floor;
 pub mod follow;
-mod founding;
 pub mod head;
 mod headers;
 mod jobs;
@@ -60,10 +59,7 @@ pub use budget::Budget;
 pub use checkpoint::{CHECKPOINT_MARK, RestorePoint};
 pub use da_notes::{LaneNotes, Submitting};
 pub use filler::Filler;
-#[doc(hidden)]
-pub use follow::MAX_EVIDENCE as MOST_EVIDENCE;
 pub use follow::{Evidence, FollowError, FollowRecord, LeftOut, MAX_EVIDENCE};
-pub use founding::marked_cluster_id;
 pub use head::{Head, HeadError};
 pub use jobs::Completion;
 pub use log_store::LogStore;
@@ -72,8 +68,6 @@ pub use queue::QueueStore;
 pub use raft_types::TypeConfig;
 pub use reader::Reader;
 pub use records::{LogIdRecord, MembersRecord, VoteRecord};
-#[doc(hidden)]
-pub use recover::SurvivorState as Rest;
 pub use recover::{RecoverError, SurvivorState};
 pub use replicated::Replicated;
 pub use runtime::Runtime;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::chain::Block;
 use baton_messages::command::{BlockEntry, Command, QueueEntry};
@@ -111,7 +111,7 @@ impl Log {
     /// Reloads the state after the backend has been reopened.
     pub(crate) fn reload(&self, backend: &dyn Backend) -> Result<(), StoreError> {
         let Self { state: loaded, durable, .. } = Self::load(backend)?;
-        let loaded = loaded.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let loaded = loaded.into_inner();
         let mut state = self.lock();
         let cuts = state.cuts + 1;
         *state = State { cuts, ..loaded };
@@ -137,14 +137,14 @@ impl Log {
     /// completed. A member saves the new leader's vote before it truncates, and saving a vote waits for all
     /// queued appends.
     pub(crate) fn limit_durable(&self, last: Option<LogId>) {
-        let mut durable = self.durable.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut durable = self.durable.lock();
         if durable.map(|id| id.index) > last.map(|id| id.index) {
             *durable = last;
         }
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Reads the stored entries in `from..to`, up to `budget` bytes. The first entry is returned even if it
@@ -437,7 +437,7 @@ impl State {
 }
 
 fn lock_durable(durable: &Mutex<Option<LogId>>) -> MutexGuard<'_, Option<LogId>> {
-    durable.lock().unwrap_or_else(PoisonError::into_inner)
+    durable.lock()
 }
 
 fn hole_at(index: u64) -> StoreError {

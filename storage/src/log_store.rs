@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::codec::encode;
 use baton_messages::mutation::{Mutation, planted};
@@ -97,7 +97,7 @@ impl LogStore {
 
     /// Returns `true` if the committed header at `height` has this hash.
     fn is_committed(&self, height: Height, hash: Hash) -> Result<bool, StoreError> {
-        if height > self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).tip().height {
+        if height > self.inner.chain.read().tip().height {
             return Ok(false);
         }
         Ok(chain::header(&*self.inner.backend, height)?.is_some_and(|record| record.hash == hash))
@@ -109,7 +109,7 @@ impl LogStore {
     /// backfill may then be storing the block, so its body must not be deleted.
     fn may_be_committed(&self, height: Height, hash: Hash) -> Result<bool, StoreError> {
         let header = chain::header(&*self.inner.backend, height)?;
-        let tip = self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).tip();
+        let tip = self.inner.chain.read().tip();
         Ok(header.map_or(height <= tip.height, |record| record.hash == hash))
     }
 

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Bound;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::genesis::Genesis;
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -157,7 +157,7 @@ impl Disk {
     fn lock(&self) -> MutexGuard<'_, DiskState> {
         // Poisoning is harmless: hooks never run in the middle of a change, so their panics leave the state
         // consistent.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Simulates a crash that loses the unsynced batches, except those selected by `keep`.
@@ -413,7 +413,7 @@ pub struct Memory {
 
 impl Memory {
     fn live(&self) -> Result<MutexGuard<'_, DiskState>, StoreError> {
-        if *self.closed.lock().unwrap_or_else(PoisonError::into_inner) {
+        if *self.closed.lock() {
             return Err(StoreError::closed());
         }
         let state = self.disk.lock();
@@ -520,7 +520,7 @@ impl Backend for Memory {
     }
 
     fn close(&self) {
-        *self.closed.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        *self.closed.lock() = true;
     }
 }
 

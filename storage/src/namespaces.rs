@@ -2,7 +2,6 @@
 //! configured.
 
 use std::path::Path;
-use std::sync::PoisonError;
 
 use baton_messages::codec::encode;
 use baton_messages::command::{DaNote, Lane, Submitted};
@@ -55,7 +54,7 @@ impl Namespaces {
 impl Store {
     /// Returns the namespaces that this store was last used with.
     ///
-    /// Returns `None` if none are recorded. Older versions of baton did not record them.
+    /// Returns `None` if none are recorded.
     ///
     /// # Errors
     ///
@@ -83,7 +82,7 @@ impl Store {
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::NAMESPACES, encode(namespaces));
         let (mut record, mut notes, da) = {
-            let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+            let chain = inner.chain.read();
             (chain.follow.clone(), chain.da_notes.clone(), chain.applied.da)
         };
         let reader = self.reader();
@@ -110,7 +109,7 @@ impl Store {
         }
         batch.put(Family::Meta, meta::DA_NOTES, encode(&notes));
         inner.jobs.run(Kind::Other, batch, true).await?;
-        let mut chain = inner.chain.write().unwrap_or_else(PoisonError::into_inner);
+        let mut chain = inner.chain.write();
         chain.follow = record;
         chain.da_notes = notes;
         Ok(())
@@ -122,17 +121,16 @@ impl Store {
     /// # Errors
     ///
     /// Returns an error if the device fails.
-    #[doc(hidden)]
     pub async fn note_lost_blocks(&self, blocks: (Height, Height)) -> Result<(), StoreError> {
         let inner = &*self.inner;
-        let mut notes = inner.chain.read().unwrap_or_else(PoisonError::into_inner).da_notes.clone();
+        let mut notes = inner.chain.read().da_notes.clone();
         for lane in [Lane::Header, Lane::Data] {
             notes.note(&Submitted::noting(lane, blocks, DaNote::Lost));
         }
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::DA_NOTES, encode(&notes));
         inner.jobs.run(Kind::Other, batch, true).await?;
-        inner.chain.write().unwrap_or_else(PoisonError::into_inner).da_notes = notes;
+        inner.chain.write().da_notes = notes;
         Ok(())
     }
 }

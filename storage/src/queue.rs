@@ -7,12 +7,11 @@
 //! therefore scan all higher blocks, however old they are. It must not propose or forward a queued
 //! transaction before that scan ends.
 //!
-//! The checked height is a separate record instead of a field of each entry. Older versions of baton do not
-//! update the record, so its value may be too low. That is always safe, because a lower value only makes the
-//! sequencer scan more blocks.
+//! The checked height is a separate record instead of a field of each entry. Its value may be too low. That is
+//! always safe, because a lower value only makes the sequencer scan more blocks.
 
 use std::ops::Bound;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::chain::Block;
 use baton_messages::codec::encode;
@@ -90,7 +89,7 @@ impl QueueStore {
     ) -> impl Future<Output = Result<Vec<u64>, StoreError>> + Send + 'static + use<> {
         let inner = self.inner.clone();
         let first = {
-            let mut next = inner.sequence.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut next = inner.sequence.0.lock();
             let first = *next;
             *next += txs.len() as u64;
             first
@@ -116,7 +115,7 @@ impl QueueStore {
             {
                 // Queue the job while holding the sequence lock. Otherwise a later job could overwrite
                 // `QUEUE_NEXT` with a lower number.
-                let next = inner.sequence.0.lock().unwrap_or_else(PoisonError::into_inner);
+                let next = inner.sequence.0.lock();
                 batch.put(Family::Meta, meta::QUEUE_NEXT, number_key(*next));
                 let sync = !planted(Mutation::AcceptBeforeSync);
                 inner.jobs.push(Job { kind: Kind::Queue, batch, sync, done, slot });
@@ -152,7 +151,7 @@ impl QueueStore {
     /// `shared_changes`. Both methods are for one reader, the sequencer.
     #[must_use]
     pub fn shared(&self) -> (Vec<SharedTx>, u64) {
-        let mut chain = self.inner.chain.write().unwrap_or_else(PoisonError::into_inner);
+        let mut chain = self.inner.chain.write();
         (chain.shared_queue.read_all(), chain.shared_queue.position().added)
     }
 
@@ -161,13 +160,13 @@ impl QueueStore {
     /// Returns `None` after a snapshot, a reopen or too many changes. Call `shared` then.
     #[must_use]
     pub fn shared_changes(&self) -> Option<Vec<SharedChange>> {
-        self.inner.chain.write().unwrap_or_else(PoisonError::into_inner).shared_queue.read_changes()
+        self.inner.chain.write().shared_queue.read_changes()
     }
 
     /// Returns the transactions with these numbers that are in the shared queue.
     #[must_use]
     pub fn still_shared(&self, numbers: &[u64]) -> Vec<SharedTx> {
-        let chain = self.inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+        let chain = self.inner.chain.read();
         numbers.iter().filter_map(|number| chain.shared_queue.get(*number)).collect()
     }
 

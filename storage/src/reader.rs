@@ -1,12 +1,13 @@
 //! Read access to the chain. Readers never wait for the storage thread.
 
 use std::ops::RangeInclusive;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::chain::{Block, Header, SignedHeader, Signer};
 use baton_messages::command::{DaProgress, ForcedPosition, Lane};
 use baton_messages::control::KeyTable;
 use baton_messages::genesis::Genesis;
+use baton_messages::pause::Pause;
 use baton_messages::settings::SettingsRecord;
 use baton_messages::sync::RwLockReadGuard;
 use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, MemberId, Term, Tip};
@@ -45,7 +46,7 @@ impl Reader {
     }
 
     pub(crate) fn chain(&self) -> RwLockReadGuard<'_, Chain> {
-        self.inner.chain.read().unwrap_or_else(PoisonError::into_inner)
+        self.inner.chain.read()
     }
 
     /// Calls `look` with the state snapshot bases (see `Base`) and the tip's height, both read under one
@@ -185,10 +186,10 @@ impl Reader {
         self.chain().command_version
     }
 
-    /// Returns the operator's reason for pausing production in the cluster, or `None` if it is not paused.
+    /// Returns the pause of production in the cluster, or `None` if it is not paused.
     #[must_use]
-    pub fn pause(&self) -> Option<Arc<str>> {
-        self.chain().pause.clone()
+    pub fn pause(&self) -> Option<Pause> {
+        self.chain().pause.as_deref().map(|stored| Pause::from(stored.to_owned()))
     }
 
     /// Returns the record of the cluster's settings, or `None` if the applied log has none.

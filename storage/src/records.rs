@@ -62,7 +62,7 @@ pub(crate) mod meta {
     pub(crate) const KEYS: &[u8] = b"idempotency_keys";
     /// A height, as a big-endian `u64`. No block up to this height contains a queued transaction.
     pub(crate) const QUEUE_CHECKED: &[u8] = b"queue_checked";
-    /// A `WindowBegin`: the start of the replay window when it was last full. Older versions ignore this key.
+    /// A `WindowBegin`: the start of the replay window when it was last full.
     pub(crate) const WINDOW_BEGIN: &[u8] = b"window_begin";
     /// A `FollowRecord`. Present only on full and light nodes, which have no Raft log.
     pub(crate) const FOLLOW: &[u8] = b"follow";
@@ -76,9 +76,9 @@ pub(crate) mod meta {
     pub(crate) const EVIDENCE: &[u8] = b"evidence";
     /// An empty marker, present once this node has applied a membership that lists it.
     pub(crate) const BELONGED: &[u8] = b"belonged";
-    /// The identity of a vote record, and the highest counter seen in it. Older versions ignore this key.
+    /// The identity of a vote record, and the highest counter seen in it.
     pub(crate) const RECORD_COUNTER: &[u8] = b"record_counter";
-    /// The progress of the search for later headers on DA. Older versions ignore this key.
+    /// The progress of the search for later headers on DA.
     pub(crate) const DA_SEARCHED: &[u8] = b"da_searched";
     /// An `OthersSign`. Absent if the cluster never had another voter.
     pub(crate) const OTHERS_SIGN: &[u8] = b"others_sign";
@@ -88,42 +88,40 @@ pub(crate) mod meta {
     pub(crate) const DA_NOTES: &[u8] = b"da_notes";
     /// A height, as a big-endian `u64`. Bodies up to this height are pruned. Absent if none are.
     pub(crate) const PRUNED_BODIES: &[u8] = b"pruned_bodies";
-    /// A height, as a big-endian `u64`. Lower headers are deleted. Older versions ignore this key.
+    /// A height, as a big-endian `u64`. Lower headers are deleted.
     pub(crate) const FIRST_HEADER: &[u8] = b"first_header";
     /// A height, as a big-endian `u64`. Bodies from there on count as pruned, but are not deleted yet, because they are
-    /// below an abandoned gap. Older versions ignore this key.
+    /// below an abandoned gap.
     pub(crate) const LEFT_BODIES: &[u8] = b"left_bodies";
-    /// The headers that adjoin a key rotation, as a list of `SignedHeader`s. Older versions ignore this key.
+    /// The headers that adjoin a key rotation, as a list of `SignedHeader`s.
     pub(crate) const ROTATIONS: &[u8] = b"rotations";
-    /// A height, as a big-endian `u64`. `ROTATIONS` covers the headers up to it. Older versions ignore this key.
+    /// A height, as a big-endian `u64`. `ROTATIONS` covers the headers up to it.
     pub(crate) const ROTATIONS_NOTED: &[u8] = b"rotations_noted";
     /// A list of `Base` records, newest last. Absent unless the node resumes from a state snapshot.
     pub(crate) const BASES: &[u8] = b"bases";
     /// An empty marker, present while a verified snapshot is replacing the engine's state.
     pub(crate) const REPLACING_STATE: &[u8] = b"replacing_state";
-    /// The `Namespaces`. Absent in stores written by older versions.
+    /// The `Namespaces`. A store may lack them.
     pub(crate) const NAMESPACES: &[u8] = b"namespaces";
     /// The shared queue's `Position`. Absent until the first change of that queue is applied.
     pub(crate) const SHARED_QUEUE: &[u8] = b"shared_queue";
-    /// The public keys of proposers, as a list of `Signer`s. Older versions ignore this key.
+    /// The public keys of proposers, as a list of `Signer`s.
     pub(crate) const SIGNERS: &[u8] = b"signers";
-    /// A `RestorePoint`, from a restore until its takeover. Older versions ignore this key.
+    /// A `RestorePoint`, from a restore until its takeover.
     pub(crate) const RESTORE_POINT: &[u8] = b"restore_point";
-    /// The roster of a restored backup. Older versions ignore this key.
+    /// The roster of a restored backup.
     pub(crate) const RESTORED_ROSTER: &[u8] = b"restored_roster";
-    /// The ids of the chain's DA network, and of the one that `baton da move` allows. Older versions ignore these keys.
+    /// The ids of the chain's DA network, and of the one that `baton da move` allows.
     pub(crate) const DA_NETWORK: &[u8] = b"da_network";
     pub(crate) const DA_DESTINATION: &[u8] = b"da_destination";
     /// Present once the chain has changed its DA network: the last block whose recorded DA heights remain those of a
-    /// former network. Older versions ignore this key.
+    /// former network.
     pub(crate) const DA_MOVED: &[u8] = b"da_moved";
-    /// The `Namespaces` that `baton da move` has replaced on a member, until the log has the move. Older versions ignore
-    /// this key.
+    /// The `Namespaces` that `baton da move` has replaced on a member, until the log has the move.
     pub(crate) const LEFT_NAMESPACES: &[u8] = b"left_namespaces";
-    /// The last block that a full node has found in its former namespaces. Older versions ignore this key.
+    /// The last block that a full node has found in its former namespaces.
     pub(crate) const LEFT_NAMESPACES_AFTER: &[u8] = b"left_namespaces_after";
-    /// The highest block that may be only at a former destination, as the archive or a peer names it. Older versions
-    /// ignore this key.
+    /// The highest block that may be only at a former destination, as the archive or a peer names it.
     pub(crate) const LAST_MOVED: &[u8] = b"last_moved";
 }
 

@@ -72,15 +72,6 @@ impl Store {
     ///
     /// Returns an error if this member cannot be recovered. See `RecoverError`.
     pub fn rest(&self) -> Result<SurvivorState, RecoverError> {
-        match self.reader().bodies_missing() {
-            missing if missing > 0 && self.cluster().is_some() => Err(RecoverError::Missing(missing)),
-            _ => self.rest_with_gaps(),
-        }
-    }
-
-    /// Like [`Self::rest`], for a caller that checks whether the missing blocks can be fetched.
-    #[doc(hidden)]
-    pub fn rest_with_gaps(&self) -> Result<SurvivorState, RecoverError> {
         if self.cluster().is_none() {
             return Err(RecoverError::NoCluster);
         }
@@ -111,19 +102,13 @@ impl Store {
     ///
     /// The change is atomic and durable on return. The store must be closed and opened again before any
     /// further use. The new cluster ID ensures that returning members of the old cluster are refused.
+    /// The caller must first check that the blocks which this store lacks can be fetched.
     ///
     /// # Errors
     ///
     /// Returns an error if this member cannot be recovered. See `RecoverError`.
     pub async fn go_on_alone(&self, cluster: Uuid) -> Result<SurvivorState, RecoverError> {
-        self.rest()?;
-        self.go_on_alone_with_gaps(cluster).await
-    }
-
-    /// Like [`Self::go_on_alone`], for a caller that has checked that the missing blocks can be fetched.
-    #[doc(hidden)]
-    pub async fn go_on_alone_with_gaps(&self, cluster: Uuid) -> Result<SurvivorState, RecoverError> {
-        let rest = self.rest_with_gaps()?;
+        let rest = self.rest()?;
         let inner = &*self.inner;
         let id = MemberId::of(inner.identity.storage);
         let membership = Membership::new(vec![[id].into()], BTreeMap::from([(id, rest.own.clone())]))

@@ -22,7 +22,6 @@ use crate::store::{OpenError, OpenOptions, Store, expect_startable};
 const LAST_RECORDS: usize = 2048;
 const LAST_BYTES: usize = 16 << 20;
 
-#[doc(hidden)]
 impl Store {
     /// Like [`Store::open`], but changes no file, and takes no lock.
     ///

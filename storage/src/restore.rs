@@ -3,8 +3,6 @@
 //! A full node that starts from a state snapshot counts all lower blocks as pruned. Restoring them lowers that
 //! watermark again.
 
-use std::sync::PoisonError;
-
 use baton_messages::chain::Block;
 use baton_messages::codec::encode;
 use baton_messages::command::{Lane, Submitted};
@@ -28,7 +26,7 @@ impl Writer {
         let (top, pruned) = (highest.block.height(), lowest.block.height().previous());
         let mut batch = Batch { only_in: Some(inner.backend.generation()), ..Batch::default() };
         let Some(mut above) = chain::block(&*inner.backend, top.next())? else { return Ok(false) };
-        let is_member = inner.chain.read().unwrap_or_else(PoisonError::into_inner).follow.is_none();
+        let is_member = inner.chain.read().follow.is_none();
         for restored in blocks {
             let block = &restored.block;
             check_parent(block, &above)?;
@@ -43,8 +41,8 @@ impl Writer {
         batch.put(Family::Meta, meta::PRUNED_BODIES, number_key(pruned.0));
         // Pruning moves the watermark under the first lock, and a new base under the second.
         let Ok(_maintenance) = inner.maintenance_lock.try_lock() else { return Ok(false) };
-        let _chain = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
-        if inner.chain.read().unwrap_or_else(PoisonError::into_inner).pruned != top {
+        let _chain = inner.chain_lock.lock();
+        if inner.chain.read().pruned != top {
             return Ok(false);
         }
         if let Some(trouble) = inner.jobs.trouble() {

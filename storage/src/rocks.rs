@@ -10,9 +10,9 @@ use std::fs::File;
 use std::io;
 use std::ops::{Bound, ControlFlow, Deref};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, PoisonError};
 
 use baton_messages::sync::{Mutex, RwLock};
 use bytes::Bytes;
@@ -29,7 +29,6 @@ use self::tuning::{Tuning, family_options};
 use crate::backend::{
     Backend, Batch, Direction, Family, Ingest, Operation, ReadMeta, ReadView, StoreError, View, Visit,
 };
-#[doc(hidden)]
 pub use crate::budget::max_open_files;
 use crate::memory::is_empty;
 use crate::stats::Usage;
@@ -133,7 +132,6 @@ impl Rocks {
     /// # Errors
     ///
     /// Returns an error if the directory does not hold a readable database.
-    #[doc(hidden)]
     pub fn peek(path: &Path, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let db = DB::open_cf_for_read_only(&Options::default(), path, [family.name()], false);
         get(&db.map_err(|error| store_error(&error))?, family, key)
@@ -163,7 +161,7 @@ impl Rocks {
 
     /// Borrows the database for one call.
     fn db(&self) -> Result<InUse, StoreError> {
-        let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
+        let db = self.db.read();
         db.clone().ok_or_else(|| self.unavailable_error())
     }
 
@@ -175,7 +173,7 @@ impl Rocks {
     /// Closes the database after the calls in progress have finished. The directory lock is released on
     /// return.
     fn close_db(&self, users: &Receiver<()>) {
-        let before = self.db.write().unwrap_or_else(PoisonError::into_inner).take();
+        let before = self.db.write().take();
         if let Some(InUse { db, reclaimer, user, .. }) = before {
             drop(user);
             users.recv().expect_err("nothing is sent");
@@ -225,7 +223,6 @@ fn open(path: &Path, options: &Options, tuning: &Tuning) -> Result<(DB, Access),
 
 /// Runs `read`, which opens a database without its lock. Repeats it if it fails while the directory's files change,
 /// because the owner of the lock removes logs and tables at any time.
-#[doc(hidden)]
 pub fn retry_while_changing<T, E>(directory: &Path, mut read: impl FnMut() -> Result<T, E>) -> Result<T, E> {
     let names = || -> BTreeSet<_> {
         std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.file_name()).collect()
@@ -381,7 +378,7 @@ impl Backend for Rocks {
         if matches!(db.access, Access::ReadOnly) {
             return Ok(());
         }
-        let _lock = self.incoming_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = self.incoming_lock.lock();
         // A crash may have left this name as a second link to a live table, which must not be overwritten.
         if let Some(error) =
             std::fs::remove_file(&path).err().filter(|error| error.kind() != io::ErrorKind::NotFound)
@@ -431,7 +428,7 @@ impl Backend for Rocks {
     /// While reopening, RocksDB replays the write-ahead log and writes the recovered data to synced table
     /// files. All data that is visible after the reopen is therefore durable, even if the last sync failed.
     fn reopen(&self, is_ours: &dyn Fn(&ReadMeta<'_>) -> Result<(), StoreError>) -> Result<(), StoreError> {
-        let mut users = self.lifecycle_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut users = self.lifecycle_lock.lock();
         if self.closed.load(Ordering::Relaxed) {
             return Err(self.unavailable_error());
         }
@@ -444,7 +441,7 @@ impl Backend for Rocks {
         is_ours(&|key| get(&opened, Family::Meta, key))?;
         let (user, next_users) = mpsc::channel();
         let opened = InUse::new(opened, access, user)?;
-        let mut db = self.db.write().unwrap_or_else(PoisonError::into_inner);
+        let mut db = self.db.write();
         *db = Some(opened);
         *users = next_users;
         self.generation.fetch_add(1, Ordering::Relaxed);
@@ -460,7 +457,7 @@ impl Backend for Rocks {
     }
 
     fn close(&self) {
-        let users = self.lifecycle_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let users = self.lifecycle_lock.lock();
         self.closed.store(true, Ordering::Relaxed);
         self.close_db(&users);
     }
@@ -499,9 +496,7 @@ impl View for Frozen<'_> {
                 return Ok(());
             }
             visited += 1;
-            if visited % CLOSE_CHECK_INTERVAL_KEYS == 0
-                && self.rocks.db.read().unwrap_or_else(PoisonError::into_inner).is_none()
-            {
+            if visited % CLOSE_CHECK_INTERVAL_KEYS == 0 && self.rocks.db.read().is_none() {
                 return Err(self.rocks.unavailable_error());
             }
             keys.next();
@@ -588,7 +583,7 @@ mod tests {
     /// of blocking.
     #[test]
     fn reads_fail_at_once_while_a_reopen_waits_for_a_hung_call() {
-        let _lock = TEST_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = TEST_LOCK.lock();
         let directory = tempfile::tempdir().expect("a directory");
         let rocks = Arc::new(Rocks::open(directory.path()).expect("it opens"));
         let hangs = rocks.db().expect("it is open");
@@ -606,7 +601,7 @@ mod tests {
     /// replay.
     #[test]
     fn nobody_waits_for_a_store_that_is_being_opened_again() {
-        let _lock = TEST_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = TEST_LOCK.lock();
         let directory = tempfile::tempdir().expect("a directory");
         let rocks = Arc::new(Rocks::open(directory.path()).expect("it opens"));
         let mut batch = Batch::default();
@@ -618,7 +613,7 @@ mod tests {
         let on = baton_messages::sync::Mutex::new(on);
         let pause = move || {
             let _ = arrived.send(());
-            let _ = on.lock().expect("once").recv();
+            let _ = on.lock().recv();
         };
         fail::cfg_callback("storage.reopening", pause).expect("the place can be armed");
         let opening = rocks.clone();

@@ -23,7 +23,6 @@ impl Store {
     /// # Errors
     ///
     /// Returns an error if the device fails.
-    #[doc(hidden)]
     pub async fn restore_roster(&self, roster: &Roster) -> Result<(), StoreError> {
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::RESTORED_ROSTER, encode(roster));

@@ -33,9 +33,6 @@ pub fn seed_rng(seed: Option<u64>) {
     SEED.set(seed);
 }
 
-#[doc(hidden)]
-pub use self::seed_rng as seed_chance;
-
 /// The tokio runtime, adapted for openraft.
 #[derive(Debug)]
 pub struct Runtime(TokioRuntime);
@@ -50,9 +47,6 @@ enum Source {
 /// The random number generator for openraft.
 #[derive(Debug)]
 pub struct SeedableRandom(Source);
-
-#[doc(hidden)]
-pub use self::SeedableRandom as Chance;
 
 impl SeedableRandom {
     #[allow(clippy::disallowed_methods, reason = "the machine's entropy, where no seed is set")]

@@ -3,8 +3,6 @@
 //! A stored header has only its proposer's address, but a published header also carries the public key. The table is
 //! local to a node and grants no authority: the engine determines the proposer.
 
-use std::sync::PoisonError;
-
 use baton_messages::chain::Signer;
 use baton_messages::codec::encode;
 use baton_messages::types::Hash;
@@ -35,7 +33,7 @@ fn matches_address(signer: &Signer) -> bool {
 }
 
 impl Chain {
-    /// Returns the table and the key of the follow record, which is the only key in a store of an older version.
+    /// Returns the table and the key of the follow record, which may be the only key that a store has.
     pub(crate) fn known_signers(&self) -> impl Iterator<Item = &Signer> {
         let followed = self.follow.iter().map(|record| &record.signer);
         followed
@@ -47,14 +45,14 @@ impl Chain {
 impl Inner {
     /// Adds keys to the table without a sync. Returns `true` if one of them is new.
     pub(crate) fn add_signers(&self, signers: &[Signer]) -> Result<bool, StoreError> {
-        let chain = || self.chain.read().unwrap_or_else(PoisonError::into_inner);
+        let chain = || self.chain.read();
         let is_new = |table: &[Signer], signer: &Signer| {
             table.iter().all(|known| known.address != signer.address) && matches_address(signer)
         };
         if !signers.iter().any(|signer| is_new(&chain().signers, signer)) {
             return Ok(false);
         }
-        let _chain_lock = self.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _chain_lock = self.chain_lock.lock();
         if let Some(trouble) = self.jobs.trouble() {
             return Err(trouble);
         }
@@ -70,7 +68,7 @@ impl Inner {
         let mut batch = Batch::default();
         put(&mut batch, &table);
         self.report_err(self.backend.write(batch))?;
-        self.chain.write().unwrap_or_else(PoisonError::into_inner).signers = table;
+        self.chain.write().signers = table;
         Ok(true)
     }
 }

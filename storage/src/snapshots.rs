@@ -18,8 +18,8 @@ mod uploads;
 
 use std::io;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
 
 use baton_messages::chain::{SignedHeader, Signer};
 use baton_messages::codec;
@@ -123,9 +123,6 @@ pub struct StoredSnapshot {
     pub is_complete: bool,
 }
 
-#[doc(hidden)]
-pub use self::StoredSnapshot as Kept;
-
 /// A handle to a node's state snapshots. Clones share the same state.
 #[derive(Clone)]
 pub struct Snapshots {
@@ -191,7 +188,7 @@ impl Snapshots {
     }
 
     fn creation(&self) -> MutexGuard<'_, CreationState> {
-        self.creation.lock().unwrap_or_else(PoisonError::into_inner)
+        self.creation.lock()
     }
 
     /// Returns the height of the newest complete snapshot, if any.
@@ -499,7 +496,6 @@ impl Snapshots {
     /// # Errors
     ///
     /// Returns an error if a file cannot be read or removed.
-    #[doc(hidden)]
     pub fn checked_chunk(&self, height: Height, index: u32, hash: Hash) -> io::Result<Option<Bytes>> {
         let is_listed = |offer: Offer| offer.manifest.chunks.get(index as usize) == Some(&hash);
         let chunk = self.chunk(height, index, hash)?;

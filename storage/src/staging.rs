@@ -1,8 +1,7 @@
 //! The staging area, where a state snapshot is assembled and verified before it replaces the engine's state.
 //!
 //! The area mirrors the engine's four column families under a reserved key prefix in `Family::Bodies`. It has
-//! no column family of its own, because an additional family would prevent older versions of baton from
-//! opening the store.
+//! no column family of its own, because the set of families is part of the store's format.
 //!
 //! On disk, an engine can also stage whole table files (`rocks/tables.rs`), which the database adopts without copying.
 //!
@@ -16,8 +15,8 @@ mod file_tests;
 mod staged;
 
 use std::ops::{Bound, ControlFlow};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 
 use bytes::Bytes;
 use tracing::{info, warn};
@@ -179,7 +178,7 @@ impl Staging {
         let mut batch = Batch::default();
         clear_staged(&mut batch);
         self.inner.report_err(self.backend().write(batch))?;
-        *self.inner.staged_files.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.inner.staged_files.lock() = None;
         remove_files(self.backend());
         Ok(Arc::new(Staged::new(self.inner.clone())))
     }
@@ -191,7 +190,7 @@ impl Staging {
     ///
     /// Returns an error if the device fails.
     pub fn begin_replacing(&self) -> Result<Replacement, StoreError> {
-        let files = self.inner.staged_files.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let files = self.inner.staged_files.lock().take();
         let gone = || StoreError::Io("the staged files have been removed".into());
         let tables = files.map(|files| files.upgrade().ok_or_else(gone)?.keep()).transpose()?;
         let begun = Replacement::begin(self.backend(), self.backend().generation(), tables);

@@ -76,7 +76,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
-        let chain = self.writer.inner.chain.read().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let chain = self.writer.inner.chain.read();
         Ok((chain.applied.log.map(Into::into), chain.membership.clone()))
     }
 

@@ -1,6 +1,5 @@
 //! Statistics of the storage thread and of the database, for metrics and the watchdog.
 
-use std::sync::PoisonError;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -32,7 +31,6 @@ pub struct Stats {
 
 /// The use of the database's block cache, and the stalls of its writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Usage {
     /// Number of table blocks that were found in the cache.
     pub cache_hits: u64,
@@ -88,7 +86,7 @@ impl Counters {
             append: self.append.total(),
             append_sync: self.append_sync.total(),
             apply: self.apply.total(),
-            busy_since: *self.busy_since.lock().unwrap_or_else(PoisonError::into_inner),
+            busy_since: *self.busy_since.lock(),
         }
     }
 }

@@ -6,7 +6,7 @@
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use baton_messages::codec::encode;
 use baton_messages::command::{COMMAND_VERSION, Lane};
@@ -104,7 +104,7 @@ impl From<StoreError> for OpenError {
         match error {
             StoreError::Corrupt(reason) => Self::Damaged(reason),
             StoreError::Newer(reason) => Self::NewerEntries(reason),
-            StoreError::Io(_) | StoreError::Full(_) => Self::Io(error.to_string()),
+            StoreError::Io(_) | StoreError::Down(_) | StoreError::Full(_) => Self::Io(error.to_string()),
         }
     }
 }
@@ -294,7 +294,6 @@ impl Store {
     }
 
     /// Returns the genesis of the store in a directory, without changing the store. Returns `None` if it is unreadable.
-    #[doc(hidden)]
     #[must_use]
     pub fn peek_genesis(path: &Path) -> Option<Genesis> {
         if !Rocks::exists(path) {
@@ -395,7 +394,7 @@ impl Store {
     /// Returns the ID of the store's cluster, or `None` if it has not joined or formed one.
     #[must_use]
     pub fn cluster(&self) -> Option<Uuid> {
-        *self.inner.cluster.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.inner.cluster.lock()
     }
 
     /// Binds the store to a cluster permanently. The change is durable on return.
@@ -447,7 +446,7 @@ impl Store {
     async fn enter_cluster(&self, cluster: Uuid, mut batch: Batch) -> Result<(), StoreError> {
         batch.put(Family::Meta, meta::CLUSTER, encode(&cluster));
         self.inner.jobs.run(Kind::Other, batch, true).await?;
-        *self.inner.cluster.lock().unwrap_or_else(PoisonError::into_inner) = Some(cluster);
+        *self.inner.cluster.lock() = Some(cluster);
         Ok(())
     }
 
@@ -479,7 +478,7 @@ impl Store {
     ///
     /// Returns an error if the device fails.
     pub async fn rests_on(&self, id: LogId) -> Result<bool, StoreError> {
-        let applied = self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).applied.log;
+        let applied = self.inner.chain.read().applied.log;
         if applied.is_none_or(|applied| applied.index < id.index) {
             return Ok(false);
         }
@@ -603,7 +602,7 @@ impl Store {
 
     fn reopen_now(&self) -> Result<(), OpenError> {
         let inner = &self.inner;
-        let _lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = inner.chain_lock.lock();
         // Make concurrent writes fail before they reach the device.
         inner.jobs.report(&StoreError::reopening());
         inner.backend.reopen(&|read| inner.verify_identity(read))?;
@@ -611,8 +610,8 @@ impl Store {
         let chain = Chain::load(&*inner.backend, &inner.genesis)?;
         chain.expect_known(self.known_command_version())?;
         inner.log.reload(&*inner.backend)?;
-        *inner.cluster.lock().unwrap_or_else(PoisonError::into_inner) = read_cluster(&*inner.backend)?;
-        *inner.chain.write().unwrap_or_else(PoisonError::into_inner) = chain;
+        *inner.cluster.lock() = read_cluster(&*inner.backend)?;
+        *inner.chain.write() = chain;
         inner.jobs.clear_failure();
         Ok(())
     }

@@ -5,7 +5,6 @@
 //! backfill the bodies as usual.
 
 use std::collections::BTreeMap;
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
 use baton_messages::codec::encode;
@@ -64,7 +63,6 @@ pub enum TakeOverError {
 
 /// The state with which a new cluster continues the chain, beside its blocks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Continuation {
     /// The forced-inclusion position after the tip, if the chain uses forced inclusion.
     pub forced: Option<ForcedPosition>,
@@ -80,7 +78,8 @@ impl Writer {
     /// Converts the store into that of a cluster whose sole voter is `member`. The tip must have the given
     /// `height` and `hash`.
     ///
-    /// The change is atomic and durable on return. The store must be reopened before any further use.
+    /// The change includes `continuation`, and is atomic and durable on return. The store must be reopened before any
+    /// further use.
     ///
     /// `guard_term` is the highest term recorded in the member's double-sign guard. The guard refuses to sign
     /// in older terms, so the new cluster starts with a term above `guard_term` (P2).
@@ -89,22 +88,6 @@ impl Writer {
     ///
     /// Returns an error if a precondition is not met or the store fails. See `TakeOverError`.
     pub async fn take_over(
-        &self,
-        height: Height,
-        hash: Hash,
-        member: Member,
-        cluster: Uuid,
-        guard_term: Term,
-    ) -> Result<(), TakeOverError> {
-        self.take_over_with(height, hash, member, cluster, guard_term, Continuation::default()).await
-    }
-
-    /// Like [`Writer::take_over`], and applies `continuation` in the same write.
-    ///
-    /// # Errors
-    ///
-    /// Fails like [`Writer::take_over`].
-    pub async fn take_over_with(
         &self,
         height: Height,
         hash: Hash,
@@ -130,8 +113,8 @@ impl Writer {
     ) -> Result<Batch, TakeOverError> {
         let inner = &*self.inner;
         let last_da_height = Reader::new(self.inner.clone()).last_da_height()?;
-        let _lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
-        let here = inner.chain.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let _lock = inner.chain_lock.lock();
+        let here = inner.chain.read().clone();
         {
             let log = inner.log.lock();
             if log.last.is_some() || log.vote.is_some() || here.applied.log.is_some() {

@@ -7,8 +7,8 @@
 //! * `backfill` stores the bodies that a snapshot skipped, and `prune` removes old bodies.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 
 use baton_messages::chain::Block;
 use baton_messages::codec::encode;
@@ -171,7 +171,7 @@ impl Writer {
     fn apply(&self, entries: &[Entry], with_bodies: bool) -> Result<Vec<Verdict>, StoreError> {
         let Some(last) = entries.last() else { return Ok(vec![]) };
         let inner = &*self.inner;
-        let chain_lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let chain_lock = inner.chain_lock.lock();
         let outcome =
             self.draft_and_write(entries, with_bodies).inspect_err(|error| inner.jobs.report(error))?;
         drop(chain_lock);
@@ -204,12 +204,12 @@ impl Writer {
             return Err(trouble);
         }
         let (applied, command_version, others_sign) = {
-            let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+            let chain = inner.chain.read();
             (chain.applied, chain.command_version, chain.others_sign)
         };
         // Check that the entries are consecutive, but only if the store belongs to a cluster. openraft's test
         // suite uses stores without a cluster, and it applies entries that are not consecutive.
-        if inner.cluster.lock().unwrap_or_else(PoisonError::into_inner).is_some() {
+        if inner.cluster.lock().is_some() {
             check_consecutive(applied.log, entries)?;
         }
         let mut draft = Draft {
@@ -281,7 +281,7 @@ impl Writer {
         record: Option<&FollowRecord>,
     ) -> Result<Vec<Verdict>, StoreError> {
         let inner = &*self.inner;
-        let chain_lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let chain_lock = inner.chain_lock.lock();
         let outcome = self.draft_followed(commands, record).inspect_err(|error| inner.jobs.report(error))?;
         drop(chain_lock);
         let (verdicts, tip) = outcome;
@@ -311,7 +311,7 @@ impl Writer {
             return Err(StoreError::Io("this store became a cluster member's: reopen it".into()));
         }
         let (applied, command_version, others_sign) = {
-            let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+            let chain = inner.chain.read();
             (chain.applied, chain.command_version, chain.others_sign)
         };
         let mut draft = Draft {
@@ -349,7 +349,7 @@ impl Writer {
     }
 
     pub(crate) fn chain(&self) -> RwLockWriteGuard<'_, Chain> {
-        self.inner.chain.write().unwrap_or_else(PoisonError::into_inner)
+        self.inner.chain.write()
     }
 
     /// Builds a snapshot of the applied state and stores it as the current snapshot.
@@ -363,7 +363,7 @@ impl Writer {
     pub fn build_head(&self) -> Result<Head, StoreError> {
         // Mark the store as failed on an error. The build may be the only reader of a corrupt record. Unless
         // the failure is reported here, the build is retried forever.
-        let _lock = self.inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = self.inner.chain_lock.lock();
         self.make_head().inspect_err(|error| self.inner.jobs.report(error))
     }
 
@@ -376,10 +376,9 @@ impl Writer {
     ///
     /// Returns an error if the device fails or the data is corrupt.
     pub fn whole_head(&self) -> Result<Option<Head>, StoreError> {
-        let _lock = self.inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = self.inner.chain_lock.lock();
         let Some(stored) = self.current_head()? else { return Ok(None) };
-        let shared_queue =
-            self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).shared_queue.contents();
+        let shared_queue = self.inner.chain.read().shared_queue.contents();
         if shared_queue.is_none() {
             return Ok(Some(stored));
         }
@@ -390,7 +389,7 @@ impl Writer {
     /// The caller must hold the chain lock.
     fn make_head(&self) -> Result<Head, StoreError> {
         let inner = &*self.inner;
-        let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+        let chain = inner.chain.read();
         let (applied, command_version) = (chain.applied, chain.command_version);
         let membership = MembershipRecord::from(&chain.membership);
         let horizon = chain.missing.last().map_or(inner.genesis.initial_height, |(_, last)| last.next());
@@ -454,9 +453,9 @@ impl Writer {
 
     fn write_head(&self, head: &Head, shared_queue: Option<&Contents>) -> Result<(), HeadError> {
         let inner = &*self.inner;
-        let _lock = inner.chain_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = inner.chain_lock.lock();
         let (tip, mut missing) = {
-            let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+            let chain = inner.chain.read();
             (chain.tip(), chain.missing.clone())
         };
         head.check(&inner.genesis, &tip)?;
@@ -505,7 +504,7 @@ impl Writer {
         if head.command_version != FIRST_COMMAND_VERSION {
             put_command_version(&mut batch, head.command_version);
         }
-        let paused_before = self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).pause.is_some();
+        let paused_before = self.inner.chain.read().pause.is_some();
         if head.pause.is_some() || paused_before {
             put_pause(&mut batch, head.pause.as_deref());
         }
@@ -542,7 +541,7 @@ impl Writer {
     pub async fn backfill(&self, blocks: &[Backfill]) -> Result<Option<(Height, Hash)>, BackfillError> {
         let inner = &*self.inner;
         let _maintenance = inner.maintenance_lock.lock().await;
-        let mut missing = inner.chain.read().unwrap_or_else(PoisonError::into_inner).missing.clone();
+        let mut missing = inner.chain.read().missing.clone();
         let mut batch = Batch::default();
         let mut above: Option<Arc<Block>> = None;
         for backfill in blocks {
@@ -570,7 +569,7 @@ impl Writer {
         let _maintenance = inner.maintenance_lock.lock().await;
         let logged = inner.log.lock().lowest_block();
         let (pruned, tip, mut missing) = {
-            let chain = inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+            let chain = inner.chain.read();
             (chain.pruned, chain.tip().height, chain.missing.clone())
         };
         // Keep the tip's body, because the next block includes the hash of its data.
@@ -678,7 +677,7 @@ impl Writer {
             return Ok(());
         }
         let below = chain::header(&*self.inner.backend, block.height().previous())?;
-        let pruned = self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).pruned;
+        let pruned = self.inner.chain.read().pruned;
         if below.is_none() && block.height() <= pruned.next() {
             return Ok(());
         }
@@ -755,7 +754,7 @@ impl Draft<'_> {
             EntryPayload::Membership(membership) => {
                 let membership = StoredMembership::new(Some(entry.log_id), membership.clone());
                 self.inner.mark_if_member(&membership, &mut self.batch);
-                let chain = || self.inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+                let chain = || self.inner.chain.read();
                 let before = self.membership.take().unwrap_or_else(|| chain().membership.clone());
                 if self.inner.has_other_voters(&before) {
                     let on = self.inner.has_other_voters(&membership) || !self.inner.led_in(term);
@@ -798,8 +797,7 @@ impl Draft<'_> {
                 Ok(Verdict::Recorded)
             }
             Command::Queue(entry) => {
-                let (chain, tip) =
-                    (self.inner.chain.read().unwrap_or_else(PoisonError::into_inner), self.applied.tip);
+                let (chain, tip) = (self.inner.chain.read(), self.applied.tip);
                 let follows =
                     self.shared_queue.entry(&chain.shared_queue, (term, tip.hash), entry, &mut self.batch);
                 Ok(if follows { Verdict::Recorded } else { Verdict::Refused(Refusal::OutOfOrder, tip) })
@@ -810,7 +808,7 @@ impl Draft<'_> {
     }
 
     fn change_keys(&mut self, entry: &KeyEntry) -> Verdict {
-        let stored = || self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).keys.clone();
+        let stored = || self.inner.chain.read().keys.clone();
         let mut keys = self.keys.clone().unwrap_or_else(stored);
         let is_move =
             matches!(entry, KeyEntry::Claim(key, _) | KeyEntry::Settle(key, _) if *key == DA_MOVE_KEY);
@@ -829,7 +827,7 @@ impl Draft<'_> {
 
     /// Replaces the record of the cluster's settings, as a compare-and-set on its revision.
     fn replace_settings(&mut self, entry: &SettingsEntry) -> Verdict {
-        let stored = || self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).settings.clone();
+        let stored = || self.inner.chain.read().settings.clone();
         let current = self.settings.clone().or_else(stored).map_or(0, |record| record.revision);
         let SettingsRecord { revision, settings } = &*entry.record;
         let follows = current.checked_add(1) == Some(*revision);
@@ -842,7 +840,7 @@ impl Draft<'_> {
     }
 
     fn change_notes(&mut self, change: impl FnOnce(&mut DaNotes)) {
-        let before = || self.inner.chain.read().unwrap_or_else(PoisonError::into_inner).da_notes.clone();
+        let before = || self.inner.chain.read().da_notes.clone();
         let mut notes = self.da_notes.take().unwrap_or_else(before);
         change(&mut notes);
         self.da_notes = Some(notes);
@@ -915,7 +913,7 @@ impl Draft<'_> {
             self.places.insert(tip.hash, tip);
             self.headers.insert(tip.height, tip.hash);
             self.blocks.push(entry.block.clone());
-            let chain = self.inner.chain.read().unwrap_or_else(PoisonError::into_inner);
+            let chain = self.inner.chain.read();
             self.shared_queue.block(&chain.shared_queue, entry.block.txs(), &mut self.batch);
         }
         if let Some(tail) = &entry.tail {

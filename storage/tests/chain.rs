@@ -128,12 +128,12 @@ fn an_applied_batch_emits_one_event_with_its_outcome() {
         normal(1, 4, Command::Included(Height(2))),
     ];
     writer.import(&log).unwrap();
-    let event = events.lock().unwrap().pop().unwrap();
+    let event = events.lock().pop().unwrap();
     assert_eq!(event.tip, tip_of(&chain[1], 1));
     assert_eq!((event.index, event.term), (LogIndex(4), Term(1)));
     assert_eq!(event.refused, [(LogIndex(4), Refusal::OutOfOrder)]);
     assert_eq!(store.reader().applied(), Some((LogIndex(4), Term(1))));
-    assert!(events.lock().unwrap().is_empty());
+    assert!(events.lock().is_empty());
 }
 
 #[test]

@@ -97,7 +97,10 @@ async fn a_converted_checkpoint_has_the_chain_and_no_vote() {
         assert_eq!(point[..], [1, u8::try_from(tip.height().0).unwrap(), 0, 0, 0], "the encoding is stable");
         let own = Member { storage: NEW_STORAGE, ..Member::default() };
         let writer = restored.writer(no_notify());
-        writer.take_over(tip.height(), tip.hash(), own, Uuid::from_u128(2), Term(3)).await.unwrap();
+        writer
+            .take_over(tip.height(), tip.hash(), own, Uuid::from_u128(2), Term(3), Default::default())
+            .await
+            .unwrap();
     }
 }
 

@@ -127,18 +127,22 @@ async fn a_pause_survives_restarts_and_snapshots_until_it_is_lifted() {
     let store = create(&disk);
     let entries = [normal(1, 1, Command::Activate(COMMAND_VERSION)), normal(1, 2, paused("da"))];
     assert_eq!(store.writer(no_notify()).commit(&entries), Ok(vec![Verdict::Recorded; 2]));
-    assert_eq!(store.reader().pause().as_deref(), Some("da"));
+    assert_eq!(store.reader().pause().map(String::from).as_deref(), Some("da"));
     let head = store.writer(no_notify()).build_head().unwrap();
     disk.crash(Keep::All);
     let store = reopen(&disk);
-    assert_eq!(store.reader().pause().as_deref(), Some("da"), "it is part of what is stored");
+    assert_eq!(
+        store.reader().pause().map(String::from).as_deref(),
+        Some("da"),
+        "it is part of what is stored"
+    );
 
     let other = Disk::new();
     let follower = create(&other);
     let sent = Head::decode(&head.encode()).unwrap();
     assert_eq!(sent, head);
     follower.writer(no_notify()).install_head(sent).await.unwrap();
-    assert_eq!(follower.reader().pause().as_deref(), Some("da"), "a snapshot carries it");
+    assert_eq!(follower.reader().pause().map(String::from).as_deref(), Some("da"), "a snapshot carries it");
 
     store
         .writer(no_notify())

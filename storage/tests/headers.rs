@@ -60,7 +60,7 @@ async fn a_header_only_store_keeps_signatures_and_lacks_all_bodies() {
     let member = Member { name: "a".into(), storage: STORAGE, ..Member::default() };
     let taken = store
         .writer(no_notify())
-        .take_over(Height(5), chain[4].hash(), member, Uuid::from_u128(7), Term(0))
+        .take_over(Height(5), chain[4].hash(), member, Uuid::from_u128(7), Term(0), Default::default())
         .await;
     assert_eq!(taken, Err(TakeOverError::Missing(Height(1))), "a chain does not go on without its blocks");
 }

@@ -283,7 +283,7 @@ impl SlowStore {
         let hook: Hook = Arc::new(move |effect| {
             if effect == Effect::BeforeSync {
                 began.send(()).expect("the test listens");
-                wait.lock().unwrap().recv().expect("the test lets the sync go on");
+                wait.lock().recv().expect("the test lets the sync go on");
             }
             EffectOutcome::Continue
         });
@@ -307,7 +307,7 @@ async fn start_append(
     let done = done.clone();
     tokio::spawn(async move {
         receiver.await.unwrap().unwrap();
-        done.lock().unwrap().push(format!("append {index}"));
+        done.lock().push(format!("append {index}"));
     })
 }
 
@@ -328,7 +328,7 @@ async fn jobs_that_wait_share_one_sync_and_keep_their_order() {
     let (mut voter, completions) = (log.clone(), done.clone());
     waiting.push(tokio::spawn(async move {
         voter.save_vote(&Vote::new(5, MemberId(1))).await.unwrap();
-        completions.lock().unwrap().push("vote".to_owned());
+        completions.lock().push("vote".to_owned());
     }));
     while slow.store.stats().queue_length < 22 {
         yield_now().await;
@@ -345,7 +345,7 @@ async fn jobs_that_wait_share_one_sync_and_keep_their_order() {
     }
     assert_eq!(slow.store.stats().fsyncs - before.fsyncs, 2);
     assert_eq!(slow.store.stats().jobs - before.jobs, 22);
-    let done = done.lock().unwrap().clone();
+    let done = done.lock().clone();
     let mut expected: Vec<String> = (0..=20).map(|index| format!("append {index}")).collect();
     expected.push("vote".to_owned());
     assert_eq!(done, expected);

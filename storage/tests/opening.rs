@@ -198,7 +198,7 @@ fn a_directory_is_in_use_until_its_store_is_closed() {
     let next = Store::open(options).unwrap();
     assert_eq!(next.identity().boot, 2);
     // Calls on a closed store's handles fail safely.
-    assert!(matches!(backend.get(Family::Meta, b"boot"), Err(StoreError::Io(_))));
+    assert_eq!(backend.get(Family::Meta, b"boot"), Err(StoreError::closed()));
     assert_eq!(reader.tip(), next.reader().tip());
 }
 

@@ -74,7 +74,11 @@ async fn keys_survive_a_checkpoint_and_a_takeover() {
     Store::open_checkpoint(at("copy"), None).unwrap().leave_cluster(STORAGE, key(1), vec![]).await.unwrap();
     let restored = Store::open(at("copy")).unwrap();
     let (tip, own) = (restored.reader().tip(), Member { storage: STORAGE, ..Member::default() });
-    restored.writer(no_notify()).take_over(tip.height, tip.hash, own, Uuid::nil(), Term(1)).await.unwrap();
+    restored
+        .writer(no_notify())
+        .take_over(tip.height, tip.hash, own, Uuid::nil(), Term(1), Default::default())
+        .await
+        .unwrap();
     restored.close();
     assert_eq!(Store::open(at("copy")).unwrap().reader().signers(), [key(1), key(2)]);
 }

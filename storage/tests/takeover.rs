@@ -45,7 +45,10 @@ fn member() -> Member {
 }
 
 async fn take_over(store: &Store, block: &Block) -> Result<(), TakeOverError> {
-    store.writer(no_notify()).take_over(block.height(), block.hash(), member(), CLUSTER, Term(0)).await
+    store
+        .writer(no_notify())
+        .take_over(block.height(), block.hash(), member(), CLUSTER, Term(0), Default::default())
+        .await
 }
 
 #[tokio::test]
@@ -83,7 +86,10 @@ async fn a_takeover_turns_a_full_nodes_store_into_a_sole_voters_store() {
 async fn terms_begin_above_the_one_in_which_the_guard_signed_last() {
     let (disk, store, chain) = followed(5, true).await;
     let writer = store.writer(no_notify());
-    writer.take_over(Height(5), chain[4].hash(), member(), CLUSTER, Term(7)).await.unwrap();
+    writer
+        .take_over(Height(5), chain[4].hash(), member(), CLUSTER, Term(7), Default::default())
+        .await
+        .unwrap();
     disk.crash(Keep::None);
     let vote = reopen(&disk).log().read_vote().await.unwrap().expect("one is there");
     assert_eq!((vote.leader_id.term, vote.committed), (7, false));
@@ -141,7 +147,8 @@ async fn a_takeover_requires_the_signed_tip_of_an_unforked_chain() {
     let refused = take_over(&store, &chain[3]).await;
     assert!(matches!(refused, Err(TakeOverError::OtherTip { .. })), "{refused:?}");
     let writer = store.writer(no_notify());
-    let refused = writer.take_over(Height(5), Hash([8; 32]), member(), CLUSTER, Term(0)).await;
+    let refused =
+        writer.take_over(Height(5), Hash([8; 32]), member(), CLUSTER, Term(0), Default::default()).await;
     assert!(matches!(refused, Err(TakeOverError::OtherTip { .. })), "{refused:?}");
 
     let first = SignedHeader { header: chain[2].header().clone(), ..SignedHeader::default() };
@@ -178,10 +185,7 @@ async fn skipped_blocks_become_a_gap_that_the_backfill_closes() {
     let mut continuation = baton_storage::Continuation::default();
     continuation.refetches_from = Some(Height(3));
     let writer = store.writer(no_notify());
-    writer
-        .take_over_with(Height(6), chain[5].hash(), member(), CLUSTER, Term(0), continuation)
-        .await
-        .unwrap();
+    writer.take_over(Height(6), chain[5].hash(), member(), CLUSTER, Term(0), continuation).await.unwrap();
     disk.crash(Keep::None);
     let store = reopen(&disk);
     assert_eq!((store.reader().pruned(), store.reader().gaps()), (Height(2), vec![(Height(3), Height(4))]));
@@ -199,7 +203,7 @@ async fn blocks_that_return_after_a_takeover_change_no_verdict() {
     writer.follow_base(last, signature(last).signature, &record(6)).unwrap();
     let mut continuation = baton_storage::Continuation::default();
     continuation.refetches_from = Some(Height(4));
-    writer.take_over_with(Height(6), last.hash(), member(), CLUSTER, Term(0), continuation).await.unwrap();
+    writer.take_over(Height(6), last.hash(), member(), CLUSTER, Term(0), continuation).await.unwrap();
     disk.crash(Keep::None);
     let store = reopen(&disk);
     let restored = store.writer(no_notify());

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154  # scripts/lib.sh sets $root
 # Splits a release's guides into blocks, and finds the blocks that nothing runs.
 
-# Writes each block on stdin to a file like keys.02.
+# Writes each block on stdin to a file like backup.02.
 unpack() { # directory
     mkdir "$1"
     DIRECTORY=$1 awk '

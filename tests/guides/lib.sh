@@ -13,8 +13,6 @@ trap 'status=$?; set +x; ((status == 0)) || tail -n 12 "$STAGE"/*.log ./*.log >&
 # Pairs of a text in the guides and its replacement, for every block.
 everywhere=()
 
-has_block() { grep -qsF -- "$2" "$BLOCKS/$1"*; } # start of a page's name, text
-
 # Prints the first block that contains a text, and records its use.
 text_of() { # start of a page's name, text, [placeholder, value]...
     local - files text

@@ -3,7 +3,7 @@
 # `admin` has sudo, and a login prints a greeting. Users, keys and units exist only below $STAGE.
 
 export SSH_USER=admin
-rm "$STAGE"/bin/{ssh,scp,systemctl}
+rm "$STAGE"/bin/{ssh,scp,systemctl,systemd-run}
 # The unit's sandbox hides /tmp.
 mount -t tmpfs -o mode=755 tmpfs /usr/local/sbin
 place_program /usr/local/sbin

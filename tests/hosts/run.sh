@@ -5,7 +5,8 @@
 #
 # It must run as root in new network, mount and PID namespaces, so that the guide's addresses, paths and users never
 # touch the machine, and every process ends with the script. Each host has its own address, /etc, /run, /var and
-# /usr/local/bin. `ssh`, `scp` and `systemctl` are the stand-ins in this directory. A `yaml` block is saved as cluster.yaml.
+# /usr/local/bin. `ssh`, `scp`, `systemctl` and `systemd-run` are the stand-ins in this directory. A `yaml` block is saved
+# as cluster.yaml.
 #
 # Hooks in DIRECTORY: HOST.env is added to the environment of that host's node. `before.sh` and `after.sh` are sourced
 # around the guide. With `language=bash` in `before.sh`, the `bash` blocks run in place of the `sh` blocks. If the file
@@ -51,7 +52,7 @@ chmod 755 "$STAGE"
 mkdir -m 755 "$STAGE/bin" "$STAGE/operator" "$STAGE/operator/bin"
 place_program "$STAGE"
 printf '#!/bin/sh\nexec %s/program "$@"\n' "$STAGE" | install /dev/stdin "$STAGE/operator/bin/baton"
-install "$here"/{ssh,scp,systemctl,../../contrib/environment.sh} "$STAGE/bin"
+install "$here"/{ssh,scp,systemctl,systemd-run} "$STAGE/bin"
 export HOST_PATH=$STAGE/bin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 export PATH=$STAGE/operator/bin:$HOST_PATH
 

@@ -310,7 +310,7 @@ empty_treasury() {
     wait $!
 }
 
-# Compares contrib/environment.sh with systemd on random files, and lets the sandbox refuse an archive. Needs machines.sh.
+# Compares `with_environment` with a unit on random files, and lets the sandbox refuse an archive. Needs machines.sh.
 real_units() {
     local pieces=(V_a V_b $'\nV_c=' $'\nV_d = ' $'\nV_e=' '=' ' ' $'\t' $'\n' $'\r\n' '"' "'" "\\" '#' $'\n;' '$' '`' x é) text round count
     cp "$here/../../contrib/environment.sh" "$STAGE/node1/etc"

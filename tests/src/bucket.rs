@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -11,10 +11,10 @@ use baton_actors::retention::archiver::{Metrics, Retention, Setup};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use parking_lot::{Mutex, MutexGuard};
 
 /// The objects and the faults of a [`Bucket`].
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct Contents {
     pub objects: BTreeMap<String, Bytes>,
     /// Whether requests get no reply.
@@ -40,7 +40,7 @@ pub struct Bucket(Arc<Mutex<Contents>>);
 
 impl Bucket {
     pub fn lock(&self) -> MutexGuard<'_, Contents> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     #[must_use]

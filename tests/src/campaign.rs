@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::path::Path;
-use std::sync::Mutex;
-use std::sync::PoisonError;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::history::{Broken, Coverage, Form, History, Outcome};
@@ -93,7 +92,6 @@ fn millis(time: Duration) -> u64 {
 
 /// The themed histories in a campaign.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Themes {
     /// All histories are lists of deeds.
     #[default]
@@ -267,7 +265,7 @@ impl Campaign {
         let themes = self.themes;
         left.reverse();
         let left = Mutex::new(left);
-        let next = || left.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let next = || left.lock().pop();
         let (sender, receiver) = std::sync::mpsc::channel();
         let mut cpu_ms = processor_ms();
         std::thread::scope(|scope| {
@@ -310,7 +308,7 @@ impl Campaign {
                 self.tally.cpu_ms += cpu_ms - before;
                 ended = on_chunk(self);
                 if ended.is_err() {
-                    left.lock().unwrap_or_else(PoisonError::into_inner).clear();
+                    left.lock().clear();
                     break;
                 }
             }
@@ -377,9 +375,15 @@ mod tests {
     fn measured_cpu_time_grows_while_the_process_computes() {
         let before = processor_ms();
         let mut hash = baton_messages::types::Hash::default();
-        while processor_ms() < before + 20 {
+        // All rounds together take seconds.
+        for _ in 0..1_000_000 {
+            if processor_ms() >= before + 20 {
+                break;
+            }
             hash = baton_messages::types::Hash::of(&hash.0);
         }
+        let used = processor_ms() - before;
+        assert!(used >= 20, "a million rounds have used only {used} ms");
     }
 
     #[test]

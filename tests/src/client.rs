@@ -1,13 +1,13 @@
 //! Records the replies that clients received, and checks them against the chain.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::engine::Executed;
 use baton_messages::sequencer::Results;
 use baton_messages::types::{Hash, Place, Tx};
 use baton_storage::Reader;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::moments::{self, Moment};
 
@@ -29,10 +29,8 @@ pub(crate) const QUORUM: usize = usize::MAX;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Owed {
     Local,
-    /// By quorum, from the first block.
+    /// By quorum.
     Quorum,
-    /// By quorum once the node has applied the entry that ends an upgrade.
-    QuorumAfterUpgrade,
 }
 
 /// Classifies a node's acknowledgement as local or by quorum. Create it before the request.
@@ -55,7 +53,6 @@ impl Voucher {
         let is_owed = match self.owed {
             Owed::Local => false,
             Owed::Quorum => true,
-            Owed::QuorumAfterUpgrade => self.reader.command_version() >= SHARED_VERSION,
         };
         // The only member's own disk is the quorum.
         is_owed && self.reader.has_other_members()
@@ -150,7 +147,7 @@ pub struct Oracle(Arc<Mutex<Records>>);
 
 impl Oracle {
     fn lock(&self) -> MutexGuard<'_, Records> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Records that a client is about to submit `tx`.

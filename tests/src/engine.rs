@@ -4,7 +4,7 @@
 //! violations.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -20,6 +20,7 @@ use baton_messages::types::{Hash, Height, StateRoot, Tip, Tx};
 use baton_storage::memory::{Disk, Keep};
 use baton_storage::{Backend, Reader, StateExport, Store};
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use crate::app::ChainApp;
@@ -66,7 +67,7 @@ pub const CALLS: [&str; 7] =
 
 impl Script {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(crate) fn belongs_to(&self, member: usize) {

@@ -18,7 +18,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
-use std::sync::{Arc, LazyLock, OnceLock, PoisonError};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use alloy_consensus::Transaction;
 use alloy_primitives::{Address, B256, U256};
@@ -35,9 +35,7 @@ use baton_messages::types::{Height, Tx};
 use baton_storage::{Backend, Reader, StoreError};
 use futures::FutureExt;
 
-#[doc(hidden)]
 pub use self::pools::pass;
-#[doc(hidden)]
 pub use self::wallets::WalletPools;
 use crate::app::{Sender, SimApp, SimPools};
 use crate::history::{Form, History, Limits, add_late_full_node};
@@ -107,7 +105,7 @@ fn chain() -> Arc<Chain> {
     type Rules = (bool, Option<u64>);
     static CHAINS: LazyLock<Mutex<BTreeMap<Rules, Arc<Chain>>>> = LazyLock::new(Mutex::default);
     let read = || Arc::new(Chain::read(&genesis_file()).expect("the genesis is valid"));
-    let mut chains = CHAINS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut chains = CHAINS.lock();
     Arc::clone(chains.entry((work::HAS_FEES.get(), work::AMSTERDAM.get())).or_insert_with(read))
 }
 
@@ -135,6 +133,7 @@ fn open_with(
         Err(OpenError::Store(StoreError::Io(reason) | StoreError::Full(reason))) => {
             Err(EngineError::Unavailable(reason))
         }
+        Err(OpenError::Store(StoreError::Down(state))) => Err(EngineError::Unavailable(state.to_string())),
         Err(error) => Err(EngineError::Corrupt(error.to_string())),
     }
 }

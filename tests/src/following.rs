@@ -10,23 +10,22 @@ use actix::{Actor, Context, Handler};
 use baton_actors::availability::da;
 use baton_actors::availability::da::DaLayer;
 use baton_actors::execution::engine;
-use baton_actors::execution::syncer::follow::candidates::Limits;
 use baton_actors::execution::syncer::follow::forced;
-use baton_actors::execution::syncer::{self, Restore, follow, retention};
+use baton_actors::execution::syncer::{self, Restore, follow};
 use baton_actors::following::archive_source::Purpose;
+use baton_actors::following::candidates::Limits;
 use baton_actors::following::{da_retriever, p2p, peer_sync};
-use baton_actors::world::World;
+use baton_actors::retention::keeping::{BackfillConfig, HoldSources};
 use baton_messages::chain::Signer;
 use baton_messages::da::Namespace;
 use baton_messages::follow::{GetObserverView, GetSyncView, ObserverView, SyncView};
 use baton_messages::p2p::PeerId;
 use baton_messages::supervisor::IntegrityStop;
 use baton_messages::types::{Height, Timestamp, Tip};
+use baton_ports::world::World;
 use baton_storage::{Reader, Snapshots, Store};
-use baton_wiring::following::{
-    Following, FullNode, Metrics, OnOmission, Parts, PeerPorts, ReadArchive, Settings,
-};
-use baton_wiring::wiring::{Make, Threads};
+use baton_wiring::following::{Following, FullNode, Metrics, OnOmission, Parts, ReadArchive, Settings};
+use baton_wiring::wiring::{Make, PeerPorts, Threads};
 
 use crate::P2pNet;
 use crate::da::FakeDa;
@@ -161,7 +160,17 @@ impl FollowingNode {
             Box::new(move || app.take()) as Make<_>
         });
         let clock = SimClock::showing(Timestamp(START.0.saturating_add_signed(plan.clock_offset)));
+        let archive = machine.archiver().map(|archiver| ReadArchive {
+            archive: archiver.archive,
+            purpose: if restore.is_some() { Purpose::Restore } else { Purpose::Follow },
+            needs_peer: true,
+        });
         let mut following = Following {
+            archive,
+            restore,
+            retention: HoldSources { is_restoring: restore.is_some(), ..HoldSources::default() },
+            on_omission,
+            prunes_headers: machine.prunes_headers(),
             pool: None,
             settings: settings(plan),
             metrics: Metrics::default(),
@@ -192,15 +201,7 @@ impl FollowingNode {
         };
         adjust(&mut following);
         let metrics = following.metrics.clone();
-        let archive = machine.archiver().map(|it| ReadArchive {
-            archive: it.archive,
-            purpose: if restore.is_some() { Purpose::Restore } else { Purpose::Follow },
-            needs_peer: true,
-        });
-        let mut holds = retention::Setup::default();
-        holds.is_restoring = restore.is_some();
-        match following.start_retaining(on_omission, archive, machine.prunes_headers(), holds, restore).await
-        {
+        match following.start().await {
             Ok(wired) => Some(Self { wired, metrics, power: plan.power.clone(), alarms, store }),
             Err(error) => {
                 assert!(plan.power.is_off(), "{error}");
@@ -300,7 +301,7 @@ fn settings(plan: &FollowPlan) -> Settings {
             reply_within,
             retry_after: Duration::from_millis(100),
             log_every: 1_000,
-            backfill: syncer::backfill::Config::default(),
+            backfill: BackfillConfig::default(),
             executes: !plan.light,
         },
         follow: follow::Config {

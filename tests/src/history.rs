@@ -16,7 +16,6 @@
 //! ```
 
 mod aims;
-#[doc(hidden)]
 pub mod archive;
 pub(crate) mod background;
 mod cache;

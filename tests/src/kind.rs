@@ -28,7 +28,6 @@ const MIX: [(&str, bool); 11] = [
 
 /// A cluster size and an app. Together with a seed, they determine a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct Kind {
     /// Whether the chain runs the EVM instead of the key-value app.
     pub is_ethereum: bool,
@@ -105,7 +104,6 @@ impl fmt::Display for Kind {
 
 /// The chains of a batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Chains {
     #[default]
     KeyValue,

@@ -38,11 +38,10 @@
 //! });
 //! ```
 
-#![allow(clippy::disallowed_types, reason = "only the locks of the node are checked")]
-
 mod ahead;
 mod alone;
 mod app;
+pub mod bare;
 mod bucket;
 pub mod campaign;
 mod client;
@@ -86,7 +85,6 @@ pub use alone::is_alone;
 pub use app::{ChainApp, RuleFiles, Sender, SimApp, SimPools};
 pub use bucket::{Bucket, Contents as BucketContents};
 pub use client::{Ack, Oracle};
-#[doc(hidden)]
 pub use cluster::log_position;
 pub use cluster::{
     AdjustNode, Cluster, ClusterPlan, DaCall, DaCluster, DaState, HEARTBEAT, Hardship, Mishap, Readers,
@@ -98,7 +96,6 @@ pub use following::{FollowPlan, FollowingNode, check_follows};
 pub use key::{KeyFault, KeyPlan, KeyService, Keys, Rotation, SimKey};
 pub use neighbours::Neighbours;
 pub use net::{Net, SeenLives, Weather};
-#[doc(hidden)]
 pub use node::settings::recommended as recommended_options;
 pub use node::{Adjust, MAX_CLOCK_DRIFT, Machine, MakeEngine, Node, Plan, check_chain, check_chains};
 pub use p2p_net::{P2pNet, Peering, Script as PeerScript};

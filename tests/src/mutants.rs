@@ -8,17 +8,18 @@ mod directed;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use baton_messages::mutation::{Mutation, plant};
+use directed::Directed;
+use parking_lot::Mutex;
 
 use crate::history::da::DaHistory;
 use crate::history::{Broken, Event, Form, History, Outcome};
 use crate::kind::Kind;
 use crate::story;
 use crate::themes::Theme;
-use directed::Directed;
 
 /// Number of seeds within which every mutation must be found.
 pub const LIMIT: u64 = 200;
@@ -185,12 +186,12 @@ pub fn hunt_all(
                     let others = seeds.clone().filter(|seed| Some(*seed) != first);
                     let hunt = hunt(*mutation, first.into_iter().chain(others), compares);
                     on_result(&hunt);
-                    hunts.lock().unwrap_or_else(PoisonError::into_inner).push(hunt);
+                    hunts.lock().push(hunt);
                 }
             });
         }
     });
-    let mut hunts = hunts.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let mut hunts = hunts.into_inner();
     hunts.sort_by_key(|hunt| hunt.mutation);
     hunts
 }

@@ -13,7 +13,7 @@ use baton_messages::p2p::{
 };
 use baton_messages::types::{Height, Tx};
 use baton_storage::Reader;
-use baton_wiring::following::PeerPorts;
+use baton_wiring::wiring::PeerPorts;
 use bytes::Bytes;
 
 /// An actor that plays the honest and the malicious peer.

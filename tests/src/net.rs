@@ -13,7 +13,7 @@ mod wires;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use baton_actors::consensus::raft::transport::progress::unless_stalled;
@@ -24,15 +24,15 @@ use baton_messages::types::{Hash, Member};
 use baton_transport::cluster::Limits;
 use baton_transport::cluster::boots::{Boot, BootRecords, judge};
 use baton_transport::cluster::hello::{Cause, Expected, Hello, Refusal};
+use beacons::{Beacon, Beacons};
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 use uuid::Uuid;
-
-use beacons::{Beacon, Beacons};
 use wires::{Connection, Direction, Frame, Wires};
 
 /// The latest boot of each peer that one member has seen, by the peer's storage UUID.
@@ -185,7 +185,7 @@ impl Net {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Changes the network conditions.
@@ -450,14 +450,10 @@ struct Endpoint {
     beacons: Arc<Mutex<Beacons>>,
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Applies the real transport's admission checks to `peer`, and records its boot.
 fn admit(expected: &Expected<'_>, peer: &Hello, seen: &SeenLives) -> Result<(), Refusal> {
     expected.check(peer)?;
-    let mut seen: MutexGuard<'_, BootRecords> = locked(seen);
+    let mut seen: MutexGuard<'_, BootRecords> = seen.lock();
     if judge(&seen, peer)? {
         seen.insert(peer.storage, Boot { boot: peer.boot, run: peer.run });
     }
@@ -466,7 +462,7 @@ fn admit(expected: &Expected<'_>, peer: &Hello, seen: &SeenLives) -> Result<(), 
 
 impl Endpoint {
     fn own(&self) -> Arc<Hello> {
-        locked(&self.own).clone()
+        self.own.lock().clone()
     }
 
     fn refused(&self, refusal: Refusal) -> CallError {
@@ -490,8 +486,8 @@ impl Endpoint {
 
     async fn closed(self, storage: Uuid, after: Duration) {
         tokio::time::sleep(after).await;
-        locked(&self.beacons).forget(storage);
-        let gone = locked(&self.gone).clone();
+        self.beacons.lock().forget(storage);
+        let gone = self.gone.lock().clone();
         if let Some(gone) = gone {
             gone(storage);
         }
@@ -519,8 +515,8 @@ impl Endpoint {
             }
             Err(refusal) | Ok(Err(refusal)) => Err(self.refused(refusal)),
             Ok(Ok(())) => {
-                locked(&self.beacons).record_data(caller.storage);
-                let serve = locked(&self.serve).clone();
+                self.beacons.lock().record_data(caller.storage);
+                let serve = self.serve.lock().clone();
                 match serve {
                     None => Err(CallError::Unreachable("nobody serves there".to_owned())),
                     Some(serve) => match serve(caller.caller(), class, request).await {
@@ -627,7 +623,7 @@ impl Endpoint {
             None => std::future::pending().await,
         }
         let (peer, answer) = answer?;
-        locked(&self.beacons).record_data(peer.storage);
+        self.beacons.lock().record_data(peer.storage);
         Ok((peer.caller(), answer))
     }
 }
@@ -652,7 +648,7 @@ impl Transport for Endpoint {
     }
 
     fn serve(&self, serve: Option<Serve>) {
-        *locked(&self.serve) = serve;
+        *self.serve.lock() = serve;
     }
 
     fn send_beacons(&self, to: Vec<Member>, limit: Duration) {
@@ -660,15 +656,15 @@ impl Transport for Endpoint {
     }
 
     fn silence(&self, of: Uuid) -> Option<Silence> {
-        locked(&self.beacons).silence(of)
+        self.beacons.lock().silence(of)
     }
 
     fn watch(&self, gone: Option<Gone>) {
-        *locked(&self.gone) = gone;
+        *self.gone.lock() = gone;
     }
 
     fn belongs_to(&self, cluster: Uuid) {
-        let mut own = locked(&self.own);
+        let mut own = self.own.lock();
         *own = Arc::new(Hello { cluster: Some(cluster), ..(**own).clone() });
     }
 

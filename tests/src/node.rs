@@ -8,8 +8,8 @@ pub(crate) mod settings;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Recipient};
@@ -25,19 +25,20 @@ use baton_actors::signing::signer::guard::{Guard, Progress};
 use baton_actors::signing::signer::key::Key;
 use baton_actors::signing::signer::slot::ChainId;
 use baton_actors::signing::signer::{self, MemoryGuard};
-use baton_actors::world::{Clock, World};
 use baton_messages::chain::Signer;
 use baton_messages::command::COMMAND_VERSION;
 use baton_messages::genesis::Genesis;
 use baton_messages::sequencer::{AwaitTx, Level, Outcome, Receipt, SubmitError, SubmitTxs};
 use baton_messages::supervisor::{GetSupervisorView, IntegrityStop, SupervisorView};
 use baton_messages::types::{DaHeight, Hash, Height, Member, Place, Timestamp, Tip, Tx};
+use baton_ports::world::{Clock, World};
 use baton_storage::memory::{Disk, Effect, EffectOutcome, Hook, Keep};
 use baton_storage::raft_types::Vote;
 use baton_storage::snapshots::MemoryFiles;
 use baton_storage::{Completion, OpenError, OpenOptions, Reader, Snapshots, Stats, Store};
 use baton_wiring::wiring::{self, Parts, Threads, Wiring};
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use self::claims::Claims;
 use crate::app::ChainApp;
@@ -122,7 +123,7 @@ impl Machine {
             lives: SeenLives::default(),
             seed,
             key,
-            lookout: Arc::new(Mutex::new(settings::unset().extras().lookout)),
+            lookout: Arc::new(Mutex::new(Some(settings::unset().tip_verifier()))),
             detects_silence: Arc::default(),
             archiver: Arc::default(),
             ends_archive: Arc::default(),
@@ -134,7 +135,7 @@ impl Machine {
 
     /// Makes the nodes of this chain trust their disks, from their next start on. No setting of the binary does that.
     pub fn omit_lookout(&self) {
-        *self.lookout.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.lookout.lock() = None;
     }
 
     /// Sets `node.confirm_tip` and `node.trust_tip` for the nodes of this chain, from their next start on. The default
@@ -142,42 +143,41 @@ impl Machine {
     pub fn confirm_tips(&self, waits_for_da: bool, trusted_tip: &str) {
         let mut setup = tip_verifier::Setup::default();
         (setup.waits_for_da, setup.trusted_tip) = (waits_for_da, trusted_tip.to_owned());
-        *self.lookout.lock().unwrap_or_else(PoisonError::into_inner) = Some(setup);
+        *self.lookout.lock() = Some(setup);
     }
 
     /// Sets `raft.detect_silence` for the nodes of this chain, from their next start on.
     pub fn detect_silence(&self, is_enabled: bool) {
-        *self.detects_silence.lock().unwrap_or_else(PoisonError::into_inner) = is_enabled;
+        *self.detects_silence.lock() = is_enabled;
     }
 
     /// Changes the lookout's set-up for the nodes of this chain, from their next start on.
     pub fn adjust_lookout(&self, adjust: impl FnOnce(&mut tip_verifier::Setup)) {
-        adjust(self.lookout.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default());
+        adjust(self.lookout.lock().get_or_insert_default());
     }
 
     /// Makes the chain's members write an archive from their next start on, and its full nodes read it.
     pub fn use_archive(&self, setup: archiver::Setup) {
-        *self.archiver.lock().unwrap_or_else(PoisonError::into_inner) = Some(setup);
+        *self.archiver.lock() = Some(setup);
     }
 
     /// Removes the archive from the nodes of this chain, from their next start on. `is_ended` is `archive.ended`.
-    #[doc(hidden)]
     pub fn drop_archive(&self, is_ended: bool) {
-        *self.archiver.lock().unwrap_or_else(PoisonError::into_inner) = None;
-        *self.ends_archive.lock().unwrap_or_else(PoisonError::into_inner) = is_ended;
+        *self.archiver.lock() = None;
+        *self.ends_archive.lock() = is_ended;
     }
 
     /// Sets `node.prune_headers` for the nodes of this chain, from their next start on.
     pub fn prune_headers(&self) {
-        *self.prunes_headers.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        *self.prunes_headers.lock() = true;
     }
 
     pub(crate) fn prunes_headers(&self) -> bool {
-        *self.prunes_headers.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.prunes_headers.lock()
     }
 
     pub(crate) fn archiver(&self) -> Option<archiver::Setup> {
-        self.archiver.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.archiver.lock().clone()
     }
 
     /// Gives a new chain the keys of `plan`. Its genesis must be complete, because it determines the data key.
@@ -492,21 +492,24 @@ impl Node {
         let options = settings::options(plan);
         let settings = plan.rate.settings(settings::derive(&options, plan, &store));
         let mut wiring = Wiring::new(settings, parts, integrity_stop);
+        options.apply(&mut wiring);
+        wiring.tip_verifier = machine.lookout.lock().clone();
+        wiring.detects_silence = *machine.detects_silence.lock();
+        wiring.ends_archive = *machine.ends_archive.lock();
+        wiring.archiver = machine.archiver();
+        wiring.scratch = Some(Arc::new(scratch::MemoryScratch::beside(&machine)));
         if let Some(adjust) = &plan.adjust {
             adjust(&mut wiring);
         }
-        let announced = std::cell::RefCell::default();
-        let mut extras = options.extras();
-        extras.lookout = machine.lookout.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        extras.detects_silence = *machine.detects_silence.lock().unwrap_or_else(PoisonError::into_inner);
-        extras.archiver = machine.archiver().filter(|_| wiring.parts.execution.is_some());
-        extras.ends_archive = *machine.ends_archive.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(setup) = &mut extras.archiver {
+        if wiring.parts.execution.is_none() {
+            wiring.archiver = None;
+        }
+        if let Some(setup) = &mut wiring.archiver {
             setup.archive =
                 machine.claims.watch(setup.archive.clone(), clock.clone(), machine.executions.clone());
         }
-        extras.scratch = Some(Arc::new(scratch::MemoryScratch::beside(&machine)));
-        let (wired, _) = wiring.start_with_extras(extras);
+        let announced = std::cell::RefCell::default();
+        let wired = wiring.start();
         Self { wired, machine, power: plan.power.clone(), alarms, announced, clock, store }
     }
 

@@ -4,18 +4,19 @@
 //! Delays and message loss derive from a seed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::following::p2p::network::{AskFailure, AskId, Command, Event, Network, Overloaded, Token};
 use baton_actors::following::p2p::{self, Parts};
 use baton_messages::chain::Signer;
 use baton_messages::p2p::{PeerId, Verdict};
 use baton_messages::snapshot::{SnapshotAnswer, SnapshotRequest};
 use baton_messages::wire::exchange::{HeaderRequest, HeaderResponse};
 use baton_messages::wire::p2p::Service;
+use baton_ports::p2p::network::{AskFailure, AskId, Command, Event, Network, Overloaded, Token};
 use baton_transport::p2p::DEAD_CONNECTION_TIMEOUT;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::sync::mpsc;
@@ -139,7 +140,7 @@ impl P2pNet {
     }
 
     fn with<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
-        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        act(&mut self.0.lock())
     }
 
     /// Sets the fraction of gossip messages that each link loses.

@@ -4,10 +4,11 @@
 //! submission. Every effect passes through the switch, so the power can fail just before any of them.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use baton_storage::backend::StoreError;
+use parking_lot::{Mutex, MutexGuard};
 
 /// A scheduled power failure.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -80,7 +81,7 @@ impl Power {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Registers an effect that is about to happen. Returns `false` if the power is off, in which case the

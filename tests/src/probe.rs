@@ -1,9 +1,10 @@
 //! Probes: test actors that record each message and reply with the result of a closure.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use actix::dev::{MessageResponse, OneshotSender};
 use actix::{Actor, Context, Handler, Message, Recipient};
+use parking_lot::Mutex;
 
 /// A handle to the messages that a probe has received.
 #[derive(Clone, Debug)]
@@ -15,13 +16,13 @@ impl<M> Probe<M> {
     /// Removes and returns all recorded messages.
     #[must_use]
     pub fn take(&self) -> Vec<M> {
-        std::mem::take(&mut *self.received.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.received.lock())
     }
 
     /// Returns the number of messages received since the last `take`.
     #[must_use]
     pub fn count(&self) -> usize {
-        self.received.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.received.lock().len()
     }
 }
 
@@ -59,7 +60,7 @@ where
 
     fn handle(&mut self, message: M, _: &mut Context<Self>) -> Self::Result {
         let answer = (self.answer)(&message);
-        self.received.lock().unwrap_or_else(PoisonError::into_inner).push(message);
+        self.received.lock().push(message);
         Answer(answer)
     }
 }

@@ -92,7 +92,6 @@ pub const PATIENCE: Duration = Duration::from_secs(180);
 /// Sleeps between two polls of a wait that may last [`PATIENCE`] and ends at `deadline`.
 ///
 /// The pause is a tenth of the wait so far, within bounds, because each poll takes CPU time from the nodes.
-#[doc(hidden)]
 pub async fn poll_pause(deadline: Instant) {
     let waited = PATIENCE.saturating_sub(deadline.saturating_duration_since(Instant::now()));
     sleep((waited / 10).clamp(Duration::from_millis(10), Duration::from_millis(100))).await;

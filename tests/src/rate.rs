@@ -13,12 +13,12 @@ use std::time::Duration;
 use baton_actors::availability::da_submitter::batching::Batching;
 use baton_actors::availability::{da, da_submitter};
 use baton_actors::consensus::raft;
-use baton_actors::execution::syncer::backfill;
 use baton_actors::execution::{engine, syncer};
 use baton_actors::leadership::supervisor;
 use baton_actors::leadership::supervisor::peers::Times;
 use baton_actors::production::sequencer::forward;
 use baton_actors::production::{executor, inbox, reaper, sequencer};
+use baton_actors::retention::keeping::BackfillConfig;
 use baton_wiring::wiring::Settings;
 
 const MILLION: i128 = 1_000_000;
@@ -270,9 +270,8 @@ impl Rate {
     fn syncer(self, config: syncer::Config) -> syncer::Config {
         let syncer::Config { reply_within, retry_after, log_every, backfill, executes } = config;
         let backfill = {
-            let backfill::Config { max_bytes, reply_within, first_pause, longest_pause, log_every } =
-                backfill;
-            backfill::Config {
+            let BackfillConfig { max_bytes, reply_within, first_pause, longest_pause, log_every } = backfill;
+            BackfillConfig {
                 max_bytes,
                 reply_within: self.takes(reply_within),
                 first_pause: self.takes(first_pause),

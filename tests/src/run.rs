@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
-use baton_actors::world::Clock;
 use baton_messages::types::Timestamp;
+use baton_ports::world::Clock;
 use tokio::runtime::{Builder, RngSeed};
 use tokio::task::LocalSet;
 

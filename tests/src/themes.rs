@@ -4,20 +4,16 @@
 mod busy;
 #[cfg(feature = "evm")]
 mod exploit;
-#[doc(hidden)]
 pub mod firewall;
 #[cfg(feature = "evm")]
-#[doc(hidden)]
 pub mod flood;
 mod floor;
 mod forgetful;
 #[cfg(feature = "evm")]
-#[doc(hidden)]
 pub mod lasting;
 #[cfg(feature = "evm")]
 mod lazy;
 mod posting;
-#[doc(hidden)]
 pub mod sick;
 
 use std::collections::BTreeSet;
@@ -208,7 +204,6 @@ impl FromStr for Theme {
 
 /// One history of a theme.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Themed {
     pub theme: Theme,
     pub seed: u64,

@@ -12,8 +12,8 @@ use std::future::poll_fn;
 use std::io;
 use std::path::PathBuf;
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -28,6 +28,7 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::TypeConfigExt;
+use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -53,7 +54,7 @@ impl SyncGate {
         let hook: Hook = Arc::new(move |effect| {
             // Syncs no longer block once the gate is dropped.
             if effect == Effect::BeforeSync && began.send(()).is_ok() {
-                let _ = wait.lock().unwrap_or_else(PoisonError::into_inner).recv();
+                let _ = wait.lock().recv();
             }
             EffectOutcome::Continue
         });

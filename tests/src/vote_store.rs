@@ -5,12 +5,13 @@
 //! or position that goes back, two votes in a term, or an entry that the member has not synced.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::vote_store::{Reply, Stored, ThirdVote, VoteStore, VoteStoreError, VoteStores};
+use baton_ports::vote_store::{Reply, Stored, ThirdVote, VoteStore, VoteStoreError, VoteStores};
 use baton_storage::memory::Disk;
 use baton_storage::{LogIdRecord, VoteRecord};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until};
 
@@ -97,16 +98,12 @@ struct State {
     highest: Option<LogIdRecord>,
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl State {
     /// Applies the requests that are due.
     fn advance(&mut self) {
         while let Some(due) = self.pending.first_entry().filter(|entry| entry.key().0 <= Instant::now()) {
             let (request, outcome) = due.remove();
-            *locked(&outcome) = Some(match request {
+            *outcome.lock() = Some(match request {
                 Request::Read => Ok(self.object.clone()),
                 Request::Write { seen, value } if seen == self.object => Ok(Some(self.write(value))),
                 Request::Write { .. } => Err(VoteStoreError::Conflict),
@@ -156,30 +153,30 @@ impl FakeVoteStore {
 
     /// Begins or ends a fault for one member, or with `None` for all members.
     pub fn set_fault(&self, member: Option<usize>, fault: Option<RecordFault>) {
-        let faults = &mut locked(&self.0).faults;
+        let faults = &mut self.0.lock().faults;
         faults.remove(&member);
         faults.extend(fault.map(|fault| (member, fault)));
     }
 
     /// Ends all faults.
     pub fn heal(&self) {
-        locked(&self.0).faults.clear();
+        self.0.lock().faults.clear();
     }
 
     /// Deletes the object.
     pub fn delete(&self) {
-        locked(&self.0).object = None;
+        self.0.lock().object = None;
     }
 
     /// Overwrites or creates the object, as an operator would.
     pub fn put(&self, value: &str) {
-        locked(&self.0).put(value.to_owned());
+        self.0.lock().put(value.to_owned());
     }
 
     /// Returns the object.
     #[must_use]
     pub fn object(&self) -> Option<Stored> {
-        locked(&self.0).object.clone()
+        self.0.lock().object.clone()
     }
 
     /// Returns the record's vote and last entry.
@@ -194,7 +191,7 @@ impl FakeVoteStore {
     /// Restores the newest backup of the current record whose counter is below `counter`. Returns whether there is
     /// one.
     pub fn restore_below(&self, counter: u64) -> bool {
-        let mut state = locked(&self.0);
+        let mut state = self.0.lock();
         let Some(now) = state.object.as_ref().and_then(|object| fields(&object.value)) else { return false };
         let fits = |old: Fields| old.claim == now.claim && old.counter < counter.min(now.counter);
         let backup = state.backups.iter().rfind(|backup| fields(&backup.value).is_some_and(fits)).cloned();
@@ -204,12 +201,12 @@ impl FakeVoteStore {
     /// Returns the number of writes so far.
     #[must_use]
     pub fn writes(&self) -> usize {
-        locked(&self.0).backups.len()
+        self.0.lock().backups.len()
     }
 
     /// Returns whether the record has ever held a position at or after this entry.
     pub(crate) fn has_covered(&self, term: u64, index: u64) -> bool {
-        locked(&self.0).highest.is_some_and(|last| last.term >= term && last.index >= index)
+        self.0.lock().highest.is_some_and(|last| last.term >= term && last.index >= index)
     }
 }
 
@@ -227,7 +224,7 @@ impl Client {
     fn send(&self, request: Request) -> Reply<Option<Stored>> {
         let calling = self.calling.clone().try_lock_owned();
         assert!(calling.is_ok(), "P1: n{} has two calls to the store in flight", self.member);
-        let (mut state, now) = (locked(&self.store.0), Instant::now());
+        let (mut state, now) = (self.store.0.lock(), Instant::now());
         let fault = state.faults.get(&Some(self.member)).or(state.faults.get(&None)).copied();
         let fault = fault.or_else(|| match moments::reach(request.moment()?, Some(self.member)) {
             moments::Reply::Lost => Some(RecordFault::LosesReplies),
@@ -257,8 +254,8 @@ impl Client {
         Box::pin(async move {
             let _calling = calling;
             sleep_until(now + reply).await;
-            locked(&store.0).advance();
-            let outcome = locked(&outcome).take().filter(|_| is_answered);
+            store.0.lock().advance();
+            let outcome = outcome.lock().take().filter(|_| is_answered);
             outcome.unwrap_or_else(|| Err(VoteStoreError::Unavailable("scripted".to_owned())))
         })
     }

@@ -11,9 +11,9 @@ use baton_actors::signing::signer::MemoryGuard;
 use baton_actors::signing::signer::audit::Event;
 use baton_actors::signing::signer::guard::{Guard, GuardStore};
 use baton_actors::signing::signer::slot::ChainId;
-use baton_actors::world::World;
 use baton_messages::follow::{Candidate, Offer, Origin, Piece};
 use baton_messages::types::{DaHeight, Hash, Height, Member, Term};
+use baton_ports::world::World;
 use baton_wiring::catch_up::plan::{Plan as Rules, Wait};
 use baton_wiring::catch_up::{CatchUp, Links};
 use baton_wiring::following::OnOmission;
@@ -75,7 +75,8 @@ async fn take_over(machine: &Machine, (height, hash): (Height, Hash)) {
     machine.guard.clone().create(&guard.record().encode()).expect("the disk works");
     let member = Member { name: "a".to_owned(), storage: machine.storage, ..Member::default() };
     let writer = machine.open().writer(Box::new(|_| {}));
-    let taken = writer.take_over(height, hash, member, Uuid::from_u128(7), SIGNED_IN).await;
+    let taken =
+        writer.take_over(height, hash, member, Uuid::from_u128(7), SIGNED_IN, Default::default()).await;
     taken.expect("all of it is there");
 }
 
@@ -91,7 +92,7 @@ fn a_restored_sequencer_continues_after_the_last_known_block() {
             ..FollowPlan::on(machine.clone(), Power::default())
         };
         let node = FollowingNode::start(&plan).await.expect("on");
-        let last = timeout(Duration::from_secs(120), catch_up(&node, &machine).done()).await;
+        let last = timeout(Duration::from_secs(120), catch_up(&node, &machine).done(|_| true, || None)).await;
         let last = last.expect("everything is there");
         assert_eq!(node.observer().await.fork, None);
         last
@@ -139,7 +140,9 @@ fn a_restore_after_a_move_owes_da_no_earlier_block() {
         let restore = Restore { replay_window: 10, executed_blocks: None, trusts_peers: false };
         let node = FollowingNode::start_restoring(&plan, OnOmission::Stop, Some(restore), |_| {}).await;
         let node = node.expect("on");
-        timeout(Duration::from_secs(120), catch_up(&node, &machine).done()).await.expect("the peer has all");
+        timeout(Duration::from_secs(120), catch_up(&node, &machine).done(|_| true, || None))
+            .await
+            .expect("the peer has all");
         let included = node.reader().da_progress().included;
         assert!(included >= source.da_progress().included, "only {included} blocks are final");
         assert!(included <= old.ledger.tip(), "P7: the last blocks are still to be posted");
@@ -153,7 +156,8 @@ fn never(seed: u64, start: impl FnOnce(&Machine, FollowPlan) -> FollowPlan + Sen
     sim_run(1, move || async move {
         let plan = start(&old, FollowPlan::on(machine.clone(), Power::default()));
         let node = FollowingNode::start(&plan).await.expect("on");
-        let done = timeout(Duration::from_secs(3600), catch_up(&node, &machine).done()).await;
+        let done =
+            timeout(Duration::from_secs(3600), catch_up(&node, &machine).done(|_| true, || None)).await;
         assert!(done.is_err(), "P2: it must not produce, and would after {done:?}");
         node.observer().await.waits
     })
@@ -193,7 +197,8 @@ fn a_block_that_was_signed_and_that_nobody_shows_is_waited_for() {
             ..FollowPlan::on(machine.clone(), Power::default())
         };
         let node = FollowingNode::start(&plan).await.expect("on");
-        let done = timeout(Duration::from_secs(3600), catch_up(&node, &machine).done()).await;
+        let done =
+            timeout(Duration::from_secs(3600), catch_up(&node, &machine).done(|_| true, || None)).await;
         assert!(done.is_err(), "P2: {done:?}");
         let waits = node.observer().await.waits;
         assert!(waits.iter().any(|wait| wait.contains(&format!("block {beyond} "))), "{waits:?}");
@@ -214,7 +219,7 @@ fn as_long_as_somebody_makes_blocks_it_follows_them() {
             ..FollowPlan::on(machine.clone(), Power::default())
         };
         let node = FollowingNode::start(&plan).await.expect("on");
-        let done = timeout(Duration::from_secs(120), catch_up(&node, &machine).done()).await;
+        let done = timeout(Duration::from_secs(120), catch_up(&node, &machine).done(|_| true, || None)).await;
         assert!(done.is_err(), "two sequencers with one key: {done:?}");
         assert!(node.tip().height.0 > 500, "it follows meanwhile: {}", node.tip().height);
     });
@@ -243,7 +248,7 @@ fn the_catch_up_waits_for_the_block_of_a_known_signed_header() {
             Candidate { piece: Piece::Header(Arc::new(signed)), origin: Origin::Peer("p".into()) };
         let offer = Offer { candidates: vec![candidate], read: None };
         node.wired.offer.send(offer).await.expect("the syncer lives");
-        let done = timeout(Duration::from_secs(600), catch_up(&node, &machine).done()).await;
+        let done = timeout(Duration::from_secs(600), catch_up(&node, &machine).done(|_| true, || None)).await;
         assert!(done.is_err(), "P2: {done:?}");
         let waits = node.observer().await.waits;
         let behind = Wait::Behind { highest: Height(newest.0 + 2), tip: newest.previous() };

@@ -4,7 +4,6 @@
 
 use std::time::Duration;
 
-use baton_actors::execution::engine::HUNG_CALL_PREFIX;
 use baton_actors::execution::syncer;
 use baton_messages::engine::EngineError;
 use baton_messages::sequencer::Level;
@@ -24,7 +23,7 @@ async fn check_working(node: &Node, machine: &Machine) {
     node.reach(before.0 + 5).await;
     node.drain().await;
     let view = node.supervisor().await;
-    assert_eq!(view.eligibility.reasons, Vec::<String>::new());
+    assert_eq!(view.eligibility.reasons, []);
     assert_eq!(view.pause, None);
     assert_eq!(node.alarms(), Vec::<String>::new());
     check_chain(machine);
@@ -34,7 +33,7 @@ async fn check_working(node: &Node, machine: &Machine) {
 async fn wait_for_reason(node: &Node, expected: &str) {
     for _ in 0..100_000 {
         let view = node.supervisor().await;
-        if view.eligibility.reasons.iter().any(|reason| reason.contains(expected)) {
+        if view.eligibility.reasons.iter().any(|reason| reason.to_string().contains(expected)) {
             assert!(view.pause.is_some(), "a node that cannot produce reports why");
             return;
         }
@@ -95,12 +94,12 @@ fn a_hanging_engine_stops_production_until_it_answers_again() {
         let node = Node::start(&plan(&machine, &script));
         node.reach(5).await;
         script.hang();
-        wait_for_reason(&node, HUNG_CALL_PREFIX).await;
+        wait_for_reason(&node, "the engine has not responded to").await;
         let stuck = node.tip().height;
         node.submit("meanwhile=1").await.expect("P8: transactions are accepted without an engine");
         tokio::time::sleep(Duration::from_secs(60)).await;
         assert_eq!(node.tip().height, stuck, "nothing is produced on an engine that hangs");
-        wait_for_reason(&node, HUNG_CALL_PREFIX).await;
+        wait_for_reason(&node, "the engine has not responded to").await;
         script.release();
         check_working(&node, &machine).await;
     });
@@ -115,7 +114,7 @@ fn a_restart_gets_rid_of_an_engine_that_never_answers() {
         node.reach(5).await;
         hanging.hang();
         node.submit("meanwhile=1").await.expect("accepted");
-        wait_for_reason(&node, HUNG_CALL_PREFIX).await;
+        wait_for_reason(&node, "the engine has not responded to").await;
     });
     machine.lose_power(Keep::None);
     script.release();

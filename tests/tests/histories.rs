@@ -1,9 +1,10 @@
 //! Runs many histories (random fault schedules) against a cluster, and checks that no promise is broken.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 
+use parking_lot::Mutex;
 use sim::history::{
     Coverage, Deed, DiskFault, EventKind, Form, FullDeed, FullNode, History, Left, Lie, Limits, Outcome,
     Shape, Situation, Sources, What, Who,
@@ -66,12 +67,12 @@ fn batch(seeds: &[(Kind, u64)]) -> Batch {
                     } else {
                         Arc::new(kind.run(&kind.history(seed)))
                     };
-                    add(&mut all.lock().expect("nobody panics with it"), (kind, seed), &outcome);
+                    add(&mut all.lock(), (kind, seed), &outcome);
                 }
             });
         }
     });
-    all.into_inner().expect("nobody panicked with it")
+    all.into_inner()
 }
 
 fn add(batch: &mut Batch, (kind, seed): (Kind, u64), outcome: &Outcome) {

@@ -19,13 +19,11 @@ const PACKAGES: &[(&str, &[&str])] = &[
     ("node/signers", &["node/transport", "node/web"]),
     ("node/evm/engine", &["actors/ports"]),
     ("node/eth-rpc", &["node/evm/engine"]),
-    ("node/evm", &["node/eth-rpc"]),
     ("node/devtools", &["node/base", "node/celestia", "node/evm/engine"]),
     ("node/wiring", &["actors", "node/evm/engine"]),
     ("node/runtime", &["node/wiring", "node/celestia", "node/signers", "node/eth-rpc"]),
     ("node/tools", &["node/runtime"]),
-    ("node/core", &["node/tools"]),
-    ("node", &["node/core", "node/devtools"]),
+    ("node", &["node/tools", "node/devtools"]),
     ("tests", &["node/wiring", "node/transport", "node/web"]),
 ];
 
@@ -45,9 +43,6 @@ const CYCLES: &[(&str, &str)] = &[
     ("node/runtime", "config engines keys place record"),
     ("tests", "app cluster engine following history node"),
 ];
-
-/// The modules of `baton-ports` that the root of `actors` imports.
-const PORTS: &[&str] = &["key", "metrics", "serde_formats", "vote_store", "world"];
 
 /// The production code of one file.
 struct Source {
@@ -152,7 +147,6 @@ fn violations(source: &Source, actors: &BTreeSet<String>) -> Vec<String> {
         }
     }
     let is_forbidden = |target: &&String| match target.split_once('/') {
-        _ if PORTS.contains(&owner(target)) => false,
         None | Some((_, "*" | "self")) => true,
         Some((group, _)) if !actors.iter().any(|actor| owner(actor) == group) => true,
         Some(_) => **target != unit(module) && actors.contains(*target),

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use baton_actors::leadership::timekeeper;
 use baton_actors::signing::signer::audit::Event;
-use baton_actors::world::Clock;
 use baton_messages::sequencer::Level;
 use baton_messages::types::Height;
+use baton_ports::world::Clock;
 use baton_storage::memory::Keep;
 use baton_wiring::wiring::Wiring;
 use rand::rngs::StdRng;

@@ -4,9 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr};
-use baton_actors::following::p2p::network::AskFailure;
 use baton_actors::following::p2p::{Config, Links, Metrics, P2p};
-use baton_actors::world::{Clock, World};
 use baton_messages::chain::{Block, LegacyHeaderFields, P2pData, P2pSignedHeader, SignedHeader, Signer};
 use baton_messages::command::{Command, HeaderSignature};
 use baton_messages::p2p::{
@@ -17,6 +15,8 @@ use baton_messages::raft::LeadershipChanged;
 use baton_messages::types::{Grant, Height, Role, Term, Timestamp, Tx};
 use baton_messages::wire::exchange::{HeaderRequest, HeaderResponse};
 use baton_messages::wire::p2p::{MAX_PUBSUB_RPC, MAX_TXS, Service};
+use baton_ports::p2p::network::AskFailure;
+use baton_ports::world::{Clock, World};
 use bytes::Bytes;
 use sim::{GRANT, P2pNet, Probe, SimClock, Stage, probe, root_of, seeds, sim_run};
 use tokio::time::Instant;
@@ -85,7 +85,16 @@ impl Node {
         config.discover_every = Duration::from_secs(3600);
         let metrics = Metrics::default();
         let parts = net.join(id);
-        let p2p = P2p::new(adjust(config), links, metrics.clone(), world(), stage.reader(), parts).start();
+        let p2p = P2p::new(
+            adjust(config),
+            links,
+            metrics.clone(),
+            world(),
+            stage.reader(),
+            parts,
+            Default::default(),
+        )
+        .start();
         Self { stage, p2p, metrics, gossiped, changes }
     }
 

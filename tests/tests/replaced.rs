@@ -7,7 +7,7 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use actix::{AsyncContext, ResponseFuture};
 use baton_actors::availability::da::Da;
@@ -24,6 +24,8 @@ use baton_messages::engine::TxResult;
 use baton_messages::sequencer::{Outcome, Posted, Receipt};
 use baton_storage::memory::Disk;
 use baton_wiring::wiring::{Links, Make, checking_producer};
+use parking_lot::Mutex;
+use sim::bare;
 use sim::history::{History, Limits, What};
 use sim::prelude::*;
 
@@ -120,8 +122,9 @@ fn replace_engine(wiring: &mut Wiring) {
     let (ctx, config) = (Context::<Engine>::new(), wiring.settings.engine.clone());
     wiring.engine = Some(EnginePorts::of(&ctx.address()));
     wiring.on_start(move |links| {
-        let links = engine::Links { executed: vec![], health: links.engine_health.clone(), hints: None };
-        ctx.run(Engine::new(execution(), config, links, Default::default()));
+        let links =
+            engine::Links { executed: vec![], health: links.engine_health.clone(), hints: None, timed: None };
+        ctx.run(Engine::new(execution(), config, links, Default::default(), Default::default(), None));
     });
 }
 
@@ -168,7 +171,7 @@ fn a_replaced_signer_with_its_own_guard_passes() {
             // cluster. The simulation gives the built-in signer of a guest a copy of a member's guard. So
             // guests keep that signer.
             let Some(mut parts) = wiring.parts.signer.take_if(|_| node < 100) else { return };
-            parts.guard = Box::new(guards.lock().unwrap().entry(node).or_default().clone());
+            parts.guard = Box::new(guards.lock().entry(node).or_default().clone());
             parts.audit = Box::new(MemoryAudit::default());
             let signer = Signer::open(wiring.settings.signer.clone(), parts, &wiring.parts.progress);
             wiring.signer = Some(SignerPorts::of(&signer.start()));
@@ -190,7 +193,7 @@ fn a_replaced_audit_log_and_replaced_metrics_pass() {
 #[test]
 fn a_replaced_da_adapter_passes() {
     passes(|wiring| {
-        let adapter = |layer| Da::new(layer, wiring.settings.da.clone(), Default::default()).start();
+        let adapter = |layer| Da::new(layer, wiring.settings.da.clone(), Default::default(), None).start();
         wiring.da = wiring.parts.da.clone().map(|layer| DaPorts::of(&adapter(layer)));
     });
 }
@@ -203,7 +206,7 @@ fn a_replaced_syncer_passes() {
         let (config, reader) = (wiring.settings.syncer.clone(), wiring.parts.store.reader());
         wiring.syncer = Some(SyncerPorts::of(&ctx.address()));
         wiring.on_start(move |links| {
-            ctx.run(Syncer::new(config, links.syncer.clone(), Default::default(), reader));
+            ctx.run(Syncer::from_setup(bare::syncer(config, links.syncer.clone(), reader)));
         });
     });
 }
@@ -216,7 +219,7 @@ fn a_replaced_executor_passes() {
         wiring.executor = Some(checking_producer("replaced executor", move |grant| {
             let (config, signer) = (settings.executor.clone(), settings.da_submitter.signer.clone());
             let links = links.get().unwrap().executor.clone();
-            Executor::new(config, links, Default::default(), world.clone(), reader.clone(), grant, signer)
+            Executor::from_setup(bare::executor(config, links, world.clone(), reader.clone(), signer), grant)
         }));
     });
 }
@@ -228,7 +231,10 @@ fn a_replaced_da_submitter_and_reaper_pass() {
         let (world, reader) = (wiring.parts.world.clone(), wiring.parts.store.reader());
         wiring.da_submitter = Some(producer("replaced DA submitter", move |grant| {
             let links = links.get().unwrap().da_submitter.clone();
-            DaSubmitter::new(config.clone(), links, Default::default(), world.clone(), reader.clone(), grant)
+            DaSubmitter::from_setup(
+                bare::da_submitter(config.clone(), links, world.clone(), reader.clone()),
+                grant,
+            )
         }));
         let (links, second) = (links_of(wiring), Duration::from_secs(1));
         wiring.reaper = Some(producer("replaced reaper", move |_| {
@@ -238,7 +244,8 @@ fn a_replaced_da_submitter_and_reaper_pass() {
                 reply_within: second,
                 max_bytes: 1_000,
             };
-            Reaper::new(config, links.get().unwrap().reaper.clone(), Default::default())
+            let links = links.get().unwrap().reaper.clone();
+            Reaper::from_setup(reaper::Setup { config, links, metrics: Default::default() })
         }));
     });
 }

@@ -44,17 +44,13 @@ const BY_ITSELF: [(&str, Replace); 6] = [
     ("raft", |wiring, created| {
         wiring.replace_raft(move |setup| {
             assert!(setup.detects_silence && setup.tip_verifier.is_some() && setup.settings.is_some());
-            assert!(setup.world.is_some() && setup.history.is_some() && setup.keys.is_some());
-            assert!(setup.step_times.is_some() && setup.timed.is_some() && setup.try_posting.is_some());
-            assert!(setup.da_reads.as_ref().is_some_and(|reads| reads.inbox.is_some()));
+            assert!(setup.try_posting.is_some() && setup.da_reads.inbox.is_some());
             created.add(Raft::from_setup(setup))
         });
     }),
     ("supervisor", |wiring, created| {
         wiring.replace_supervisor(move |setup| {
-            assert!(setup.verifies_tip && setup.repair.is_some() && setup.pace.is_some());
-            assert!(setup.collect_da_readings.is_some() && setup.collect_da_trials.is_some());
-            assert!(setup.replay_window.is_some() && !setup.block_time.is_zero());
+            assert!(setup.verifies_tip && !setup.block_time.is_zero());
             assert_eq!(setup.producers.len(), 3);
             created.add(Supervisor::from_setup(setup))
         });
@@ -67,13 +63,13 @@ const BY_ITSELF: [(&str, Replace); 6] = [
     }),
     ("executor", |wiring, created| {
         wiring.replace_executor(move |setup, grant| {
-            assert!(setup.check_clock.is_some() && setup.da_limit.is_some() && setup.info.is_some());
+            assert!(setup.da_limit.is_some() && setup.info.is_some());
             created.add(Executor::from_setup(setup, grant))
         });
     }),
     ("DA submitter", |wiring, created| {
         wiring.replace_da_submitter(move |setup, grant| {
-            assert!(setup.mempool.is_some() && setup.wait_changed.is_some() && setup.da_limit.is_some());
+            assert!(setup.mempool.is_some() && setup.da_limit.is_some());
             created.add(DaSubmitter::from_setup(setup, grant))
         });
     }),
@@ -202,94 +198,6 @@ fn replacements_keep_the_pool_and_the_vote_record() {
     });
     assert!(created.count() >= 2 * BY_ITSELF.len(), "{} actors were created", created.count());
     assert_eq!(replaced, digest_of(Deployment::EthereumWithRecord, |_| ()));
-}
-
-/// Creates all six actors with the constructors and builder methods of release 0.4.
-#[allow(clippy::unwrap_used, reason = "a missing part fails the test")]
-fn use_released_builders(wiring: &mut Wiring) {
-    wiring.replace_raft(|setup| {
-        let (reads, verifier) = (setup.da_reads.unwrap(), setup.tip_verifier.unwrap());
-        Raft::new(setup.config, setup.links, setup.metrics, setup.store, setup.transport)
-            .with_settings(setup.settings)
-            .with_da_reads(reads.get, reads.namespace, reads.inbox)
-            .with_da_trials(setup.try_posting)
-            .serving_clock(setup.world.unwrap())
-            .with_third_vote(setup.third_vote)
-            .with_silence_detection(setup.detects_silence)
-            .serving_history(setup.history.unwrap())
-            .serving_keys(setup.keys.unwrap())
-            .serving_times(setup.step_times.unwrap(), setup.timed.unwrap())
-            .with_fresh_evidence(Some(verifier.fresh_evidence))
-            .serving_tips(Some(verifier.member_tip))
-            .with_lookout(Some((verifier.evidence, verifier.check_resume)))
-    });
-    wiring.replace_supervisor(|setup| {
-        let ((store, survey), (window, queue)) = (setup.pace.unwrap(), setup.replay_window.unwrap());
-        Supervisor::new(setup.config, setup.links, setup.metrics, setup.sources, setup.producers)
-            .repairing(setup.repair.unwrap(), setup.repair_audit)
-            .pacing(setup.block_time, store, survey)
-            .with_schedule(setup.block_time, setup.lazy_interval)
-            .with_replay_window(window, queue)
-            .with_da_trials(setup.collect_da_trials.unwrap())
-            .with_da_readings(setup.collect_da_readings.unwrap())
-            .with_tip_verification()
-    });
-    wiring.replace_syncer(|setup| {
-        Syncer::new(setup.config, setup.links, setup.metrics, setup.reader)
-            .with_archive(setup.has_archive)
-            .with_floor(setup.floor.unwrap())
-            .with_header_pruning(setup.prunes_headers)
-            .with_rules(setup.rules)
-            .with_patience(setup.patience)
-    });
-    wiring.replace_executor(|setup, grant| {
-        Executor::new(
-            setup.config,
-            setup.links,
-            setup.metrics,
-            setup.world,
-            setup.reader,
-            grant,
-            setup.signer,
-        )
-        .with_engine(setup.patience, setup.info)
-        .checking_clock(setup.check_clock.unwrap())
-        .with_pool(setup.check_backlog)
-        .with_da_limit(setup.da_limit)
-        .with_key_limits(setup.key_limits)
-    });
-    wiring.replace_da_submitter(|setup, grant| {
-        DaSubmitter::new(setup.config, setup.links, setup.metrics, setup.world, setup.reader, grant)
-            .with_patience(setup.patience)
-            .with_mempool(setup.mempool)
-            .with_timeouts(setup.submit_until, setup.fee_metrics)
-            .with_wait_reports(setup.wait_changed.unwrap())
-            .with_da_limit(setup.da_limit)
-    });
-    wiring.replace_reaper(|setup, _| Reaper::new(setup.config, setup.links, setup.metrics));
-}
-
-#[test]
-fn released_builders_give_the_same_digest() {
-    // No released builder gives Raft the archiver, without which it writes no record of the archive to the log.
-    let without_record = digest_with_all_features(|wiring| {
-        wiring.replace_raft(|mut setup| {
-            setup.archive = None;
-            Raft::from_setup(setup)
-        });
-    });
-    assert_eq!(digest_with_all_features(use_released_builders), without_record);
-    let history = History::of(SEED);
-    let built_in = history.run_with(|_, wiring| enable_reaper(wiring));
-    let released = history.run_with(|_, wiring| {
-        enable_reaper(wiring);
-        // A witness lacks some of the parts.
-        if !wiring.settings.supervisor.witness {
-            use_released_builders(wiring);
-        }
-    });
-    assert_eq!(released.broken, None);
-    assert_eq!(released.trace, built_in.trace);
 }
 
 /// An actor of another type than the built-in one, to which it forwards every message.

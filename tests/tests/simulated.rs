@@ -2,8 +2,6 @@
 //!
 //! They share one test program, because each program has to link the whole node.
 
-#![allow(clippy::disallowed_types, reason = "only the locks of the node are checked")]
-
 mod actors;
 mod catch_up;
 mod cluster;
@@ -17,6 +15,8 @@ mod one_node;
 mod p2p;
 mod proofs;
 mod replaced;
+mod replaced_parts;
+mod rotation_roots;
 mod setups;
 mod slow_blocks;
 mod storage_faults;

@@ -25,7 +25,7 @@ async fn wait_for_raft_trouble(node: &Node, error: &str) {
             .eligibility
             .reasons
             .iter()
-            .any(|reason| reason.starts_with("raft: ") && reason.contains(error))
+            .any(|reason| reason.kind == baton_messages::reason::Kind::Raft && reason.text.contains(error))
         {
             assert_eq!(view.grant, None);
             assert!(view.pause.is_some());
@@ -44,7 +44,7 @@ async fn check_working(node: &Node, machine: &Machine) {
     node.reach(before.0 + 5).await;
     node.drain().await;
     let view = node.supervisor().await;
-    assert_eq!(view.eligibility.reasons, Vec::<String>::new());
+    assert_eq!(view.eligibility.reasons, []);
     assert_eq!(view.pause, None);
     assert_eq!(node.alarms(), Vec::<String>::new());
     check_chain(machine);

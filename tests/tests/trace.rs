@@ -1,8 +1,9 @@
 //! Tests that tracing spans link each block to the failover that began its term.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use sim::{Cluster, cluster_run, is_alone};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
@@ -41,7 +42,7 @@ struct Spans(Arc<Mutex<Recording>>);
 
 impl Spans {
     fn all(&self) -> MutexGuard<'_, Recording> {
-        self.0.lock().expect("nobody panics with it")
+        self.0.lock()
     }
 }
 

@@ -9,7 +9,6 @@ use futures::stream::BoxStream;
 /// The cause of a failed read of an object that exists, but is in cold storage.
 #[derive(Clone, Copy, Debug, Default, thiserror::Error)]
 #[error("the object is in cold storage")]
-#[non_exhaustive]
 pub struct ColdObject;
 
 /// Named objects. A name is a relative path with `/`. Errors contain no credential.

@@ -1,7 +1,7 @@
 //! The handle through which servers pass the read barrier.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use actix::Recipient;
@@ -48,53 +48,36 @@ impl Gate {
         }
     }
 
-    #[doc(hidden)]
     pub const fn reader(&self) -> &Reader {
         &self.reader
     }
 
-    #[doc(hidden)]
     pub fn generation(&self) -> u64 {
         self.backend.generation()
     }
 
-    /// A node that has not applied its own addition yet knows an outdated version, and has an outdated state.
-    #[doc(hidden)]
-    pub fn mode(&self) -> ReadMode {
-        if self.reader.voters_support_sharing() || self.reader.has_belonged() == Ok(false) {
-            ReadMode::Consistent
-        } else {
-            ReadMode::AwaitingVersion
-        }
-    }
-
-    #[doc(hidden)]
     pub fn open(&self, generation: u64) {
         self.open_in.store(generation, Ordering::Release);
     }
 
-    #[doc(hidden)]
     pub fn note_executed(&self, height: Height) {
         self.executed.store(height.0, Ordering::Release);
     }
 
-    #[doc(hidden)]
     pub fn close(&self) {
         self.open_in.store(CLOSED, Ordering::Release);
     }
 
-    #[doc(hidden)]
     pub fn confirm_chain(&self, generation: u64) {
-        *self.confirmed.lock().unwrap_or_else(PoisonError::into_inner) = Some((generation, Instant::now()));
+        *self.confirmed.lock() = Some((generation, Instant::now()));
     }
 
-    #[doc(hidden)]
     pub fn doubt_chain(&self) {
-        *self.confirmed.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.confirmed.lock() = None;
     }
 
     fn settled(&self, executed: Height) -> Option<Height> {
-        let (generation, confirmed_at) = (*self.confirmed.lock().unwrap_or_else(PoisonError::into_inner))?;
+        let (generation, confirmed_at) = (*self.confirmed.lock())?;
         let tip = self.reader.tip().height;
         // An engine that is ahead of the store is about to be rolled back.
         if generation != self.generation() || confirmed_at.elapsed() >= CONFIRMED_FOR || executed > tip {
@@ -133,8 +116,7 @@ impl Reads {
     /// Returns the guarantee that a read has if it begins now.
     #[must_use]
     pub fn mode(&self) -> ReadMode {
-        let mode = |link: &Arc<Link>| link.gate.as_ref().map_or(ReadMode::Consistent, Gate::mode);
-        self.0.as_ref().map_or(ReadMode::Local, mode)
+        if self.0.is_some() { ReadMode::Consistent } else { ReadMode::Local }
     }
 
     /// Returns whether a read that begins now has to wait for the barrier.

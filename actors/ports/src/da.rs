@@ -1,10 +1,8 @@
 //! The interface of a data availability layer, and the JSON formats and credentials of Celestia's API.
 
 pub mod credentials;
-#[doc(hidden)]
 pub mod funds;
 pub mod json;
-#[doc(hidden)]
 pub mod signer;
 
 use async_trait::async_trait;
@@ -45,7 +43,6 @@ pub trait DaLayer {
     }
 
     /// Returns the tracker of the transactions that this layer signs. A layer that wraps another forwards it.
-    #[doc(hidden)]
     fn tracker(&self) -> Option<&dyn signer::TxTracker> {
         None
     }
@@ -103,7 +100,6 @@ pub trait DaLayer {
     }
 
     /// Returns the funds for submissions, if they are known. A layer that wraps another forwards it.
-    #[doc(hidden)]
     async fn budget(&self) -> Option<funds::Budget> {
         None
     }

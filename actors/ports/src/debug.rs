@@ -1,7 +1,6 @@
 //! `Debug` for types that hold closures, handles or secrets.
 
 /// Implements `Debug` with the type's name and only the listed fields.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! debug_with {
     ($type:ident { $($field:ident),* }) => {

@@ -5,7 +5,7 @@
 
 mod split;
 
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use baton_messages::sync::Mutex;
@@ -101,7 +101,7 @@ impl ClientFiles {
     /// Counts a refused client of `service`, and warns at most once a minute.
     pub fn record_refusal(&self, service: &str) {
         self.metrics.refused.inc();
-        let mut warned_at = self.warned_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut warned_at = self.warned_at.lock();
         if warned_at.is_some_and(|at| at.elapsed() < WARNING_INTERVAL) {
             return;
         }
@@ -198,7 +198,7 @@ mod tests {
         let start = Instant::now();
         for expected in [start, start, start + WARNING_INTERVAL] {
             files.record_refusal("test");
-            assert_eq!(*files.warned_at.lock().unwrap(), Some(expected));
+            assert_eq!(*files.warned_at.lock(), Some(expected));
             tokio::time::advance(WARNING_INTERVAL / 2).await;
         }
         assert_eq!(files.metrics.refused.get(), 3);

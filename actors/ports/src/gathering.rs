@@ -41,7 +41,6 @@ impl Gathering {
 
     /// Plans a member's wait for its own clients. Any overlap counts, because a member sees only its share of a round,
     /// and that share shrinks as the cluster grows.
-    #[doc(hidden)]
     #[must_use]
     pub fn after_group(requests: usize, limit: Duration) -> Option<Self> {
         (requests > 1 && !limit.is_zero()).then(|| Self { requests, until: Instant::now() + limit })

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use actix::Message;
-use baton_messages::reason::{Effect, Ends, Kind};
+use baton_messages::reason::{Effect, Kind};
 
 /// Lower bound for the time without a message after which a member is silent.
 pub const MIN_SILENCE: Duration = Duration::from_secs(1);
@@ -15,8 +14,7 @@ pub const CAUGHT_UP_DA_LAG: u64 = 3;
 /// its disk was rolled back.
 pub const NOT_A_VOTER: &str = "this node has no vote in the cluster";
 
-/// Begins the text of [`Kind::Majority`]. Version 0.2.0 recognises that reason by these words.
-#[doc(hidden)]
+/// Begins the text of [`Kind::Majority`].
 pub const NEEDS_LEADER: &str = "if the leader fails, ";
 
 /// A component or precondition whose failure makes this node ineligible. Each stands for a [`Kind`].
@@ -100,13 +98,6 @@ impl Part {
         }
     }
 
-    /// Decodes the component of an ineligibility reason, which status reports carry as `name: description`.
-    #[must_use]
-    pub fn of_reason(reason: &str) -> Option<Self> {
-        let name = reason.split(':').next()?;
-        Self::ALL.into_iter().find(|part| part.name() == name)
-    }
-
     /// Returns whether a problem with this component ends a grant.
     ///
     /// With the other problems, the leader keeps producing until it can hand off to a healthier member.
@@ -114,80 +105,4 @@ impl Part {
     pub const fn ends_grant(self) -> bool {
         self.kind().has(Effect::Stops)
     }
-}
-
-/// Returns whether an ineligibility reason is only advisory.
-///
-/// Differing settings are advisory, because they are normal during a rolling settings change. A member with
-/// differing settings is not preferred as leader, but can still take over (hazard D11). So can a member with a deadline.
-#[must_use]
-pub fn is_advisory(reason: &str) -> bool {
-    !Kind::of(reason).is_obstacle()
-}
-
-/// Returns whether an ineligibility reason usually lasts until something is repaired, unlike a lag.
-#[must_use]
-pub fn needs_repair(reason: &str) -> bool {
-    let kind = Kind::of(reason);
-    kind.is_obstacle() && kind.row().ends == Ends::OnRepair
-}
-
-/// A periodic test of something that a takeover needs, but that a follower does not use (ADR 67).
-///
-/// Unlike a [`Part`], it never ends a grant or affects readiness, because all members may fail it together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum Check {
-    /// New connections to the other voters.
-    Connections,
-    /// This member's DA node and account.
-    Da,
-    /// The time until something expires or fills up.
-    Deadline,
-}
-
-impl Check {
-    /// Returns the label with which the check's reasons begin.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        self.kind().name()
-    }
-
-    /// Returns the kind of this check's reasons.
-    #[must_use]
-    pub const fn kind(self) -> Kind {
-        match self {
-            Self::Connections => Kind::Connections,
-            Self::Da => Kind::Da,
-            Self::Deadline => Kind::Deadline,
-        }
-    }
-
-    /// Decodes the check of a reason, like [`Part::of_reason`].
-    #[must_use]
-    pub fn of_reason(reason: &str) -> Option<Self> {
-        let name = reason.split(':').next()?;
-        [Self::Connections, Self::Da, Self::Deadline].into_iter().find(|check| check.name() == name)
-    }
-
-    /// Returns whether one of a member's reasons comes from this check.
-    #[must_use]
-    pub fn is_among(self, reasons: &[String]) -> bool {
-        reasons.iter().any(|reason| Self::of_reason(reason) == Some(self))
-    }
-
-    /// Returns the result of one run, which has passed if there are no `problems`.
-    pub fn found(self, problems: impl IntoIterator<Item = String>) -> Checked {
-        let reasons = problems.into_iter().map(|problem| format!("{}: {problem}", self.name()));
-        Checked { check: self, reasons: reasons.collect() }
-    }
-}
-
-/// A check has run. Sent to the supervisor, where it replaces the check's previous result.
-#[derive(Clone, Debug, PartialEq, Eq, Message)]
-#[rtype(result = "()")]
-#[non_exhaustive]
-pub struct Checked {
-    pub check: Check,
-    pub reasons: Vec<String>,
 }

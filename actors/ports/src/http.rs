@@ -12,12 +12,10 @@ use crate::dial::Dialler;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The name with which all clients introduce themselves. Some firewalls refuse a request without one.
-#[doc(hidden)]
 pub const USER_AGENT: &str = concat!("baton/", env!("CARGO_PKG_VERSION"));
 
 /// The use of the environment's proxy settings.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum Proxy<'a> {
     Never,
     /// Applies them unless this URL points to this machine, as Go's HTTP client does.

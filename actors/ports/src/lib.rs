@@ -3,35 +3,28 @@
 //! Engines, transports, signers and servers depend on this crate, never on the actors, so a change in an actor does
 //! not rebuild them. `baton-actors` re-exports these items beside the actors that use them.
 
-#[doc(hidden)]
 pub mod address;
 pub mod archive;
+pub mod backoff;
 pub mod barrier;
 pub mod build;
 pub mod da;
 pub mod da_cost;
 mod debug;
-#[doc(hidden)]
 pub mod dial;
 pub mod engine;
-#[doc(hidden)]
 pub mod files;
-#[doc(hidden)]
 pub mod gathering;
 pub mod health;
 pub mod http;
 pub mod journal;
-#[doc(hidden)]
 pub mod jsonrpc;
 pub mod key;
-#[doc(hidden)]
 pub mod listen;
 pub mod metrics;
 pub mod p2p;
-#[doc(hidden)]
 pub mod serde_formats;
 pub mod signer;
-#[doc(hidden)]
 pub mod spans;
 pub mod transport;
 pub mod vote_store;

@@ -14,7 +14,6 @@ static SAMPLER: OnceLock<Sampler> = OnceLock::new();
 
 /// The subject of a trace.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum Trace {
     Tx(Hash),
     Block(Height),
@@ -60,7 +59,6 @@ impl Trace {
 ///
 /// A name without a dot marks the trace's root. The field `ago_ns` moves the end into the past. No argument is
 /// evaluated unless spans are enabled.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! step {
     ($name:literal, $traces:expr, $took:expr $(, $($field:tt)+)?) => {

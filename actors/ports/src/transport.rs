@@ -66,7 +66,8 @@ pub enum CallError {
     /// No reply arrived in time. The call may have been executed.
     #[error("no reply within {0:?}")]
     TimedOut(Duration),
-    /// The handshake failed because of a mismatch in cluster, chain, version, boot counter or certificate.
+    /// The handshake failed because of a mismatch in cluster, chain, version, boot counter or certificate. Raft also
+    /// refuses to call a member whose release is too old.
     #[error("refused in the handshake: {0}")]
     Refused(String),
     /// The handshake failed because the remote node has recorded a conflicting boot counter for this node's
@@ -83,21 +84,6 @@ pub enum CallError {
         bytes: usize,
         limit: usize,
     },
-}
-
-impl CallError {
-    /// A part of the text of [`Self::Outlived`].
-    #[deprecated(note = "match `CallError::Outlived`")]
-    pub const OUTLIVED: &str = "it knows another life of this storage";
-
-    /// Returns whether the remote node considers this node's disk copied or rolled back.
-    #[deprecated(note = "match `CallError::Outlived`")]
-    #[allow(deprecated, reason = "earlier transports report this cause as text")]
-    #[must_use]
-    pub fn is_outlived(&self) -> bool {
-        matches!(self, Self::Outlived(_))
-            || matches!(self, Self::Refused(text) if text.contains(Self::OUTLIVED))
-    }
 }
 
 /// Returns the time needed to transfer and store `bytes` at about 4 MiB per second.
@@ -175,9 +161,6 @@ pub trait Transport: Send + Sync + 'static {
 /// A transport without connections, for a sole voter that has no cluster address.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoTransport;
-
-#[doc(hidden)]
-pub use self::NoTransport as Nobody;
 
 impl Transport for NoTransport {
     fn call(

@@ -5,7 +5,7 @@
 
 mod pace;
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::sync::Mutex;
@@ -122,7 +122,7 @@ impl World {
     }
 
     fn with_pace<T>(&self, read: impl FnOnce(&mut Pace, Timestamp, Duration) -> T) -> T {
-        let mut pace = self.pace.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pace = self.pace.lock();
         read(&mut pace, self.clock.now(), self.elapsed())
     }
 

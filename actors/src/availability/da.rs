@@ -22,7 +22,6 @@ use baton_messages::da_deadline::time_of;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::ReasonsFound;
 use baton_messages::types::{DaHeight, Grant, Term};
-#[doc(hidden)]
 pub use baton_ports::da::signer::TxTracker;
 pub use baton_ports::da::{DaLayer, Proof, credentials, json};
 use baton_storage::Reader;
@@ -35,9 +34,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
-pub use crate::availability::da_pace as pace;
+use self::read_watch::ReadWatch;
 use crate::availability::da_pace::BlockTimeEstimator;
-use read_watch::ReadWatch;
 
 pub mod accounts;
 pub mod celestia;
@@ -90,7 +88,7 @@ pub struct FailureLabels {
     pub reason: &'static str,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Metrics of the DA actor.
     pub struct Metrics {
         prefix "" {
@@ -116,6 +114,17 @@ fn latency() -> Histogram {
 /// Maximum number of concurrent `GetDaHead` requests. The limit is separate from that of blob reads.
 /// Otherwise a blob search could use all slots and make this member's DA connection look unhealthy.
 const MAX_HEAD_REQUESTS: usize = 8;
+
+/// The dependencies that the actor has only on a member, which posts blocks.
+#[derive(Clone, Debug)]
+pub struct MemberParts {
+    /// Notified while the DA node serves no blobs.
+    pub reasons: Recipient<ReasonsFound>,
+    /// Counts the fees that the layer's account pays, if the layer tracks its transactions.
+    pub fees: Counter,
+    /// The store. A trial fails unless the funds also pay for its waiting blocks.
+    pub backlog: Reader,
+}
 
 pub struct Da {
     layer: Rc<dyn DaLayer>,
@@ -147,11 +156,17 @@ const MIN_CELESTIA_BLOCK_TIME: Duration = Duration::from_millis(600);
 impl Da {
     /// Creates the actor. Sends nothing to the DA layer until the first request.
     #[must_use]
-    pub fn new(layer: Rc<dyn DaLayer>, config: Config, metrics: Metrics) -> Self {
+    pub fn new(
+        layer: Rc<dyn DaLayer>,
+        config: Config,
+        metrics: Metrics,
+        member: Option<MemberParts>,
+    ) -> Self {
         let submits = Arc::new(Semaphore::new(config.submits_in_flight));
         let reads = Arc::new(Semaphore::new(config.reads_in_flight));
         let heads = Arc::new(Semaphore::new(MAX_HEAD_REQUESTS));
         let newest = Term::default();
+        let fees = member.as_ref().filter(|_| layer.tracker().is_some()).map(|member| member.fees.clone());
         Self {
             layer,
             config,
@@ -162,19 +177,12 @@ impl Da {
             heads,
             block_time_estimator: BlockTimeEstimator::default(),
             head: None,
-            read_watch: None,
-            fees: None,
+            read_watch: member.as_ref().map(|member| ReadWatch::new(member.reasons.clone())),
+            fees,
             trial: None,
-            backlog: None,
+            backlog: member.map(|member| member.backlog),
             warned_block_time: false,
         }
-    }
-
-    /// Reports to `reasons` while the DA node serves no blobs.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_reasons(self, reasons: Recipient<ReasonsFound>) -> Self {
-        Self { read_watch: Some(ReadWatch::new(reasons)), ..self }
     }
 
     /// Refuses a grant from an older term, because the DA submitter of that term may still be running.

@@ -139,7 +139,7 @@ async fn has_header(layer: &dyn DaLayer, headers: Namespace, place: DaHeight, he
         Err(DaError::FromTheFuture(_)) => Err(DaError::NotSent(format!(
             "the DA node has not reached block {place}, which has the chain's last final header"
         ))),
-        Err(DaError::Pruned(_) | DaError::Other(_)) => Ok(None),
+        Err(DaError::Pruned(_) | DaError::NotCalled { .. } | DaError::Other(_)) => Ok(None),
         Err(DaError::Unavailable(_)) if da.lacks(place).await => Ok(None),
         Err(error) => Err(error),
     }
@@ -164,6 +164,7 @@ fn unreadable(error: StoreError) -> DaError {
 fn unsent(error: DaError) -> DaError {
     match error {
         DaError::Unavailable(text) | DaError::NotSent(text) => DaError::NotSent(text),
+        DaError::NotCalled { code, message } => DaError::Rejected(format!("{message} (code {code})")),
         DaError::Other(text) => DaError::Rejected(text),
         error => DaError::NotSent(error.to_string()),
     }

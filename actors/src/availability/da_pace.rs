@@ -15,9 +15,6 @@ pub struct BlockTimeEstimator {
     measured: Option<Duration>,
 }
 
-#[doc(hidden)]
-pub use self::BlockTimeEstimator as Pace;
-
 impl BlockTimeEstimator {
     /// Records a header. Returns the block time if the header completes a measurement.
     pub fn observe(&mut self, head: DaHead) -> Option<Duration> {

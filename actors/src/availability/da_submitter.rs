@@ -18,7 +18,6 @@
 pub mod batching;
 mod blobs;
 mod draining;
-#[doc(hidden)]
 pub mod fees;
 mod lane;
 mod last_blob;
@@ -26,7 +25,6 @@ mod loss_monitor;
 mod moving;
 mod outage;
 pub mod posting;
-mod released;
 mod searching;
 mod sending;
 mod setup;
@@ -53,6 +51,7 @@ use baton_messages::raft::{Applied, Record};
 use baton_messages::report::{DaReport, Outcome, Submission};
 use baton_messages::signer::{SignData, SignEnvelope, SignError};
 use baton_messages::types::{DaHeight, Grant, Height};
+use baton_ports::world::World;
 use baton_storage::Reader;
 use baton_storage::backend::StoreError;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -63,19 +62,17 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
+use self::batching::{Batching, PendingBlocks, Reason, Strategy};
+use self::lane::{LaneState, Step};
+use self::outage::Outage;
+use self::posting::{Error, Failed, Posted, Posting, Sent, Target, posted_height};
+use self::sending::Terms;
+pub use self::setup::Setup;
+use self::timeouts::{Series, Timeouts};
+pub use self::tracking::Tracking;
+use self::unconfirmed::Unconfirmed;
 use crate::support::log_throttle::LogThrottle;
 use crate::support::patience::Patience;
-use crate::world::World;
-use batching::{Batching, PendingBlocks, Reason, Strategy};
-use lane::{LaneState, Step};
-use outage::Outage;
-use posting::{Error, Failed, Posted, Posting, Sent, Target, posted_height};
-use sending::Terms;
-pub use setup::Setup;
-use timeouts::{Series, Timeouts};
-#[doc(hidden)]
-pub use tracking::Tracking;
-use unconfirmed::Unconfirmed;
 
 /// Settings of the DA submitter.
 #[derive(Clone, Debug)]
@@ -86,7 +83,7 @@ pub struct Config {
     pub data_namespace: Namespace,
     /// The node's public key. The store has the keys of other proposers.
     pub signer: Signer,
-    /// The first height whose data is signed with the [data key](crate::key::data_key).
+    /// The first height whose data is signed with the [data key](baton_ports::key::data_key).
     pub data_key_from: Option<Height>,
     /// The rule for when a lane posts.
     pub batching: Batching,
@@ -146,7 +143,7 @@ pub struct BatchLabel {
     pub reason: &'static str,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Metrics of the DA submitter. The names match ev-node's.
     pub struct Metrics {
         prefix "sequencer" {
@@ -215,7 +212,7 @@ pub struct DaSubmitter {
     timeouts: Timeouts,
     account: Rc<Mutex<()>>,
     fee_metrics: fees::Metrics,
-    wait_changed: Option<Recipient<MempoolWaitChanged>>,
+    wait_changed: Recipient<MempoolWaitChanged>,
     /// The value that was last sent to `wait_changed`.
     published_wait: MempoolWaitChanged,
     da_limit: Option<Recipient<GetDaLimit>>,
@@ -438,7 +435,7 @@ impl DaSubmitter {
             let posted = match step {
                 Step::Search(began) => posting.search(began, searched_to).await,
                 Step::Verify(check) => posting.verify(check).await,
-                Step::Post => posting.post_with_terms(&mut terms).await,
+                Step::Post => posting.post(&mut terms).await,
             };
             if let Ok(Posted::Searched { missing: true, .. }) = posted
                 && let Some(mempool) = mempool

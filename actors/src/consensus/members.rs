@@ -16,12 +16,10 @@ pub(crate) mod legacy;
 pub(crate) mod links;
 pub mod liveness;
 pub mod metrics;
-pub mod pausing;
+pub(crate) mod outdated;
 pub(crate) mod pledge;
 pub(crate) mod process_voter;
-pub(crate) mod query;
 pub(crate) mod question;
-pub(crate) mod reasons;
 pub(crate) mod record;
 pub mod removal;
 pub(crate) mod services;
@@ -33,5 +31,4 @@ pub(crate) mod voter;
 pub mod wire;
 
 pub use baton_ports::transport;
-#[doc(hidden)]
 pub use record::fence;

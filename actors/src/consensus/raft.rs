@@ -13,7 +13,6 @@ pub mod bootstrap;
 mod change;
 mod coalescing;
 mod delegating;
-mod deposing;
 mod election_backoff;
 mod handlers;
 mod held_records;
@@ -27,7 +26,7 @@ mod pipeline;
 mod probing;
 mod proposing;
 mod quorum_log;
-mod released;
+mod release_check;
 mod report_pace;
 mod requests;
 pub mod retention;
@@ -80,7 +79,6 @@ pub use crate::consensus::members::{admit, metrics, removal, transport, validate
 pub use bootstrap::{Bootstrap, Peer};
 pub use metrics::Metrics;
 pub use setup::{DaReads, Setup, TipVerifierLinks};
-#[doc(hidden)]
 pub use silence::silence_limit;
 
 use crate::consensus::members::process_voter::Calls;
@@ -219,6 +217,7 @@ pub struct Raft {
     leads_since: Option<(Term, tokio::time::Instant)>,
     maintenance: maintenance::Maintenance,
     probing: probing::Probing,
+    release_checks: release_check::ReleaseChecks,
     /// Members that have not yet replied to this node's last status report.
     reports_in_flight: BTreeSet<MemberId>,
     /// State of the rounds that determine the commit index for reads.
@@ -255,6 +254,7 @@ impl Raft {
         metrics: Metrics,
         store: Store,
         transport: Arc<dyn Transport>,
+        registered: Registered,
     ) -> Self {
         let (record, record_queue) = RecordLink::new(config.election_timeout_max);
         let shared = Arc::new(ClusterState::new(
@@ -281,7 +281,7 @@ impl Raft {
             da_reports: links.da_reports.clone(),
             hints: links.hints.clone(),
             snapshots: links.snapshots.clone(),
-            registered: Registered::default(),
+            registered,
             load: Load::default(),
         });
         let backoff =
@@ -315,6 +315,7 @@ impl Raft {
             leads_since: None,
             maintenance: maintenance::Maintenance::default(),
             probing: probing::Probing::default(),
+            release_checks: release_check::ReleaseChecks::default(),
             reports_in_flight: BTreeSet::new(),
             read_rounds: requests::read_index::ReadRounds::default(),
             settings_recorder: settings_record::SettingsRecorder::default(),
@@ -346,6 +347,7 @@ impl Raft {
             metrics: self.metrics.clone(),
             rollbacks: self.shared.rollbacks.clone(),
             moved: self.shared.moved.clone(),
+            outdated: self.shared.outdated.clone(),
             append_within: self.config.election_timeout_max,
             snapshot_within: self.config.question_within,
         };
@@ -490,6 +492,7 @@ impl Actor for Raft {
             this.check_lease();
             this.log_quorum();
             this.adjust_election_timeouts(ctx);
+            this.review_releases(ctx);
             this.run_maintenance(ctx);
             this.maintain_silence_watch(ctx);
             this.review_links(ctx);

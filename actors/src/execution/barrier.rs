@@ -34,8 +34,8 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use pacing::Pacing;
-use waiters::{Progress, Waiters};
+use self::pacing::Pacing;
+use self::waiters::{Progress, Waiters};
 
 /// Maximum number of concurrent rounds.
 const MAX_ROUNDS: usize = 4;
@@ -64,7 +64,7 @@ pub struct Links {
     pub position: Option<Recipient<GetPosition>>,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Metrics of the read barrier.
     pub struct Metrics {
         prefix "reads" {
@@ -318,10 +318,6 @@ impl Barrier {
                 let _ = reply.send(Err(error));
             }
         }
-        // A node that has joined members of an earlier release reads locally. They would refuse every probe.
-        if self.gate.mode() != ReadMode::Consistent {
-            self.read_error = None;
-        }
         // A load balancer sends no reads to a node that is not ready, so recovery must not depend on them.
         if self.read_error.is_some() && !self.waiters.has(Stage::Executed) {
             self.waiters.push(Stage::Executed, self.next_round, now, Caller::Probe);
@@ -443,6 +439,6 @@ impl Handler<GetReadsView> for Barrier {
     type Result = MessageResult<GetReadsView>;
 
     fn handle(&mut self, _: GetReadsView, _: &mut Context<Self>) -> Self::Result {
-        MessageResult(ReadsView { mode: self.gate.mode(), trouble: self.read_error.clone() })
+        MessageResult(ReadsView { mode: ReadMode::Consistent, trouble: self.read_error.clone() })
     }
 }

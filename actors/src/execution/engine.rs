@@ -44,9 +44,6 @@ mod result_cache;
 #[cfg(test)]
 mod tests;
 
-pub use health::HUNG_CALL_PREFIX;
-#[doc(hidden)]
-pub use health::HUNG_CALL_PREFIX as HANGS;
 use health::Health;
 use hints::Hints;
 use importing::{IMPORT, Importing};
@@ -94,6 +91,8 @@ pub struct Links {
     pub health: Recipient<EngineHealthChanged>,
     /// Sends built blocks to the other members. `None` on a single node or if `Config::hints` is off.
     pub hints: Option<Recipient<ShareHint>>,
+    /// Receives the time of each block. `None` outside a cluster.
+    pub timed: Option<Recipient<StepTimed>>,
 }
 
 pub struct Engine {
@@ -110,7 +109,6 @@ pub struct Engine {
     history: Option<Arc<dyn EngineHistory>>,
     health: Health,
     patience: Patience,
-    timed: Option<Recipient<StepTimed>>,
     /// The part of the last build that followers repeat, until its block is executed.
     built_in: Duration,
     /// Number of calls begun.
@@ -188,8 +186,17 @@ impl<T> Reply<T> {
 
 impl Engine {
     /// Creates the actor. Start it on its own arbiter, because engine calls may block the thread.
+    ///
+    /// Without `snapshots`, the actor neither exports nor imports one.
     #[must_use]
-    pub fn new(execution: Box<dyn Execution>, config: Config, links: Links, metrics: Metrics) -> Self {
+    pub fn new(
+        execution: Box<dyn Execution>,
+        config: Config,
+        links: Links,
+        metrics: Metrics,
+        patience: Patience,
+        snapshots: Option<SnapshotPlan>,
+    ) -> Self {
         let record = ResultCache::new(config.results_kept);
         Self {
             config,
@@ -202,31 +209,16 @@ impl Engine {
             record,
             hints: Hints::default(),
             health: Health::default(),
-            patience: Patience::default(),
-            timed: None,
+            patience,
             built_in: Duration::ZERO,
             calls: 0,
-            snapshots: None,
+            snapshots,
             completing: None,
             unscheduled_snapshot: None,
             importing: Importing::default(),
             pruning: None,
             is_stopped: false,
         }
-    }
-
-    /// Reports the time of each block to `timed`.
-    #[must_use]
-    pub fn timed_by(mut self, timed: Option<Recipient<StepTimed>>) -> Self {
-        self.timed = timed;
-        self
-    }
-
-    /// Extends the timeouts of engine calls while the engine works.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_patience(self, patience: Patience) -> Self {
-        Self { patience, ..self }
     }
 
     /// Queues a call and returns a future of its result.
@@ -408,7 +400,7 @@ impl Engine {
         self.health.executed();
         // An engine that executes while it builds only stores the result here.
         pace::Step::Engine
-            .report(began.elapsed().max(std::mem::take(&mut self.built_in)), self.timed.as_ref());
+            .report(began.elapsed().max(std::mem::take(&mut self.built_in)), self.links.timed.as_ref());
         self.metrics.duration.observe(began.elapsed().as_secs_f64());
         self.set_height_gauge(executed.height);
         self.metrics.blocks.inc();

@@ -23,7 +23,6 @@
 
 pub mod follow;
 mod keeper_link;
-mod released;
 mod setup;
 pub mod snapshots;
 
@@ -53,22 +52,15 @@ use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::oneshot;
 use tracing::{debug, error, info, trace, warn};
 
-use crate::retention::keeping::{self, Occasion, Supply, SyncReport};
+pub use self::setup::{Reserve, Restore, Setup};
+use crate::retention::keeping::{
+    self, BackfillConfig, BackfillLinks, BackfillMetrics, ExternalEngine, Occasion, PruningLinks, Supply,
+    SyncReport,
+};
 use crate::support::log_throttle::LogThrottle;
 use crate::support::patience::Patience;
 use crate::support::progress::Progress;
-pub use crate::support::rules;
 use crate::support::timer::Timer;
-pub use released::{backfill, pruning, signatures};
-#[doc(hidden)]
-pub use released::{floor, retention};
-pub use setup::Setup;
-#[doc(hidden)]
-pub use setup::{Reserve, Restore};
-
-// The module paths of releases up to 0.3.
-#[doc(hidden)]
-pub use follow::{candidates, catch_up, forced, inclusion};
 
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -79,7 +71,7 @@ pub struct Config {
     /// Interval between progress logs during a replay, in blocks.
     pub log_every: u64,
     /// Settings for fetching missing block bodies.
-    pub backfill: backfill::Config,
+    pub backfill: BackfillConfig,
     /// Whether the node has an engine. Witnesses and light nodes have none: a witness only fetches block
     /// bodies, and a light node only stores headers.
     pub executes: bool,
@@ -101,14 +93,14 @@ pub struct Links {
     /// Receives the errors that pause or stop execution.
     pub trouble: Recipient<ExecutionTrouble>,
     /// Source of missing block bodies. `None` if there are no other members to fetch from.
-    pub source: Option<backfill::Source>,
+    pub source: Option<BackfillLinks>,
     /// Source of engine state snapshots. `None` if this node does not import snapshots.
     pub snapshots: Option<snapshots::Source>,
     /// Pruning of old blocks. `None` if all blocks are kept.
-    pub pruning: Option<pruning::Links>,
+    pub pruning: Option<PruningLinks>,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     pub struct Metrics {
         prefix "sequencer" {
             pub height: Gauge => "height", "Last executed height";
@@ -120,7 +112,7 @@ crate::metrics! {
             pub failures: Counter => "failures", "Failed attempts to execute a block";
         }
         prefix "" {
-            pub backfill: backfill::Metrics;
+            pub backfill: BackfillMetrics;
             pub snapshot: snapshots::Metrics;
         }
     }
@@ -655,7 +647,7 @@ struct EngineCalls {
     reply_timeout: Duration,
     patience: Patience,
     tip_is_known: bool,
-    external: Option<floor::ExternalEngine>,
+    external: Option<ExternalEngine>,
     /// The store's writer. Only set on a node outside a cluster.
     writer: Option<Writer>,
 }

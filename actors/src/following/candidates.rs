@@ -20,7 +20,7 @@ use baton_messages::follow::{Candidate, Origin, Piece};
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
 use bytes::Bytes;
 
-pub use crate::support::rules::is_empty;
+use crate::support::rules::is_empty;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -77,9 +77,6 @@ pub enum InsertOutcome {
     /// A conflicting header is buffered at this height. Contains that header and its origin.
     Fork(Arc<SignedHeader>, Origin),
 }
-
-#[doc(hidden)]
-pub use self::InsertOutcome as Kept;
 
 /// A block whose header and data are both available.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -202,13 +199,6 @@ impl Candidates {
     #[must_use]
     pub fn is_half_full(&self) -> bool {
         self.bytes >= self.limits.bytes / 2 || self.headers.len() as u64 >= self.limits.ahead / 2
-    }
-
-    /// The former name of [`Self::is_half_full`].
-    #[deprecated(note = "use `is_half_full`")]
-    #[must_use]
-    pub fn is_full(&self) -> bool {
-        self.is_half_full()
     }
 
     /// Adds a validated header above the tip.

@@ -4,15 +4,13 @@ use std::time::Duration;
 
 use baton_messages::follow::{CatchUpView, DaRead};
 use baton_messages::types::Height;
-pub use baton_ports::health::CAUGHT_UP_DA_LAG;
+use baton_ports::health::CAUGHT_UP_DA_LAG;
 
 /// Maximum number of missing blocks at which the node counts as caught up.
 const CAUGHT_UP_LAG: u64 = 3;
 /// Number of missing blocks that starts a catch-up immediately, without waiting for the periodic update.
 const FAR_BEHIND_LAG: u64 = 100;
 
-#[doc(hidden)]
-pub use self::CAUGHT_UP_DA_LAG as DA_LEVEL;
 /// Approximate time window over which the rate is measured.
 const WINDOW: Duration = Duration::from_secs(10);
 
@@ -57,9 +55,6 @@ pub enum Trigger {
     /// small lag is normal at this moment, because a single DA block can deliver many blocks at once.
     Meanwhile,
 }
-
-#[doc(hidden)]
-pub use self::Trigger as Glance;
 
 impl CatchUp {
     /// Updates the tracker with the node's current position. `now` is the time since any fixed instant.

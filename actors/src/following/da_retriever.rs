@@ -25,7 +25,6 @@ use actix::{
 use baton_messages::da::{AwaitDaBlock, Blob, DaError, DaHead, GetBlobs, GetDaHead, GetDaHeader, Namespace};
 use baton_messages::da_network::is_far_below;
 use baton_messages::follow::{Candidate, DaHint, DaPruned, DaRead, Offer, Origin, Piece, RetrievalChanged};
-use baton_messages::genesis::Genesis;
 use baton_messages::supervisor::Shutdown;
 use baton_messages::types::{DaHeight, Hash, Timestamp};
 use prometheus_client::encoding::EncodeLabelSet;
@@ -34,8 +33,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use tracing::{debug, info, warn};
 
-use decode::{Decoder, Found};
-
+use self::decode::{Decoder, Found};
 use crate::availability::da_reader::{self, DaReader, Gap, Scan};
 
 /// Settings of the DA retriever.
@@ -81,10 +79,14 @@ pub struct Links {
     pub get: Recipient<GetBlobs>,
     /// Returns the DA head.
     pub head: Recipient<GetDaHead>,
+    /// Returns the time of a DA block.
+    pub header: Recipient<GetDaHeader>,
     /// Waits for the next DA block.
     pub announced: Recipient<AwaitDaBlock>,
     /// Passes the retrieved headers and data to the syncer.
     pub offer: Recipient<Offer>,
+    /// Notifies the syncer of blocks that the DA node has pruned, before reading continues above them.
+    pub pruned: Recipient<DaPruned>,
     /// Notified when DA becomes unreadable and when it recovers.
     pub state: Recipient<RetrievalChanged>,
 }
@@ -96,7 +98,7 @@ pub struct Kind {
     pub kind: &'static str,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Metrics of the DA retriever.
     pub struct Metrics {
         prefix "da_retriever" {
@@ -133,88 +135,53 @@ pub struct DaRetriever {
     hinted: bool,
 }
 
-/// The links for continuing above pruned blocks.
-type Skip = (Recipient<GetDaHeader>, Recipient<DaPruned>);
+/// The results of earlier runs, which the store has.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Start {
+    /// The chain's first DA height.
+    pub first: DaHeight,
+    /// The newest header found on DA. The retriever first checks that it is still there.
+    pub held: Option<Held>,
+    /// The DA height of the proposer's first signed envelope. Above it, headers without an envelope are ignored.
+    pub strict_from: Option<DaHeight>,
+    pub restart: Restart,
+    /// Whether the chain left a DA network before this node was created. That network counts as pruned blocks.
+    pub has_former_network: bool,
+}
 
-/// The means to recognise a network that has replaced the one of the genesis.
-#[derive(Clone, Copy, Debug)]
-struct Restart {
-    genesis_height: DaHeight,
-    genesis_time: Timestamp,
+/// The means to recognise a network that has replaced the one of the genesis: its head is newer than the genesis, but
+/// far below the genesis' DA height.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Restart {
+    pub genesis_height: DaHeight,
+    pub genesis_time: Timestamp,
     /// The first DA height to read on such a network.
-    from: DaHeight,
+    pub from: DaHeight,
 }
 
 impl DaRetriever {
     /// Creates the actor. It begins to read when it is started.
     #[must_use]
-    pub fn new(config: Config, links: Links, metrics: Metrics) -> Self {
-        let decoder =
-            Decoder::new(config.chain_id.clone(), config.proposer.clone(), config.max_blob).any_key();
-        // DA heights start at 1.
-        let first = config.from.max(DaHeight(1));
-        let (skip, restart, held, checked, head, polls, failing) = Default::default();
+    pub fn new(config: Config, links: Links, metrics: Metrics, start: Start) -> Self {
+        let decoder = Decoder::new(config.chain_id.clone(), config.proposer.clone(), config.max_blob)
+            .any_key()
+            .remember(start.strict_from);
         let reading = Reading {
             config,
             links,
             metrics,
             decoder,
-            skip,
-            restart,
-            has_unreported_move: false,
-            first,
-            held,
-            checked,
-            head,
-            polls,
-            failing,
+            // DA heights start at 1. Celestia refuses to read height 0.
+            first: start.first.max(DaHeight(1)),
+            restart: Restart { from: start.restart.from.max(DaHeight(1)), ..start.restart },
+            has_unreported_move: start.has_former_network,
+            held: start.held,
+            checked: false,
+            head: None,
+            polls: false,
+            failing: false,
         };
         Self { reading, hints: BTreeSet::new(), hinted: false }
-    }
-
-    /// Sets the chain's first DA height and the newest header that an earlier run found on DA. The retriever
-    /// first checks that this header is still there.
-    #[must_use]
-    pub const fn held(mut self, first: DaHeight, held: Option<Held>) -> Self {
-        // Celestia refuses to read height 0.
-        self.reading.first = if first.0 == 0 { DaHeight(1) } else { first };
-        self.reading.held = held;
-        self
-    }
-
-    /// Sets the DA height of the proposer's first signed envelope, if an earlier run found one. Above that DA
-    /// height, the retriever ignores headers without an envelope.
-    #[must_use]
-    pub fn strict_from(mut self, height: Option<DaHeight>) -> Self {
-        self.reading.decoder = self.reading.decoder.remember(height);
-        self
-    }
-
-    /// Continues above the blocks that the DA node has pruned, instead of waiting for them.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn skipping_pruned(self, header: Recipient<GetDaHeader>, pruned: Recipient<DaPruned>) -> Self {
-        Self { reading: Reading { skip: Some((header, pruned)), ..self.reading }, ..self }
-    }
-
-    /// Reads from `from` if the DA node's head is newer than the genesis, but far below its DA height.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_restarted_network(mut self, genesis: &Genesis, from: DaHeight) -> Self {
-        self.reading.restart = Some(Restart {
-            genesis_height: genesis.da_start_height,
-            genesis_time: genesis.start_time,
-            from: from.max(DaHeight(1)),
-        });
-        self
-    }
-
-    /// Treats a former DA network like pruned blocks, for a node that was created after the chain had left it.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn with_former_network(mut self, has_one: bool) -> Self {
-        self.reading.has_unreported_move = has_one;
-        self
     }
 
     fn begin_round(&mut self, mut scan: Scan, ctx: &mut Context<Self>) {
@@ -296,8 +263,7 @@ struct Reading {
     links: Links,
     metrics: Metrics,
     decoder: Decoder,
-    skip: Option<Skip>,
-    restart: Option<Restart>,
+    restart: Restart,
     /// Whether the syncer has yet to learn that old blocks may be only on a former network.
     has_unreported_move: bool,
     /// The chain's first DA height.
@@ -380,7 +346,7 @@ impl Reading {
                 "{at}, at which this node has already read a block of the chain"
             ))),
             // A pruned or unreadable block is no evidence that the header was lost.
-            Err(DaError::Pruned(_) | DaError::Other(_)) => Ok(false),
+            Err(DaError::Pruned(_) | DaError::NotCalled { .. } | DaError::Other(_)) => Ok(false),
             blobs => Ok(!blobs?.iter().any(is_it)),
         }
     }
@@ -395,7 +361,7 @@ impl Reading {
         }
         let (head, idle) = match announced {
             Some(Ok(head)) => (head, Duration::ZERO),
-            Some(Err(DaError::Other(_))) => {
+            Some(Err(DaError::NotCalled { .. } | DaError::Other(_))) => {
                 debug!("the DA layer announces no blocks: polling its head");
                 self.polls = true;
                 return Ok(da_block_time);
@@ -415,7 +381,7 @@ impl Reading {
 
     /// Gives up the genesis' DA height if it is another network's. A DA node that only lags has an older head.
     fn follow_restart(&mut self, scan: &mut Scan, head: DaHead) {
-        let Some(Restart { genesis_height, genesis_time, from }) = self.restart else { return };
+        let Restart { genesis_height, genesis_time, from } = self.restart;
         let awaits_genesis =
             self.held.is_none() && scan.position() == genesis_height && from < genesis_height;
         if awaits_genesis && head.time > genesis_time && is_far_below(head.height, genesis_height) {
@@ -489,10 +455,9 @@ impl Reading {
     ///
     /// The first header on this network cannot date the move: anyone can post one earlier, even a genuine one.
     async fn report_move(&mut self, head: DaHead) -> Result<(), MailboxError> {
-        if self.has_unreported_move
-            && let Some((_, syncer)) = &self.skip
-        {
-            syncer
+        if self.has_unreported_move {
+            self.links
+                .pruned
                 .send(DaPruned(DaHead { height: DaHeight(1), ..head }))
                 .timeout(self.config.taken_within)
                 .await?;
@@ -503,17 +468,15 @@ impl Reading {
 
     /// Continues at the DA node's oldest height, once the syncer knows it.
     async fn skip_pruned(&self, scan: &mut Scan, mut height: DaHeight, head: DaHeight) -> Result<(), Error> {
-        let pruned = || DaError::Pruned(format!("its oldest is {height}"));
-        let (header, syncer) = self.skip.as_ref().ok_or_else(pruned)?;
         let tail = loop {
-            let tail = header.send(GetDaHeader(height)).timeout(self.config.reply_within).await;
+            let tail = self.links.header.send(GetDaHeader(height)).timeout(self.config.reply_within).await;
             match tail.map_err(|_| da_reader::silent())? {
                 // The tail moves during the search.
                 Err(DaError::Pruned(_)) if height < head => height.0 += 1,
                 tail => break tail?,
             }
         };
-        syncer.send(DaPruned(tail)).timeout(self.config.taken_within).await?;
+        self.links.pruned.send(DaPruned(tail)).timeout(self.config.taken_within).await?;
         scan.seek(height);
         Ok(())
     }

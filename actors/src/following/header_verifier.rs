@@ -11,8 +11,7 @@ use baton_messages::chain::SignedHeader;
 use baton_messages::follow::CheckHeaders;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::wire::validate::Payload;
-
-use crate::world::World;
+use baton_ports::world::World;
 
 #[derive(Debug)]
 pub struct HeaderVerifier {
@@ -50,11 +49,11 @@ mod tests {
     use baton_messages::chain::{Header, SignedHeader, Signer};
     use baton_messages::types::{Height, Timestamp};
     use baton_messages::wire::validate::Invalid;
+    use baton_ports::world::Clock;
     use bytes::Bytes;
 
     use super::*;
     use crate::signing::signer::key::{FileKey, Key};
-    use crate::world::Clock;
 
     struct FixedClock;
 

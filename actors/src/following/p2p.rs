@@ -35,24 +35,25 @@ use baton_messages::tips::HeaderSeen;
 use baton_messages::types::Term;
 use baton_messages::wire::exchange::HeaderRequest;
 use baton_messages::wire::p2p::{MAX_PUBSUB_RPC, Service};
-pub use baton_ports::p2p::{Config, Parts, network};
+use baton_ports::p2p::network;
+pub use baton_ports::p2p::{Config, Parts};
+use baton_ports::world::World;
 use baton_storage::Reader;
 use bytes::Bytes;
 use futures::stream;
+use network::{AskId, Command, Event, Network, Token};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
-use crate::world::World;
-use dialling::Dialling;
-use fetching::Fetches;
-use intake::{Intake, Key, Stopped};
-use judge::{Judge, Judgement};
-use library::ServedBlocks;
-pub use metrics::Metrics;
-use network::{AskId, Command, Event, Network, Token};
-use notify::{Announcer, ENVELOPE};
-use peers::{Consequence, PeerBehaviour, Peers};
+use self::dialling::Dialling;
+use self::fetching::Fetches;
+use self::intake::{Intake, Key, Stopped};
+use self::judge::{Judge, Judgement};
+use self::library::ServedBlocks;
+pub use self::metrics::Metrics;
+use self::notify::{Announcer, ENVELOPE};
+use self::peers::{Consequence, PeerBehaviour, Peers};
 
 /// Recipients of the actor's outgoing messages.
 #[derive(Clone, Debug, Default)]
@@ -63,6 +64,8 @@ pub struct Links {
     pub peers: Vec<Recipient<PeerChanged>>,
     /// Provides the addresses of the other cluster members. `None` on full and light nodes.
     pub members: Option<Recipient<ExchangePeerAddresses>>,
+    /// Receives the second header of each fork, as evidence. `None` on full and light nodes.
+    pub forks: Option<Recipient<HeaderSeen>>,
 }
 
 /// Maximum memory for gossiped block data that arrived before its header, in bytes.
@@ -111,8 +114,6 @@ pub struct P2p {
     subscribed: bool,
     /// Heights of the forks already logged, so that gossip cannot flood the log.
     forks: BTreeSet<baton_messages::types::Height>,
-    /// Keeps the evidence of a fork, on a member.
-    tip_verifier: Option<Recipient<HeaderSeen>>,
 }
 
 /// The origin of a gossip message.
@@ -149,6 +150,7 @@ impl P2p {
         world: World,
         reader: Reader,
         parts: Parts,
+        host: snapshots::Host,
     ) -> Self {
         let now = Instant::now();
         let detects_stalls = parts.network.detects_stalls();
@@ -162,7 +164,7 @@ impl P2p {
             library: ServedBlocks::new(reader.clone(), config.signer.clone()),
             announcer: Announcer::new(reader.clone(), config.tail),
             fetches: Fetches::new(config.range, config.max_fetches, reader.chain_id(), detects_stalls),
-            snapshots: snapshots::Exchange::new(config.snapshots, reader),
+            snapshots: snapshots::Exchange::new(config.snapshots, reader, host),
             term: Term(0),
             judging: 0,
             judging_bytes: 0,
@@ -175,18 +177,11 @@ impl P2p {
             members: BTreeSet::new(),
             subscribed: true,
             forks: BTreeSet::new(),
-            tip_verifier: None,
             config,
             links,
             metrics,
             world,
         }
-    }
-
-    /// Passes the second header of each fork to `tip_verifier`.
-    #[must_use]
-    pub fn reporting_forks(self, tip_verifier: Option<Recipient<HeaderSeen>>) -> Self {
-        Self { tip_verifier, ..self }
     }
 
     /// Sends a command to the network adapter. Returns `false` if the adapter is overloaded and drops the
@@ -522,7 +517,7 @@ impl P2p {
                     let publisher = &early.from.publisher;
                     error!(%height, ours = %one, %other, %publisher, "two headers of one height are \
                         signed with the sequencer's key: find out which other node has this key");
-                    if let (Some(tip_verifier), Item::Header(header)) = (&self.tip_verifier, &early.item) {
+                    if let (Some(tip_verifier), Item::Header(header)) = (&self.links.forks, &early.item) {
                         tip_verifier
                             .do_send(HeaderSeen::new(header.signed.clone(), format!("peer {publisher}")));
                     }

@@ -81,7 +81,7 @@ pub struct Links {
     pub hint: Option<Recipient<DaHint>>,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Peer sync metrics.
     pub struct Metrics {
         prefix "gatherer" {

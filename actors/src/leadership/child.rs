@@ -38,7 +38,6 @@ impl Child {
     }
 
     /// Sets the recipients of `Drain` and `HoldSubmissions`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_drain(mut self, drain: Recipient<Drain>, hold: Recipient<HoldSubmissions>) -> Self {
         self.hold = Some(hold);

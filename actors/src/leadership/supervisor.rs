@@ -28,7 +28,6 @@ pub mod peers;
 pub mod plan;
 mod policy;
 mod producers;
-mod released;
 mod report;
 mod role;
 mod roster;
@@ -41,33 +40,32 @@ pub mod timeline;
 mod verdict;
 pub mod watchdog;
 
-#[doc(hidden)]
-pub use self::eligibility_log as outlook;
-
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Recipient};
 use baton_messages::cluster::{
     BroadcastCondition, Campaign, CollectDaHeads, Heartbeats, StartElection, TransferLeadership,
 };
+use baton_messages::da::{CollectDaReadings, CollectDaTrials};
+use baton_messages::pace::SurveyStepTimes;
+use baton_messages::repair::RepairMembers;
 use baton_messages::settings::ClusterSettings;
 use baton_messages::signer::GetSignerView;
 use baton_messages::supervisor::{IntegrityStop, LeadershipAudited, StartProducing};
 use baton_messages::tips::TipDoubted;
 use baton_messages::types::{Hash, Height, MemberId, Timestamp};
-pub use baton_ports::health::{Check, Checked, NOT_A_VOTER};
+use baton_ports::world::World;
 use baton_storage::{Reader, Store};
 use tokio::time::Instant;
 use tracing::info;
 
+pub use self::metrics::{ByCause, ByMember, ByOutcome, ByPart, ByStage, Metrics};
+use self::peers::{Moment, Peers, Position, Times};
+use self::plan::{Part, Plan};
+pub use self::setup::Setup;
+pub use self::takeover::Takeover;
+use self::takeover::takeover_obstacle;
 use crate::leadership::child::Child;
-use crate::world::World;
-pub use metrics::{ByCause, ByMember, ByOutcome, ByPart, ByStage, Metrics};
-use peers::{Moment, Peers, Position, Times};
-use plan::{Part, Plan};
-pub use setup::Setup;
-pub use takeover::Takeover;
-use takeover::takeover_obstacle;
 
 /// A named factory for an actor that runs only while this node holds a grant.
 pub struct Producer {
@@ -194,6 +192,14 @@ pub struct ClusterLinks {
     pub transfer: Recipient<TransferLeadership>,
     /// Polls the members for their DA heights.
     pub ask_da: Recipient<CollectDaHeads>,
+    /// Compares what the members can read from DA.
+    pub collect_da_readings: Recipient<CollectDaReadings>,
+    /// Finds a member that can post, if DA refuses the leader.
+    pub collect_da_trials: Recipient<CollectDaTrials>,
+    /// Collects the times that the other members take for a block.
+    pub survey_times: Recipient<SurveyStepTimes>,
+    /// Carries out the repairs that a roster requires.
+    pub repair: Recipient<RepairMembers>,
 }
 
 /// The supervisor's outgoing messages. Producers are not listed, because the supervisor starts them itself.
@@ -227,14 +233,13 @@ pub struct Supervisor {
     step_down: step_down::StepDown,
     shutdown: shutdown::ShutdownState,
     roster: roster::RosterState,
-    /// `None` if a leader needs every block.
-    needs: Option<checks::Needs>,
+    needs: checks::Needs,
     duty: duty::Duty,
     da: da::DaHealth,
     settings_check: settings::SettingsCheck,
     failover: failover_trace::FailoverTrace,
     reporting: report::Reporting,
-    pace: Option<pace::SpeedCheck>,
+    pace: pace::SpeedCheck,
 }
 
 impl Supervisor {
@@ -249,12 +254,9 @@ impl Supervisor {
             producers,
             block_time,
             lazy_interval,
-            repair,
             repair_audit,
-            pace,
+            store,
             replay_window,
-            collect_da_readings,
-            collect_da_trials,
             hold_queue,
             verifies_tip,
         } = setup;
@@ -265,6 +267,7 @@ impl Supervisor {
         if let Some(waits) = takeover_obstacle(config.begins_after, &sources.reader) {
             plan.health_changed(Part::Takeover, Some(waits.to_string()));
         }
+        let survey = links.cluster.survey_times.clone();
         let mut supervisor = Self {
             links,
             metrics,
@@ -278,20 +281,16 @@ impl Supervisor {
             hand_offs: leading::HandOffs::new(hold_queue),
             step_down: step_down::StepDown::new(config.disk_limit, config.times),
             shutdown: shutdown::ShutdownState::default(),
-            roster: roster::RosterState::default(),
-            needs: replay_window.map(|(blocks, queue)| checks::Needs::new(blocks, queue)),
-            duty: duty::Duty::new(&config),
+            roster: roster::RosterState::new(repair_audit),
+            needs: checks::Needs::new(replay_window, store.queue()),
+            duty: duty::Duty::new(&config, block_time, lazy_interval),
             da: da::DaHealth::new(config.da_limit, config.da_every),
             settings_check: settings::SettingsCheck::default(),
             failover: failover_trace::FailoverTrace::new(),
             reporting: report::Reporting::default(),
-            pace: pace.map(|(store, survey)| pace::SpeedCheck::new(block_time, config.times, store, survey)),
+            pace: pace::SpeedCheck::new(block_time, config.times, store, survey),
             config,
         };
-        supervisor.duty.set_schedule(block_time, lazy_interval);
-        supervisor.roster.set_links(repair, repair_audit);
-        supervisor.da.collect_readings = collect_da_readings;
-        supervisor.da.collect_trials = collect_da_trials;
         if verifies_tip {
             supervisor.await_tip_verdict();
         }
@@ -321,15 +320,15 @@ impl Supervisor {
     /// Reads the operator's pause from the applied log and updates the plan.
     fn follow_pause(&mut self) {
         let pause = self.sources.reader.pause();
-        if self.plan.pause() == pause.as_deref() {
+        if self.plan.pause() == pause.as_ref() {
             return;
         }
-        match pause.as_deref() {
-            Some(reason) => info!(reason, "an operator paused block production"),
+        match &pause {
+            Some(pause) => info!(reason = pause.to_string(), "an operator paused block production"),
             None => info!("an operator resumed block production"),
         }
         self.metrics.paused.set(i64::from(pause.is_some()));
-        self.plan.pause_changed(pause.as_deref().map(str::to_owned));
+        self.plan.pause_changed(pause);
     }
 
     /// Re-evaluates elections, hand-offs and eligibility after a state change.
@@ -386,17 +385,9 @@ impl Supervisor {
     }
 }
 
-#[doc(hidden)]
-pub use self::NOT_A_VOTER as NO_SAY;
-
 /// Ineligibility reason for a member whose settings differ from the cluster's. `baton cluster status` shows
 /// the differences.
 pub const DIFFERS: &str = "this node's settings differ from the cluster's";
-
-#[doc(hidden)]
-pub use baton_ports::health::NEEDS_LEADER;
-
-const MAX_REASON_BYTES: usize = 200;
 
 impl Actor for Supervisor {
     type Context = Context<Self>;

@@ -20,20 +20,20 @@ use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Handler};
 use baton_messages::raft::Applied;
+use baton_ports::world::World;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tracing::{info, warn};
 
-use crate::world::World;
-use alarm::{Alarm, AlarmEvent, Skew};
-use chain_clock::ChainClock;
-use inquiry::Comparison;
-pub use inquiry::Links;
+use self::alarm::{Alarm, AlarmEvent, Skew};
+use self::chain_clock::ChainClock;
+use self::inquiry::Comparison;
+pub use self::inquiry::Links;
 
 /// Interval between clock checks, and thus the longest time that a clock jump goes unnoticed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Timekeeper metrics.
     pub struct Metrics {
         prefix "clock" {

@@ -29,21 +29,19 @@ use baton_messages::tips::{
     TipDoubted, TipReport, TipSurvey,
 };
 use baton_messages::types::{Hash, Height, Timestamp};
+use baton_ports::world::World;
 use baton_storage::{Reader, Store};
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
+pub use self::findings::Source;
+use self::inquiry::Inquiry;
+pub use self::sources::Sources;
+use self::sources::{Reach, Search, log_end};
+use self::verdict::{Doubt, Facts, Finding, PATIENCE};
 use crate::retention::archive::Archive;
 use crate::support::log_throttle::LogThrottle;
-use crate::world::World;
-#[doc(hidden)]
-pub use findings::Source;
-use inquiry::Inquiry;
-#[doc(hidden)]
-pub use sources::Sources;
-use sources::{Reach, Search, log_end};
-use verdict::{Doubt, Facts, Finding, PATIENCE};
 
 /// Time without a leader after which a confirmation ends, because the chain may have continued elsewhere.
 const CONFIRMED_FOR: Duration = Duration::from_secs(30);
@@ -53,7 +51,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 const GUIDE: &str = "docs/operate/recovery.md#the-last-block-is-not-confirmed";
 
-crate::metrics! {
+baton_ports::metrics! {
     /// TipVerifier metrics.
     pub struct Metrics {
         prefix "failover" {
@@ -65,7 +63,6 @@ crate::metrics! {
 
 /// The tip verifier's settings, and its outputs beyond the actors.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Setup {
     /// Whether the node waits while DA can neither confirm nor refute its tip.
     pub waits_for_da: bool,
@@ -79,7 +76,6 @@ pub struct Setup {
 }
 
 /// The tip verifier's outgoing messages.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Links {
     pub survey: Recipient<SurveyTips>,
@@ -135,7 +131,6 @@ pub struct TipVerifier {
 
 impl TipVerifier {
     /// Creates a tip verifier with an unconfirmed tip.
-    #[doc(hidden)]
     #[must_use]
     pub fn new(setup: Setup, links: Links, world: World, store: Store) -> Self {
         let reader = store.reader();

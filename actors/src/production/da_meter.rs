@@ -19,7 +19,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::Instant;
 use tracing::{debug, info};
 
-use rule::{Bounds, Rule};
+use self::rule::{Bounds, Rule};
 
 /// Maximum number of blocks, and of bytes, that one pass reads. The other actors of the thread wait meanwhile.
 const SCAN_BLOCKS: usize = 256;
@@ -67,11 +67,13 @@ pub struct Links {
     /// Takes the warning for the status.
     pub reasons: Recipient<ReasonsFound>,
     pub queue_view: Recipient<GetQueueView>,
+    /// Reports the transactions that cannot run, which are no demand.
+    pub held_bytes: Recipient<GetHeldBytes>,
     /// The app's pool, if it orders transactions by their price.
     pub changed: Option<Recipient<DaLimitChanged>>,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Metrics of the DA meter.
     pub struct Metrics {
         prefix "" {
@@ -95,7 +97,6 @@ pub struct DaMeter {
     is_reporting: bool,
     /// The earliest time for the next reading of the queue. `None` during a reading.
     next_queue_reading: Option<Instant>,
-    held_bytes: Option<Recipient<GetHeldBytes>>,
     /// The DA height at which the last observed submission began.
     announced: Option<DaHeight>,
 }
@@ -116,15 +117,8 @@ impl DaMeter {
             counted,
             is_reporting: false,
             next_queue_reading: Some(began),
-            held_bytes: None,
             announced: None,
         }
-    }
-
-    /// Keeps transactions that cannot run from counting as demand.
-    #[must_use]
-    pub fn with_held_bytes(self, held_bytes: Recipient<GetHeldBytes>) -> Self {
-        Self { held_bytes: Some(held_bytes), ..self }
     }
 
     fn is_submitting(&self) -> bool {
@@ -197,7 +191,7 @@ impl DaMeter {
             self.links.reasons.do_send(Kind::DaLimit.found([WARNING.to_owned()]));
             self.report(ctx);
         }
-        self.begin_queue_reading(self.held_bytes.clone(), ctx);
+        self.begin_queue_reading(Some(self.links.held_bytes.clone()), ctx);
         limit
     }
 

@@ -21,7 +21,6 @@ mod pausing;
 mod phase;
 mod proposing;
 mod publish_queue;
-mod released;
 mod setup;
 mod signable;
 mod signing;
@@ -46,28 +45,28 @@ use baton_messages::settings::Rules;
 use baton_messages::supervisor::{CheckAgain, FollowerLagged, StopProducing};
 use baton_messages::types::{Grant, Height, StateRoot};
 pub use baton_ports::build;
+use baton_ports::world::World;
 use baton_storage::Reader;
 use baton_storage::backend::StoreError;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{Instrument, Span, debug, info, info_span, warn};
 
+use self::backlog::ForcedBacklog;
+use self::budget::ExecutionBudget;
+use self::building::BlockBuilder;
+use self::link_budget::LinkBudget;
+pub use self::links::{Inbox, Links, Publish};
+pub use self::metrics::{Metrics, Operation};
+use self::phase::Phase;
+use self::publish_queue::PublishQueue;
+pub use self::setup::Setup;
+pub use self::signable::KeyLimits;
+use self::signing::Signatures;
 use crate::availability::da_backlog::PendingSizes;
 use crate::support::log_throttle::LogThrottle;
 use crate::support::patience::Patience;
 use crate::support::timer::Timer;
-use crate::world::World;
-use backlog::ForcedBacklog;
-use budget::ExecutionBudget;
-use building::BlockBuilder;
-use link_budget::LinkBudget;
-pub use links::{Inbox, Links, Publish};
-pub use metrics::{Metrics, Operation};
-use phase::Phase;
-use publish_queue::PublishQueue;
-pub use setup::Setup;
-pub use signable::KeyLimits;
-use signing::Signatures;
 
 /// Block production settings.
 #[derive(Clone, Debug)]
@@ -185,7 +184,7 @@ pub struct Executor {
     links: Links,
     metrics: Metrics,
     world: World,
-    check_clock: Option<Recipient<CheckClock>>,
+    check_clock: Recipient<CheckClock>,
     reader: Reader,
     grant: Grant,
     /// The public keys of this node's signer. At least one.

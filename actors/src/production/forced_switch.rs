@@ -11,7 +11,7 @@ use baton_storage::Reader;
 /// Number of epochs before its last DA block at which an old chain begins to force. A full node that switches the
 /// check on looks back as far.
 const LOOK_BACK_EPOCHS: u64 = 5;
-/// An index that no transaction has. Earlier releases read it as the end of the epoch.
+/// An index that no transaction has.
 const ABANDONED: u64 = u64::MAX;
 /// The name of the namespace in the record of the cluster's settings.
 const SETTING: &str = "da.forced_inclusion_namespace";

@@ -30,6 +30,7 @@ use baton_messages::forced::{AwaitForced, Forced, NextForced};
 use baton_messages::forced_network::ForcedNetwork;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{DaHeight, Timestamp};
+use baton_ports::world::World;
 use baton_storage::Reader;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -37,10 +38,9 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use self::stream::Stream;
 use crate::availability::da_pace::BlockTimeEstimator;
 use crate::availability::da_reader::{self, DaBlock, DaReader, Gap, Scan};
-use crate::world::World;
-use stream::Stream;
 
 /// Inbox settings.
 #[derive(Clone, Debug)]
@@ -79,7 +79,7 @@ pub struct Links {
     pub head: Recipient<GetDaHead>,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Inbox metrics.
     pub struct Metrics {
         prefix "forced_inclusion" {
@@ -146,9 +146,17 @@ pub struct Inbox {
 }
 
 impl Inbox {
-    /// Creates an inbox. Once started, it reads from the position in the log.
+    /// Creates an inbox. Once started, it reads from the position in the log. It gives up the pruned DA heights below
+    /// `start`.
     #[must_use]
-    pub fn new(config: Config, links: Links, metrics: Metrics, world: World, reader: Reader) -> Self {
+    pub fn new(
+        config: Config,
+        links: Links,
+        metrics: Metrics,
+        world: World,
+        reader: Reader,
+        start: DaHeight,
+    ) -> Self {
         let logged = reader.forced();
         let network = ForcedNetwork::of(logged, Epochs::of(reader.genesis()));
         let stream =
@@ -165,7 +173,7 @@ impl Inbox {
             stream,
             shown: ForcedPosition::default(),
             skipped: None,
-            start: DaHeight(0),
+            start,
             switched_at: DaHeight(0),
             owed: owed::Owed::default(),
             head: None,

@@ -7,7 +7,6 @@
 //! in the next round. The pool can then drop the transaction. The pool must do so before the transaction
 //! leaves the replay window. After that, the sequencer no longer recognises the transaction as a duplicate.
 
-mod released;
 mod setup;
 
 use std::time::Duration;
@@ -19,7 +18,7 @@ use baton_messages::types::{Hash, Place};
 use prometheus_client::metrics::counter::Counter;
 use tracing::{debug, warn};
 
-pub use setup::Setup;
+pub use self::setup::Setup;
 
 /// Reaper settings.
 #[derive(Clone, Debug)]
@@ -43,7 +42,7 @@ pub struct Links {
     pub submit_txs: Recipient<SubmitTxs>,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Reaper metrics.
     pub struct Metrics {
         prefix "reaper" {

@@ -28,10 +28,10 @@ use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+use self::backlog::{Backlog, Waiting, bytes_of};
+use self::sending::InFlight;
 use crate::support::send_window::SendWindow;
 use crate::support::timer::Timer;
-use backlog::{Backlog, Waiting, bytes_of};
-use sending::InFlight;
 
 /// Relay settings.
 #[derive(Clone, Copy, Debug)]
@@ -61,7 +61,7 @@ pub struct Links {
     pub count_local: Recipient<CountAccepted>,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Relay metrics.
     pub struct Metrics {
         prefix "relay" {
@@ -99,8 +99,6 @@ pub struct Relay {
     /// The time until which posts wait for earlier, locally acknowledged ones to reach the leader. `Some(None)` if
     /// such posts may exist and the wait has not begun.
     local_first: Option<Option<Instant>>,
-    /// Whether this node's own intake has answered a batch since the start.
-    has_answered_locally: bool,
     is_stranger: bool,
     has_disk_error: bool,
     /// Signals applied entries.
@@ -132,7 +130,6 @@ impl Relay {
             attempt: 0,
             last_failure: "earlier transactions were still waiting".to_owned(),
             leadership: None,
-            has_answered_locally: false,
             is_stranger: false,
             has_disk_error: false,
             applied: watch::Sender::new(()),

@@ -38,6 +38,7 @@ use baton_messages::sequencer::{DroppedBy, QueueChanged, Receipt, TxsProposed};
 use baton_messages::types::{Hash, Height, Place, Term};
 use baton_ports::gathering::{self, Gathering};
 use baton_ports::transport::progress::LONGEST_TRANSFER;
+use baton_ports::world::World;
 use baton_storage::backend::StoreError;
 use baton_storage::{FIRST_SHARED, QueueStore, Reader};
 use rand::RngExt;
@@ -46,16 +47,15 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
+use self::forward::{Forwarder, Next};
+pub use self::intake::NO_CLUSTER;
+use self::intake::Submission;
+pub use self::metrics::Metrics;
+use self::queue::Queue;
+use self::refusals::Refusals;
+use self::waiters::Waiters;
+use self::window::Window;
 use crate::support::timer::Timer;
-use crate::world::World;
-use forward::{Forwarder, Next};
-pub use intake::NO_CLUSTER;
-use intake::Submission;
-pub use metrics::Metrics;
-use queue::Queue;
-use refusals::Refusals;
-use waiters::Waiters;
-use window::Window;
 
 /// Maximum number of blocks scanned before yielding to the other actors on the thread.
 const SCAN_STEP_BLOCKS: u64 = 256;
@@ -124,6 +124,27 @@ pub struct Links {
     pub log: Option<Recipient<ProposeQueue>>,
     /// The app's pool, which is notified of every change of the queue. `None` if the app has none.
     pub pool: Option<Recipient<QueueChanged>>,
+    /// The app's pool, if it lets a lazy leader build a block while the queue entry of its transactions is in flight.
+    pub proposed: Option<Recipient<TxsProposed>>,
+    pub host: Host,
+}
+
+/// The member on which the sequencer runs.
+#[derive(Clone, Copy, Debug)]
+pub struct Host {
+    /// A witness has no pool that could expire a transaction, and would resend it without end. It therefore accepts
+    /// none, and keeps those on its disk only until a leader has stored them.
+    pub is_witness: bool,
+    /// Concurrent submissions wait for a small part of this time, so that they share a log entry.
+    pub block_time: Duration,
+    /// Maximum encoded bytes of a block's transactions.
+    pub block_bytes: usize,
+}
+
+impl Default for Host {
+    fn default() -> Self {
+        Self { is_witness: false, block_time: Duration::ZERO, block_bytes: usize::MAX }
+    }
 }
 
 pub struct Sequencer {
@@ -134,8 +155,6 @@ pub struct Sequencer {
     reader: Reader,
     store: QueueStore,
     queue: Queue,
-    /// Maximum encoded bytes of a block's transactions.
-    block_bytes: usize,
     window: Window,
     waiters: Waiters,
     /// Height of the last scanned block. No queued transaction is in a block up to this height.
@@ -163,8 +182,6 @@ pub struct Sequencer {
     /// The wait before the next queue entry, and the timer that ends it.
     gathering: Option<(Gathering, Timer)>,
     gather_within: Duration,
-    /// The app's pool, if it can offer transactions whose entry is in flight.
-    proposed: Option<Recipient<TxsProposed>>,
     /// Whether the scan has yet to reach the tip since the whole queue was loaded.
     is_loading: bool,
     /// The tip when the shared queue was last loaded.
@@ -174,7 +191,6 @@ pub struct Sequencer {
     /// Whether this node is the leader.
     leads: bool,
     term: Term,
-    is_witness: bool,
     /// The last value of `QueueChanged::Leads`.
     pool_admits: bool,
     forwarder: Forwarder,
@@ -211,6 +227,9 @@ impl Sequencer {
         let window = Window::new(config.replay_window, window::MAX_TXS);
         let forwarder = Forwarder::new(config.forward.clone());
         let refusals = Refusals::new(config.max_txs);
+        // Posts that need no pool are so cheap that the wait would limit their rate.
+        let gather_within =
+            if links.pool.is_some() { gathering::limit(links.host.block_time) } else { Duration::ZERO };
         Self {
             config,
             links,
@@ -219,7 +238,6 @@ impl Sequencer {
             reader,
             store,
             queue: Queue::default(),
-            block_bytes: usize::MAX,
             window,
             waiters: Waiters::default(),
             scanned: Height::default(),
@@ -236,15 +254,13 @@ impl Sequencer {
             next_round: None,
             hold: None,
             gathering: None,
-            gather_within: Duration::ZERO,
-            proposed: None,
+            gather_within,
             is_loading: false,
             loaded_at: Height(0),
             refusals,
             idle: Vec::new(),
             leads: false,
             term: Term::default(),
-            is_witness: false,
             pool_admits: false,
             forwarder,
             forward_at: None,
@@ -256,32 +272,6 @@ impl Sequencer {
             stranger_to: None,
             leaving: None,
         }
-    }
-
-    /// Sets whether this node is a witness. A witness has no pool that could expire a transaction, and would resend it
-    /// without end. It therefore accepts none, and keeps those on its disk only until a leader has stored them.
-    #[must_use]
-    pub fn on_witness(mut self, is_witness: bool) -> Self {
-        self.is_witness = is_witness;
-        self
-    }
-
-    /// Lets concurrent submissions wait for a small part of the block time, so that they share a log entry.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_block_time(mut self, block_time: Duration) -> Self {
-        // Posts that need no pool are so cheap that the wait would limit their rate.
-        if self.links.pool.is_some() {
-            self.gather_within = gathering::limit(block_time);
-        }
-        self
-    }
-
-    /// Lets a lazy leader build a block while the queue entry of its transactions is in flight.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn building_ahead(self, proposed: Option<Recipient<TxsProposed>>) -> Self {
-        Self { proposed, ..self }
     }
 
     /// Loads the queue from disk at startup and after the store is reopened. Returns `false` if no load was
@@ -612,7 +602,7 @@ impl Sequencer {
                 });
                 let refused: Vec<(Hash, &str)> = refused.collect();
                 if self.forwarder.taken_over(batch, now, !refused.is_empty()) {
-                    if self.is_witness || planted(Mutation::ForgetForwarded) {
+                    if self.links.host.is_witness || planted(Mutation::ForgetForwarded) {
                         let taken = batch.txs.iter().map(|tx| tx.hash()).filter_map(|hash| {
                             self.queue.order(&hash).filter(|order| *order < FIRST_SHARED)?;
                             self.queue.remove(&hash)

@@ -62,7 +62,6 @@ const MAX_IDLE_TIME: Duration = Duration::from_secs(600);
 
 /// The reason why an archive cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     #[error("cannot reach {name} in the archive: {reason}")]
     Unavailable { name: String, reason: String },
@@ -92,7 +91,6 @@ impl Error {
 
 /// The contents of `head.json`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Head {
     pub format: u32,
     /// The hash of the genesis, in hex.
@@ -120,10 +118,10 @@ pub struct Head {
     /// Whether the chain has left its first DA network, so that the present one may lack old blocks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_former_network: bool,
-    /// The highest block that DA may lack because the chain has moved. A writer of an earlier version removes it.
+    /// The highest block that DA may lack because the chain has moved. A stored head may lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_moved: Option<Height>,
-    /// The id of the chain's DA network. A writer of an earlier version removes it.
+    /// The id of the chain's DA network. A stored head may lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub da_network: Option<String>,
     /// Oldest first.
@@ -137,7 +135,6 @@ pub struct Head {
 
 /// A snapshot whose upload is complete.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Listed {
     pub height: Height,
     /// Time and proposer of the header that commits to the state.

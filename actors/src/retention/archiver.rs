@@ -32,6 +32,7 @@ use baton_messages::raft::GetRaftView;
 use baton_messages::reason::ReasonsFound;
 use baton_messages::supervisor::GetSupervisorView;
 use baton_messages::types::{Height, MemberId, Role};
+use baton_ports::world::World;
 use baton_storage::snapshots::SnapshotError;
 use baton_storage::{Reader, Snapshots, StoreError};
 use bytes::Bytes;
@@ -45,7 +46,6 @@ pub use self::retention::Retention;
 use self::upload::Upload;
 use crate::retention::archive::{self, Archive, Head, Listed};
 use crate::support::log_throttle::LogThrottle;
-use crate::world::World;
 
 const REPLY_WITHIN: Duration = Duration::from_secs(5);
 /// Interval at which the metrics and the limit on pruning are renewed, also while a request hangs.
@@ -97,9 +97,24 @@ pub struct Links {
     /// Reports the executed height: only executed blocks leave the cluster (P10).
     pub supervisor: Recipient<GetSupervisorView>,
     pub pruning: Recipient<LimitPruning>,
+    /// Receives the problems, so that every member's status shows them.
+    pub reasons: Recipient<ReasonsFound>,
+    /// Reports the other members' first blocks. The member with the oldest blocks makes the first upload.
+    pub cluster: Recipient<GetCluster>,
 }
 
-crate::metrics! {
+/// The member on which the archiver runs.
+#[derive(Clone, Debug)]
+pub struct Host {
+    pub id: MemberId,
+    /// The member's public key.
+    pub signer: Signer,
+    /// The number of blocks that the member keeps. With `None`, no block is released for pruning.
+    pub keep_blocks: Option<u64>,
+    pub snapshots: Option<Snapshots>,
+}
+
+baton_ports::metrics! {
     /// Metrics of the archiver. All are zero without an archive.
     pub struct Metrics {
         prefix "archive" {
@@ -148,8 +163,9 @@ struct Task {
     /// This node's public key. The store has those of other proposers.
     signer: Signer,
     snapshots: Option<Snapshots>,
-    /// This member's id, and the source of the other members' first blocks.
-    cluster: Option<(MemberId, Recipient<GetCluster>)>,
+    own: MemberId,
+    /// The source of the other members' first blocks.
+    cluster: Recipient<GetCluster>,
 }
 
 enum Round {
@@ -229,7 +245,6 @@ pub struct Archiver {
     chore_error: LastError,
     reading_error: LastError,
     room_throttle: LogThrottle,
-    reasons: Option<Recipient<ReasonsFound>>,
     /// The problems that the supervisor has received.
     reported: Vec<String>,
 }
@@ -237,23 +252,17 @@ pub struct Archiver {
 impl Archiver {
     /// Creates the actor. It reads the store, so it belongs on a thread of its own.
     #[must_use]
-    pub fn new(
-        setup: Setup,
-        links: Links,
-        world: World,
-        reader: Reader,
-        signer: Signer,
-        snapshots: Option<Snapshots>,
-    ) -> Self {
+    pub fn new(setup: Setup, links: Links, world: World, reader: Reader, host: Host) -> Self {
+        let Host { id, signer, keep_blocks, snapshots } = host;
         Self {
-            task: Task { setup, reader, signer, snapshots, cluster: None },
+            task: Task { setup, reader, signer, snapshots, own: id, cluster: links.cluster.clone() },
             links,
             world,
             began: Instant::now(),
             head: None,
             upload: None,
             done: vec![],
-            release: Release::default(),
+            release: Release::new(keep_blocks),
             reading: None,
             spot_checked: Instant::now(),
             swept: None,
@@ -265,30 +274,8 @@ impl Archiver {
             chore_error: LastError::default(),
             reading_error: LastError::default(),
             room_throttle: LogThrottle::default(),
-            reasons: None,
             reported: vec![],
         }
-    }
-
-    /// Sets the number of blocks that this member keeps. Without one, no block is released for pruning.
-    #[must_use]
-    pub const fn keeping(mut self, blocks: Option<u64>) -> Self {
-        self.release.keep_blocks = blocks;
-        self
-    }
-
-    /// Reports problems to the supervisor, so that every member's status shows them.
-    #[must_use]
-    pub fn with_reasons(mut self, reasons: Recipient<ReasonsFound>) -> Self {
-        self.reasons = Some(reasons);
-        self
-    }
-
-    /// Leaves the first upload to the member with the oldest blocks.
-    #[must_use]
-    pub fn with_cluster(mut self, own: MemberId, cluster: Recipient<GetCluster>) -> Self {
-        self.task.cluster = Some((own, cluster));
-        self
     }
 
     fn begin_round(&mut self, ctx: &mut Context<Self>) {

@@ -8,7 +8,6 @@
 
 mod large;
 mod plan;
-#[doc(hidden)]
 pub mod replay;
 mod round;
 mod serving;
@@ -60,6 +59,8 @@ pub struct Config {
     pub keep_blocks: Option<u64>,
     /// A proposer's key, in addition to the store's table of keys.
     pub signer: Signer,
+    /// Whether the node is a restored sequencer that has not taken over yet.
+    pub is_restore: bool,
 }
 
 /// The history actor's outgoing messages.
@@ -71,6 +72,10 @@ pub struct Links {
     pub fetch: Option<Recipient<FetchHistory>>,
     /// Receives reports of peers that sent invalid history. `None` on a member.
     pub report: Option<Recipient<ReportPeer>>,
+    /// Fetches headers for the keys of earlier proposers, which a full node lacks after a snapshot. `None` on a member.
+    pub headers: Option<Recipient<FetchHeaders>>,
+    /// The sources that a member with an archive uses once the other members have failed.
+    pub reserves: Option<Reserves>,
     pub integrity_stop: Recipient<IntegrityStop>,
 }
 
@@ -82,7 +87,6 @@ pub struct EngineLinks {
 }
 
 /// A member's sources for the records that no other member has.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Reserves {
     pub peers: Option<Recipient<FetchHistory>>,
@@ -90,7 +94,7 @@ pub struct Reserves {
     pub end_replay: Recipient<EndReplay>,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     pub struct Metrics {
         prefix "history" {
             pub first: Gauge => "first_height", "Lowest height from which this node has all blocks and receipts";
@@ -108,10 +112,6 @@ pub struct History {
     metrics: Metrics,
     reader: Reader,
     filler: Filler,
-    /// Fetches headers from peers, for their public keys. `None` on a member.
-    headers: Option<Recipient<FetchHeaders>>,
-    is_restore: bool,
-    reserves: Option<Reserves>,
     /// Whether the members have failed, so that rounds use the reserves until the history is complete.
     uses_reserves: bool,
     /// Whether the last round failed on a peer's false reply, which must not keep the replay from its turn.
@@ -144,9 +144,6 @@ impl History {
             metrics,
             reader: store.reader(),
             filler: store.filler(),
-            headers: None,
-            is_restore: false,
-            reserves: None,
             uses_reserves: false,
             skips_peers: false,
             may_have_scratch: true,
@@ -162,28 +159,8 @@ impl History {
         }
     }
 
-    /// Sets the source of the public keys of earlier proposers, which a full node lacks after a snapshot.
-    #[must_use]
-    pub fn with_headers(self, headers: Option<Recipient<FetchHeaders>>) -> Self {
-        Self { headers, ..self }
-    }
-
-    /// Sets whether the node is a restored sequencer that has not taken over yet.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_restore(self, is_restore: bool) -> Self {
-        Self { is_restore, ..self }
-    }
-
-    /// Sets the sources that a member uses once the other members have failed.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_reserves(self, reserves: Option<Reserves>) -> Self {
-        Self { reserves, ..self }
-    }
-
     fn sources(&self) -> Sources {
-        let reserves = self.reserves.as_ref().filter(|_| self.uses_reserves);
+        let reserves = self.links.reserves.as_ref().filter(|_| self.uses_reserves);
         Sources {
             nodes: self.links.fetch.clone(),
             peers: reserves.and_then(|reserves| reserves.peers.clone()).filter(|_| !self.skips_peers),
@@ -192,7 +169,7 @@ impl History {
     }
 
     fn end_replay(&mut self) {
-        if let Some(reserves) = &self.reserves
+        if let Some(reserves) = &self.links.reserves
             && std::mem::take(&mut self.may_have_scratch)
         {
             reserves.end_replay.do_send(EndReplay);
@@ -203,7 +180,7 @@ impl History {
         let config = self.config.clone();
         let reader = self.reader.clone();
         let filler = self.filler.clone();
-        self.local = Some(Local { config, engine, reader, filler, is_restore: self.is_restore });
+        self.local = Some(Local { config, engine, reader, filler, is_restore: self.config.is_restore });
         self.begin_round(ctx);
     }
 
@@ -218,7 +195,7 @@ impl History {
         let sources = self.sources();
         self.may_have_scratch |= sources.replay.is_some();
         let attempt = self.attempt;
-        let headers = self.headers.clone();
+        let headers = self.links.headers.clone();
         let round = async move {
             let outcome = round::run(local.clone(), sources, headers, store, attempt).await;
             (outcome, local.view().await)

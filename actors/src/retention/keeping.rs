@@ -1,6 +1,4 @@
 //! The keeper's dependencies, and the messages between it and the syncer that starts it.
-//!
-//! The syncer's `Links`, `Config` and `Metrics` contain the public types, and it re-exports them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +12,7 @@ use baton_messages::history::GetEngineHistory;
 use baton_messages::holds::{Holder, ImportView, RetentionView, Role};
 use baton_messages::signer::SignAgain;
 use baton_messages::types::Height;
+use baton_ports::world::World;
 use baton_storage::{Filler, QueueStore, Reader, Snapshots, StoreError};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -24,7 +23,6 @@ use tokio::sync::watch;
 use crate::support::planner::Missing;
 use crate::support::proofs::Proofs;
 use crate::support::snapshot_plan::SnapshotPlan;
-use crate::world::World;
 
 /// Everything that a keeper needs.
 #[derive(Debug)]
@@ -180,7 +178,7 @@ pub struct Cause {
     pub cause: &'static str,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     pub struct BackfillMetrics {
         prefix "backfill" {
             pub left: Gauge => "left", "Missing block bodies";
@@ -229,7 +227,6 @@ pub struct ExternalEngine {
 
 /// The sources of a node's holds beside its store, and the targets of their report.
 #[derive(Clone, Default)]
-#[non_exhaustive]
 pub struct HoldSources {
     pub metrics: RetentionMetrics,
     /// Receives the status at intervals.
@@ -263,7 +260,7 @@ pub struct HolderLabel {
     pub holder: &'static str,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Metrics of pruning and snapshots.
     pub struct RetentionMetrics {
         prefix "retention" {

@@ -27,20 +27,20 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::pace::{Step, StepTimed};
 use baton_messages::signer::{CheckGuard, GetSignerView, NoteSigned, SignError, SignerView};
 use baton_messages::types::{Grant, Hash, Height, Timestamp};
+pub use baton_ports::key;
 pub use baton_ports::signer::{FileGuard, access, files, slot};
 use bytes::Bytes;
+use key::Key;
+use slot::{ChainId, Record};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
-pub use crate::key;
-use audit::{Audit, Event, Line};
-use guard::{Decision, Guard, GuardIo, GuardStore, Progress, Refusal};
-pub use guard_memory::{Effects, MemoryGuard};
-use held_key::{HeldKey, Verifier};
-use key::Key;
-pub use metrics::Metrics;
-use signing::{Approved, Purpose, Request};
-use slot::{ChainId, Record};
+use self::audit::{Audit, Event, Line};
+use self::guard::{Decision, Guard, GuardIo, GuardStore, Progress, Refusal};
+pub use self::guard_memory::{Effects, MemoryGuard};
+use self::held_key::{HeldKey, Verifier};
+pub use self::metrics::Metrics;
+use self::signing::{Approved, Purpose, Request};
 
 /// The chain to sign for.
 #[derive(Clone, Debug, PartialEq, Eq)]

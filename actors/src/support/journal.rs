@@ -31,9 +31,8 @@ use baton_storage::Reader;
 use prometheus_client::metrics::counter::Counter;
 use tracing::{error, warn};
 
-use crate::support::record_file::{RecordFile, Rotation, numbered, tail};
-
 use self::recent::Recent;
+use crate::support::record_file::{RecordFile, Rotation, numbered, tail};
 
 /// Maximum number of consecutive missed blocks that are backfilled. A longer range gets one `Unrecorded`
 /// line.
@@ -42,7 +41,7 @@ const MAX_BACKFILL_BLOCKS: u64 = 1_000;
 /// Number of bytes read from the end of a journal file at startup.
 const TAIL_BYTES: u64 = 1 << 20;
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Journal metrics.
     pub struct Metrics {
         prefix "journal" {
@@ -344,8 +343,7 @@ pub fn read(path: &Path) -> std::io::Result<Vec<Line>> {
 mod tests {
     use std::sync::Arc;
 
-    use baton_messages::types::{Hash, Timestamp};
-    use baton_messages::types::{Member, StateRoot, Tx};
+    use baton_messages::types::{Hash, Member, StateRoot, Timestamp, Tx};
     use baton_storage::memory::{Disk, options};
     use baton_storage::{Completion, Store};
     use uuid::Uuid;

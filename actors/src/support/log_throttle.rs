@@ -26,7 +26,6 @@ impl LogThrottle {
         due
     }
 
-    #[doc(hidden)]
     pub fn says(&mut self, reason: &str) -> bool {
         self.should_log(reason)
     }

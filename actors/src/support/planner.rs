@@ -134,10 +134,6 @@ impl History {
     }
 }
 
-/// Unused. Earlier releases have this path.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Costs;
-
 /// What a node has, and what it must reach and keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Node {

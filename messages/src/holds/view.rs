@@ -13,7 +13,6 @@ const WARN_AFTER_SECONDS: u64 = 1_800;
 /// The state of one node's pruning and snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct RetentionView {
     /// The height from which the cluster has every block. `None` outside a cluster.
     pub floor: Option<Height>,

@@ -19,9 +19,6 @@ pub struct LenientFields {
     pub claimed: bool,
 }
 
-#[doc(hidden)]
-pub use self::LenientFields as Glance;
-
 impl LenientFields {
     /// Decodes a `P2PSignedHeader` like ev-node. Returns `None` if ev-node cannot decode it.
     #[must_use]

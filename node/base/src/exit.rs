@@ -123,7 +123,7 @@ impl From<OpenError> for ExitError {
 impl From<StoreError> for ExitError {
     fn from(error: StoreError) -> Self {
         let code = match &error {
-            StoreError::Io(_) | StoreError::Full(_) => ExitCode::RetryLater,
+            StoreError::Io(_) | StoreError::Down(_) | StoreError::Full(_) => ExitCode::RetryLater,
             StoreError::Corrupt(_) | StoreError::Newer(_) => ExitCode::Integrity,
         };
         Self::new(code, error)

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use baton_messages::genesis::{Genesis, GenesisError, repeated_keys};
+use baton_messages::text::{NotText, decode};
 use baton_messages::types::Hash;
 use baton_ports::signer::files::{self, FileError, Overwrite};
-use zeroize::Zeroizing;
 
 use crate::exit::ExitError;
 
@@ -24,9 +24,9 @@ pub enum Error {
     /// Reading or writing the file failed.
     #[error(transparent)]
     File(FileError),
-    /// The file is not valid UTF-8.
-    #[error("{} is not UTF-8 text", path.display())]
-    NotText { path: PathBuf },
+    /// The file has malformed bytes.
+    #[error("{} is {source}", path.display())]
+    NotText { path: PathBuf, source: NotText },
     /// A field has an invalid value.
     #[error("{}: {source}", path.display())]
     Invalid {
@@ -69,7 +69,6 @@ pub fn load(path: &Path) -> Result<Genesis, Error> {
 }
 
 /// Returns a warning for each key that a genesis file repeats.
-#[doc(hidden)]
 #[must_use]
 pub fn repeats(path: &Path) -> Vec<String> {
     let keys = repeated_keys(&read(path).unwrap_or_default()).into_iter();
@@ -84,9 +83,8 @@ fn read(path: &Path) -> Result<String, Error> {
         FileError::Missing { path } => Error::Missing { path },
         other => Error::File(other),
     })?;
-    let bytes = files::utf8(Zeroizing::new(bytes));
-    let text = std::str::from_utf8(&bytes).map_err(|_| Error::NotText { path: path.to_path_buf() })?;
-    Ok(text.to_owned())
+    let text = decode(&bytes).map_err(|source| Error::NotText { path: path.to_path_buf(), source })?;
+    Ok(text.into_owned())
 }
 
 /// Writes a genesis file atomically and durably.
@@ -169,6 +167,20 @@ mod tests {
             files::write_private(&path, garbage, Overwrite::Replace).unwrap();
             assert!(load(&path).unwrap_err().to_string().contains(&path.display().to_string()));
         }
+    }
+
+    #[test]
+    fn a_genesis_is_read_as_people_save_it() {
+        let home = tempfile::tempdir().unwrap();
+        let path = home.path().join("genesis.json");
+        let marked = format!("\u{feff}{}", genesis().to_json().unwrap().replace('\n', "\r\n"));
+        let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for saved in [marked.as_bytes(), &utf16[..]] {
+            files::write_private(&path, saved, Overwrite::Replace).unwrap();
+            assert_eq!(load(&path).unwrap(), genesis());
+        }
+        files::write_private(&path, b"{\"chain_id\": \"caf\xe9\"}", Overwrite::Replace).unwrap();
+        assert!(load(&path).unwrap_err().to_string().ends_with("is not UTF-8 text"));
     }
 
     #[test]

@@ -190,7 +190,6 @@ impl Home {
     }
 
     /// Marker file for a full node's home that was created before its chain was known. `baton start` creates its store.
-    #[doc(hidden)]
     #[must_use]
     pub fn bare_mark(&self) -> PathBuf {
         self.root.join("config/bare")

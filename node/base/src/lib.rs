@@ -8,10 +8,8 @@ pub mod engines;
 pub mod exit;
 pub mod failpoints;
 pub mod genesis;
-#[doc(hidden)]
 pub mod grpc;
 pub mod home;
 pub mod logging;
 pub mod memory;
-#[doc(hidden)]
 pub mod secrets;

@@ -6,12 +6,11 @@
 
 mod p2p;
 mod priority;
-#[doc(hidden)]
 pub mod recent;
 mod targets;
 
 use std::io::{self, Write};
-use std::sync::{OnceLock, PoisonError};
+use std::sync::OnceLock;
 
 use baton_messages::sync::Mutex;
 use tracing_appender::non_blocking::{ErrorCounter, NonBlockingBuilder, WorkerGuard};
@@ -67,7 +66,7 @@ pub fn dropped_lines() -> u64 {
 
 /// Flushes the log, waiting at most one second. Lines logged afterwards are lost.
 pub fn end() {
-    drop(WRITER.lock().unwrap_or_else(PoisonError::into_inner).take());
+    drop(WRITER.lock().take());
 }
 
 /// Maps an ev-node log level to a `tracing` level.
@@ -109,19 +108,9 @@ pub fn directives(log: &Log) -> String {
     targets::resolve(&format!("{level}{quiet}{filter}"))
 }
 
-/// Starts logging to stderr. Only the first call in a process has an effect.
-///
-/// # Errors
-///
-/// Returns a configuration error if the directives cannot be parsed.
-pub fn start(log: &Log) -> Result<(), ExitError> {
-    start_with(log, None)
-}
-
 type Logger = Box<dyn tracing::Subscriber + Send + Sync>;
 
 /// A receiver of spans besides the log.
-#[doc(hidden)]
 pub type SpanLayer = Box<dyn Layer<Logger> + Send + Sync>;
 
 /// Parses directives. Exported spans pass at every log level, and write no log line.
@@ -129,9 +118,12 @@ fn parse(directives: &str) -> Result<EnvFilter, ParseError> {
     EnvFilter::builder().parse(format!("{directives},{}=info", baton_ports::spans::TARGET))
 }
 
-/// Like [`start`], and passes spans to `layer`.
-#[doc(hidden)]
-pub fn start_with(log: &Log, layer: Option<SpanLayer>) -> Result<(), ExitError> {
+/// Starts logging to stderr, and passes spans to `layer`. Only the first call in a process has an effect.
+///
+/// # Errors
+///
+/// Returns a configuration error if the directives cannot be parsed.
+pub fn start(log: &Log, layer: Option<SpanLayer>) -> Result<(), ExitError> {
     let directives = directives(log);
     let filter = parse(&directives).map_err(|error| {
         ExitError::config(format!("log.level and log.filter are not valid together: {error}"))
@@ -162,7 +154,7 @@ pub fn start_with(log: &Log, layer: Option<SpanLayer>) -> Result<(), ExitError> 
         None => tracing::subscriber::set_global_default(logger),
     };
     if started.is_ok() {
-        *WRITER.lock().unwrap_or_else(PoisonError::into_inner) = Some(writer);
+        *WRITER.lock() = Some(writer);
         DROPPED.get_or_init(|| dropped);
         FILTER.get_or_init(|| Filter { configured: log.clone(), now: Mutex::new(directives), reload });
     }
@@ -178,7 +170,7 @@ pub fn start_with(log: &Log, layer: Option<SpanLayer>) -> Result<(), ExitError> 
 /// Returns an error if the level or directives are invalid, or logging has not been started.
 pub fn change(to: Option<&str>) -> Result<String, String> {
     let filter = FILTER.get().ok_or("this process writes no log")?;
-    let mut now = filter.now.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut now = filter.now.lock();
     if let Some(to) = to {
         let wanted = wanted(&filter.configured, to)?;
         let parsed = parse(&wanted).map_err(|error| format!("{to:?} is not valid: {error}"))?;
@@ -260,7 +252,9 @@ mod tests {
             "{debug}"
         );
         assert!(
-            wanted(&configured, "warn,baton_actors::raft=debug").unwrap().starts_with("warn,baton_actors")
+            wanted(&configured, "warn,baton_actors::consensus::raft=debug")
+                .unwrap()
+                .starts_with("warn,baton_actors")
         );
         assert_eq!(wanted(&configured, "default").unwrap(), directives(&configured));
         for (word, wrong) in [("verbose", "verbose"), ("", ""), ("info,", ""), ("info,loud", "loud")] {

@@ -30,6 +30,3 @@ pub fn tune_allocator() {
         let _ = libc::mallopt(libc::M_TRIM_THRESHOLD, TRIM_THRESHOLD);
     }
 }
-
-#[doc(hidden)]
-pub use self::tune_allocator as hold_little;

@@ -85,7 +85,6 @@ impl Secrets {
     }
 
     /// Adds the password and the keys of an address.
-    #[doc(hidden)]
     pub fn add_address(&mut self, address: &Address) {
         let has_user = address.to_string().contains('@');
         for (index, secret) in address.credentials().iter().enumerate() {

@@ -4,8 +4,8 @@
 //! several addresses, the next connection may reach a sound node.
 
 use std::error::Error as _;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -269,7 +269,7 @@ impl Endpoint {
     }
 
     fn idle(&self) -> MutexGuard<'_, Option<Connection>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle.lock()
     }
 }
 

@@ -2,8 +2,6 @@
 //!
 //! Only Baton's own packages use this one, so its items may change in any release.
 
-#![doc(hidden)]
-
 pub mod address;
 pub mod endpoint;
 pub mod fee;

@@ -15,7 +15,6 @@ use crate::{fee, poster};
 
 /// The reason why a real transaction of the probe's size and price may fail.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Obstacle {
     #[error("it refuses the gas price {price}: {text}")]
     Price { price: f64, text: String },

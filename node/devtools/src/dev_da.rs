@@ -16,9 +16,12 @@ use std::time::{Duration, UNIX_EPOCH};
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
-use axum::extract::ws::{WebSocketUpgrade, rejection::WebSocketUpgradeRejection};
+use axum::extract::ws::WebSocketUpgrade;
+use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
+use baton_base::body::{Budget, Unread};
+use baton_base::exit::{ExitCode, ExitError};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::service::TowerToHyperService;
@@ -29,15 +32,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 use tracing::{debug, info, warn};
 
-use crate::body::{Budget, Unread};
-
 use self::bank::Bank;
 use self::faults::Faults;
 use self::rpc::{Request, RpcError, response};
 use self::store::Store;
 pub use self::strict::StrictConfig;
 use self::strict::{Permission, Strict};
-use crate::exit::{ExitCode, ExitError};
 
 mod bank;
 mod faults;
@@ -86,6 +86,8 @@ pub struct DevDaConfig {
     pub seed: u64,
     /// The balance of each account when the server starts.
     pub balance_utia: u64,
+    /// The settings of the strict mode.
+    pub mode: StrictConfig,
 }
 
 impl Default for DevDaConfig {
@@ -99,6 +101,7 @@ impl Default for DevDaConfig {
             error_rate: 0.0,
             seed: 0,
             balance_utia: DEFAULT_BALANCE_UTIA,
+            mode: StrictConfig::default(),
         }
     }
 }
@@ -213,15 +216,6 @@ impl ServerState {
 ///
 /// Returns an error if a setting is out of range, if the block file is unusable, or if binding fails.
 pub async fn bind(config: DevDaConfig) -> Result<DevDa, DevDaError> {
-    bind_with(config, StrictConfig::default()).await
-}
-
-/// Like [`bind`], with the settings of the strict mode.
-///
-/// # Errors
-///
-/// Returns the errors of [`bind`].
-pub async fn bind_with(config: DevDaConfig, mode: StrictConfig) -> Result<DevDa, DevDaError> {
     check(&config)?;
     let store = Store::open(config.home.as_deref())?;
     let listen = |source| DevDaError::Listen { address: config.listen, source };
@@ -230,7 +224,7 @@ pub async fn bind_with(config: DevDaConfig, mode: StrictConfig) -> Result<DevDa,
     let (stop, stopped) = watch::channel(false);
     let shared = Arc::new(ServerState {
         store,
-        strict: mode.strict.then(|| Arc::new(Strict::new(mode, config.balance_utia))),
+        strict: config.mode.strict.then(|| Arc::new(Strict::new(config.mode.clone(), config.balance_utia))),
         bank: Bank::new(config.balance_utia),
         faults: Faults::new(config.latency, config.error_rate, config.seed),
         max_blob_size: config.max_blob_size,

@@ -7,8 +7,7 @@
 
 #[cfg(feature = "evm")]
 mod accounts;
-#[doc(hidden)]
-pub mod existing;
+mod existing;
 mod fleet;
 mod front;
 pub mod home;
@@ -28,6 +27,7 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use baton_base::exit::{ExitCode, ExitError};
 use clap::Args as ClapArgs;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
@@ -37,10 +37,8 @@ use crate::devnet::front::Front;
 use crate::devnet::plan::{Member, Options, Role, http_url, loopback};
 use crate::devnet::printer::Printer;
 use crate::devnet::probe::Probe;
-use crate::devnet::report::Detail;
-use crate::exit::{ExitCode, ExitError};
-
 pub use crate::devnet::process::die_with_parent;
+use crate::devnet::report::Detail;
 
 /// The stop reason when the duration of `--for` has elapsed.
 pub const TIME_OVER: &str = "the time of --for is over";
@@ -48,13 +46,13 @@ pub const TIME_OVER: &str = "the time of --for is over";
 /// Starts a chain to try things out: a dev DA server and nodes, as child processes.
 #[derive(Clone, Debug, ClapArgs)]
 pub struct Args {
-    /// Nodes to start, from 1 to 7; all are voters of one cluster. An existing devnet keeps its number.
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    pub nodes: u16,
+    /// Nodes to start, from 1 to 7; all are voters of one cluster. An existing devnet keeps its number [default: 1].
+    #[arg(long, value_name = "N")]
+    pub nodes: Option<u16>,
 
-    /// The app that executes the blocks: `kv`, `evm`, or another one in this program. An existing Ethereum devnet keeps `evm`.
-    #[arg(long, value_name = "NAME", default_value = crate::engines::KV)]
-    pub engine: String,
+    /// The app that executes the blocks: `kv`, `evm`, or another one in this program. An existing Ethereum devnet keeps `evm` [default: kv].
+    #[arg(long, value_name = "NAME")]
+    pub engine: Option<String>,
 
     /// `engine.options`, given once for each node in order; with `--engine grpc` the address of its engine.
     #[arg(long, value_name = "TEXT")]
@@ -104,9 +102,23 @@ pub struct Args {
     #[arg(long)]
     pub json: bool,
 
+    /// With `--engine evm`: a new devnet begins with Ethereum's Amsterdam fork.
+    #[arg(long)]
+    pub amsterdam: bool,
+
+    /// Delete the chain in --home, and start a new one.
+    #[arg(long)]
+    pub reset: bool,
+
     /// Flags for every node, after `--`.
     #[arg(last = true, value_name = "NODE FLAGS")]
     pub node_flags: Vec<String>,
+}
+
+impl Args {
+    fn engine(&self) -> &str {
+        self.engine.as_deref().unwrap_or(baton_base::engines::KV)
+    }
 }
 
 /// An error that prevents a devnet from starting.
@@ -236,25 +248,22 @@ fn code_of_child(code: Option<i32>) -> ExitCode {
 ///
 /// # Errors
 ///
-/// Returns an error if an argument is invalid or a process fails to start.
-pub async fn run(args: Args, engines: &[&str]) -> Result<(), ExitError> {
-    run_with(args, engines, false).await
-}
-
-/// Like [`run`]. `amsterdam` is the flag of that name, for which the released [`Args`] has no field.
-///
-/// # Errors
-///
-/// Fails like [`run`], and if an existing chain contradicts the flag.
-#[doc(hidden)]
-pub async fn run_with(args: Args, engines: &[&str], amsterdam: bool) -> Result<(), ExitError> {
-    if amsterdam {
+/// Returns an error if an argument is invalid or contradicts the existing chain, or if a process fails to start.
+pub async fn run(mut args: Args, engines: &[&str]) -> Result<(), ExitError> {
+    existing::adopt_shape(&mut args)?;
+    if args.amsterdam && args.engine() != plan::EVM {
+        return Err(ExitError::usage("--amsterdam needs --engine evm"));
+    }
+    if args.reset {
+        existing::reset(&args, engines)?;
+    }
+    if args.amsterdam {
         existing::require_amsterdam(&args)?;
     }
     let mut stop =
         StopSignals::new().map_err(|source| Error::System { what: "cannot listen for signals", source })?;
     let deadline = args.run_for.map(|run_for| Instant::now() + run_for);
-    let mut fleet = prepare(&args, engines, amsterdam)?;
+    let mut fleet = prepare(&args, engines)?;
     let outcome = fleet.run(&mut stop, deadline).await;
     let reason = match &outcome {
         Ok(reason) => reason,
@@ -266,11 +275,13 @@ pub async fn run_with(args: Args, engines: &[&str], amsterdam: bool) -> Result<(
 }
 
 /// Validates the arguments and ports before any file is created or any process is started.
-fn prepare(args: &Args, engines: &[&str], amsterdam: bool) -> Result<Fleet, Error> {
+fn prepare(args: &Args, engines: &[&str]) -> Result<Fleet, Error> {
     let options = wish(args, engines)?;
     let mut members = plan::members(&options)?;
     // The first node creates the genesis.
-    if amsterdam && let Some(first) = members.iter_mut().find(|member| member.role == Role::Node) {
+    if args.amsterdam
+        && let Some(first) = members.iter_mut().find(|member| member.role == Role::Node)
+    {
         first.init.push("--amsterdam".to_owned());
     }
     check_chain_id(&options, &members)?;
@@ -315,20 +326,21 @@ impl StopSignals {
 }
 
 fn wish(args: &Args, engines: &[&str]) -> Result<Options, Error> {
-    if !(1..=7).contains(&args.nodes) {
-        return Err(Error::Nodes(args.nodes));
+    let (nodes, engine) = (args.nodes.unwrap_or(1), args.engine());
+    if !(1..=7).contains(&nodes) {
+        return Err(Error::Nodes(nodes));
     }
-    if !engines.contains(&args.engine.as_str()) {
-        return Err(Error::Engine { asked: args.engine.clone(), known: engines.join(", ") });
+    if !engines.contains(&engine) {
+        return Err(Error::Engine { asked: engine.to_owned(), known: engines.join(", ") });
     }
     if (args.eth_chain_id.is_some() || args.standard_contracts.is_some() || args.proposer_admin.is_some())
-        && args.engine != plan::EVM
+        && engine != plan::EVM
     {
         return Err(Error::NoEthereum);
     }
     let given = args.engine_options.len();
-    if (given > 0 || args.engine == crate::engines::GRPC) && given != usize::from(args.nodes) {
-        return Err(Error::EngineOptions { given, nodes: args.nodes });
+    if (given > 0 || engine == baton_base::engines::GRPC) && given != usize::from(nodes) {
+        return Err(Error::EngineOptions { given, nodes });
     }
     for (what, time) in [("--block-time", args.block_time), ("--da-block-time", args.da_block_time)] {
         if time.is_zero() {
@@ -336,13 +348,13 @@ fn wish(args: &Args, engines: &[&str]) -> Result<Options, Error> {
         }
     }
     Ok(Options {
-        nodes: args.nodes,
+        nodes,
         home: directory(args)?,
         base_port: args.base_port,
         block_time: args.block_time,
         da_block_time: args.da_block_time,
         tls: args.tls,
-        engine: args.engine.clone(),
+        engine: engine.to_owned(),
         engine_options: args.engine_options.clone(),
         eth_chain_id: args.eth_chain_id,
         standard_contracts: args.standard_contracts.clone(),
@@ -404,7 +416,7 @@ mod tests {
         let home = dir.path().join("net");
         for nodes in ["0", "8"] {
             let args = parse(&["--nodes", nodes, "--home", home.to_str().unwrap()]);
-            assert!(matches!(prepare(&args, &ENGINES, false), Err(Error::Nodes(_))));
+            assert!(matches!(prepare(&args, &ENGINES), Err(Error::Nodes(_))));
         }
         assert!(!home.exists());
     }

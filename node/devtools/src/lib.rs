@@ -4,5 +4,3 @@
 pub mod dev_da;
 pub mod devnet;
 pub mod load;
-
-use baton_base::{body, engines, exit};

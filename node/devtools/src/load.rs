@@ -19,19 +19,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
+use baton_base::exit::{ExitCode, ExitError};
 use baton_messages::sync::Mutex;
 use clap::Args as ClapArgs;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::exit::{ExitCode, ExitError};
 use crate::load::pace::Pace;
 use crate::load::tally::{Counters, Summary, Tally};
 use crate::load::target::{Outcome, Target, Wait};
 use crate::load::verify::Numbers;
 
-/// Initial and maximum backoff of a connection after a temporary failure.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(320));
+/// The backoff of a connection after a temporary failure.
+const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(5))
+    .with_max_delay(Duration::from_millis(320))
+    .without_max_times();
 
 /// Maximum wait for in-flight requests at the end of a run.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -220,10 +224,10 @@ async fn post(args: &Args) -> Result<(Summary, Option<Error>), Error> {
         aborts.iter().for_each(tokio::task::AbortHandle::abort);
     }
     let after = shared.target.counters().await.ok();
-    let tally = shared.tally.lock().expect("no connection panics with the tally").clone();
+    let tally = shared.tally.lock().clone();
     let mut summary = Summary::new(&tally, took, seed, after.map(|after| Counters::between(before, after)));
     let Some(acknowledged) = &shared.acknowledged else { return Ok((summary, None)) };
-    let numbers = acknowledged.lock().expect("no connection panics with the numbers").clone();
+    let numbers = acknowledged.lock().clone();
     let missing = verify::missing(&shared.target, &numbers, args.connections).await?;
     summary.verified = Some(numbers.len() - missing.len() as u64);
     let lost = missing.first().map(|number| Error::Lost {
@@ -240,7 +244,7 @@ async fn progress(shared: &RunState, start: Instant) {
     for second in 1.. {
         let tick = start + Duration::from_secs(second);
         sleep_until(tick.min(shared.until)).await;
-        let now = shared.tally.lock().expect("no connection panics with the tally").clone();
+        let now = shared.tally.lock().clone();
         eprintln!("{}", now.progress(&last, second));
         last = now;
         if tick >= shared.until {
@@ -251,7 +255,7 @@ async fn progress(shared: &RunState, start: Instant) {
 
 /// Runs one connection, which posts transactions sequentially.
 async fn connection(shared: Arc<RunState>, start: Instant) {
-    let mut backoff = BACKOFF.0;
+    let mut backoff = BACKOFF.build();
     loop {
         let number = shared.next.fetch_add(1, Ordering::Relaxed);
         let due = start + shared.pace.due(number);
@@ -267,29 +271,31 @@ async fn connection(shared: Arc<RunState>, start: Instant) {
         let pushed_back = outcome.is_passing();
         if !pushed_back && let Some(numbers) = &shared.acknowledged {
             let taken = !matches!(outcome, Outcome::Refused(_));
-            numbers.lock().expect("no connection panics with the numbers").note(number, taken);
+            numbers.lock().note(number, taken);
         }
-        shared.tally.lock().expect("no connection panics with the tally").record(outcome, sent.elapsed());
+        shared.tally.lock().record(outcome, sent.elapsed());
         if pushed_back {
-            sleep(backoff).await;
-            backoff = (backoff * 2).min(BACKOFF.1);
+            sleep(backoff.next().expect("the backoff has no end")).await;
         } else {
-            backoff = BACKOFF.0;
+            backoff = BACKOFF.build();
         }
     }
 }
 
 /// Posts a transaction. With several nodes, retries temporary failures on the next node until the run ends.
-async fn post_until_taken(shared: &RunState, number: u64, backoff: &mut Duration) -> Outcome {
+async fn post_until_taken(
+    shared: &RunState,
+    number: u64,
+    backoff: &mut impl Iterator<Item = Duration>,
+) -> Outcome {
     loop {
         let (outcome, node_index) = shared.target.post(number).await;
         if !outcome.is_passing() || shared.target.is_single() || shared.stop.load(Ordering::Relaxed) {
             return outcome;
         }
         shared.target.turn_from(node_index);
-        shared.tally.lock().expect("no connection panics with the tally").posted_again();
-        sleep(*backoff).await;
-        *backoff = (*backoff * 2).min(BACKOFF.1);
+        shared.tally.lock().posted_again();
+        sleep(backoff.next().expect("the backoff has no end")).await;
     }
 }
 

@@ -86,7 +86,6 @@ impl Api {
     /// # Errors
     ///
     /// Returns an error if the index is off, or does not cover the block under `below`.
-    #[doc(hidden)]
     pub async fn previous_match(&self, address: Address, below: u64) -> Result<(u64, Vec<u32>), RpcError> {
         let search = move |api: &Self| {
             let (index, last) = (api.address_index()?, below.saturating_sub(1).min(api.head()));

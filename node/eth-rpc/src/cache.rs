@@ -1,7 +1,6 @@
 //! A cache with a memory budget, which evicts the least recently used entries.
 
 use std::hash::Hash;
-use std::sync::PoisonError;
 
 use baton_messages::sync::{Mutex, MutexGuard};
 use lru::LruCache;
@@ -33,7 +32,7 @@ impl<K: Hash + Eq, V> Default for Cache<K, V> {
 
 impl<K: Hash + Eq, V: Cached> Cache<K, V> {
     fn lock(&self) -> MutexGuard<'_, Entries<K, V>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn get(&self, key: &K) -> Option<V> {

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
-use baton_evm_engine::pool::PendingTx;
+use baton_evm_engine::rules::pending::PendingTx;
 use baton_evm_engine::workers::{BACKGROUND, INTAKE};
 use baton_ports::files::ClientFiles;
 use tokio::runtime::Handle;

@@ -3,11 +3,12 @@
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName};
 use baton_messages::sync::Mutex;
+use ipnet::IpNet;
 use lru::LruCache;
 use tokio::time::Instant;
 
@@ -43,31 +44,27 @@ impl Default for ClientLimits {
 
 /// An IP address, or a range of addresses in CIDR notation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Network {
-    address: IpAddr,
-    host_bits: u32,
-}
+pub struct Network(IpNet);
 
 impl FromStr for Network {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = || format!("{text} is neither an IP address nor a range like 10.0.0.0/8");
-        let (address, prefix) = text.split_once('/').map_or((text, None), |(ip, bits)| (ip, Some(bits)));
-        let address: IpAddr = address.parse().map_err(|_| invalid())?;
-        let bits = if address.is_ipv4() { Ipv4Addr::BITS } else { Ipv6Addr::BITS };
-        let prefix = prefix.map_or(Ok(bits), str::parse).map_err(|_| invalid())?;
-        Ok(Self { address, host_bits: bits.checked_sub(prefix).ok_or_else(invalid)? })
+        let range = text.parse::<IpNet>().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
+        range.map(Self).map_err(|_| format!("{text} is neither an IP address nor a range like 10.0.0.0/8"))
     }
 }
 
 impl Network {
+    /// An IPv4 address matches in its mapped form too, which a dual-stack socket reports.
     fn contains(&self, address: IpAddr) -> bool {
-        let bits = |address| match address {
-            IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
-            IpAddr::V6(address) => address.to_bits(),
-        };
-        (bits(self.address) ^ bits(address)).checked_shr(self.host_bits).unwrap_or(0) == 0
+        match address.to_canonical() {
+            IpAddr::V4(address) => {
+                self.0.contains(&IpAddr::V4(address))
+                    || self.0.contains(&IpAddr::V6(address.to_ipv6_mapped()))
+            }
+            address @ IpAddr::V6(_) => self.0.contains(&address),
+        }
     }
 }
 
@@ -138,7 +135,7 @@ impl Rates {
     /// Returns an error, and charges nothing, if the client has exceeded the rate.
     pub(super) fn charge(&self, client: IpAddr, weight: u32, rate: u64) -> Result<(), RpcError> {
         let (now, price) = (Instant::now(), Duration::from_nanos(1_000_000_000 / rate) * weight);
-        let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.0.lock();
         let paid_off = clients.get(&client).map_or(now, |paid_off| now.max(*paid_off)) + price;
         if paid_off > now + BURST {
             return Err(RpcError::limit(format!("rate limit exceeded: at most {rate} requests per second")));
@@ -166,7 +163,7 @@ impl Counts {
         client: IpAddr,
         admits: impl FnOnce(usize, usize) -> bool,
     ) -> Option<Counted> {
-        let (total, clients) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (total, clients) = &mut *self.0.lock();
         let own = clients.get(&client).copied().unwrap_or(0);
         admits(*total, own).then(|| {
             *total += 1;
@@ -178,7 +175,7 @@ impl Counts {
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        let (total, clients) = &mut *self.0.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (total, clients) = &mut *self.0.0.lock();
         *total -= 1;
         if let Some(own) = clients.remove(&self.1).filter(|own| *own > 1) {
             clients.insert(self.1, own - 1);
@@ -234,6 +231,8 @@ mod tests {
             |range: &str, ip: &str| range.parse::<Network>().unwrap().contains(ip.parse().unwrap());
         assert!(contains("0.0.0.0/0", "192.0.2.1") && !contains("0.0.0.0/0", "2001:db8::1"));
         assert!(contains("::/0", "2001:db8::1") && !contains("192.0.2.0/25", "192.0.2.128"));
+        assert!(contains("10.0.0.9/8", "::ffff:10.1.2.3") && contains("::ffff:10.0.0.1", "10.0.0.1"));
+        assert!(contains("::/0", "192.0.2.1") && !contains("10.0.0.1", "10.0.0.2"));
         for text in ["", "proxy", "10.0.0.0/33", "10.0.0.0/", "::/129", "10.0.0.1:80"] {
             assert!(text.parse::<Network>().is_err(), "{text}");
         }
@@ -251,6 +250,6 @@ mod tests {
         for client in 3..70_000_u32 {
             rates.charge(Ipv4Addr::from(client).into(), 1, 10).unwrap();
         }
-        assert_eq!(rates.0.lock().unwrap().len(), MAX_TRACKED);
+        assert_eq!(rates.0.lock().len(), MAX_TRACKED);
     }
 }

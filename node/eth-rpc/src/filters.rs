@@ -3,7 +3,7 @@
 //! A filter stores a position in the chain instead of events, so any member can continue it. A read returns as many
 //! events as its limits allow, with the position after them. `front` holds the filters and their positions.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::sync::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
@@ -171,7 +171,7 @@ impl Source {
 }
 
 fn lock(watch: &Mutex<PendingWatch>) -> MutexGuard<'_, PendingWatch> {
-    watch.lock().unwrap_or_else(PoisonError::into_inner)
+    watch.lock()
 }
 
 /// Returns the limits of a poll that begins now. They leave room for the other responses of a batch.

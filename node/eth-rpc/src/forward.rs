@@ -42,14 +42,12 @@ pub trait Member: Send + Sync {
     fn post(&self, request: Vec<u8>) -> Posted<'_>;
 
     /// Like `post`, for a request that `hops` full nodes have forwarded before this one.
-    #[doc(hidden)]
     fn post_after(&self, request: Vec<u8>, hops: u8) -> Posted<'_> {
         let _ = hops;
         self.post(request)
     }
 
     /// Returns the address, whose credentials no client may get.
-    #[doc(hidden)]
     fn address(&self) -> Option<&Address> {
         None
     }
@@ -128,7 +126,6 @@ fn read(
 /// # Errors
 ///
 /// Describes the cause of a failure for an operator.
-#[doc(hidden)]
 pub async fn probe(member: &dyn Member) -> Result<(), String> {
     let params = json!([alloy_primitives::Address::ZERO, "pending"]);
     let reply = member.post(write("eth_getTransactionCount", &[params], &[0], &[0])).await;
@@ -295,7 +292,7 @@ mod tests {
             let request: Value = serde_json::from_slice(&request).unwrap();
             let first = request.get(0).unwrap_or(&request);
             assert_eq!((&first["method"], &first["params"]), (&json!("m"), &json!([7])));
-            let mut script = self.0.lock().unwrap();
+            let mut script = self.0.lock();
             script.requests += 1;
             let answer =
                 script.answer.clone().map(|answer| addressed(answer, &request).to_string().into_bytes());
@@ -319,7 +316,7 @@ mod tests {
     }
 
     fn requests(scripts: &[Arc<Mutex<Script>>]) -> Vec<usize> {
-        scripts.iter().map(|script| script.lock().unwrap().requests).collect()
+        scripts.iter().map(|script| script.lock().requests).collect()
     }
 
     #[tokio::test]
@@ -329,8 +326,8 @@ mod tests {
         assert_eq!(forward.send_request("m", json!([7])).await, Ok(answer()));
         assert_eq!(forward.send_request("m", json!([7])).await, Ok(answer()));
         assert_eq!(requests(&scripts), [1, 2]);
-        scripts[1].lock().unwrap().answer = not_sent();
-        scripts[0].lock().unwrap().answer = Ok(json!({ "result": "0x1" }));
+        scripts[1].lock().answer = not_sent();
+        scripts[0].lock().answer = Ok(json!({ "result": "0x1" }));
         assert_eq!(forward.send_request("m", json!([7])).await, Ok(answer()));
         assert_eq!(requests(&scripts), [2, 3]);
     }
@@ -345,7 +342,7 @@ mod tests {
             answer.result,
             Err(RpcError { data: Some("0x08".into()), ..RpcError::new(3, "execution reverted") })
         );
-        scripts[1].lock().unwrap().answer = not_sent();
+        scripts[1].lock().answer = not_sent();
         assert_eq!(forward.send_request("m", json!([7])).await, Err(busy));
     }
 
@@ -355,7 +352,7 @@ mod tests {
         let (forward, scripts) = forward(vec![lost(), Ok(known)]);
         let answer = forward.send_request("m", json!([7])).await.unwrap();
         assert_eq!(answer, Answer { result: Err(RpcError::server("already known")), repeated: true });
-        scripts[1].lock().unwrap().answer = Ok(json!("no JSON-RPC"));
+        scripts[1].lock().answer = Ok(json!("no JSON-RPC"));
         assert_eq!(forward.send_request("m", json!([7])).await.unwrap_err().code, RpcError::UNAVAILABLE);
     }
 
@@ -369,11 +366,11 @@ mod tests {
             answers.into_iter().map(|answer| answer.unwrap().result).collect::<Vec<_>>()
         };
         assert_eq!(results().await, [Ok(json!("a")), Ok(json!("b"))]);
-        scripts[2].lock().unwrap().answer = Ok(json!({ "id": null, "error": RpcError::no_memory() }));
+        scripts[2].lock().answer = Ok(json!({ "id": null, "error": RpcError::no_memory() }));
         let refusal = Err(RpcError::unavailable("no reply from any member of the cluster, try again"));
         let answers = forward.send_batch("m", &[json!([7]), json!([7])]).await;
         assert_eq!(answers[0], Ok(Answer { result: Ok(json!("a")), repeated: true }));
-        scripts[1].lock().unwrap().answer = not_sent();
+        scripts[1].lock().answer = not_sent();
         assert_eq!(forward.send_batch("m", &[json!([7]), json!([7])]).await, vec![refusal; 2]);
     }
 

@@ -70,19 +70,13 @@ impl Front {
 }
 
 impl Server {
-    /// Like [`Server::sharing_filters_among`], but a filter has no copy, and ends with its member.
-    #[must_use]
-    pub fn sharing_filters(self, members: Option<AppCalls>) -> Self {
-        self.sharing_filters_among(members, Vec::new)
-    }
-
     /// Makes the server's filters usable through the other members, and theirs through this server. `calls` is
     /// `None` on a full node. `list` returns the members that can keep copies, and may include this one.
     /// [`Server::maintain_filters`] must be running.
     ///
     /// Must be called on the server's runtime, where delegated requests then run.
     #[must_use]
-    pub fn sharing_filters_among(
+    pub fn sharing_filters(
         mut self,
         calls: Option<AppCalls>,
         list: impl Fn() -> Vec<MemberId> + Send + Sync + 'static,

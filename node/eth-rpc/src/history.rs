@@ -4,7 +4,7 @@
 //! record is therefore never treated as an empty one. The reader determines the cause instead: code 4444 for
 //! removed history, and code -32002 for a change that a retry will get past.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_consensus::{Header, Sealed};
@@ -73,7 +73,7 @@ impl Api {
     ) -> Result<T, RpcError> {
         let (opened, rollbacks) = (Arc::<Mutex<Vec<BlockNumHash>>>::default(), self.shared.rollbacks());
         let result = read(&Self { opened_states: OpenedStates(Some(Arc::clone(&opened))), ..self.clone() });
-        for block in opened.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        for block in opened.lock().iter() {
             self.expect_state(block.number)?;
             // The counter reveals a block that was rolled back and then executed again.
             if !self.is_canonical(&block.hash)? || self.shared.rollbacks() != rollbacks {
@@ -91,7 +91,7 @@ impl Api {
             return Err(no_state(&header.state_root, oldest));
         }
         if let Some(opened) = &self.opened_states.0 {
-            opened.lock().unwrap_or_else(PoisonError::into_inner).push(BlockNumHash::new(number, hash));
+            opened.lock().push(BlockNumHash::new(number, hash));
         }
         Ok(())
     }

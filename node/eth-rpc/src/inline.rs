@@ -3,7 +3,6 @@
 //! Passing one transaction to another thread and back costs as much as checking it. But a flood must not
 //! delay the other connections, or take the cores from the blocks (P11). Checks beyond the limit therefore run in a slot.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use baton_messages::sync::Mutex;
@@ -37,11 +36,11 @@ impl InlineShare {
     }
 
     pub(super) fn has_room(&self, now: Instant) -> bool {
-        *self.settled.lock().unwrap_or_else(PoisonError::into_inner) < now + BURST
+        *self.settled.lock() < now + BURST
     }
 
     pub(super) fn charge(&self, began: Instant, took: Duration) {
-        let mut settled = self.settled.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut settled = self.settled.lock();
         *settled = began.max(*settled) + took * PARTS / self.factor;
     }
 

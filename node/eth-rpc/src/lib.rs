@@ -34,7 +34,6 @@ mod feed;
 mod fees;
 mod fill;
 mod filters;
-#[doc(hidden)]
 pub mod forced;
 pub mod forward;
 mod freshness;
@@ -115,7 +114,6 @@ use self::error::RpcError;
 use self::forward::Forward;
 use self::gateway::Gateway;
 pub use self::metrics::Metrics;
-#[doc(hidden)]
 pub use self::privacy::Visibility;
 
 /// Limits and access rules of the JSON-RPC server.

@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::sync::Mutex;
 use bytes::Bytes;
@@ -102,7 +102,7 @@ impl Reservation {
     }
 
     fn resize_if(&mut self, bytes: usize, admits: fn(&Account, IpAddr, usize) -> bool) -> bool {
-        let mut accounts = self.budget.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut accounts = self.budget.0.lock();
         let index = |bytes: usize| usize::from(bytes > SMALL_BYTES);
         accounts[index(self.bytes)].remove(self.client, self.bytes);
         let is_granted = bytes == 0 || admits(&accounts[index(bytes)], self.client, bytes);
@@ -240,9 +240,7 @@ mod tests {
         assert_eq!(held.each_ref().map(Vec::len), [4, 2, 1]);
         assert!(take(&budget, 1, SMALL_BYTES).is_some());
         drop(held);
-        assert!(
-            budget.0.lock().unwrap().iter().all(|account| account.total == 0 && account.clients.is_empty())
-        );
+        assert!(budget.0.lock().iter().all(|account| account.total == 0 && account.clients.is_empty()));
     }
 
     #[test]

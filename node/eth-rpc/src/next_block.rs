@@ -5,7 +5,7 @@
 //! fraction of a request's budget. The result is never stored. With a private pool, the block is empty.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use alloy_consensus::transaction::Transaction as _;
 use alloy_consensus::{Header, Typed2718};
@@ -117,7 +117,7 @@ impl Api {
     fn current_or_rebuilt(&self) -> Result<Arc<NextBlock>, RpcError> {
         let (latest, pool) = (&self.next_block, &self.shared.pool);
         let arrived_after = latest.begun.load(Ordering::SeqCst);
-        let mut built = latest.built.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut built = latest.built.lock();
         let head = self.stored_header(self.head())?;
         if let Some(Built { block, pool_version, sequence }) = &*built {
             let is_current = *pool_version == pool.version()

@@ -6,7 +6,6 @@
 //! A block can also end at its time or byte limit, with any amount of gas. Only the pool shows that, so the suggestion
 //! also outbids the pool's backlog. A full node has no backlog, and takes a member's suggestion.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use alloy_primitives::{B256, U128};
@@ -59,7 +58,7 @@ pub(super) struct Samples {
 
 impl Samples {
     fn backlog(&self) -> MutexGuard<'_, Option<(u128, Instant)>> {
-        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+        self.backlog.lock()
     }
 }
 
@@ -136,7 +135,7 @@ impl Api {
 
     /// Returns the tip that each recent block needed, newest first. Each block is read only once.
     fn needed_tips(&self) -> Result<Vec<u128>, RpcError> {
-        let mut known = self.tips.blocks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.tips.blocks.lock();
         let (head, mut hash) = self.header_with_state(None)?;
         let mut samples = Vec::new();
         for number in (1..=head.number).rev().take(SAMPLED_BLOCKS) {

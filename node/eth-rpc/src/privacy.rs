@@ -15,7 +15,6 @@ use super::{Api, Server};
 
 /// The clients that can read a pending transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Visibility {
     /// All clients.
     Public,
@@ -47,7 +46,6 @@ impl Visibility {
 
 impl Api {
     /// Sets the visibility of pending transactions. Earlier clones keep theirs.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_visibility(self, visibility: Visibility) -> Self {
         Self { visibility, ..self }
@@ -61,7 +59,6 @@ impl Api {
 
 impl Gateway {
     /// Sets the visibility of pending transactions. Earlier clones keep theirs.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_visibility(mut self, visibility: Visibility) -> Self {
         self.visibility = visibility;
@@ -81,7 +78,6 @@ impl Gateway {
 
 impl Server {
     /// Sets the visibility of pending transactions. Earlier clones keep theirs.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_visibility(self, visibility: Visibility) -> Self {
         match self {

@@ -57,11 +57,11 @@ impl Server {
         incoming: Incoming,
         subscriptions: Option<&mut Subscriptions>,
     ) -> Option<Bytes> {
-        self.respond_with(incoming, subscriptions, &mut Pass::default()).await
+        self.respond_in_pass(incoming, subscriptions, &mut Pass::default()).await
     }
 
     /// Like `respond`, but shares a pass of the read barrier with other messages.
-    pub(super) async fn respond_with(
+    pub(super) async fn respond_in_pass(
         &self,
         incoming: Incoming,
         mut subscriptions: Option<&mut Subscriptions>,

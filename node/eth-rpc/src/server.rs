@@ -19,13 +19,12 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
-pub use super::Server;
 use super::body::Pieces;
 use super::capacity::{Capacity, Cost};
 use super::clients::Client;
 use super::error::RpcError;
 use super::message::REQUEST_OVERHEAD_BYTES;
-use super::{Config, Metrics, Submission, gzip, hosts, socket};
+use super::{Config, Metrics, Server, Submission, gzip, hosts, socket};
 
 /// HTTP header with the number of full nodes that have forwarded a request.
 pub const FORWARDED: &str = "baton-forwarded";

@@ -114,7 +114,7 @@ async fn exchange(
                     });
                     continue;
                 }
-                Ok(Vec::from_iter(server.respond_with(incoming, Some(&mut subscriptions), &mut pass).await))
+                Ok(Vec::from_iter(server.respond_in_pass(incoming, Some(&mut subscriptions), &mut pass).await))
             }
         };
         match messages {

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use alloy_primitives::{B256, Bytes};
-use baton_evm_engine::pool::PendingTx;
 use baton_evm_engine::rules::admission;
+use baton_evm_engine::rules::pending::PendingTx;
 use baton_evm_engine::rules::tx::Refusal;
 use baton_messages::types::Tx;
 
@@ -35,7 +35,6 @@ impl Server {
     }
 
     /// Lets concurrent submissions wait for a small part of the block time, so that they share a quorum round.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_block_time(self, block_time: Duration) -> Self {
         // The group must arrive within the leader's own wait. Clients that move between members let this wait run out

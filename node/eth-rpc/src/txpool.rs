@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use alloy_consensus::Transaction;
 use alloy_primitives::{Address, U64, U256};
-use baton_evm_engine::pool::{Content, Counts, PendingTx};
+use baton_evm_engine::pool::{Content, Counts};
+use baton_evm_engine::rules::pending::PendingTx;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_evm_engine::pool::{PendingTx, StoreLedger};
+use baton_evm_engine::pool::StoreLedger;
+use baton_evm_engine::rules::pending::PendingTx;
 use tokio::time::timeout;
 
 use super::Server;

@@ -1,7 +1,7 @@
 //! A full node's transactions: it passes new ones to a member, and looks up there the ones that it has not seen.
 
 use alloy_primitives::{B256, Bytes, U64};
-use baton_evm_engine::pool::PendingTx;
+use baton_evm_engine::rules::pending::PendingTx;
 use baton_evm_engine::rules::tx::Duplicate;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -13,14 +13,12 @@ mod eth_server;
 #[cfg(feature = "evm")]
 pub mod evm;
 #[cfg(feature = "evm")]
-#[doc(hidden)]
 pub mod forced;
 pub mod grpc;
 #[cfg(feature = "evm")]
 pub mod pool;
 mod repair;
 #[cfg(feature = "evm")]
-#[doc(hidden)]
 pub mod system_contracts;
 
 use std::fmt;
@@ -32,8 +30,9 @@ pub use baton_actors::availability::da_cost::BlockFees;
 pub use baton_actors::execution::barrier::Reads;
 use baton_actors::execution::engine::Execution;
 use baton_actors::execution::engine::kv::{self, Kv};
-use baton_actors::world::World;
-pub use baton_base::engines::KV;
+use baton_base::engines::KV;
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
 use baton_messages::app_calls::AppCalls;
 use baton_messages::genesis::Genesis;
 pub use baton_messages::reads::Stage;
@@ -41,24 +40,22 @@ use baton_messages::sequencer::{AwaitTx, CheckQueued, PostTxs};
 use baton_messages::settings::Rules;
 use baton_messages::status::GetNodeStatus;
 use baton_messages::types::{Height, Tx};
+use baton_ports::world::World;
 use baton_storage::{Backend, Batch, Family, Reader, Store};
+use baton_web::explorer::Explorer;
+pub use baton_web::kv_http::Admit;
 use baton_web::pool::PoolGauges;
+use baton_wiring::wiring::{Make, Pool};
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
 
 pub use self::chain_file::ChainFile;
 pub use self::repair::{Fault, StoppedEngine};
+use crate::clock::SystemClock;
 use crate::config::rules::roots;
 use crate::config::{Settings, table};
-pub use crate::engines::names;
 use crate::engines::{self, OWNER};
-use crate::exit::ExitError;
-use crate::explorer::Explorer;
-use crate::home::Home;
-use crate::init::added::AddedArgs;
 use crate::init::args::InitArgs;
-pub use crate::kv_http::Admit;
-use crate::wiring::{Make, Pool};
 
 /// An execution engine, together with its settings, files and servers.
 pub trait App: Send + Sync + 'static {
@@ -72,47 +69,6 @@ pub trait App: Send + Sync + 'static {
     /// Returns an error if the app cannot start. The error carries the exit code, and its message should
     /// describe what the operator must fix.
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError>;
-
-    /// Like [`App::open`], for an engine that reads the cluster's settings record. A running node calls this method
-    /// with its store's reader.
-    ///
-    /// # Errors
-    ///
-    /// Returns the errors of [`App::open`].
-    fn open_with_reader(&self, site: &Site<'_>, _reader: Option<Reader>) -> Result<Opened, ExitError> {
-        self.open(site)
-    }
-
-    /// Like [`App::open_with_reader`], for an app that predicts the next block's time. [`World::now`] returns that
-    /// time, even while other clocks overrule this machine's.
-    ///
-    /// # Errors
-    ///
-    /// Returns the errors of [`App::open`].
-    fn open_with_world(
-        &self,
-        site: &Site<'_>,
-        reader: Option<Reader>,
-        _world: World,
-    ) -> Result<Opened, ExitError> {
-        self.open_with_reader(site, reader)
-    }
-
-    /// Like [`App::open_with_world`], for the built-in apps, whose servers take part in the node's stop.
-    ///
-    /// # Errors
-    ///
-    /// Returns the errors of [`App::open`].
-    #[doc(hidden)]
-    fn open_with_stop(
-        &self,
-        site: &Site<'_>,
-        reader: Option<Reader>,
-        world: World,
-        _stop: ServerStop,
-    ) -> Result<Opened, ExitError> {
-        self.open_with_world(site, reader, world)
-    }
 
     /// Opens only the engine, for a command on a stopped node such as `baton rollback`. Unlike `open`, it should
     /// accept a state that a rollback can repair.
@@ -196,16 +152,6 @@ pub trait App: Send + Sync + 'static {
         let _ = (files, settings, args);
         Ok(())
     }
-
-    /// Like [`App::init`], with the flags of later releases. The released [`InitArgs`] cannot get another field.
-    ///
-    /// # Errors
-    ///
-    /// Returns the errors of [`App::init`], or an error if the app has no Ethereum genesis.
-    #[doc(hidden)]
-    fn init_with(&self, _: &Home, _: &Settings, _: &InitArgs, _: &AddedArgs) -> Result<(), ExitError> {
-        Err(ExitError::usage("the flags of an Ethereum chain need --engine.kind evm"))
-    }
 }
 
 /// A request to an external engine that changes nothing. It yields a description of the engine, or of the problem.
@@ -229,6 +175,14 @@ pub struct Site<'a> {
     pub store: Arc<dyn Backend>,
     /// Transactions left in the durable queue by the previous run, for apps that show pending transactions.
     pub queued: Vec<Tx>,
+    /// The blocks and the cluster's settings record. `None` in a command on a stopped node.
+    pub reader: Option<Reader>,
+    /// The node's clock. [`World::now`] predicts the next block's time, even while other clocks overrule this
+    /// machine's.
+    pub world: World,
+    /// Lets the servers of the built-in apps take part in the node's stop.
+    #[cfg_attr(not(feature = "evm"), allow(dead_code, reason = "only Ethereum's server has such steps"))]
+    pub(crate) stop: ServerStop,
 }
 
 impl fmt::Debug for Site<'_> {
@@ -343,7 +297,6 @@ pub struct Intake {
 }
 
 /// The steps that an app's server takes when its node stops. Its routes have no way to learn of that.
-#[doc(hidden)]
 #[derive(Clone, Default)]
 pub struct ServerStop {
     /// The Ethereum server and its runtime, once it runs.
@@ -463,7 +416,16 @@ pub fn stopped_engine(
                 rules: Rules::default(),
             })
         }
-        Some(app) => app.open_stopped(&Site { files, settings, genesis, store, queued: vec![] }),
+        Some(app) => app.open_stopped(&Site {
+            files,
+            settings,
+            genesis,
+            store,
+            queued: vec![],
+            reader: None,
+            world: World::new(Arc::new(SystemClock(0)), 0),
+            stop: ServerStop::default(),
+        }),
     }
 }
 

@@ -20,6 +20,7 @@ use async_trait::async_trait;
 use baton_actors::retention::archive::{
     self, Archive, ColdObject, HEAD, HEAD_COPY, NEWEST, Objects, PROFILE,
 };
+use baton_base::exit::ExitError;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt};
@@ -35,7 +36,6 @@ use self::evidence::{NotFromBucket, ROLE_TOKEN_PATH, has_code};
 pub use self::pin::pinned;
 use crate::config::archive_url::ArchiveUrl;
 use crate::config::{Settings, table};
-use crate::exit::ExitError;
 
 /// Returns the node's archive, if it has one. Sends no request.
 ///

@@ -4,6 +4,9 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
+use baton_base::logging::note;
 use baton_web::control::download;
 use rustix::fs::{FlockOperation, flock};
 use tracing::warn;
@@ -12,10 +15,7 @@ use crate::app;
 use crate::config::settings::Setting;
 use crate::config::template::partial_template;
 use crate::config::{Config, Env, Flags, Settings, table};
-use crate::exit::ExitError;
-use crate::home::Home;
 use crate::keys::layout;
-use crate::logging::note;
 
 // Paths in a backup.
 pub const SETTINGS: &str = "config/evnode.yaml";

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use baton_actors::world::Clock;
 use baton_messages::types::Timestamp;
+use baton_ports::world::Clock;
 
 /// The system's wall clock, plus an offset in nanoseconds that tests can set.
 pub struct SystemClock(pub i64);

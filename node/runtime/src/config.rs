@@ -4,15 +4,11 @@
 //! the violated rule and the source of the value.
 
 mod archive;
-#[doc(hidden)]
 pub mod archive_url;
-#[doc(hidden)]
 pub mod celestia;
 pub mod cluster;
 pub mod control;
-#[doc(hidden)]
 pub mod engine;
-#[doc(hidden)]
 pub mod file;
 pub mod flags;
 pub mod key;
@@ -23,14 +19,11 @@ pub mod reference;
 pub mod rules;
 pub(crate) mod scope;
 pub mod settings;
-#[doc(hidden)]
 pub mod signer;
-#[doc(hidden)]
 pub mod similar;
 pub mod table;
 pub mod template;
 pub mod text;
-#[doc(hidden)]
 pub mod tx_signer;
 pub mod value;
 
@@ -40,23 +33,18 @@ use std::time::Duration;
 
 use baton_actors::availability::da_submitter::batching::Batching;
 use baton_actors::execution::engine::kv::Roots;
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
+use baton_base::logging::Log;
 use baton_messages::relay::Acknowledge;
 use baton_messages::types::Hash;
+use baton_transport::cluster::security::TlsSettings;
+use baton_transport::p2p::P2p;
+use baton_web::kv_http::Queue;
 use zeroize::Zeroizing;
 
-use crate::cluster::security::TlsSettings;
-use crate::exit::ExitError;
-use crate::home::Home;
-pub use crate::kv_http::Queue;
-pub use crate::logging::Log;
-pub use crate::p2p::P2p;
-
-#[doc(hidden)]
-pub use crate::config::cluster::BootstrapMode as First;
 pub use crate::config::cluster::{BootstrapMode, Cluster, Peer};
 pub use crate::config::file::YamlValueError;
-#[doc(hidden)]
-pub use crate::config::file::YamlValueError as Misfit;
 pub use crate::config::settings::{Env, Flags, Settings, Source};
 
 /// The validated configuration of a node, built by [`Config::load`].
@@ -336,9 +324,6 @@ pub struct SettingOrigin {
     pub source: Source,
 }
 
-#[doc(hidden)]
-pub use self::SettingOrigin as Said;
-
 impl fmt::Display for SettingOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} = {:?} ({})", self.key, self.value, self.source)
@@ -423,8 +408,8 @@ impl From<ConfigError> for ExitError {
 
 impl Config {
     /// Parses `p2p.announce_addresses`. Other programs construct [`P2p`], so it gets no new field.
-    pub(crate) fn announced(&self) -> Result<crate::p2p::Announced, crate::p2p::Error> {
-        crate::p2p::Announced::parse(&self.settings.value(table::P2P_ANNOUNCE_ADDRESSES))
+    pub(crate) fn announced(&self) -> Result<baton_transport::p2p::Announced, baton_transport::p2p::Error> {
+        baton_transport::p2p::Announced::parse(&self.settings.value(table::P2P_ANNOUNCE_ADDRESSES))
     }
 
     /// Returns whether `POST /tx` fills the key-value app's own pool. That pool is in one node's memory, so it
@@ -463,7 +448,6 @@ impl Config {
     /// # Errors
     ///
     /// Returns an error if the file cannot be read or a setting is invalid.
-    #[doc(hidden)]
     pub fn load_evnode_file(
         file: &Path,
         home: &Path,

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::signing::signer::key_file::{Kdf, Passphrase, account};
+use baton_base::exit::ExitError;
 pub use baton_celestia::address::Address;
 pub use baton_celestia::key::AccountKey;
 use baton_celestia::poster::Poster;
 
 use crate::config::tx_signer::{Unlocked, poster_config};
 use crate::config::{Settings, table, text};
-use crate::exit::ExitError;
 use crate::keys::{read_passphrase, system_random};
 
 const DEFAULT_KEY_NAME: &str = "celestia";

@@ -9,12 +9,12 @@ use baton_celestia::funds;
 use baton_ports::http::{self, Proxy};
 use baton_ports::world::World;
 use baton_signers::Expiry;
+use baton_transport::cluster::tls::{self, Files};
 use baton_transport::control::client_config;
 use baton_transport::validity;
 use baton_web::deadlines::{Deadline, Kind};
 use reqwest::Url;
 
-use crate::cluster::tls::{self, Files};
 use crate::config::control::Control;
 use crate::config::tx_signer::poster_config;
 use crate::config::{Config, table};

@@ -5,14 +5,14 @@ pub mod record;
 use baton_actors::signing::signer::FileGuard;
 use baton_actors::signing::signer::guard::Guard;
 use baton_actors::signing::signer::slot::ChainId;
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
 use baton_messages::command::ForcedPosition;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Height, Term};
 use baton_storage::Reader;
 
 use self::record::{Finished, Record};
-use crate::exit::ExitError;
-use crate::home::Home;
 use crate::keys::{self, KeysError, committed};
 
 /// Returns the old sequencer's last block, or `None` if the home has no import record. Called before a node

@@ -3,9 +3,7 @@
 //! Secrets are read from files or stdin, never from the command line. The audit log records every key export,
 //! change of keys and guard replacement.
 
-#[doc(hidden)]
 pub mod layout;
-#[doc(hidden)]
 pub mod ring;
 
 use std::fmt;
@@ -19,9 +17,13 @@ use baton_actors::signing::signer::guard::{Guard, GuardIo, GuardStore, Progress,
 use baton_actors::signing::signer::key::{FileKey, Key};
 use baton_actors::signing::signer::key_file::{self, Kdf, KeyFileError, Passphrase};
 use baton_actors::signing::signer::slot::{self, ChainId, Verdict};
+use baton_base::exit::{ExitCode, ExitError};
+use baton_base::home::Home;
 use baton_messages::genesis::Genesis;
+use baton_messages::text::decode;
 use baton_messages::types::{Hash, Height, Term, Timestamp, Tip};
 use baton_storage::Reader;
+use baton_transport::p2p;
 use bytes::Bytes;
 use serde::Serialize;
 use zeroize::Zeroizing;
@@ -30,9 +32,6 @@ pub use self::layout::{copy_keys, has_key};
 pub use self::ring::{Entry, Keyring, probe};
 use crate::config::Settings;
 pub use crate::config::signer::{Source, is_external, parse_address};
-use crate::exit::{ExitCode, ExitError};
-use crate::home::Home;
-use crate::p2p;
 
 /// Maximum size of key input, in bytes. A private key in hex has only 128 digits.
 pub(crate) const LIMIT: u64 = 4096;
@@ -204,7 +203,7 @@ pub fn import(
     how: Import,
 ) -> Result<Shown, KeysError> {
     let mut pair = Zeroizing::new([0; 64]);
-    let private_hex = files::utf8(private_hex.to_vec().into());
+    let private_hex = Zeroizing::new(decode(private_hex).map_err(|_| KeysError::NotAKey)?.into_owned());
     hex::decode_to_slice(private_hex.trim_ascii(), &mut *pair).map_err(|_| KeysError::NotAKey)?;
     let key = FileKey::from_pair(&pair).ok_or(KeysError::NotAKey)?;
     let overwrite = if how.force { Overwrite::Replace } else { Overwrite::Refuse };
@@ -424,7 +423,6 @@ fn create_node_key(path: &Path) -> Result<FileKey, KeysError> {
     Ok(key)
 }
 
-#[doc(hidden)]
 pub fn record(home: &Home, event: Event) -> Result<(), KeysError> {
     Ok(open_audit(home)?.record(&line(event))?)
 }
@@ -434,7 +432,6 @@ pub fn record(home: &Home, event: Event) -> Result<(), KeysError> {
 /// # Errors
 ///
 /// Returns an error if the audit log cannot be written.
-#[doc(hidden)]
 pub fn record_for_account(home: &Home, event: Event, account: &str) -> Result<(), KeysError> {
     Ok(open_audit(home)?.record_for_account(&line(event), account)?)
 }
@@ -453,7 +450,6 @@ fn line(event: Event) -> Line {
     clippy::disallowed_methods,
     reason = "keys are made of the system's randomness, outside of any simulation"
 )]
-#[doc(hidden)]
 pub fn system_random() -> impl rand::CryptoRng {
     rand::rng()
 }

@@ -1,23 +1,15 @@
 //! A running node: its settings, keys and apps, and its start and stop.
 
 pub mod app;
-#[doc(hidden)]
 pub mod archive;
-#[doc(hidden)]
 pub mod backup;
-#[doc(hidden)]
 pub mod clock;
 pub mod config;
-#[doc(hidden)]
 pub mod da_account;
-#[doc(hidden)]
 pub mod deadlines;
-#[doc(hidden)]
 pub mod diagnostics;
-#[doc(hidden)]
 pub mod engines;
 mod expiry;
-#[doc(hidden)]
 pub mod import;
 pub mod init;
 pub mod keys;
@@ -29,11 +21,7 @@ pub mod run;
 pub mod start;
 mod traces;
 
-use baton_base::{exit, failpoints, genesis, home, logging};
-use baton_transport::{cluster, p2p};
-use baton_web::{admin, explorer, kv_http, metrics, reports, rpc, status};
-use baton_wiring::{catch_up, disk, following, wiring};
-use exit::ExitError;
+use baton_base::exit::ExitError;
 
 /// Returns the version of this release.
 #[must_use]

@@ -4,16 +4,15 @@
 //! then posts without errors. But every full node stalls, because full nodes read only their configured
 //! namespaces. So only `baton da move` may change the namespaces.
 
-#[doc(hidden)]
 pub mod signpost;
 
 use std::path::Path;
 
+use baton_base::exit::ExitError;
 use baton_messages::types::Height;
 use baton_storage::{Namespaces, Store};
 
 use crate::config::{Settings, table};
-use crate::exit::ExitError;
 
 /// A configured namespace differs from the namespace that holds the chain.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

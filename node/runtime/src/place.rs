@@ -1,12 +1,14 @@
 //! Locates the home directory of a command, and gives access to the files of a stopped node.
 
-#[doc(hidden)]
 pub mod republished;
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_base::home::Home;
 pub use baton_base::home::open_options;
 use baton_messages::genesis::Genesis;
 use baton_storage::Store;
@@ -14,9 +16,7 @@ use clap::Args;
 
 use crate::config::signer::is_path;
 use crate::config::{Env, Flags, Settings, config_file, table, text};
-use crate::exit::ExitError;
-use crate::home::Home;
-use crate::{genesis, keys};
+use crate::keys;
 
 /// The node's home directory and settings.
 #[derive(Clone, Debug, Args)]
@@ -181,7 +181,6 @@ impl StoppedNode {
 
 /// Converts the paths of secret files in `flags` to absolute paths, so that they stay valid in another
 /// working directory.
-#[doc(hidden)]
 pub fn absolute_paths(flags: &mut Flags) -> Result<(), ExitError> {
     // A signer's file is relative to the home, unless the working directory has it.
     let of_signer = flags.0.iter().filter(|(name, path)| is_path(name) && text::path(path).exists());
@@ -200,7 +199,6 @@ pub fn absolute_paths(flags: &mut Flags) -> Result<(), ExitError> {
 
 /// Writes a new file. An existing file with the same contents is accepted, because an interrupted `init` may
 /// have left it.
-#[doc(hidden)]
 pub fn put_file(to: &Path, bytes: &[u8], from: &Path) -> Result<(), ExitError> {
     if std::fs::read(to).is_ok_and(|there| there == bytes) {
         return Ok(());

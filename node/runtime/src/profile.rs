@@ -9,13 +9,9 @@
 
 mod archived;
 mod chain_end;
-#[doc(hidden)]
 pub mod fetch;
-#[doc(hidden)]
 pub mod judge;
-#[doc(hidden)]
 pub mod keys;
-#[doc(hidden)]
 pub mod provider;
 pub(crate) mod publish;
 
@@ -26,16 +22,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::app;
 pub use crate::app::ChainFile;
-#[doc(hidden)]
 pub use crate::config::scope::Role;
 use crate::config::{Config, table};
 
 /// Maximum size of an engine's file, in bytes.
-#[doc(hidden)]
 pub const MAX_FILE_BYTES: u64 = 1 << 30;
 
 /// Returns the file of the configured engine, or `None` if the node needs none.
-#[doc(hidden)]
 pub fn chain_file(config: &Config) -> Option<&'static dyn ChainFile> {
     let app = app::find(&config.settings.value(table::ENGINE_KIND));
     app.filter(|_| Role::of(config).has_engine())?.chain_file()

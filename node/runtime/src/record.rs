@@ -16,15 +16,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::vote_store::{ThirdVote, VoteStore, VoteStoreError, VoteStores};
-pub use credentials::CredentialsError;
-use etcd::Etcd;
-pub use kubernetes::KubeconfigError;
-use kubernetes::{Lease, Source};
-pub use location::{EtcdKey, LeaseName, Location, LocationError};
+use baton_base::exit::ExitError;
+use baton_ports::vote_store::{ThirdVote, VoteStore, VoteStoreError, VoteStores};
 
+pub use self::credentials::CredentialsError;
+use self::etcd::Etcd;
+pub use self::kubernetes::KubeconfigError;
+use self::kubernetes::{Lease, Source};
+pub use self::location::{EtcdKey, LeaseName, Location, LocationError};
 use crate::config::cluster::is_loopback;
-use crate::exit::ExitError;
 
 /// Timeout of one call to a store, including the connection.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);

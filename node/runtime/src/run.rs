@@ -21,10 +21,8 @@ mod memory;
 mod newcomer;
 mod opening;
 mod ports;
-#[doc(hidden)]
 pub mod rehearsal;
 mod resources;
-#[doc(hidden)]
 pub mod restoring;
 mod roster;
 mod settings;
@@ -32,7 +30,6 @@ mod shutdown;
 mod signing;
 mod snapshots;
 mod spending;
-#[doc(hidden)]
 pub mod takeover;
 
 use std::mem::ManuallyDrop;
@@ -45,34 +42,36 @@ use baton_actors::leadership::tip_verifier;
 use baton_actors::signing::signer;
 use baton_actors::signing::signer::guard::Progress;
 use baton_actors::support::journal::Journal;
+use baton_base::exit::{self, ExitCode, ExitError};
+use baton_base::{failpoints, logging};
 use baton_messages::control::Principal;
 use baton_ports::files::ClientFiles;
 use baton_storage::Reader;
+use baton_transport::cluster;
+use baton_web::admin::answer::{AdminService, Timeouts};
+use baton_web::admin::routing::Control;
+use baton_web::kv_http::PostBatcher;
+use baton_web::kv_http::pool::PoolIntake;
+use baton_web::rpc::{self, Limits};
+use baton_web::status::{self, Board};
 use baton_web::versions::Survey;
-use control::ControlPort;
-use newcomer::Newcomer;
-use opening::{Member, OpenHome, Role};
-use ports::Servers;
-#[doc(hidden)]
-pub use ports::is_intake_optional;
-use resources::{Resources, Running};
-use settings::settings;
-use shutdown::{Alarm, Signals, close, hand_over_and_stop, stop};
+use baton_web::{admin, metrics};
+use baton_wiring::wiring::{Node, Parts, Threads, Wiring};
 use tokio::sync::Notify;
 use tracing::{error, info};
 
-use crate::admin::answer::{AdminService, Timeouts};
-use crate::admin::routing::Control;
+use self::control::ControlPort;
+use self::newcomer::Newcomer;
+use self::opening::{Member, OpenHome, Role};
+use self::ports::Servers;
+pub use self::ports::is_intake_optional;
+use self::resources::{Resources, Running};
+use self::settings::settings;
+use self::shutdown::{Alarm, Signals, close, hand_over_and_stop, stop};
 use crate::app::Intake;
 use crate::config::{Config, table};
-use crate::exit::{self, ExitCode, ExitError};
-use crate::kv_http::PostBatcher;
-use crate::kv_http::pool::PoolIntake;
-use crate::rpc::{self, Limits};
+use crate::namespaces;
 use crate::start::{Mode, Start};
-use crate::status::{self, Board};
-use crate::wiring::{Node, Parts, Threads, Wiring};
-use crate::{admin, cluster, failpoints, logging, metrics, namespaces};
 
 /// Runs the node until it receives a signal or a stop command.
 ///
@@ -190,19 +189,17 @@ async fn serve(
     wiring.da_reports = vec![journal.clone().recipient()];
     wiring.metrics.da.accounts = accounts;
     wiring.metrics.register(outside.registry.registry());
-    let mut extras = options.extras();
-    if let Some(lookout) = &mut extras.lookout {
-        connect_journal(lookout, &journal);
-        lookout.metrics.register(outside.registry.registry());
+    options.apply(&mut wiring);
+    if let Some(verifier) = &mut wiring.tip_verifier {
+        connect_journal(verifier, &journal);
+        verifier.metrics.register(outside.registry.registry());
     }
-    extras.archiver = archive::writing(&mut outside)?;
-    extras.scratch = archive::scratch(&outside, extras.archiver.as_ref());
-    extras.ends_archive = config.settings.value(table::ARCHIVE_ENDED);
-    extras.retention = outside.retention.clone();
-    extras.retention.has_room = Some(outside.has_room());
+    wiring.archiver = archive::writing(&mut outside)?;
+    wiring.scratch = archive::scratch(&outside, wiring.archiver.as_ref());
+    wiring.ends_archive = config.settings.value(table::ARCHIVE_ENDED);
+    wiring.retention = outside.retention.clone();
+    wiring.retention.has_room = Some(outside.has_room());
     let retention = outside.retention.feed.subscribe();
-    extras.da_fees.register(outside.registry.registry());
-    extras.da_meter.register(outside.registry.registry());
     let engine_metrics = wiring.metrics.engine.clone();
     let executed = engine_metrics.height.clone();
     if let Some(da) = &da {
@@ -216,11 +213,11 @@ async fn serve(
     let control_port = ControlPort::bind(&config, &mut outside.registry, denials, now).await?;
     let ports = outside.bind().await?;
     failpoints::pass("node.before_actors");
-    let (node, extra) = wiring.start_with_extras(extras);
-    outside.meter.0 = extra.da_limit;
+    let node = wiring.start();
+    outside.meter.0.clone_from(&node.da_limit);
     outside.versions = Survey::new(node.cluster.settings.clone());
     outside.member = Some(checks::Member {
-        reasons: extra.reasons,
+        reasons: node.reasons.clone(),
         cluster: node.cluster.view.clone(),
         certificate: certificate_expiry.clone(),
         da_head: node.da.head.clone(),
@@ -233,7 +230,7 @@ async fn serve(
     });
 
     let board = Board::new(status::Config::default(), status_links(&node, has_engine), store.clone());
-    let board = board.with_history(node.history.clone()).with_archive(extra.archive).start();
+    let board = board.with_history(node.history.clone()).with_archive(node.archive.clone()).start();
     let condition = rpc::Condition {
         node_status: board.clone().recipient(),
         // Readiness compares this time with block times, so it needs the same correction.
@@ -251,7 +248,7 @@ async fn serve(
         checkpoints: has_engine.then(|| admin_data::checkpoints(&config, &store)),
         control: Some(Arc::new(
             Control::new(node.control.clone(), store.reader(), admin_metrics.forced)
-                .proving_keys(extra.prove_key)
+                .proving_keys(node.prove_key.clone())
                 .with_retention(retention),
         )),
         ..admin_links(&node, board, journal, stop_requested.clone())

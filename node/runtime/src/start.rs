@@ -1,6 +1,5 @@
 //! The checks that `baton start` runs before it opens the store, the guard or a port.
 
-#[doc(hidden)]
 pub mod assumed;
 
 use std::path::Path;
@@ -10,23 +9,23 @@ use baton_actors::availability::da::accounts;
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::signing::signer::key::Key;
 use baton_actors::signing::signer::key_file::{KeyFileError, Passphrase};
-use baton_actors::world::World;
+use baton_base::exit::ExitError;
+use baton_base::failpoints;
 use baton_messages::genesis::Genesis;
+use baton_ports::world::World;
 use baton_storage::Store;
+use baton_transport::cluster::security::Security;
+use baton_transport::cluster::tls;
 use baton_transport::control::ServerTls;
 use baton_web::control::access_file::AccessList;
 use tracing::{info, warn};
 
 use crate::clock::SystemClock;
-use crate::cluster::security::Security;
-use crate::cluster::tls;
 use crate::config::control::Control;
 use crate::config::{BootstrapMode, Config, Env};
-use crate::exit::ExitError;
 use crate::keys::Keyring;
-use crate::place::NodeArgs;
-use crate::place::{home, home_to_write};
-use crate::{da_account, failpoints, keys};
+use crate::place::{NodeArgs, home, home_to_write};
+use crate::{da_account, keys};
 
 /// The reason why a node must not produce blocks, although it is configured as a sequencer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -86,16 +85,12 @@ baton_ports::debug_with!(Start { config, genesis });
 
 /// Reads and validates the configuration, the genesis and the key, and initialises logging.
 ///
+/// `version` may name the commit, which only the binary's crate knows.
+///
 /// # Errors
 ///
 /// Returns an error with exit code 78 if an input is invalid, or 75 if a certificate is not valid yet.
-pub fn prepare(args: &NodeArgs) -> Result<Start, ExitError> {
-    prepare_build(args, &crate::version())
-}
-
-/// Like [`prepare`], and logs `version`, which may name the commit. Only the binary's crate knows that.
-#[doc(hidden)]
-pub fn prepare_build(args: &NodeArgs, version: &str) -> Result<Start, ExitError> {
+pub fn prepare(args: &NodeArgs, version: &str) -> Result<Start, ExitError> {
     let root = home(args.home.as_deref())?;
     let (config, warnings) = Config::load(&root, &args.flags, &Env::of_process())?;
     let enable_spans = crate::traces::start(&config)?;
@@ -145,7 +140,7 @@ fn open_keys(config: &mut Config, genesis: &Genesis, mode: &Mode) -> Result<Vec<
         return ring.external().map(|entry| entry.open(None)).collect();
     }
     let passphrase = passphrase_file.map(read_passphrase).transpose()?;
-    let keys = ring.open_with(passphrase.as_ref())?;
+    let keys = ring.open(passphrase.as_ref())?;
     da_account::unlock(config.files.root(), &mut config.settings, passphrase.as_ref(), !mode.is_real())?;
     if mode.is_real() {
         ring.remember()?;
@@ -188,18 +183,17 @@ fn check_certificates(config: &Config) -> Result<(), ExitError> {
 /// Returns a configuration error if a setting, a certificate or the access file is invalid.
 pub(crate) fn load_control(config: &Config) -> Result<Option<(Control, ServerTls)>, ExitError> {
     let Some(settings) = Control::of(&config.settings, config.files.root())? else { return Ok(None) };
-    AccessList::load_as(&settings.access, config.settings.value(crate::config::table::CONTROL_STRICT_ACCESS))
+    AccessList::load(&settings.access, config.settings.value(crate::config::table::CONTROL_STRICT_ACCESS))
         .map_err(ExitError::config)?;
     let tls = ServerTls::open(settings.tls.clone())?;
     Ok(Some((settings, tls)))
 }
 
 /// Returns the warning about a doubtful name in the control API's access file.
-#[doc(hidden)]
 #[must_use]
 pub fn access_warning(config: &Config) -> Option<String> {
     let path = Control::of(&config.settings, config.files.root()).ok()??.access;
-    Some(AccessList::load(&path).ok()?.doubt(&path)?.to_string())
+    Some(AccessList::load(&path, false).ok()?.doubt(&path)?.to_string())
 }
 
 /// Checks the settings and credentials of the node's listeners and clients, without connecting.
@@ -207,7 +201,6 @@ pub fn access_warning(config: &Config) -> Option<String> {
 /// # Errors
 ///
 /// Returns the error with which `baton start` would fail.
-#[doc(hidden)]
 pub fn check_services(config: &Config) -> Result<(), ExitError> {
     check_credentials(config)?;
     clients(config, accounts::Metrics::default()).map(drop)
@@ -221,7 +214,7 @@ fn check_credentials(config: &Config) -> Result<(), ExitError> {
 
 /// Validates the settings of peers and archive, and returns the node's DA client. Sends no request.
 pub(crate) fn clients(config: &Config, accounts: accounts::Metrics) -> Result<Option<Celestia>, ExitError> {
-    crate::p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
+    baton_transport::p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
     config.announced().map_err(ExitError::config)?;
     crate::archive::open(&config.settings)?;
     if config.raft.witness || config.da.address.is_empty() {

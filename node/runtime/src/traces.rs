@@ -7,12 +7,12 @@ mod options;
 #[cfg(feature = "otel")]
 mod span;
 
+use baton_base::exit::ExitError;
+use baton_base::logging;
 use baton_ports::spans;
 use tracing::warn;
 
 use crate::config::{Config, table};
-use crate::exit::ExitError;
-use crate::logging;
 
 /// Starts logging and, if configured, the exporter. Returns a function that enables spans for a chain.
 ///
@@ -25,7 +25,7 @@ pub(crate) fn start(config: &Config) -> Result<impl FnOnce(&str) + use<>, ExitEr
         None => (None, vec![]),
     };
     let rate = layer.is_some().then(|| config.settings.value(table::INSTRUMENTATION_TRACING_SAMPLE_RATE));
-    logging::start_with(&config.log, layer)?;
+    logging::start(&config.log, layer)?;
     for warning in warnings {
         warn!("{warning}");
     }

@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
+use baton_messages::text::decode;
 use baton_ports::signer::files::{self, FileError};
 use zeroize::Zeroizing;
 
@@ -31,7 +32,7 @@ fn read_text(
     path: &Path,
     read: impl FnOnce() -> Result<Zeroizing<Vec<u8>>, FileError>,
 ) -> Result<Zeroizing<String>, Error> {
-    let invalid = |flaw| Error::Settings(format!("`{setting}`: {} {flaw}", path.display()));
+    let invalid = |flaw: &str| Error::Settings(format!("`{setting}`: {} {flaw}", path.display()));
     // The value may be a secret that was given in place of its file, so only the part that exists is shown.
     if path
         .symlink_metadata()
@@ -47,12 +48,12 @@ fn read_text(
     if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
         return Err(invalid("is not a regular file"));
     }
-    let bytes = files::utf8(read().map_err(|error| Error::Settings(format!("`{setting}`: {error}")))?);
-    match std::str::from_utf8(&bytes) {
-        Ok(text) if text.trim().is_empty() => Err(invalid("is empty")),
-        Ok(text) => Ok(Zeroizing::new(text.to_owned())),
-        Err(_) => Err(invalid("is not a text file")),
+    let bytes = read().map_err(|error| Error::Settings(format!("`{setting}`: {error}")))?;
+    let text = Zeroizing::new(decode(&bytes).map_err(|error| invalid(&format!("is {error}")))?.into_owned());
+    if text.trim().is_empty() {
+        return Err(invalid("is empty"));
     }
+    Ok(text)
 }
 
 /// Returns whether the text can be one segment of a URL's path without escaping.

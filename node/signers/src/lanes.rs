@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use baton_ports::backoff::Backoff;
 use baton_ports::key::Urgency;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -35,14 +36,14 @@ struct Lane {
 /// The backoff of the background lane.
 struct Pause {
     until: Instant,
-    /// Number of pauses since a background request succeeded.
-    count: u32,
+    /// Lengths of the next pauses. A successful background request resets them.
+    lengths: Backoff,
 }
 
 impl Lanes {
     pub(crate) fn new(limits: Limits) -> Self {
         let lane = |width| Lane { admitted: Semaphore::new(MAX_REQUESTS), in_flight: Semaphore::new(width) };
-        let pause = Mutex::new(Pause { until: Instant::now(), count: 0 });
+        let pause = Mutex::new(Pause { until: Instant::now(), lengths: pause_lengths() });
         Self { limits, header: lane(HEADERS_IN_FLIGHT), background: lane(BACKGROUND_IN_FLIGHT), pause }
     }
 
@@ -61,6 +62,7 @@ impl Lanes {
         let _in_flight = timeout(within, lane.in_flight.acquire()).await.map_err(|_| busy())?;
 
         let mut retries = 0;
+        let mut backoff = Backoff::new(FIRST_BACKOFF, MAX_BACKOFF);
         loop {
             let paused_until = self.pause.lock().await.until;
             if is_background && paused_until > Instant::now() {
@@ -74,7 +76,7 @@ impl Lanes {
             let error = match result {
                 Ok(value) => {
                     if is_background {
-                        self.pause.lock().await.count = 0;
+                        self.pause.lock().await.lengths = pause_lengths();
                     }
                     return Ok(value);
                 }
@@ -87,7 +89,7 @@ impl Lanes {
                 return Err(error);
             }
             debug!(%error, retries, "request to an external key failed: retrying");
-            sleep(backoff(retries)).await;
+            sleep(backoff.next_delay()).await;
             retries += 1;
         }
     }
@@ -97,13 +99,12 @@ impl Pause {
     /// Starts the next pause unless one is running, so a burst of throttled requests counts once.
     fn begin(&mut self, now: Instant) {
         if now >= self.until {
-            self.count = self.count.saturating_add(1);
-            // Longer than a header's first backoff, so that the header gets the quota.
-            self.until = now + backoff(self.count);
+            self.until = now + self.lengths.next_delay();
         }
     }
 }
 
-fn backoff(doublings: u32) -> Duration {
-    FIRST_BACKOFF.saturating_mul(2_u32.saturating_pow(doublings)).min(MAX_BACKOFF)
+/// The first pause is longer than a header's first backoff, so that the header gets the quota.
+fn pause_lengths() -> Backoff {
+    Backoff::new(2 * FIRST_BACKOFF, MAX_BACKOFF)
 }

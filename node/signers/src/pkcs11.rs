@@ -17,7 +17,7 @@ use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHan
 use cryptoki::session::Session;
 use tokio::sync::Semaphore;
 
-use self::module::{Login, failure, lock};
+use self::module::{Login, failure};
 use crate::backend::Backend;
 use crate::{Error, Pkcs11, PublicKey};
 
@@ -98,17 +98,17 @@ impl Backend for Client {
 
 impl TokenKey {
     fn sign(&self, public: &PublicKey, message: &[u8]) -> Result<Bytes, Error> {
-        let idle = lock(&self.idle).pop();
+        let idle = self.idle.lock().pop();
         let key = idle.map_or_else(|| self.open(), Ok)?;
         Error::check_key(&key.public, public)?;
         let mechanism = Mechanism::Eddsa(EddsaParams::new(EddsaSignatureScheme::Pure));
         let signed = key.login.session.sign(&mechanism, key.private, message).map_err(failure);
         if signed.as_ref().is_err_and(Error::is_transient) {
             // Closing can block, so it happens outside the lock.
-            let stale = std::mem::take(&mut *lock(&self.idle));
+            let stale = std::mem::take(&mut *self.idle.lock());
             drop(stale);
         } else {
-            lock(&self.idle).push(key);
+            self.idle.lock().push(key);
         }
         signed.map(Bytes::from)
     }

@@ -15,7 +15,7 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::chain::Signer;
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -97,6 +97,6 @@ impl GuardedKey {
     }
 
     fn guard(&self) -> MutexGuard<'_, Guard> {
-        self.guard.lock().unwrap_or_else(PoisonError::into_inner)
+        self.guard.lock()
     }
 }

@@ -4,31 +4,35 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use baton_core::signer_service::args::SignerArgs;
+use baton_devtools::dev_da::{DEFAULT_BALANCE_UTIA, DevDaConfig, StrictConfig};
+use baton_devtools::{devnet, load};
 use baton_messages::types::Hash;
+use baton_runtime::init::args::InitArgs;
+use baton_runtime::keys::parse_address;
+use baton_runtime::place::NodeArgs;
+use baton_tools::backup::BackupArgs;
+use baton_tools::chain_tool::ChainArgs;
+use baton_tools::doctor::DoctorArgs;
+use baton_tools::import::ImportArgs;
+use baton_tools::keys::AddArgs;
+use baton_tools::recover::RecoverArgs;
+use baton_tools::signer_service::args::SignerArgs;
+use baton_tools::store_tool::GenerateArgs;
+use baton_tools::tls_tool::TlsCommand;
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 
-use crate::backup::BackupArgs;
-use crate::chain_tool::ChainArgs;
+use crate::cli::bundle::BundleArgs;
 use crate::cli::cluster::{ClusterArgs, HandOffArgs, LogLevelArgs, PauseArgs, StopArgs};
 use crate::cli::da::DaCommand;
 use crate::cli::force::ForceArgs;
 use crate::cli::net_info::NetInfoArgs;
-pub use crate::cli::place::NodeArgs;
 use crate::cli::profile::ProfileArgs;
+use crate::cli::prove::ProveArgs;
 use crate::cli::queue::QueueArgs;
+use crate::cli::resume::ResumeArgs;
 use crate::cli::rotation::RotationCommand;
-use crate::cli::running::RunningNodeArgs;
 use crate::cli::snapshot::SnapshotArgs;
-use crate::dev_da::{DEFAULT_BALANCE_UTIA, DevDaConfig, StrictConfig};
-use crate::doctor::DoctorArgs;
-use crate::import::ImportArgs;
-use crate::init::InitArgs;
-use crate::recover::RecoverArgs;
-use crate::store_tool::GenerateArgs;
-use crate::tls_tool::TlsCommand;
-use crate::{devnet, keys, load};
 
 /// A highly available sequencer node.
 #[derive(Clone, Debug, Parser)]
@@ -65,7 +69,7 @@ pub enum Command {
     /// Pause block production in the whole cluster until `resume`.
     Pause(PauseArgs),
     /// Resume block production.
-    Resume(RunningNodeArgs),
+    Resume(ResumeArgs),
     /// Show or change the log level of a running node, without a restart.
     LogLevel(LogLevelArgs),
     /// Show the peers of a running node.
@@ -97,8 +101,9 @@ pub enum Command {
     /// Take, list and restore snapshots of the engine's state.
     Snapshot(SnapshotArgs),
     /// Create, verify and restore a backup of everything that is needed to rebuild the chain.
-    #[command(mut_subcommand("create", super::remote_backup::with_flags))]
     Backup(BackupArgs),
+    /// Collect status, events, warnings and settings of all nodes into one file, without secrets.
+    Bundle(Box<BundleArgs>),
     /// List, export, import and drop accepted transactions that wait for a block.
     Queue(QueueArgs),
     /// Create certificates for a cluster: an authority, and one for each node and operator.
@@ -116,7 +121,7 @@ pub enum Command {
 
 /// Arguments of `da`.
 #[derive(Clone, Debug, Args)]
-#[command(args_conflicts_with_subcommands = true, args = strict_flags())]
+#[command(args_conflicts_with_subcommands = true)]
 pub struct DaArgs {
     /// A subcommand to run instead of the server.
     #[command(subcommand)]
@@ -153,12 +158,9 @@ pub struct DaArgs {
     /// The balance of each account at every start. Submissions cost as much as on Celestia.
     #[arg(long, value_name = "UTIA", default_value_t = DEFAULT_BALANCE_UTIA)]
     pub balance: u64,
-}
 
-/// Returns the flags of the strict mode. They are not fields of [`DaArgs`], which users build with a literal.
-fn strict_flags() -> Vec<clap::Arg> {
-    let flags = StrictConfig::augment_args(clap::Command::new("da"));
-    flags.get_arguments().map(|flag| flag.clone().help_heading("Strict mode")).collect()
+    #[command(flatten, next_help_heading = "Strict mode")]
+    pub mode: StrictConfig,
 }
 
 impl From<DaArgs> for DevDaConfig {
@@ -173,8 +175,19 @@ impl From<DaArgs> for DevDaConfig {
             error_rate,
             seed,
             balance,
+            mode,
         } = args;
-        Self { listen, home, block_time, max_blob_size, latency, error_rate, seed, balance_utia: balance }
+        Self {
+            listen,
+            home,
+            block_time,
+            max_blob_size,
+            latency,
+            error_rate,
+            seed,
+            balance_utia: balance,
+            mode,
+        }
     }
 }
 
@@ -204,7 +217,7 @@ pub enum KeysCommand {
     Add {
         /// The source of a key file.
         #[command(flatten)]
-        key: keys::AddArgs,
+        key: AddArgs,
         /// The node's home directory and settings.
         #[command(flatten)]
         node: Box<NodeArgs>,
@@ -215,7 +228,7 @@ pub enum KeysCommand {
     /// Remove a key that this node no longer needs, and delete its key file.
     Retire {
         /// The key's address in hex.
-        #[arg(value_parser = keys::parse_address)]
+        #[arg(value_parser = parse_address)]
         address: Hash,
         /// The node's home directory and settings.
         #[command(flatten)]
@@ -223,6 +236,8 @@ pub enum KeysCommand {
     },
     /// Print the private key in hex. Recorded in the audit file.
     Export(Box<NodeArgs>),
+    /// Print the call with which another operator's admin hands the chain over to a key of this home.
+    Prove(Box<ProveArgs>),
     /// Encrypt a private key, given in hex, and store it. Recorded in the audit file.
     Import {
         /// A file with the key, readable by its owner only; `-`: stdin.
@@ -330,6 +345,7 @@ impl KeysCommand {
             | Self::Guard(node)
             | Self::Import { node, .. }
             | Self::GuardFromCommitted { node, .. } => **node = change((**node).clone()),
+            Self::Prove(args) => args.node = change(args.node.clone()),
             Self::Rotation(command) => {
                 let home = command.home_mut();
                 *home = change(NodeArgs { home: home.take(), flags: Default::default() }).home;

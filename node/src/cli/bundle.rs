@@ -16,23 +16,23 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_base::secrets::Secrets;
+use baton_runtime::config::Settings;
 use baton_runtime::diagnostics;
+use baton_runtime::place::{self, NodeArgs};
 use clap::Args;
 
 use self::node::{Collection, Node};
-use crate::cli::place::{self, NodeArgs};
 use crate::cli::remote::RemoteArgs;
 use crate::cli::running::RunningNodeArgs;
-use crate::config::Settings;
-use crate::exit::ExitError;
-use crate::logging::{note, print};
 
 /// Maximum number of `--rpc` and of `--log` flags.
 const MAX_REPEATS: usize = 32;
 
 #[derive(Clone, Debug, Args)]
-pub(super) struct BundleArgs {
+pub struct BundleArgs {
     /// The file to create, or - for stdout [default: baton-bundle-TIME.tar].
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,

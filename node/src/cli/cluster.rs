@@ -3,29 +3,32 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_messages::cluster::PlannedChange;
 use baton_messages::holds::RetentionView;
-use baton_messages::tips::awaits_da;
+use baton_messages::pause::PauseKind;
 use baton_messages::types::{RECORD_NAME, is_record_address};
+use baton_runtime::config::cluster::{is_dialled, is_name};
+use baton_tools::plan::operations::{self, Operation};
+use baton_tools::plan::starter::{self, StarterArgs};
+use baton_tools::plan::{self, PlanArgs};
+use baton_web::admin::history::{Histories, last_copy};
+use baton_web::admin::protocol::{Answer, Change, Command, Kind, Prepared};
+use baton_web::admin::queue::Hex;
+use baton_web::admin::show;
+use baton_web::admin::status::{Status, differences};
 use baton_web::versions::{self, Versions};
 use clap::{Args, Subcommand};
 use futures::future::join_all;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use crate::admin::history::{Histories, last_copy};
-use crate::admin::protocol::{Answer, Change, Command, Kind, Prepared};
-use crate::admin::queue::Hex;
-use crate::admin::show;
-use crate::admin::status::{Status, differences};
-use crate::cli::members;
+use crate::cli::roster::{self, RosterArgs};
 use crate::cli::running::{RunningNodeArgs, ask, refused, reply, unexpected_reply};
 use crate::cli::timing::{self, TimingArgs};
 use crate::cli::wait::{WaitArgs, wait};
-use crate::config::cluster::{is_dialled, is_name};
-use crate::exit::ExitError;
-use crate::logging::{note, print};
-use crate::plan::{self, PlanArgs};
+use crate::cli::{members, run_client};
 
 /// Arguments of `handoff`.
 #[derive(Clone, Debug, Args)]
@@ -93,8 +96,12 @@ pub enum ClusterCommand {
     },
     /// Write every host's home, certificates and systemd unit, and the HAProxy and Prometheus configuration, from one file.
     Plan(PlanArgs),
+    /// Write the plan of a new Ethereum chain: a commented file from which `baton cluster plan` sets its machines up.
+    New(StarterArgs),
     /// For rolling restarts: wait until this node has caught up, or can be stopped.
     Wait(WaitArgs),
+    /// Show or change the named members, self-repair, preferred leaders and revoked certificates.
+    Roster(RosterArgs),
     /// Measure round trips and sync times of all members, and propose Raft's times and the block time.
     Timing(TimingArgs),
     /// Add a running, empty node as a learner, which does not vote.
@@ -106,6 +113,9 @@ pub enum ClusterCommand {
         #[command(flatten)]
         how: ChangeOptions,
     },
+    /// Carry a plan out on its hosts, over SSH. The scripts in the plan's directory call these commands.
+    #[command(subcommand)]
+    Run(Box<Operation>),
     /// Promote learners to voters, all in one step.
     Promote {
         /// The learners.
@@ -179,26 +189,24 @@ pub struct ChangeOptions {
     pub node: RunningNodeArgs,
 }
 
-#[doc(hidden)]
-pub use self::ChangeOptions as How;
-
 impl ClusterCommand {
     /// Uses the `--home` given before the subcommand, unless the subcommand has its own.
     #[must_use]
     pub fn with_home(mut self, before: Option<PathBuf>) -> Self {
-        let node = match &mut self {
-            Self::Plan(_) => return self,
+        let home = match &mut self {
+            Self::Plan(_) | Self::New(_) | Self::Run(_) => return self,
+            Self::Roster(args) => &mut args.home,
             Self::Status { node, .. }
             | Self::AdoptSettings { node, .. }
             | Self::Timing(TimingArgs { node, .. })
-            | Self::Wait(WaitArgs { node, .. }) => node,
+            | Self::Wait(WaitArgs { node, .. }) => &mut node.home,
             Self::Add { how, .. }
             | Self::Promote { how, .. }
             | Self::Demote { how, .. }
             | Self::Remove { how, .. }
-            | Self::Replace { how, .. } => &mut how.node,
+            | Self::Replace { how, .. } => &mut how.node.home,
         };
-        node.home = node.home.take().or(before);
+        *home = home.take().or(before);
         self
     }
 }
@@ -265,7 +273,7 @@ pub async fn resume(node: RunningNodeArgs) -> Result<(), ExitError> {
         match reply(&node, Command::Resume).await? {
             Answer::Resumed => {
                 if let Ok(Answer::Status(status)) = reply(&node, Command::Status).await
-                    && let Some(pause) = status.paused.filter(|pause| awaits_da(pause))
+                    && let Some(pause) = status.paused.filter(|pause| pause.kind() == PauseKind::AwaitsDa)
                 {
                     note(&format!("{pause}\nblocks begin by themselves once DA confirms the last one"));
                 }
@@ -326,18 +334,17 @@ async fn change_log_level(node: &RunningNodeArgs, to: Option<String>) -> Result<
 ///
 /// Returns an error if the node is unreachable, a wait times out, or a membership change is rejected or has
 /// an unknown outcome.
-pub async fn cluster(command: ClusterCommand) -> Result<(), ExitError> {
+pub fn run(command: ClusterCommand) -> Result<(), ExitError> {
     let (change, how) = match command {
-        ClusterCommand::Status { json, node } => return status(&node, json).await,
-        // The plan asks the DA node on a runtime of its own, which cannot run on this thread.
-        #[allow(clippy::disallowed_methods, reason = "a command, outside of any simulation")]
-        ClusterCommand::Plan(args) => {
-            return tokio::task::spawn_blocking(move || plan::run(&args)).await.map_err(ExitError::other)?;
-        }
-        ClusterCommand::Wait(args) => return wait(args).await,
-        ClusterCommand::Timing(args) => return timing::run(args).await,
+        ClusterCommand::Plan(args) => return plan::run(&args),
+        ClusterCommand::New(args) => return starter::run(&args),
+        ClusterCommand::Run(operation) => return operations::run(&operation),
+        ClusterCommand::Status { json, node } => return run_client(status(&node, json)),
+        ClusterCommand::Wait(args) => return run_client(wait(args)),
+        ClusterCommand::Roster(args) => return run_client(roster::run(args)),
+        ClusterCommand::Timing(args) => return run_client(timing::run(args)),
         ClusterCommand::AdoptSettings { name, force, node } => {
-            return adopt_settings(&node, name, force).await;
+            return run_client(adopt_settings(&node, name, force));
         }
         ClusterCommand::Add { member, how } => (parse_add(&member)?, how),
         ClusterCommand::Promote { names, how } => (Change::Promote { names }, how),
@@ -345,6 +352,10 @@ pub async fn cluster(command: ClusterCommand) -> Result<(), ExitError> {
         ClusterCommand::Remove { name, how } => (Change::Remove { name }, how),
         ClusterCommand::Replace { old, new, how } => (Change::Replace { old, new }, how),
     };
+    run_client(change_members(change, how))
+}
+
+async fn change_members(change: Change, how: ChangeOptions) -> Result<(), ExitError> {
     let ChangeOptions { version, force, dry_run, node } = how;
     let notice = match &change {
         Change::Remove { name } => not_a_member_message(&node, name).await,
@@ -423,7 +434,7 @@ async fn not_a_member_message(node: &RunningNodeArgs, name: &str) -> Option<Stri
     is_unknown.then(|| format!("{name} is not a member, nothing was changed; members: {}", members.join(" ")))
 }
 
-/// Returns the extent of each member's history. The result is empty if the node's version lacks the command.
+/// Returns the extent of each member's history. The result is empty if the node does not report it.
 async fn histories(node: &RunningNodeArgs) -> Histories {
     match reply(node, Command::History).await {
         Ok(Answer::History(histories)) => histories,
@@ -431,7 +442,7 @@ async fn histories(node: &RunningNodeArgs) -> Histories {
     }
 }
 
-/// Returns the report of the member `name`, or `None` if another member replies or the node's version has none.
+/// Returns the report of the member `name`, or `None` if another member replies or the node has none.
 async fn retention_of(node: &RunningNodeArgs, name: &str) -> Option<RetentionView> {
     let report = node.retention().await?;
     (report.node == name).then_some(report.retention)
@@ -455,7 +466,7 @@ async fn status(node: &RunningNodeArgs, json: bool) -> Result<(), ExitError> {
         futures::join!(reply(node, Command::Settings), histories(node), retention_of(node, &status.node));
     status.histories = histories;
     let mut versions = Versions::new();
-    // Ignore a failure, because a node that runs an older version does not support `Command::Settings`.
+    // The status matters most while Raft does not reply, so it is shown without the settings.
     if let Ok(Answer::Settings(settings)) = settings {
         status.differences = differences(&settings);
         versions = versions::of(&settings);
@@ -482,11 +493,11 @@ fn parse_add(member: &str) -> Result<Change, ExitError> {
 
 #[cfg(test)]
 mod tests {
+    use baton_base::exit::ExitCode;
     use baton_messages::cluster::MemberNames;
     use baton_messages::types::LogIndex;
 
     use super::*;
-    use crate::exit::ExitCode;
 
     #[test]
     fn a_completed_membership_change_is_described() {

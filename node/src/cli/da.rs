@@ -3,23 +3,23 @@
 use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::{self, Celestia};
 use baton_actors::availability::da_network;
-use baton_core::this_thread;
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::da_network::{DaNetworkSeen, Standing, is_far_below};
 use baton_messages::types::DaHeight;
+use baton_runtime::config::table;
+use baton_runtime::namespaces::{configured, signpost};
+use baton_runtime::place::{NodeArgs, StoppedNode};
 use baton_runtime::run::takeover;
+use baton_runtime::this_thread;
 use baton_storage::{Namespaces, Reader, Store};
+use baton_web::admin::protocol::{Answer, Command};
 use clap::Subcommand;
 use futures::executor::block_on;
 
-use crate::admin::protocol::{Answer, Command};
-use crate::cli::place::NodeArgs;
-use crate::cli::place::StoppedNode;
+use crate::cli::da_account::AccountCommand;
 use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
-use crate::config::table;
-use crate::exit::ExitError;
-use crate::logging::{note, print};
-use crate::namespaces::{configured, signpost};
 
 /// Subcommands of `da`.
 #[derive(Clone, Debug, Subcommand)]
@@ -42,6 +42,9 @@ pub enum DaCommand {
         #[command(flatten)]
         node: Box<NodeArgs>,
     },
+    /// Create, import, show or export the Celestia account with which this node signs.
+    #[command(subcommand)]
+    Account(AccountCommand),
 }
 
 fn heights(text: &str) -> Result<(u64, u64), String> {
@@ -93,7 +96,7 @@ fn move_store(yes: bool, place: &StoppedNode, store: &Store) -> Result<(), ExitE
         && reader.follow().is_some_and(|record| !record.headers_only)
         && reader.da_progress().included < reader.initial_height()
         && reader.moved_after()?.is_none();
-    // An earlier release has recorded the new network on a full node, but kept the former one's heights.
+    // The store of a full node may name the new network, but still have the former one's heights.
     let is_stranded = reader.follow().is_some() && is_far_below(head, reader.last_da_height()?);
     let network = seen.as_ref().filter(|seen| {
         finds_nothing || is_stranded || matches!(seen.standing, Standing::Foreign | Standing::Destination)

@@ -6,21 +6,22 @@ use std::path::{Path, PathBuf};
 use baton_actors::signing::signer::audit::Event;
 use baton_actors::signing::signer::files;
 use baton_actors::signing::signer::key_file::Kdf;
+use baton_base::exit::ExitError;
+use baton_base::logging::print;
+use baton_messages::text::decode;
 use baton_runtime::da_account::{self, AccountKey};
+use baton_runtime::keys::read_passphrase;
 use baton_runtime::keys::record_for_account;
+use baton_runtime::place::{NodeArgs, StoppedNode};
 use clap::{Args, Subcommand};
 use zeroize::Zeroizing;
 
 use crate::cli::owner;
-use crate::cli::place::{NodeArgs, StoppedNode};
-use crate::exit::ExitError;
-use crate::keys::read_passphrase;
-use crate::logging::print;
 
 const MAX_INPUT_BYTES: u64 = 4096;
 
-#[derive(Debug, Subcommand)]
-pub(super) enum AccountCommand {
+#[derive(Clone, Debug, Subcommand)]
+pub enum AccountCommand {
     /// Generate a key, store it encrypted, and print the address to fund.
     Create {
         /// If the account exists, print its address instead of failing.
@@ -43,8 +44,8 @@ pub(super) enum AccountCommand {
     Export(NodeArgs),
 }
 
-#[derive(Debug, Args)]
-pub(super) struct NewAccount {
+#[derive(Clone, Debug, Args)]
+pub struct NewAccount {
     /// Use a fast, insecure key derivation. For tests only.
     #[arg(long)]
     insecure_fast_kdf: bool,
@@ -129,9 +130,12 @@ fn read_key(file: Option<&Path>) -> Result<AccountKey, ExitError> {
             input
         }
     };
-    let input = files::utf8(input);
+    let input = decode(&input).map_err(|error| {
+        ExitError::config(format!("the input is {error}: expected a key of 64 hex digits"))
+    })?;
+    let input = Zeroizing::new(input.into_owned());
     let digits = input.trim_ascii();
-    let bytes = hex::decode(digits.strip_prefix(b"0x").unwrap_or(digits)).map(Zeroizing::new);
+    let bytes = hex::decode(digits.strip_prefix("0x").unwrap_or(digits)).map(Zeroizing::new);
     bytes.ok().and_then(|bytes| AccountKey::from_bytes(&bytes)).ok_or_else(|| {
         ExitError::config(
             "the input is not a key of 64 hex digits: print one with `celestia-appd keys export NAME --unarmored-hex --unsafe`",

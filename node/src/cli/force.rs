@@ -7,25 +7,25 @@ use std::time::Duration;
 
 use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::{self, AuthToken, Celestia};
-use baton_actors::signing::signer::files::utf8;
+use baton_base::exit::ExitError;
+use baton_base::logging::print;
 use baton_messages::da::{Blob, DaError, Namespace};
+use baton_messages::text::decode;
 use baton_messages::types::{DaHeight, Hash};
+use baton_runtime::config::key::TypedKey;
+use baton_runtime::config::rules::submit_options;
+use baton_runtime::config::{Settings, table};
+use baton_runtime::place::{NodeArgs, StoppedNode};
 use bytes::Bytes;
 use clap::Args;
 
-use crate::cli::place::NodeArgs;
-use crate::cli::place::StoppedNode;
-use crate::config::key::TypedKey;
-use crate::config::rules::submit_options;
-use crate::config::{Settings, table};
-use crate::exit::ExitError;
-use crate::logging::print;
+use self::port::PortArgs;
 
 /// Arguments of `force`.
 #[derive(Clone, Debug, Args)]
 pub struct ForceArgs {
     /// Transactions, in order: `0x` and hex digits, or text such as `key=value` for the key-value app.
-    #[arg(value_name = "TX", required_unless_present = "file")]
+    #[arg(value_name = "TX", required_unless_present_any = ["file", "listen"])]
     pub txs: Vec<String>,
 
     /// A file with one more transaction, as bytes or as `0x` and hex digits.
@@ -36,6 +36,9 @@ pub struct ForceArgs {
     /// `da.forced_inclusion_namespace`, and `da.auth_token` if the DA node requires one.
     #[command(flatten)]
     pub node: NodeArgs,
+
+    #[command(flatten)]
+    pub port: PortArgs,
 }
 
 /// Posts the transactions, and prints the hash and DA height of each.
@@ -135,9 +138,9 @@ fn blobs(args: &ForceArgs, namespace: Namespace) -> Result<Vec<Blob>, ExitError>
 
 /// Decodes a transaction that is written in hex, as wallets print it. Other input stays as it is.
 fn decoded(input: Bytes) -> Result<Bytes, ExitError> {
-    let is_padding = |letter: char| letter.is_whitespace() || matches!(letter, '\u{feff}' | '"');
-    let converted = utf8(input.to_vec().into());
-    let text = str::from_utf8(&converted).unwrap_or_default().trim_matches(is_padding);
+    let is_padding = |letter: char| letter.is_whitespace() || letter == '"';
+    let text = decode(&input).unwrap_or_default();
+    let text = text.trim_matches(is_padding);
     match text.strip_prefix("0x").filter(|digits| digits.bytes().all(|byte| byte.is_ascii_alphanumeric())) {
         Some(digits) => hex::decode(digits)
             .map(Bytes::from)
@@ -151,6 +154,7 @@ fn refused(error: DaError) -> ExitError {
         DaError::TooBig(_)
         | DaError::Pruned(_)
         | DaError::Rejected(_)
+        | DaError::NotCalled { .. }
         | DaError::Other(_)
         | DaError::StaleGrant(_) => ExitError::other(error),
         DaError::AlreadyInMempool(_)
@@ -171,12 +175,18 @@ fn format_posted(blobs: &[Blob], at: DaHeight) -> String {
 
 #[cfg(test)]
 mod tests {
+    use baton_runtime::config::Flags;
+
     use super::*;
-    use crate::config::Flags;
 
     fn args(txs: &[&str]) -> ForceArgs {
         let node = NodeArgs { home: None, flags: Flags::default() };
-        ForceArgs { txs: txs.iter().map(|text| (*text).to_owned()).collect(), file: None, node }
+        ForceArgs {
+            txs: txs.iter().map(|text| (*text).to_owned()).collect(),
+            file: None,
+            node,
+            port: PortArgs::default(),
+        }
     }
 
     #[test]

@@ -3,13 +3,11 @@
 use std::ffi::OsString;
 use std::fmt::Write;
 
+use baton_runtime::config::table;
 use clap::error::ErrorKind;
-use clap::{Arg, ArgAction, ArgMatches, Args, Command, CommandFactory};
+use clap::{Command, CommandFactory, FromArgMatches, Parser};
 
-use super::added::Added;
 use super::args::Cli;
-use crate::config::table;
-use crate::init::AddedArgs;
 
 /// The top-level commands by task.
 const TASKS: [(&str, &[&str]); 6] = [
@@ -29,12 +27,6 @@ Look at it:   baton status --home DIR";
 const NO_RESTORE: &str = "there are several ways back: `baton backup restore` for a backup or an archive, \
                           `baton cluster run restore` with a plan, and `baton snapshot restore` for the state of one node\n";
 
-/// The id of `baton devnet --reset`. The released type of that command's arguments cannot get another field.
-pub(super) const RESET: &str = "reset";
-
-/// The id of `baton devnet --amsterdam`, for the same reason.
-pub(super) const AMSTERDAM: &str = "amsterdam";
-
 /// The arguments of one example per line.
 const EXAMPLES: &str = include_str!("examples.txt");
 
@@ -46,7 +38,7 @@ const SETTINGS: &str = "\n\nEvery setting is also a flag of this command: see `b
 /// # Errors
 ///
 /// Returns the usage error, or the requested help.
-pub(super) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
+pub(super) fn parse(words: &[OsString]) -> Result<Cli, clap::Error> {
     let mut words = words.to_vec();
     let position = match words.get(1).and_then(|word| word.to_str()) {
         Some("--home") => 3,
@@ -58,31 +50,11 @@ pub(super) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
         Some("restore") => return Err(clap::Error::raw(ErrorKind::InvalidSubcommand, NO_RESTORE)),
         _ => {}
     }
-    unshaped().try_get_matches_from(&words).or_else(|_| command().try_get_matches_from(&words))
+    Cli::try_parse_from(&words).or_else(|_| Cli::from_arg_matches(&command().try_get_matches_from(&words)?))
 }
 
-pub(super) fn unshaped() -> Command {
-    let reset = Arg::new(RESET)
-        .long(RESET)
-        .action(ArgAction::SetTrue)
-        .help("Delete the chain in --home, and start a new one");
-    let amsterdam = Arg::new(AMSTERDAM).long(AMSTERDAM).action(ArgAction::SetTrue);
-    let of_init = AddedArgs::augment_args(Command::new("added"));
-    // Without a key, these commands print the call for an admin that is a contract.
-    let with_optional_key = |command: Command| command.mut_group("delivery", |group| group.required(false));
-    let of_devnet = amsterdam.help("With `--engine evm`: a new devnet begins with Ethereum's Amsterdam fork");
-    let command = Cli::command()
-        .mut_subcommand("init", |init| init.args(of_init.get_arguments()))
-        .mut_subcommand("chain", |chain| chain.mut_subcommand("set", with_optional_key))
-        .mut_subcommand("keys", |keys| keys.mut_subcommand("rotate", with_optional_key))
-        .mut_subcommand("resume", super::resume::add_to)
-        .mut_subcommand("force", super::force::port::add_to)
-        .mut_subcommand("devnet", |devnet| devnet.arg(of_devnet).arg(reset));
-    Added::add_to(command)
-}
-
-pub(super) fn command() -> Command {
-    let command = unshaped();
+fn command() -> Command {
+    let command = Cli::command();
     let mut template = format!("{{about}}\n\n{BEGINNING}\n\nUsage: {{usage}}\n");
     for (task, names) in TASKS {
         let _ = writeln!(template, "\n{task} commands:");
@@ -108,6 +80,8 @@ fn shaped(command: Command, above: &str) -> Command {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::args;
+    use crate::cli::cluster::ClusterCommand;
 
     #[test]
     fn every_command_has_a_task_and_a_short_help_with_an_example() {
@@ -129,8 +103,9 @@ mod tests {
     fn status_works_and_restore_names_its_commands() {
         let parse = |line: &str| parse(&line.split(' ').map(OsString::from).collect::<Vec<_>>());
         for home in ["", "--home status ", "--home=h "] {
-            let matches = parse(&format!("baton {home}status --json")).unwrap();
-            assert_eq!(matches.subcommand_matches("cluster").unwrap().subcommand_name(), Some("status"));
+            let parsed = parse(&format!("baton {home}status --json")).unwrap().command;
+            let args::Command::Cluster(cluster) = parsed else { panic!("{parsed:?}") };
+            assert!(matches!(cluster.command, ClusterCommand::Status { json: true, .. }), "{cluster:?}");
             let refusal = parse(&format!("baton {home}restore")).unwrap_err().to_string();
             assert!(refusal.contains("`baton backup restore`") && !refusal.contains("recover"), "{refusal}");
         }

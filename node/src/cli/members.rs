@@ -2,13 +2,13 @@
 //!
 //! The command then runs on every member ([`several`]), or on the best one ([`choose`]).
 
+use baton_base::exit::ExitError;
 use baton_messages::types::Role;
+use baton_web::admin::protocol::{Answer, Command};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
-use crate::admin::protocol::{Answer, Command};
 use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
-use crate::exit::ExitError;
 
 /// One of several members.
 #[derive(Clone, Debug)]
@@ -91,8 +91,9 @@ fn fail_with(errors: &[ExitError]) -> Result<(), ExitError> {
 
 #[cfg(test)]
 mod tests {
+    use baton_base::exit::ExitCode;
+
     use super::*;
-    use crate::exit::ExitCode;
 
     #[test]
     fn a_failed_member_is_named_and_hides_no_other_result() {

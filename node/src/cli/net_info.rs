@@ -5,22 +5,21 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use baton_base::exit::ExitError;
+use baton_base::logging::print;
 use baton_messages::wire::rpc::{GetNetInfoResponse, GetPeerInfoResponse, NetInfo, PeerInfo};
 use baton_ports::http;
+use baton_runtime::config::table;
+use baton_runtime::config::value::reachable;
+use baton_runtime::place::{NodeArgs, StoppedNode};
 use clap::{Args, ValueEnum};
 use futures::future::join_all;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::cli::members;
-use crate::cli::place::NodeArgs;
-use crate::cli::place::StoppedNode;
 use crate::cli::remote::RemoteArgs;
 use crate::cli::running::RunningNodeArgs;
-use crate::config::table;
-use crate::config::value::reachable;
-use crate::exit::ExitError;
-use crate::logging::print;
 
 /// The output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -128,7 +127,7 @@ async fn call<A: DeserializeOwned>(args: &NetInfoArgs, method: &str) -> Result<A
     let answer = sent.map_err(|error| failed(format!("{error}; is the node running?")))?;
     if !answer.status().is_success() {
         let reason = answer.text().await.unwrap_or_default();
-        return Err(failed(reason.chars().take(500).collect()));
+        return Err(failed(reason[..reason.floor_char_boundary(500)].to_owned()));
     }
     answer.json().await.map_err(|error| failed(format!("unexpected reply: {error}")))
 }

@@ -6,9 +6,9 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-use crate::cli::place::{NodeArgs, home};
-use crate::config::{Env, Settings};
-use crate::exit::ExitError;
+use baton_base::exit::ExitError;
+use baton_runtime::config::{Env, Settings};
+use baton_runtime::place::{NodeArgs, home};
 
 /// If root runs this command in another user's home, replaces the process by the same command as that user.
 pub(super) fn switch(node: &NodeArgs) -> Result<(), ExitError> {

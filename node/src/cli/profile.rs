@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use baton_core::profile::Profile;
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_messages::types::Hash;
 use baton_ports::http;
+use baton_runtime::config::table;
+use baton_runtime::config::value::reachable;
+use baton_runtime::place::{NodeArgs, StoppedNode};
+use baton_runtime::profile::Profile;
 use clap::Args;
 
-use crate::cli::place::{NodeArgs, StoppedNode};
 use crate::cli::remote::RemoteArgs;
-use crate::config::table;
-use crate::config::value::reachable;
-use crate::exit::ExitError;
-use crate::logging::{note, print};
 
 /// Timeout of the request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

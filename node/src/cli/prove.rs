@@ -1,17 +1,14 @@
 //! `baton keys prove`.
 
-use std::path::PathBuf;
-
+use baton_base::exit::ExitError;
 use baton_messages::types::Hash;
+use baton_runtime::keys::parse_address;
+use baton_runtime::place::NodeArgs;
 use clap::Args;
-
-use crate::cli::place::NodeArgs;
-use crate::exit::ExitError;
-use crate::keys::parse_address;
 
 #[derive(Clone, Debug, Args)]
 #[cfg_attr(not(feature = "evm"), allow(dead_code, reason = "only an Ethereum chain has the call"))]
-pub(super) struct ProveArgs {
+pub struct ProveArgs {
     /// The address of a key of the home.
     #[arg(value_parser = parse_address)]
     address: Hash,
@@ -21,20 +18,15 @@ pub(super) struct ProveArgs {
     rpc_url: Option<String>,
 
     #[command(flatten)]
-    node: NodeArgs,
-}
-
-pub(super) fn run(mut args: ProveArgs, before: Option<PathBuf>) -> Result<(), ExitError> {
-    args.node.home = args.node.home.or(before);
-    prove(&args)
+    pub node: NodeArgs,
 }
 
 #[cfg(feature = "evm")]
-fn prove(args: &ProveArgs) -> Result<(), ExitError> {
-    crate::chain_tool::proposer::prove(args.address, args.rpc_url.as_deref(), &args.node)
+pub(super) fn run(args: &ProveArgs) -> Result<(), ExitError> {
+    baton_tools::chain_tool::proposer::prove(args.address, args.rpc_url.as_deref(), &args.node)
 }
 
 #[cfg(not(feature = "evm"))]
-fn prove(_: &ProveArgs) -> Result<(), ExitError> {
+pub(super) fn run(_: &ProveArgs) -> Result<(), ExitError> {
     Err(ExitError::usage("this build lacks the feature `evm`"))
 }

@@ -8,22 +8,22 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::files::{self, FileError, Overwrite};
-use baton_core::app::describe::{Ethereum, describe, is_ethereum};
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_messages::types::Tx;
+use baton_runtime::app::describe::{Ethereum, describe, is_ethereum};
+use baton_runtime::config::text;
+use baton_runtime::place::NodeArgs;
+use baton_web::admin::protocol::{Answer, Command};
+use baton_web::admin::queue::{Hex, MAX_DROP_TXS, MAX_PAGE_TXS, Outcome, PAGE_BYTES, Page, Position};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use serde_json::json;
 
 use self::file::Saved;
 use self::source::Source;
-use crate::admin::protocol::{Answer, Command};
-use crate::admin::queue::{Hex, MAX_DROP_TXS, MAX_PAGE_TXS, Outcome, PAGE_BYTES, Page, Position};
-use crate::cli::place::NodeArgs;
 use crate::cli::remote::RemoteArgs;
 use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
-use crate::config::text;
-use crate::exit::ExitError;
-use crate::logging::{note, print};
 
 /// Arguments of `queue`.
 #[derive(Clone, Debug, Args)]

@@ -3,24 +3,24 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use baton_base::exit::{ExitCode, ExitError};
 use baton_messages::control::Options;
 use baton_messages::wire::control::Json;
 use baton_messages::wire::control::admin::{ExecuteRequest, ExecuteResponse};
 use baton_ports::http::{self, Proxy};
+use baton_runtime::config::text;
 use baton_transport::cluster::tls::Files;
 use baton_transport::control::{client_config, handshake_failure};
+use baton_web::admin::client::reply_timeout;
+use baton_web::admin::plain;
+use baton_web::admin::protocol::{Answer, Command, Kind, Refusal};
+use baton_web::admin::queue::MAX_TXS_LINE_BYTES;
 use baton_web::control::{EXECUTE_PATH, REFUSAL_HEADER, download};
 use clap::Args;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, RequestBuilder, Response, Url};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
-
-use crate::admin::client::reply_timeout;
-use crate::admin::protocol::{Answer, Command, Kind, Refusal};
-use crate::admin::queue::MAX_TXS_LINE_BYTES;
-use crate::config::text;
-use crate::exit::{ExitCode, ExitError};
 
 /// Timeout for connecting to one member, including the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -182,8 +182,12 @@ impl Remote {
 
     /// Sends a command to the members in turn, until one decides it.
     ///
-    /// A mutating command with an unknown outcome is sent again only if it has an idempotency key.
+    /// A mutating command with an unknown outcome is sent again only if it has an idempotency key, or edits the roster.
     pub(super) async fn send(&self, command: &Command, options: &Options) -> Result<Answer, ExitError> {
+        if let Some((path, request)) = plain::request(command) {
+            let reply = self.fetch_within(path, Some(&request), reply_timeout(command)).await?;
+            return plain::parse_reply(command, &reply).map_err(ExitError::other);
+        }
         if command.is_mutating() && command.is_local() {
             self.require_one_url()?;
         }
@@ -282,7 +286,8 @@ async fn exchange(url: &str, request: RequestBuilder) -> Result<Result<Vec<u8>, 
     }
     let error: Value = serde_json::from_slice(&body).unwrap_or_default();
     let text = String::from_utf8_lossy(&body);
-    let message: String = error["message"].as_str().unwrap_or(text.trim()).chars().take(2_000).collect();
+    let message = error["message"].as_str().unwrap_or(text.trim());
+    let message = &message[..message.floor_char_boundary(2_000)];
     match refusal_kind(&response) {
         Some(kind) => Ok(Err(Refusal::new(kind, message))),
         // Without Connect's error code, the reply may be a gateway's, which proves nothing about the command.

@@ -1,34 +1,22 @@
 //! `baton backup create --remote`.
-//!
-//! The flags are not fields of `CreateArgs`, because other programs construct that struct.
 
+use std::path::Path;
 use std::time::Duration;
 
-use baton_core::this_thread;
+use baton_base::exit::ExitError;
+use baton_runtime::this_thread;
+use baton_tools::backup::{self, CreateArgs};
 use baton_web::control::download;
-use clap::{ArgMatches, Args, FromArgMatches};
 
-use crate::backup::{self, CreateArgs};
-use crate::cli::remote::{Remote, RemoteArgs};
-use crate::exit::ExitError;
+use crate::cli::remote::RemoteArgs;
 
 /// Timeout for the checkpoint, and for each part of a file.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Adds the flags to `backup create`.
-pub(super) fn with_flags(create: clap::Command) -> clap::Command {
-    let about = create.get_about().cloned().unwrap_or_default();
-    let help = "Fetch the backup, without private keys, from the control API at this URL";
-    RemoteArgs::augment_args(create).about(about).mut_arg("remote", |flag| flag.value_name("URL").help(help))
-}
-
-/// Returns the flags if the command is `backup create --remote`. `BATON_REMOTE` does not redirect a backup.
-pub(super) fn flags(matches: &ArgMatches) -> Option<RemoteArgs> {
-    let create = matches.subcommand_matches("backup")?.subcommand_matches("create")?;
-    RemoteArgs::from_arg_matches(create).ok().filter(|flags| flags.remote.is_some())
-}
-
-pub(super) fn run(args: &CreateArgs, remote: &Remote) -> Result<(), ExitError> {
+/// Fetches the backup. `home` is the `--home` flag before the subcommand. `BATON_REMOTE` does not redirect a backup.
+pub(super) fn run(args: &CreateArgs, home: Option<&Path>) -> Result<(), ExitError> {
+    let flags = RemoteArgs { remote: args.remote.clone(), remote_tls: args.remote_tls.clone() };
+    let remote = flags.client(home)?.expect("the command has --remote");
     remote.require_one_url()?;
     let runtime = this_thread()?;
     backup::download(args, &|request| {

@@ -5,21 +5,24 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::{Arg, ArgMatches, Command, value_parser};
+use baton_base::exit::ExitError;
+use baton_tools::chain_tool::identify;
+use baton_web::admin::protocol::{Answer, Command};
+use clap::Args;
 
 use super::cluster;
 use super::running::{RunningNodeArgs, ask, unexpected_reply};
-use crate::admin::protocol::{Answer, Command as Request};
-use crate::chain_tool::added::identify;
-use crate::exit::ExitError;
 
-const CHANGE: &str = "change";
+/// Arguments of `resume`.
+#[derive(Clone, Debug, Args)]
+pub struct ResumeArgs {
+    /// The running node.
+    #[command(flatten)]
+    pub node: RunningNodeArgs,
 
-/// Adds the flag. The released type of the command's arguments cannot get another field.
-pub(super) fn add_to(resume: Command) -> Command {
-    let help = "Stay paused unless the next block begins with this change of state";
-    resume
-        .arg(Arg::new(CHANGE).long(CHANGE).value_name("FILE").value_parser(value_parser!(PathBuf)).help(help))
+    /// Stay paused unless the next block begins with this change of state.
+    #[arg(long, value_name = "FILE")]
+    pub change: Option<PathBuf>,
 }
 
 /// Runs `baton resume`.
@@ -27,20 +30,20 @@ pub(super) fn add_to(resume: Command) -> Command {
 /// # Errors
 ///
 /// Returns an error if the next block would lack the named change, or if the cluster does not resume.
-pub(super) async fn run(node: RunningNodeArgs, flags: &ArgMatches) -> Result<(), ExitError> {
-    if let Some(file) = flags.get_one::<PathBuf>(CHANGE) {
-        require_change(&node, file).await?;
+pub(super) async fn run(args: ResumeArgs) -> Result<(), ExitError> {
+    if let Some(file) = &args.change {
+        require_change(&args.node, file).await?;
     }
-    cluster::resume(node).await
+    cluster::resume(args.node).await
 }
 
 async fn require_change(node: &RunningNodeArgs, file: &Path) -> Result<(), ExitError> {
     let (height, hash) = identify(file)?;
-    let status = match ask(node, Request::Status).await? {
+    let status = match ask(node, Command::Status).await? {
         Answer::Status(status) => status,
         other => return Err(unexpected_reply(&other)),
     };
-    let settings = match ask(node, Request::Settings).await? {
+    let settings = match ask(node, Command::Settings).await? {
         Answer::Settings(settings) => settings,
         other => return Err(unexpected_reply(&other)),
     };

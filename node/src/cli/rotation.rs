@@ -6,17 +6,17 @@ mod ethereum;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_messages::types::Hash;
-use clap::{ArgGroup, Args, Subcommand};
+use baton_runtime::config::value::parse_duration;
+use baton_runtime::keys::parse_address;
+use baton_web::admin::keys::{KeysStatus, NotReady};
+use baton_web::admin::protocol::{Answer, Command};
+use clap::{Args, Subcommand};
 
-use crate::admin::keys::{KeysStatus, NotReady};
-use crate::admin::protocol::{Answer, Command, Kind};
 use crate::cli::remote::RemoteArgs;
-use crate::cli::running::{RunningNodeArgs, refused, reply, unexpected_reply};
-use crate::config::value::parse_duration;
-use crate::exit::ExitError;
-use crate::keys::parse_address;
-use crate::logging::{note, print};
+use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
 
 /// Subcommands of `keys` that need a running member.
 #[derive(Clone, Debug, Subcommand)]
@@ -46,7 +46,6 @@ pub struct MemberArgs {
 
 /// Arguments of `keys rotate`.
 #[derive(Clone, Debug, Args)]
-#[command(group(ArgGroup::new("delivery").required(true)))]
 pub struct RotateArgs {
     /// The address of the new key, as `baton keys add` prints it.
     #[arg(value_parser = parse_address)]
@@ -119,13 +118,8 @@ pub(super) async fn run(command: RotationCommand) -> Result<(), ExitError> {
 }
 
 async fn survey(node: &RunningNodeArgs) -> Result<KeysStatus, ExitError> {
-    match reply(node, Command::Keys).await? {
+    match ask(node, Command::Keys).await? {
         Answer::Keys(status) => Ok(*status),
-        Answer::Refused(refusal) if refusal.kind == Kind::BadRequest => Err(ExitError::usage(format!(
-            "{}; if the member runs an earlier version, upgrade it",
-            refusal.message
-        ))),
-        Answer::Refused(refusal) => Err(refused(&refusal)),
         other => Err(unexpected_reply(&other)),
     }
 }

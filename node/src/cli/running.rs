@@ -3,17 +3,16 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use baton_base::exit::{ExitCode, ExitError};
+use baton_base::home::Home;
 use baton_messages::control::Options;
-use baton_web::admin::retention;
+use baton_runtime::place::home;
+use baton_web::admin::protocol::{Answer, Command, Kind, Refusal};
+use baton_web::admin::{client, retention};
 use clap::Args;
 use tokio::time::timeout;
 
-use crate::admin::client;
-use crate::admin::protocol::{Answer, Command, Kind, Refusal};
-use crate::cli::place::home;
 use crate::cli::remote::{Remote, RemoteArgs};
-use crate::exit::{ExitCode, ExitError};
-use crate::home::Home;
 
 /// Timeout for the part of the status that reports pruning and snapshots.
 const RETENTION_WITHIN: Duration = Duration::from_secs(5);
@@ -57,31 +56,12 @@ impl RunningNodeArgs {
         self.remote.client(self.home.as_deref())
     }
 
-    /// Sends a request that is no `Command`, and returns the reply. `path` and `within` apply to the control API.
-    pub(super) async fn post(
-        &self,
-        path: &str,
-        request: &serde_json::Value,
-        within: Duration,
-    ) -> Result<Vec<u8>, ExitError> {
-        if let Some(remote) = self.client()? {
-            return remote.fetch_within(path, Some(request), within).await;
-        }
-        let root = home(self.home.as_deref())?;
-        client::ask_line(&root, &Home::new(&root).admin_socket(), request).await.map_err(
-            |error| match error {
-                client::Error::Forbidden { .. } => ExitError::usage(error),
-                _ => ExitError::retry_later(error),
-            },
-        )
-    }
-
-    /// Returns the report on pruning and snapshots, or `None` if the node does not reply or its version has none.
+    /// Returns the report on pruning and snapshots, or `None` if the node does not reply or has none.
     pub(super) async fn retention(&self) -> Option<retention::Report> {
-        let request = serde_json::json!(retention::Request::Retention(()));
-        let reply = self.post(retention::PATH, &request, RETENTION_WITHIN);
-        let reply = timeout(RETENTION_WITHIN, reply).await.ok()?.ok()?;
-        serde_json::from_slice::<retention::Reply>(&reply).ok()?.ok()
+        match timeout(RETENTION_WITHIN, send(self, Command::Retention)).await {
+            Ok(Ok(Answer::Retention(report))) => Some(*report),
+            _ => None,
+        }
     }
 
     /// Refuses several URLs, for a command whose node only the operator can choose.
@@ -99,7 +79,6 @@ impl RunningNodeArgs {
         if let (Command::QueueDrop { ids, .. }, Some(_)) = (command, &self.idempotency_key) {
             idempotency_key.extend(ids.first().map(|id| format!("/{}", hex::encode(&id.0))));
         }
-        // These commands have their own field, which nodes of earlier versions understand too.
         let reason = if command.has_reason() { String::new() } else { self.reason.clone() };
         Options { forward: self.forward, term: self.term, idempotency_key, reason, ..Options::default() }
     }
@@ -137,14 +116,15 @@ async fn send(node: &RunningNodeArgs, command: Command) -> Result<Answer, ExitEr
     }
     let root = home(node.home.as_deref())?;
     let socket = Home::new(&root).admin_socket();
-    let is_read_only = !command.is_mutating();
-    match client::ask_with(&root, &socket, command, options).await {
+    // A repeated edit of the roster changes nothing.
+    let is_repeatable = !command.is_mutating() || matches!(command, Command::Roster { .. });
+    match client::ask(&root, &socket, command, options).await {
         Ok(answer) => Ok(answer),
         Err(error) => {
             let code = match &error {
                 client::Error::NotRunning { .. } => ExitCode::RetryLater,
                 // The node may already have executed the command, so the exit code must not suggest a retry.
-                client::Error::Broken(_) | client::Error::TimedOut(_) if !is_read_only => ExitCode::Other,
+                client::Error::Broken(_) | client::Error::TimedOut(_) if !is_repeatable => ExitCode::Other,
                 client::Error::Broken(_) | client::Error::TimedOut(_) => ExitCode::RetryLater,
                 client::Error::Forbidden { .. } => ExitCode::Usage,
                 client::Error::OtherVersion(_) => ExitCode::Other,

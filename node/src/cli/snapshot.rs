@@ -5,29 +5,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use baton_actors::execution::engine::{Execution, Importer};
-use baton_actors::execution::syncer::rules;
 use baton_actors::support::planner::{self, History, Node, Offers, Role, Snapshot, Source};
+use baton_actors::support::rules;
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_messages::chain::Header;
 use baton_messages::engine::{EnginePosition, InitChain};
 use baton_messages::genesis::Genesis;
 use baton_messages::snapshot::{ImportError, Manifest, Offer};
 use baton_messages::types::{Hash, Height, Timestamp};
+use baton_runtime::app;
+use baton_runtime::config::table;
+use baton_runtime::place::{NodeArgs, StoppedNode};
 use baton_storage::snapshots::{Directory, Folder, StoredSnapshot};
 use baton_storage::{Base, Reader, Snapshots, Store};
+use baton_web::admin::protocol::{Answer, Command};
 use clap::{Args, Subcommand};
 use futures::executor::block_on;
 use tokio::time::sleep;
 
-use crate::admin::protocol::{Answer, Command};
-use crate::app;
 use crate::cli::members;
-use crate::cli::place::NodeArgs;
-use crate::cli::place::StoppedNode;
 use crate::cli::remote::RemoteArgs;
 use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
-use crate::config::table;
-use crate::exit::ExitError;
-use crate::logging::{note, print};
 
 /// Interval for polling a snapshot that is being written.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

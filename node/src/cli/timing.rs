@@ -6,18 +6,18 @@ mod proposal;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_messages::cluster::MemberSettings;
 use baton_messages::timing::{DURATIONS, TimingError};
+use baton_runtime::config::table;
+use baton_runtime::config::value::Value;
+use baton_web::admin::protocol::{Answer, Command};
 use clap::Args;
 
 use self::page::Syntax;
 use self::proposal::{BlockSettings, Proposal};
-use crate::admin::protocol::{Answer, Command, Kind};
-use crate::cli::running::{RunningNodeArgs, ask, refused, reply, unexpected_reply};
-use crate::config::table;
-use crate::config::value::Value;
-use crate::exit::ExitError;
-use crate::logging::{note, print};
+use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
 
 /// Arguments of `cluster timing`.
 #[derive(Clone, Debug, Args)]
@@ -58,15 +58,8 @@ pub async fn run(args: TimingArgs) -> Result<(), ExitError> {
     };
     note(&format!("measuring for {}", humantime::format_duration(duration)));
     let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    let members = match reply(&node, Command::Timing { millis }).await? {
+    let members = match ask(&node, Command::Timing { millis }).await? {
         Answer::Timing(members) => members,
-        // The duration is valid, so the node does not know the command.
-        Answer::Refused(refusal) if refusal.kind == Kind::BadRequest => {
-            return Err(ExitError::retry_later(
-                "the node runs an earlier version, which cannot measure: upgrade the cluster first",
-            ));
-        }
-        Answer::Refused(refusal) => return Err(refused(&refusal)),
         other => return Err(unexpected_reply(&other)),
     };
     let proposal = Proposal::of(&members, block_settings(&settings));
@@ -80,7 +73,7 @@ pub async fn run(args: TimingArgs) -> Result<(), ExitError> {
     } else {
         Err(ExitError::retry_later(
             "not all voters were measured, so the proposed times may be too short: repeat when all are \
-             upgraded and connected",
+             connected",
         ))
     }
 }

@@ -5,20 +5,20 @@ use std::io;
 use std::path::Path;
 
 use baton_actors::signing::signer::key_file::Kdf;
-use baton_core::{check, metrics_reference, this_thread};
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_messages::engine::EngineError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
+use baton_runtime::config::{Config, Env, Settings, config_file, recommended, reference};
+use baton_runtime::keys;
+use baton_runtime::place::{NodeArgs, StoppedNode, home};
+use baton_runtime::{app, this_thread};
 use baton_storage::{OpenError, Store};
+use baton_tools::{check, metrics_reference, store_tool};
 use rustix::fs::FlockOperation;
 
-use crate::app;
-use crate::cli::args::{CleanArgs, ConfigCommand, KeysCommand, NodeArgs, RollbackArgs};
-use crate::cli::place::{StoppedNode, home};
-use crate::config::{Config, Env, Settings, config_file, recommended, reference};
-use crate::exit::ExitError;
-use crate::logging::{note, print};
-use crate::{keys, store_tool};
+use crate::cli::args::{CleanArgs, ConfigCommand, KeysCommand, RollbackArgs};
 
 /// Runs `baton config`.
 ///
@@ -65,10 +65,11 @@ pub fn keys(command: KeysCommand) -> Result<(), ExitError> {
             let shown = keys::Shown::of(&StoppedNode::of(&args)?.keyring()?.entries()[0].public);
             print(&(serde_json::to_string(&shown).expect("two texts are valid JSON") + "\n"))
         }
-        KeysCommand::List { json, node } => keys::list(&node, json),
-        KeysCommand::Add { key, node } => keys::add(&key, &node),
+        KeysCommand::List { json, node } => baton_tools::keys::list(&node, json),
+        KeysCommand::Add { key, node } => baton_tools::keys::add(&key, &node),
         KeysCommand::Rotation(command) => super::run_client(super::rotation::run(command)),
-        KeysCommand::Retire { address, node } => keys::retire(address, &node),
+        KeysCommand::Prove(args) => super::prove::run(&args),
+        KeysCommand::Retire { address, node } => baton_tools::keys::retire(address, &node),
         KeysCommand::Export(args) => {
             let place = StoppedNode::of(&args)?;
             let passphrase = keys::read_passphrase(&place.passphrase_file()?)?;

@@ -3,19 +3,20 @@
 
 use std::time::Duration;
 
+use baton_base::exit::{ExitCode, ExitError};
+use baton_base::logging::{note, print};
 use baton_messages::holds::ImportWatch;
-use clap::parser::ValueSource;
-use clap::{ArgMatches, Args};
+use baton_web::admin::history::describe;
+use baton_web::admin::protocol::{Answer, Command, Kind};
+use baton_web::admin::status::{Status, behind};
+use clap::Args;
 use tokio::time::{Instant, sleep};
 
-use crate::admin::history::describe;
-use crate::admin::protocol::{Answer, Command, Kind};
-use crate::admin::status::{Status, behind};
 use crate::cli::members::{self, Member};
 use crate::cli::running::{RunningNodeArgs, reply, unexpected_reply};
-use crate::exit::{ExitCode, ExitError};
-use crate::logging::{note, print};
 
+/// The limit without `--timeout`.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Interval between checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval between checks of a snapshot import, and between reports of its progress.
@@ -38,32 +39,13 @@ pub struct WaitArgs {
     pub can_stop: bool,
 
     /// Give up after this time, with exit code 75; `0s`: check once. Without this flag, the progress of a snapshot
-    /// import restarts the wait.
-    #[arg(long, value_name = "D", default_value = "2m", value_parser = humantime::parse_duration)]
-    pub timeout: Duration,
+    /// import restarts the wait [default: 2m].
+    #[arg(long, value_name = "D", value_parser = humantime::parse_duration)]
+    pub timeout: Option<Duration>,
 
     /// The running node.
     #[command(flatten)]
     pub node: RunningNodeArgs,
-}
-
-/// The moment from which the timeout counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum TimeoutStart {
-    Command,
-    LastProgress,
-}
-
-impl TimeoutStart {
-    /// A given `--timeout` is a fixed limit. Only the default one makes way for a snapshot import.
-    pub(super) fn of(matches: &ArgMatches) -> Self {
-        let flags =
-            matches.subcommand_matches("cluster").and_then(|cluster| cluster.subcommand_matches("wait"));
-        match flags.and_then(|flags| flags.value_source("timeout")) {
-            Some(ValueSource::DefaultValue) => Self::LastProgress,
-            _ => Self::Command,
-        }
-    }
 }
 
 /// Waits until all requested conditions hold.
@@ -71,19 +53,15 @@ impl TimeoutStart {
 /// # Errors
 ///
 /// If the timeout expires, returns an error with exit code 75 that names the unmet condition. Returns an
-/// error immediately if the user is not authorised, or if the node's version does not support the command.
+/// error immediately if the user is not authorised, or if the node refuses the request as invalid.
 pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
-    wait_from(TimeoutStart::Command, args).await
-}
-
-/// Like [`wait`], with a choice of the timeout's start.
-pub(super) async fn wait_from(start: TimeoutStart, args: WaitArgs) -> Result<(), ExitError> {
     // Whether a node can stop is a question about the one that the operator is going to stop.
     if args.can_stop {
         args.node.require_one_node()?;
     }
     let members = members::several(&args.node)?;
-    let mut deadline = Instant::now() + args.timeout;
+    let timeout = args.timeout.unwrap_or(DEFAULT_TIMEOUT);
+    let mut deadline = Instant::now() + timeout;
     let mut imports = match &members {
         Some(members) => Imports::of(members.iter().map(|member| &member.node)),
         None => Imports::of([&args.node]),
@@ -94,15 +72,16 @@ pub(super) async fn wait_from(start: TimeoutStart, args: WaitArgs) -> Result<(),
             None => obstacle(&args).await?,
         };
         let Some(reason) = reason else { break };
-        let follows_imports = (args.caught_up || args.history) && !args.timeout.is_zero();
-        if follows_imports && imports.have_advanced().await && start == TimeoutStart::LastProgress {
-            deadline = Instant::now() + args.timeout;
+        let follows_imports = (args.caught_up || args.history) && !timeout.is_zero();
+        // A given `--timeout` is a fixed limit. Only the default one makes way for a snapshot import.
+        if follows_imports && imports.have_advanced().await && args.timeout.is_none() {
+            deadline = Instant::now() + timeout;
         }
         if Instant::now() + POLL_INTERVAL > deadline {
-            let after = if args.timeout.is_zero() {
+            let after = if timeout.is_zero() {
                 String::new()
             } else {
-                format!(" after {}", humantime::format_duration(args.timeout))
+                format!(" after {}", humantime::format_duration(timeout))
             };
             return Err(ExitError::retry_later(format!("not yet{after}: {reason}")));
         }
@@ -202,13 +181,20 @@ async fn check(args: &WaitArgs, command: Command) -> Result<Option<String>, Exit
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+
     use super::*;
+
+    #[derive(Parser)]
+    struct Wait {
+        #[command(flatten)]
+        args: WaitArgs,
+    }
 
     #[test]
     fn a_given_timeout_is_a_fixed_limit() {
-        let start =
-            |line: &str| TimeoutStart::of(&crate::cli::help::command().get_matches_from(line.split(' ')));
-        assert_eq!(start("baton cluster wait --caught-up"), TimeoutStart::LastProgress);
-        assert_eq!(start("baton cluster wait --caught-up --timeout 2m"), TimeoutStart::Command);
+        let limit = |line: &str| Wait::parse_from(line.split(' ')).args.timeout;
+        assert_eq!(limit("wait --caught-up"), None);
+        assert_eq!(limit("wait --caught-up --timeout 2m"), Some(DEFAULT_TIMEOUT));
     }
 }

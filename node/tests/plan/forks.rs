@@ -69,9 +69,9 @@ fn an_accepted_change_reaches_the_hosts_unless_it_is_late() {
     fs::copy(generated.path(OF_HOST), own.path("own.json")).unwrap();
     own.plan(&plan("eth_genesis: own.json")).unwrap();
     fs::remove_file(own.path("out/chain/draft")).unwrap();
-    let status = baton::admin::status::Status {
+    let status = baton_web::admin::status::Status {
         leader: Some(Default::default()),
-        members: vec![baton::admin::status::Line { height: Some(8), ..Default::default() }],
+        members: vec![baton_web::admin::status::Line { height: Some(8), ..Default::default() }],
         ..Default::default()
     };
     for (site, keys) in [(generated, FUND), (own, "eth_genesis: own.json")] {

@@ -8,9 +8,9 @@
 
 use std::path::Path;
 
-use crate::config::file::read_yaml;
-use crate::config::template::template;
-use crate::config::{Settings, config_file, table};
+use baton_runtime::config::file::read_yaml;
+use baton_runtime::config::template::template;
+use baton_runtime::config::{Settings, config_file, table};
 
 /// The advice that a release has added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -143,8 +143,9 @@ impl Edition {
 
 #[cfg(test)]
 mod tests {
+    use baton_runtime::config::{Env, Flags, recommended};
+
     use super::*;
-    use crate::config::{Env, Flags, recommended};
 
     #[test]
     fn a_home_is_as_old_as_its_comment_or_else_its_newest_key() {

@@ -13,7 +13,6 @@ mod account;
 mod archived;
 mod create;
 mod download;
-#[doc(hidden)]
 pub mod drill;
 mod manifest;
 mod record;
@@ -26,12 +25,11 @@ mod verify;
 
 use std::path::PathBuf;
 
+use baton_base::exit::ExitError;
+use baton_runtime::place::NodeArgs;
 use clap::{Args, Subcommand};
 
-#[doc(hidden)]
 pub use self::download::download;
-use crate::exit::ExitError;
-use crate::place::NodeArgs;
 
 /// Arguments of `backup`.
 #[derive(Clone, Debug, Args)]
@@ -46,6 +44,8 @@ pub struct BackupArgs {
 pub enum BackupCommand {
     /// Copy genesis files, settings, guard and store of a running or stopped node into a new directory.
     Create(Box<CreateArgs>),
+    /// Rehearse a restore from the archive beside a running node, and compare the state root. Signs and posts nothing.
+    Drill(Box<drill::DrillArgs>),
     /// Check every file of a backup and the chain in its store, and rehearse its restore. Changes nothing.
     Verify {
         /// The backup, or an archive. A bucket's settings come from the environment, such as `BATON_ARCHIVE_ENDPOINT`.
@@ -70,6 +70,14 @@ pub struct CreateArgs {
     /// The node's home directory and settings.
     #[command(flatten)]
     pub node: NodeArgs,
+
+    /// Fetch the backup, without private keys, from the control API at this URL.
+    #[arg(long, value_name = "URL", conflicts_with = "home")]
+    pub remote: Option<String>,
+
+    /// The directory with ca.pem, client.pem and client.key, from `baton tls client` [env: BATON_REMOTE_TLS].
+    #[arg(long, value_name = "DIR")]
+    pub remote_tls: Option<PathBuf>,
 }
 
 /// Arguments of `backup restore`.
@@ -92,7 +100,7 @@ pub struct RestoreArgs {
     pub node: NodeArgs,
 }
 
-/// Runs `baton backup`. `home` is the `--home` flag before the subcommand.
+/// Runs `baton backup` on local files; [`download()`] runs `create --remote`. `home` is the `--home` flag before the subcommand.
 ///
 /// # Errors
 ///
@@ -103,6 +111,7 @@ pub fn run(command: BackupCommand, home: Option<PathBuf>) -> Result<(), ExitErro
             args.node.home = args.node.home.or(home);
             create::run(&args)
         }
+        BackupCommand::Drill(args) => drill::run(*args, home),
         BackupCommand::Verify { backup } => {
             archived::url(&backup).map_or_else(|| verify::run(&backup), archived::verify)
         }

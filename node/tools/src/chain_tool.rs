@@ -1,9 +1,7 @@
-//! `baton chain`: shows and changes the parameters of an Ethereum chain, through its JSON-RPC.
+//! `baton chain`: shows and changes the parameters, the senders and the state of an Ethereum chain.
 
 #[cfg(feature = "evm")]
 mod accept;
-#[doc(hidden)]
-pub mod added;
 #[cfg(feature = "evm")]
 mod multisig;
 #[cfg(feature = "evm")]
@@ -20,10 +18,12 @@ mod show;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use baton_base::exit::ExitError;
+use baton_runtime::config::value::parse_duration;
 use clap::{ArgGroup, Args, Subcommand};
 
-use crate::config::value::parse_duration;
-use crate::exit::ExitError;
+#[cfg(feature = "evm")]
+pub use self::accept::identify;
 
 /// Arguments of `chain`.
 #[derive(Clone, Debug, Args)]
@@ -52,14 +52,16 @@ pub enum ChainCommand {
     },
     /// Change parameters by a transaction from the admin. They apply from the next block.
     Set(Box<SetArgs>),
+    /// Show or change the list of accounts that may, or may not, send transactions.
+    #[command(subcommand)]
+    Senders(SendersCommand),
+    /// Add a change of state at a height to the Ethereum genesis of a home or a plan. It can alter any account.
+    Accept(AcceptArgs),
 }
 
 /// Arguments of `chain set`.
 #[derive(Clone, Debug, Args)]
-#[command(
-    group(ArgGroup::new("change").required(true).multiple(true)),
-    group(ArgGroup::new("delivery").required(true))
-)]
+#[command(group(ArgGroup::new("change").required(true).multiple(true)))]
 pub struct SetArgs {
     /// The gas limit of a block.
     #[arg(long, value_name = "GAS", group = "change")]
@@ -101,16 +103,83 @@ pub struct SetArgs {
 /// The ids of the flags that change a parameter.
 const PARAMETER_FLAGS: [&str; 4] = ["gas_limit", "min_base_fee", "gas_per_byte", "fee_recipient"];
 
+/// Subcommands of `chain senders`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum SendersCommand {
+    /// Put accounts on the list, by a transaction from its admin.
+    Add(EditArgs),
+    /// Take accounts off the list, by a transaction from its admin.
+    Remove(EditArgs),
+    /// Print the list's mode and admin, and whether these accounts may send.
+    Show {
+        /// The accounts to look up.
+        #[arg(value_name = "ADDRESS")]
+        accounts: Vec<String>,
+    },
+}
+
+/// Arguments of `chain senders add` and `remove`.
+#[derive(Clone, Debug, Args)]
+pub struct EditArgs {
+    /// The accounts. Each takes one call.
+    #[arg(value_name = "ADDRESS", required = true)]
+    pub accounts: Vec<String>,
+
+    /// A file with the admin's private key in hex, readable by its owner only; `-`: stdin. Omit it for a Safe.
+    #[arg(long, value_name = "FILE")]
+    pub key_file: Option<PathBuf>,
+
+    /// Print the calldata instead of sending it, one call per line, for a multisig or a hardware wallet.
+    #[arg(long, conflicts_with = "key_file")]
+    pub calldata: bool,
+
+    /// The time to wait for each transaction's receipt.
+    #[arg(long, value_name = "D", default_value = "60s", value_parser = parse_duration)]
+    pub timeout: Duration,
+}
+
+/// Arguments of `chain accept`.
+#[derive(Clone, Debug, Args)]
+pub struct AcceptArgs {
+    /// The change, in JSON.
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+
+    /// Change the genesis of this plan instead of a home's.
+    #[arg(long, value_name = "FILE")]
+    pub plan: Option<PathBuf>,
+
+    /// The plan's directory [default: the plan's file without its extension].
+    #[arg(long, value_name = "DIR", requires = "plan")]
+    pub out: Option<PathBuf>,
+
+    /// Withdraw any other change for this height or a later one.
+    #[arg(long)]
+    pub replace: bool,
+
+    /// Check the change and print it, but write nothing.
+    #[arg(long)]
+    pub dry_run: bool,
+
+    /// FILE is open as stdin. Root passes it to the home's owner in this way.
+    #[arg(long, hide = true)]
+    pub stdin: bool,
+}
+
 /// Runs a subcommand.
 ///
 /// # Errors
 ///
 /// Returns an error if an argument is invalid, the node does not reply, or the chain refuses a change.
 #[cfg(feature = "evm")]
-pub async fn run(args: &ChainArgs) -> Result<(), ExitError> {
+pub fn run(args: &ChainArgs) -> Result<(), ExitError> {
+    use baton_runtime::this_thread;
+
     match &args.command {
-        ChainCommand::Show { json } => show::run(args, *json).await,
-        ChainCommand::Set(set) => set::run(args, set).await,
+        ChainCommand::Show { json } => this_thread()?.block_on(show::run(args, *json)),
+        ChainCommand::Set(set) => this_thread()?.block_on(set::run(args, set)),
+        ChainCommand::Senders(command) => this_thread()?.block_on(senders::run(args, command)),
+        ChainCommand::Accept(accept) => accept::run(args, accept),
     }
 }
 
@@ -120,6 +189,16 @@ pub async fn run(args: &ChainArgs) -> Result<(), ExitError> {
 ///
 /// Always returns an error.
 #[cfg(not(feature = "evm"))]
-pub fn run(_: &ChainArgs) -> impl Future<Output = Result<(), ExitError>> {
-    std::future::ready(Err(ExitError::usage("`baton chain` needs a build with the feature `evm`")))
+pub fn run(_: &ChainArgs) -> Result<(), ExitError> {
+    Err(ExitError::usage("`baton chain` needs a build with the feature `evm`"))
+}
+
+/// Refuses the file, because this build has no EVM.
+///
+/// # Errors
+///
+/// Always returns an error.
+#[cfg(not(feature = "evm"))]
+pub fn identify(_: &std::path::Path) -> Result<(u64, String), ExitError> {
+    Err(ExitError::usage("a change of state needs a build with the feature `evm`"))
 }

@@ -1,14 +1,14 @@
 //! `baton config check`: runs a start up to its first lasting effect.
 
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_base::logging::note;
 use baton_messages::genesis::Genesis;
+use baton_runtime::config::celestia::price_warning;
+use baton_runtime::config::{Config, table};
+use baton_runtime::profile::Role;
 use baton_runtime::run::rehearsal::{self, Rehearsed};
-
-use crate::config::celestia::price_warning;
-use crate::config::{Config, table};
-use crate::exit::ExitError;
-use crate::logging::note;
-use crate::profile::Role;
-use crate::{app, genesis, start, this_thread};
+use baton_runtime::{app, start, this_thread};
 
 /// Opens keys, store and engine as a start does, but changes no file and reads no passphrase from stdin.
 ///

@@ -6,9 +6,8 @@ use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_reader::DaReader;
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::types::DaHeight;
+use baton_runtime::config::Config;
 use tokio::time::{Instant, sleep};
-
-use crate::config::Config;
 
 /// Number of DA block times within which a DA node must serve a block that it has announced.
 const MAX_DA_LAG_BLOCKS: u32 = 4;

@@ -30,17 +30,17 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use baton_actors::signing::signer::access;
+use baton_base::exit::ExitError;
+use baton_base::logging::print;
 use baton_ports::files::Split;
+use baton_runtime::config::{Config, Env, Settings, Source, Warning, config_file, engine};
+use baton_runtime::place::{self, NodeArgs, StoppedNode};
+use baton_runtime::this_thread;
 use clap::Args;
 use rustix::process::{Resource, getrlimit};
 
 use self::finding::{Finding, Level, Report};
 use crate::advice::Edition;
-use crate::config::{Config, Env, Settings, Source, Warning, config_file, engine};
-use crate::exit::ExitError;
-use crate::logging::print;
-use crate::place::{self, NodeArgs, StoppedNode};
-use crate::this_thread;
 
 /// Limit of open files below which the store and the connections to other nodes may run out of them.
 const MIN_OPEN_FILES: u64 = 1024;

@@ -23,27 +23,25 @@ pub(crate) mod sources;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_base::home::Home;
+use baton_base::logging::{note, print};
 use baton_messages::genesis::Genesis;
+use baton_runtime::config::recommended::is_plain_default;
+use baton_runtime::config::settings::Source;
+use baton_runtime::config::template::partial_template;
+use baton_runtime::config::value::reachable;
+use baton_runtime::config::{Config, Env, Flags, Settings, Warning, config_file, table};
 use baton_runtime::import::forced;
-pub use baton_runtime::import::{begins_at, record};
+use baton_runtime::import::record::Record;
+use baton_runtime::keys;
+use baton_runtime::place::{NodeArgs, absolute_paths, home_to_write, open_options, put_file};
 use baton_storage::rocks::Rocks;
 use baton_storage::{OpenError, Store};
 use clap::Args;
 use futures::executor::block_on;
-use record::Record;
 use uuid::Uuid;
-
-use crate::config::recommended::is_plain_default;
-use crate::config::settings::Source;
-use crate::config::template::partial_template;
-use crate::config::value::reachable;
-use crate::config::{Config, Env, Flags, Settings, Warning, config_file, table};
-use crate::exit::ExitError;
-use crate::home::Home;
-use crate::logging::{note, print};
-use crate::place::NodeArgs;
-use crate::place::{absolute_paths, home_to_write, open_options, put_file};
-use crate::{genesis, keys};
 
 /// Arguments of `import`.
 #[derive(Clone, Debug, Args)]

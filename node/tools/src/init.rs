@@ -21,36 +21,33 @@ use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_base::engines::KV;
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_base::home::Home;
+use baton_base::logging::{note, print};
 use baton_messages::da::DaError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Height, Timestamp};
-#[doc(hidden)]
-pub use baton_runtime::init::added::AddedArgs;
-pub use baton_runtime::init::{args, ethereum};
+use baton_runtime::config::celestia::celestia_config;
+use baton_runtime::config::engine::mark_key_value;
+use baton_runtime::config::settings::{Settings, Source};
+use baton_runtime::config::value::{Kind, Value};
+use baton_runtime::config::{Config, Env, Flags, config_file, table, text};
+use baton_runtime::init::args::InitArgs;
+use baton_runtime::keys;
+use baton_runtime::keys::Keyring;
+use baton_runtime::place::{absolute_paths, home_to_write, open_options};
+use baton_runtime::profile::Role;
+use baton_runtime::{app, this_thread};
 use baton_storage::rocks::Rocks;
 use baton_storage::{OpenError, Store};
 use rand::RngExt;
 use tokio::time::timeout;
 use uuid::Uuid;
 
+use self::adopt::{Adopted, Given};
+pub(crate) use self::key::provide_key;
 use crate::advice::Edition;
-use crate::app;
-use crate::config::celestia::celestia_config;
-use crate::config::engine::mark_key_value;
-use crate::config::settings::{Settings, Source};
-use crate::config::value::{Kind, Value};
-use crate::config::{Config, Env, Flags, config_file, table, text};
-use crate::exit::ExitError;
-use crate::home::Home;
-use crate::keys::Keyring;
-use crate::logging::{note, print};
-use crate::place::{absolute_paths, home_to_write, open_options};
-use crate::profile::Role;
-use crate::this_thread;
-use crate::{genesis, keys};
-use adopt::{Adopted, Given};
-pub use args::InitArgs;
-pub(crate) use key::provide_key;
 
 /// The default chain id.
 const CHAIN_ID: &str = "baton";
@@ -62,18 +59,8 @@ const CHAIN_ID: &str = "baton";
 /// Returns an error if the home is already complete, a setting is invalid, or existing files contradict each
 /// other.
 pub fn run(args: &InitArgs) -> Result<(), ExitError> {
-    run_with(args, &AddedArgs::default())
-}
-
-/// Like [`run`]. `added` has the flags for which the released [`InitArgs`] has no field.
-///
-/// # Errors
-///
-/// Fails like [`run`].
-#[doc(hidden)]
-pub fn run_with(args: &InitArgs, added: &AddedArgs) -> Result<(), ExitError> {
     let root = home_to_write(args.node.home.as_deref())?;
-    if !added.is_given() && bare::applies(&root, args)? {
+    if bare::applies(&root, args)? {
         return bare::create(&root, args);
     }
     let (config, adopted) = configure(&root, args)?;
@@ -84,7 +71,7 @@ pub fn run_with(args: &InitArgs, added: &AddedArgs) -> Result<(), ExitError> {
             "--fund, --fund-dev-accounts and --eth-chain-id need --engine.kind evm, but engine.kind is {kind}"
         )));
     }
-    if kind != "evm" && (args.ethereum.is_given() || added.is_given()) {
+    if kind != "evm" && args.ethereum.is_given() {
         return Err(ExitError::usage(format!(
             "the flags for the fees, rules and accounts of an Ethereum chain need --engine.kind evm, but engine.kind is \
              {kind}"
@@ -97,11 +84,7 @@ pub fn run_with(args: &InitArgs, added: &AddedArgs) -> Result<(), ExitError> {
         && !config.raft.witness
         && !config.node.light
     {
-        if added.is_given() {
-            app.init_with(files, &config.settings, args, added)?;
-        } else {
-            app.init(files, &config.settings, args)?;
-        }
+        app.init(files, &config.settings, args)?;
     }
     member::copy_chain_files(&config, args)?;
     let follows = !config.node.aggregator;
@@ -324,7 +307,7 @@ fn da_start(config: &Config) -> Result<DaHeight, ExitError> {
         Ok(Ok(head)) => return Ok(head.height),
         // If the DA node refuses the request, a setting is probably wrong. Fail instead of warning, because
         // the start height in the genesis cannot be corrected later.
-        Ok(Err(error @ DaError::Other(_))) => {
+        Ok(Err(error @ (DaError::NotCalled { .. } | DaError::Other(_)))) => {
             return Err(ExitError::config(format!(
                 "the DA node refused to report its height, which the genesis needs for ever: {error}. Correct {} or the \
                  environment, then run `baton init` again",

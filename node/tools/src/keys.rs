@@ -4,8 +4,6 @@ mod add;
 mod retire;
 mod tail;
 
-pub use baton_runtime::keys::*;
-
 pub use self::add::{AddArgs, add, list};
 pub use self::retire::retire;
 pub(crate) use self::tail::sign_tail;

@@ -6,11 +6,12 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use baton_actors::metrics::Registrar;
 use baton_actors::signing::signer;
 use baton_actors::support::journal;
-
-use crate::{admin, cluster, disk, following, kv_http, metrics, p2p, rpc, wiring};
+use baton_ports::metrics::Registrar;
+use baton_transport::{cluster, p2p};
+use baton_web::{admin, kv_http, metrics, rpc};
+use baton_wiring::{disk, following, wiring};
 
 const HEAD: &str = "# Metrics
 
@@ -59,8 +60,6 @@ fn add_member(registrar: &mut Registrar<'_>) {
     wiring::Metrics::default().add_to(registrar);
     baton_actors::leadership::tip_verifier::Metrics::default().add_to(registrar);
     baton_actors::retention::archiver::Metrics::default().add_to(registrar);
-    baton_actors::production::da_meter::Metrics::default().add_to(registrar);
-    baton_actors::availability::da_submitter::fees::Metrics::default().add_to(registrar);
     admin::Metrics::default().add_to(registrar);
     baton_web::spending::Metrics::default().add_to(registrar);
     baton_web::control::Metrics::default().add_to(registrar);
@@ -88,7 +87,7 @@ fn add_shared(registrar: &mut Registrar<'_>) {
     disk::Metrics::default().add_to(registrar);
     disk::GrowthMetrics::default().add_to(registrar);
     baton_web::deadlines::Metrics::default().add_to(registrar);
-    baton_actors::execution::syncer::retention::Metrics::default().add_to(registrar);
+    baton_actors::retention::keeping::RetentionMetrics::default().add_to(registrar);
     baton_ports::files::Metrics::default().add_to(registrar);
     for listener in ["kv_http", "metrics_http", "app_http"] {
         rpc::serve::Metrics::default().add_to(&mut registrar.prefixed(listener));

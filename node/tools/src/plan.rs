@@ -28,14 +28,12 @@ mod genesis;
 mod hosts;
 mod listen;
 mod nodes;
-#[doc(hidden)]
 pub mod operations;
 mod operators;
 mod revisions;
 mod secrets;
 mod services;
 mod spelling;
-#[doc(hidden)]
 pub mod starter;
 mod stored;
 
@@ -45,16 +43,17 @@ use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
+use baton_runtime::config::celestia::price_warning;
+use baton_runtime::keys;
+use baton_transport::p2p;
 use clap::Args;
 
+use self::chain::ChainFiles;
+use self::file::Plan;
+use self::nodes::PeerIds;
 use crate::advice::Edition;
-use crate::config::celestia::price_warning;
-use crate::exit::ExitError;
-use crate::logging::{note, print};
-use crate::{keys, p2p};
-use chain::ChainFiles;
-use file::Plan;
-use nodes::PeerIds;
 
 /// Arguments of `cluster plan`.
 #[derive(Clone, Debug, Args)]

@@ -16,10 +16,19 @@ use std::time::Duration;
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network;
 use baton_actors::leadership::tip_verifier::Source;
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_base::logging::{note, print};
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Hash, Height, Member};
+use baton_runtime::config::celestia::celestia_config;
+use baton_runtime::config::cluster::BootstrapMode;
+use baton_runtime::config::{Config, Env};
 use baton_runtime::import::read_guard;
+use baton_runtime::import::record::parse_hash_flag;
+use baton_runtime::place::{NodeArgs, home_to_write, open_options};
+use baton_runtime::this_thread;
 use baton_storage::{Reader, RecoverError, Store, SurvivorState};
 use clap::Args;
 use tokio::time::timeout;
@@ -27,19 +36,9 @@ use uuid::Uuid;
 
 use self::queues::Queues;
 use self::record::CheckedRecord;
-use crate::config::celestia::celestia_config;
-use crate::config::cluster::BootstrapMode;
-use crate::config::{Config, Env};
-use crate::exit::ExitError;
-use crate::genesis;
 use crate::import::facts::{Gap, Shown, newest, shown_in};
 use crate::import::proposers::Proposers;
-use crate::import::record::parse_hash_flag;
 use crate::import::sources::highest_headers;
-use crate::logging::{note, print};
-use crate::place::NodeArgs;
-use crate::place::{home_to_write, open_options};
-use crate::this_thread;
 
 /// Arguments of `recover`.
 #[derive(Clone, Debug, Args)]
@@ -244,7 +243,7 @@ fn recover(
     genesis: &Genesis,
     store: &Store,
 ) -> Result<(SurvivorState, usize), ExitError> {
-    let rest = store.rest_with_gaps().map_err(refused)?;
+    let rest = store.rest().map_err(refused)?;
     sources::check(config, store)?;
     let names: Vec<&str> = rest.others.iter().map(|member| &*member.name).collect();
     let ((last, hash_of_last), (term, index), names) = (rest.last, rest.log, names.join(", "));
@@ -319,7 +318,7 @@ fn recover(
     }
     // Merge first: the command can be repeated only until the membership has changed.
     runtime.block_on(queues.merge(store))?;
-    Ok((runtime.block_on(store.go_on_alone_with_gaps(cluster)).map_err(refused)?, queues.total()))
+    Ok((runtime.block_on(store.go_on_alone(cluster)).map_err(refused)?, queues.total()))
 }
 
 fn refused(error: RecoverError) -> ExitError {

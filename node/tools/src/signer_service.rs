@@ -14,9 +14,15 @@ use std::path::PathBuf;
 
 use baton_actors::signing::signer::audit::Event;
 use baton_actors::signing::signer::files::{self, FileError};
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
+use baton_base::logging::{self, print};
 use baton_messages::types::{Hash, Height};
+use baton_runtime::keys;
+use baton_runtime::place::StoppedNode;
 use baton_signers::service::guard::{Defect, GuardError, GuardPath, History};
 use baton_signers::service::{Config, GuardedKey, Server, StartError};
+use baton_transport::cluster::tls::Files;
 use baton_web::service::Manager;
 use serde::{Deserialize, Serialize};
 use serde_with::hex::Hex;
@@ -24,12 +30,6 @@ use serde_with::serde_as;
 use tracing::{info, warn};
 
 use self::args::{ServeArgs, SignerCommand};
-use crate::cluster::tls::Files;
-use crate::exit::ExitError;
-use crate::home::Home;
-use crate::keys;
-use crate::logging::{self, print};
-use crate::place::StoppedNode;
 
 /// Maximum size of the identity file and the key file, in bytes.
 const MAX_FILE_BYTES: u64 = 64 << 10;
@@ -94,7 +94,7 @@ pub fn run(command: &SignerCommand) -> Result<(), ExitError> {
 /// Returns an error if the home is incomplete, the key is unusable, or the guard is unusable or locked.
 pub fn prepare(args: &ServeArgs) -> Result<(Config, GuardedKey), ExitError> {
     let place = StoppedNode::to_write(&args.node)?;
-    logging::start(&place.settings.log())?;
+    logging::start(&place.settings.log(), None)?;
     info!(version = env!("CARGO_PKG_VERSION"), "starting the signer service");
     let (identity, root) = (Identity::read(&place.files)?, place.files.root());
     let guard = identity.guard(&place.files).lock().and_then(|lock| lock.open()).map_err(guard_failure)?;

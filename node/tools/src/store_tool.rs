@@ -11,11 +11,18 @@ use std::time::Duration;
 
 use baton_actors::execution::engine::Execution;
 use baton_actors::signing::signer::key::Key;
+use baton_base::exit::{ExitCode, ExitError};
+use baton_base::logging::print;
 use baton_messages::chain::{Block, Data, Header, Metadata, Signer, State};
 use baton_messages::command::{BlockEntry, Command, ForcedPosition, HeaderSignature, Verdict};
 use baton_messages::engine::InitChain;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height, Member, MemberId, StateRoot, Term};
+use baton_runtime::app::{self, StoppedEngine};
+use baton_runtime::config::value::parse_duration;
+use baton_runtime::keys;
+use baton_runtime::place::{NodeArgs, StoppedNode};
+use baton_runtime::this_thread;
 use baton_storage::raft_types::{Entry, Membership, Payload, Vote, log_id};
 use baton_storage::{LogStore, Store, Writer};
 use bytes::Bytes;
@@ -25,15 +32,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use serde::Serialize;
 
 use self::contents::BlockTxs;
-use crate::app::{self, StoppedEngine};
-use crate::config::value::parse_duration;
-use crate::exit::{ExitCode, ExitError};
 use crate::import::proposers;
-use crate::keys;
-use crate::logging::print;
-use crate::place::NodeArgs;
-use crate::place::StoppedNode;
-use crate::this_thread;
 
 /// Arguments of `store generate`.
 #[derive(Clone, Debug, Args)]
@@ -192,8 +191,10 @@ pub fn run_generate(args: &GenerateArgs) -> Result<(), ExitError> {
     let genesis = place.genesis()?;
     let keyring = place.keyring()?;
     keyring.check_proposer(&genesis)?;
-    let key =
-        keyring.open()?.into_iter().find(|key| genesis.proposer_address == Hash::of(&key.public()).0[..]);
+    let key = keyring
+        .open(keyring.read_passphrase()?.as_ref())?
+        .into_iter()
+        .find(|key| genesis.proposer_address == Hash::of(&key.public()).0[..]);
     let key = key.ok_or_else(|| {
         ExitError::config("this home lacks the key of the genesis's proposer: use a new home")
     })?;

@@ -9,14 +9,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::files::{self, FileError, Overwrite};
+use baton_base::exit::{ExitCode, ExitError};
+use baton_base::logging::{note, print};
 use baton_messages::types::Hash;
+use baton_transport::cluster::certificates::read_certificate;
+use baton_transport::cluster::issuing::{Pair, Validity, make_authority, make_client, make_node};
 use clap::Subcommand;
 use zeroize::Zeroizing;
-
-use crate::cluster::certificates::read_certificate;
-pub use crate::cluster::issuing::{Pair, Validity, make_authority, make_client, make_node};
-use crate::exit::{ExitCode, ExitError};
-use crate::logging::{note, print};
 
 /// Subcommands of `tls`.
 #[derive(Clone, Debug, Subcommand)]
@@ -316,10 +315,10 @@ mod tests {
     #[test]
     fn certificates_and_settings_accept_the_same_names() {
         for name in ["n1", "a-b", "a_b", "host.example", "1a"] {
-            assert!(is_host_name(name) && crate::config::cluster::is_name(name), "{name}");
+            assert!(is_host_name(name) && baton_runtime::config::cluster::is_name(name), "{name}");
         }
         for name in ["a..b", "a-.b", "a.-b", "-a", "a-", ".a", "a.", ""] {
-            assert!(!is_host_name(name) && !crate::config::cluster::is_name(name), "{name}");
+            assert!(!is_host_name(name) && !baton_runtime::config::cluster::is_name(name), "{name}");
         }
     }
 

@@ -38,16 +38,13 @@ mod slots;
 mod tests;
 pub mod tls;
 
-#[doc(hidden)]
-pub use self::boots as lives;
-
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use std::{fmt, io};
 
+use baton_base::exit::{ExitCode, ExitError};
 use baton_messages::sync::{Mutex, RwLock};
 use baton_messages::types::{Hash, Member};
 use baton_ports::transport::silence::Silence;
@@ -63,24 +60,20 @@ use uuid::Uuid;
 
 use crate::cluster::beacons::Beacons;
 use crate::cluster::boots::BootStore;
+pub use crate::cluster::boots::{FileBootStore, MemoryBootStore};
 use crate::cluster::contacts::Contacts;
 use crate::cluster::gate::Gate;
 use crate::cluster::hello::{Cause, Hello, Refusal};
-use crate::cluster::link::Link;
-use crate::cluster::net::Listen;
-use crate::cluster::refusals::Refusals;
-use crate::cluster::tls::{Tls, TlsError};
-use crate::exit::{ExitCode, ExitError};
-use crate::inquiry::Responder;
-
-pub use crate::cluster::boots::{FileBootStore, MemoryBootStore};
-#[doc(hidden)]
-pub use crate::cluster::boots::{FileBootStore as FileLives, MemoryBootStore as MemoryLives};
 pub use crate::cluster::limits::{ClassLimits, Limits};
+use crate::cluster::link::Link;
 pub use crate::cluster::metrics::Metrics;
+use crate::cluster::net::Listen;
 pub use crate::cluster::net::{Net, Tcp};
+use crate::cluster::refusals::Refusals;
 pub use crate::cluster::refusals::{Audit, Refused};
 pub use crate::cluster::security::Security;
+use crate::cluster::tls::{Tls, TlsError};
+use crate::inquiry::Responder;
 
 /// Interval between checks for changed certificate files.
 const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -192,11 +185,11 @@ struct TransportState<N: Net> {
 
 impl<N: Net> TransportState<N> {
     fn jitter(&self) -> f64 {
-        self.rng.lock().unwrap_or_else(PoisonError::into_inner).random()
+        self.rng.lock().random()
     }
 
     fn serving(&self) -> Option<Serve> {
-        self.serve.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.serve.read().clone()
     }
 
     /// Records that `peer` has joined `cluster`. Refuses the peer if this node belongs to a different
@@ -331,7 +324,7 @@ impl<N: Net> Cluster<N> {
             return Err(CallError::Unreachable("this node is closing its connections".to_owned()));
         }
         let target = (to.address.clone(), to.storage, to.name.clone(), class);
-        let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.links.lock();
         match links.get(&target) {
             Some(link) if !link.is_over() => Ok(link.clone()),
             Some(_) | None => {
@@ -397,7 +390,7 @@ impl<N: Net> Transport for Cluster<N> {
     }
 
     fn serve(&self, serve: Option<Serve>) {
-        *self.shared.serve.write().unwrap_or_else(PoisonError::into_inner) = serve;
+        *self.shared.serve.write() = serve;
     }
 
     fn know(&self, names: Option<Names>) {

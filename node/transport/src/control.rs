@@ -2,7 +2,7 @@
 
 use std::error::Error;
 use std::io;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::control::ClientCertificate;
@@ -54,7 +54,7 @@ impl ServerTls {
 
     /// Returns the configuration, reloaded if a file has changed. Blocks on disk I/O.
     fn current(&self) -> Arc<ServerConfig> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         let now = stamps(&self.files);
         if std::mem::replace(&mut state.0, now) != now {
             match server_config(&self.files) {

@@ -6,5 +6,3 @@ pub mod control;
 pub mod inquiry;
 pub mod p2p;
 pub mod validity;
-
-use baton_base::exit;

@@ -189,34 +189,13 @@ fn keypair(key: &FileKey) -> Keypair {
 
 /// Starts listening and spawns the swarm task on the current runtime. The task exits when the actor stops.
 ///
+/// `responder` serves [inquiries](crate::inquiry). `announced` has the addresses at which peers reach this node, if they
+/// differ from those that it listens on.
+///
 /// # Errors
 ///
 /// Returns an error if the swarm cannot be built, or if the listen address is in use or unsupported.
-pub async fn open(config: &Config, key: &FileKey, chain_id: &str, metrics: Metrics) -> Result<Parts, Error> {
-    open_with_responder(config, key, chain_id, metrics, None).await
-}
-
-/// Like [`open`], with a responder for [inquiries](crate::inquiry).
-///
-/// # Errors
-///
-/// Returns an error in the same cases as [`open`].
-pub async fn open_with_responder(
-    config: &Config,
-    key: &FileKey,
-    chain_id: &str,
-    metrics: Metrics,
-    responder: Option<Responder>,
-) -> Result<Parts, Error> {
-    open_announcing(config, key, chain_id, metrics, responder, Announced::default()).await
-}
-
-/// Like [`open_with_responder`], for a node that peers reach at other addresses than it listens on.
-///
-/// # Errors
-///
-/// Returns an error in the same cases as [`open`].
-pub async fn open_announcing(
+pub async fn open(
     config: &Config,
     key: &FileKey,
     chain_id: &str,

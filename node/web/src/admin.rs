@@ -7,31 +7,25 @@
 //! The [control API](crate::control) is a second transport for the same commands. [`call`] is the common entry.
 
 pub mod access;
-pub(crate) mod action;
 pub mod answer;
 pub mod call;
 pub mod checkpoint;
 pub mod client;
 mod commands;
-#[doc(hidden)]
 pub mod diagnostics;
 mod fenced;
 pub mod history;
 mod idempotency;
-#[doc(hidden)]
 pub mod key_proof;
 pub mod keys;
-#[doc(hidden)]
+pub mod plain;
 pub mod problems;
 pub mod protocol;
 pub mod queue;
 mod restoring;
-#[doc(hidden)]
 pub mod retention;
-#[doc(hidden)]
 pub mod roster;
 pub mod routing;
-#[doc(hidden)]
 pub mod runbooks;
 pub mod show;
 pub mod socket;

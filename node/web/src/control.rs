@@ -5,17 +5,16 @@
 //! The role is looked up for every request, so a withdrawal also ends the access of open connections.
 
 pub mod access_file;
-mod actions;
 mod dispatch;
-#[doc(hidden)]
 pub mod download;
 mod evnode;
 mod methods;
+mod plain;
 pub mod rate_limit;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
@@ -28,8 +27,7 @@ use baton_messages::cluster::HandshakeRefused;
 use baton_messages::control::{AccessRole, ClientCertificate, Options, Principal};
 use baton_messages::status::GetNodeStatus;
 use baton_messages::sync::Mutex;
-pub use baton_ports::journal::DENIAL_CAUSE;
-use baton_ports::journal::Now;
+use baton_ports::journal::{DENIAL_CAUSE, Now};
 use connectrpc::{ConnectError, ConnectRpcService};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -117,7 +115,8 @@ struct Api {
     commands: Arc<Semaphore>,
 }
 
-/// Returns the routes of the control API. Other paths go to `fallback`, for every role.
+/// Returns the routes of the control API, with backups of `home`. Other paths go to `fallback`, for every role.
+/// `is_strict` is `control.strict_access`.
 ///
 /// Each request must carry a [`ClientCertificate`] and a `ConnectInfo<SocketAddr>`.
 pub fn router(
@@ -126,19 +125,7 @@ pub fn router(
     now: Now,
     metrics: Metrics,
     fallback: Router,
-) -> Router {
-    router_with_backups(config, service, now, metrics, fallback, None, false)
-}
-
-/// Like [`router`], and serves backups of `home`. `is_strict` is `control.strict_access`.
-#[doc(hidden)]
-pub fn router_with_backups(
-    config: Config,
-    service: Arc<AdminService>,
-    now: Now,
-    metrics: Metrics,
-    fallback: Router,
-    home: Option<Arc<dyn download::Source>>,
+    home: Arc<dyn download::Source>,
     is_strict: bool,
 ) -> Router {
     let limiter = Mutex::new(RateLimiter::per_minute(config.rate_limit));
@@ -169,14 +156,13 @@ pub fn router_with_backups(
             request,
         )
     });
-    home.map_or_else(Router::new, |home| {
-        Router::new().route(download::PATH, download::route(api.clone(), home))
-    })
-    .merge(actions::router(api.clone()))
-    .route_service("/evnode.admin.v1.ControlService/{method}", by_role.clone())
-    .route_service("/baton.admin.v1.AdminService/{method}", by_role)
-    .fallback_service(fallback)
-    .layer(middleware::from_fn_with_state(api, admit))
+    Router::new()
+        .route(download::PATH, download::route(api.clone(), home))
+        .merge(plain::router(api.clone()))
+        .route_service("/evnode.admin.v1.ControlService/{method}", by_role.clone())
+        .route_service("/baton.admin.v1.AdminService/{method}", by_role)
+        .fallback_service(fallback)
+        .layer(middleware::from_fn_with_state(api, admit))
 }
 
 /// Identifies the caller before the body is read, and bounds the number and duration of requests.
@@ -189,7 +175,7 @@ async fn admit(State(api): State<Arc<Api>>, mut request: Request, next: Next) ->
             certificate.ok_or_else(|| ConnectError::unauthenticated("no client certificate"))?;
         let principal = api.identify(certificate, address.unwrap_or_default()).await?;
         let slots = if principal.role() == AccessRole::Viewer { &api.viewers } else { &api.operators };
-        let _slot = slots.try_acquire().map_err(|_| busy())?;
+        let _slot = slots.try_acquire().map_err(|_| refused(busy()))?;
         // `Api::run` decides these, once it knows the command.
         let may_be_stop = [EXECUTE_PATH, STOP_PATH].contains(&request.uri().path());
         if !may_be_stop {
@@ -202,8 +188,8 @@ async fn admit(State(api): State<Arc<Api>>, mut request: Request, next: Next) ->
     served.await.unwrap_or_else(|error: ConnectError| error.into_http_response(&headers).map(Body::new))
 }
 
-fn busy() -> ConnectError {
-    refused(Refusal::new(Kind::Busy, "too many requests to the control API"))
+fn busy() -> Refusal {
+    Refusal::new(Kind::Busy, "too many requests to the control API")
 }
 
 impl Api {
@@ -215,7 +201,7 @@ impl Api {
     ) -> Result<Principal, ConnectError> {
         let (path, is_strict) = (self.config.access.clone(), self.is_strict);
         #[allow(clippy::disallowed_methods, reason = "the control API is no part of the simulation")]
-        let list = tokio::task::spawn_blocking(move || AccessList::load_as(&path, is_strict)).await;
+        let list = tokio::task::spawn_blocking(move || AccessList::load(&path, is_strict)).await;
         let now = i64::try_from((self.now)().0 / 1_000_000_000).unwrap_or(i64::MAX);
         let role = match list.map_err(|error| ConnectError::internal(error.to_string()))? {
             Ok(_) if self.service.revokes(&certificate.name, &certificate.fingerprint.to_string()) => {
@@ -275,10 +261,37 @@ impl Api {
     }
 
     fn take_token(&self, fingerprint: &str) -> Result<(), Duration> {
-        self.limiter.lock().unwrap_or_else(PoisonError::into_inner).take(fingerprint, Instant::now())
+        self.limiter.lock().take(fingerprint, Instant::now())
     }
 
-    /// Runs a command for a remote caller.
+    /// Counts a call against its certificate's limit. Fails with the time until the next one is allowed.
+    fn limit_rate(&self, Call { command, options, principal, .. }: &Call) -> Result<(), Duration> {
+        // An external key may charge for each signature, and a refusal is audited.
+        let is_limited = command.is_mutating()
+            || matches!(command, Command::ProveKey { .. })
+            || authorise(principal, command, options).is_err();
+        match principal {
+            Principal::Remote { fingerprint, .. } if is_limited => self.take_token(fingerprint),
+            Principal::Remote { .. } | Principal::Local { .. } => Ok(()),
+        }
+    }
+
+    /// Runs a call in a separate task, which completes and audits it even if the client disconnects.
+    async fn answer(&self, call: Call) -> Answer {
+        let Ok(slot) = self.commands.clone().try_acquire_owned() else { return Answer::Refused(busy()) };
+        let service = self.service.clone();
+        let task = tokio::spawn(async move {
+            let (answer, _slot) = (service.answer(call).await, slot);
+            if answer == Answer::Stopping {
+                // The listener still delivers the responses of requests in flight.
+                service.links.stop.notify_one();
+            }
+            answer
+        });
+        task.await.unwrap_or_else(|error| Answer::Refused(Refusal::new(Kind::Unconfirmed, error)))
+    }
+
+    /// Runs the command of a Connect or gRPC method.
     async fn run(
         &self,
         principal: &Principal,
@@ -289,28 +302,10 @@ impl Api {
         if !matches!(command, Command::Stop { .. }) {
             self.check_membership().await?;
         }
-        // Refused commands count too, because they are audited.
-        let is_limited = command.is_mutating() || authorise(principal, &command, &options).is_err();
-        if let Principal::Remote { fingerprint, .. } = principal
-            && is_limited
-        {
-            self.take_token(fingerprint)
-                .map_err(|wait| dispatch::rate_limited(self.config.rate_limit, wait))?;
-        }
-        let slot = self.commands.clone().try_acquire_owned().map_err(|_| busy())?;
         let options = Options { forward: true, ..options };
-        let (service, call) =
-            (self.service.clone(), Call { command, options, principal: principal.clone(), via: None });
-        // A separate task completes and audits the command even if the client disconnects.
-        let task = tokio::spawn(async move {
-            let (answer, _slot) = (service.answer(call).await, slot);
-            if answer == Answer::Stopping {
-                // The listener still delivers the responses of requests in flight.
-                service.links.stop.notify_one();
-            }
-            answer
-        });
-        match task.await.map_err(|error| ConnectError::internal(error.to_string()))? {
+        let call = Call { command, options, principal: principal.clone(), via: None };
+        self.limit_rate(&call).map_err(|wait| dispatch::rate_limited(self.config.rate_limit, wait))?;
+        match self.answer(call).await {
             Answer::Refused(refusal) => Err(refused(refusal)),
             // The settings may contain secrets, and only a backup on the member itself needs them.
             Answer::Checkpoint { .. } => Ok(Answer::Checkpoint { settings: String::new() }),

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::sync::{Mutex, MutexGuard};
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
@@ -25,12 +25,10 @@ const FORECAST_DELAY: i64 = HOUR / 2;
 const FORECAST_PAGE_END: i64 = 3 * DAY;
 
 /// Ends the note of a node that runs on certificates which its files no longer hold.
-#[doc(hidden)]
 pub const UNUSABLE_FILES: &str = "has unusable files, so a restart would fail: see `baton config check`";
 
 /// The kind of thing that ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Kind {
     Certificate,
     Token,
@@ -69,7 +67,6 @@ impl Urgency {
 
 /// The end of a credential or resource. All times are seconds since the Unix epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Deadline {
     pub kind: Kind,
     /// The setting or service to which it belongs. The RPC port shows it, so it names no person or path.
@@ -195,7 +192,7 @@ impl Deadlines {
     }
 
     fn entries(&self) -> MutexGuard<'_, Entries> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -215,7 +212,6 @@ impl EncodeMetric for Deadlines {
 
 baton_ports::metrics! {
     /// The metrics of the periodic checks.
-    #[non_exhaustive]
     pub struct Metrics {
         prefix "" {
             pub list: Deadlines => "deadline_seconds", "Time until something expires or fills up, by kind, subject and urgency";

@@ -69,7 +69,6 @@ pub trait Explorer: Send + Sync + 'static {
     }
 
     /// Returns the first block with a list of senders and that list's mode, if the chain has one.
-    #[doc(hidden)]
     fn sender_list(&self) -> Option<(u64, String)> {
         None
     }

@@ -46,12 +46,11 @@ mod socket_tests;
 #[cfg(test)]
 mod tests;
 
-use crate::body::{Budget, Unread};
+use baton_base::body::{Budget, Unread};
+
+use self::answer::{Answer, Stats, accepted, error_text, json_line, refusal, text, value};
+pub use self::batcher::PostBatcher;
 use crate::da_limit::Meter;
-use answer::{Answer, Stats, accepted, error_text, json_line, refusal, text, value};
-pub use batcher::PostBatcher;
-#[doc(hidden)]
-pub use batcher::PostBatcher as Gather;
 
 /// Limits of the sequencer's queue.
 #[derive(Clone, Debug)]
@@ -243,13 +242,9 @@ impl Drop for Admitted {
 
 impl KvHttp {
     /// Builds the router. The server that runs it must limit connections and header sizes.
-    pub fn router(self) -> Router {
-        self.router_with(Meter::default())
-    }
-
-    /// Like [`Self::router`]. A timeout also names the DA layer's limit on blocks.
-    #[doc(hidden)]
-    pub fn router_with(self, meter: Meter) -> Router {
+    ///
+    /// With `meter`, a timeout also names the DA layer's limit on blocks.
+    pub fn router(self, meter: Meter) -> Router {
         let mut routes = Router::new().route("/tx", any(post_tx)).route("/tx/batch", any(post_batch));
         if self.view.is_some() {
             routes = routes

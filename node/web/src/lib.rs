@@ -2,7 +2,6 @@
 
 pub mod admin;
 pub mod control;
-#[doc(hidden)]
 pub mod da_limit;
 pub mod deadlines;
 pub mod explorer;
@@ -14,9 +13,5 @@ pub mod rpc;
 pub mod service;
 pub mod spending;
 pub mod status;
-#[doc(hidden)]
 pub mod units;
-#[doc(hidden)]
 pub mod versions;
-
-use baton_base::{body, logging};

@@ -36,6 +36,7 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Json, Router};
+use baton_base::body::{Budget, Unread};
 use baton_messages::p2p::GetNetInfo;
 use baton_ports::barrier::Reads;
 use connectrpc::{CompressionPolicy, ConnectError, ConnectRpcService, DeadlinePolicy, Protocol};
@@ -45,18 +46,15 @@ use serde_json::json;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tower_http::timeout::TimeoutLayer;
 
-pub use about::{About, ProfileSource};
-pub use health::{Condition, NO_QUORUM, Report, is_eligible};
-pub use serve::{BindError, Limits};
-pub use service::Chain;
-
-use crate::admin;
-use crate::body::{Budget, Unread};
+pub use self::about::{About, ProfileSource};
+pub use self::health::{Condition, NO_QUORUM, Report, is_eligible};
+pub use self::serve::{BindError, Limits};
+pub use self::service::Chain;
 use crate::da_limit::Meter;
 use crate::deadlines::Deadlines;
 use crate::explorer::{self, Source};
-use crate::metrics;
 use crate::versions::Survey;
+use crate::{admin, metrics};
 
 /// Minimum response size in bytes for compression, as in ev-node. A response is compressed only if the client
 /// requests it.
@@ -148,14 +146,12 @@ impl Server {
     }
 
     /// Adds the DA layer's limit on blocks to `/status`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_meter(self, meter: Meter) -> Self {
         Self { router: self.router.layer(Extension(meter)), ..self }
     }
 
     /// Adds the members' versions to `/status`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_versions(self, survey: Survey) -> Self {
         Self { router: self.router.layer(Extension(survey)), ..self }
@@ -168,14 +164,12 @@ impl Server {
     }
 
     /// Adds the floor, the newest snapshot and the hold that limits pruning to `/status`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_retention(self, feed: admin::retention::RetentionFeed) -> Self {
         Self { router: self.router.layer(Extension(feed)), ..self }
     }
 
     /// Adds the state of a full node's forwarding to `/status`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_forwarding(self, trouble: ForwardTrouble) -> Self {
         Self { router: self.router.layer(Extension(trouble)), ..self }
@@ -337,7 +331,7 @@ async fn bounded(State(limiter): State<CallLimiter>, request: Request, next: Nex
 
 /// Buffers a response so that its body has a known size.
 ///
-/// The server limits the total size of unread responses ([`Unsent`](crate::body::Unsent)), but it can count
+/// The server limits the total size of unread responses ([`Unsent`](baton_base::body::Unsent)), but it can count
 /// only bodies of known size. `connectrpc` does not report the size, although it already holds the whole body
 /// in memory.
 async fn with_known_size(answer: Response) -> Response {
@@ -421,7 +415,6 @@ struct StatusQuery {
 }
 
 /// The causes for which a full node cannot forward transactions to some of its URLs.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct ForwardTrouble(pub tokio::sync::watch::Receiver<Option<String>>);
 

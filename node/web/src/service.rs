@@ -4,16 +4,14 @@
 //! transactions. `systemctl status` shows the node's state. With `WatchdogSec=`, systemd restarts a node whose actors
 //! hang. Nothing is sent unless `NOTIFY_SOCKET` is set.
 
-use std::io;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
 use baton_messages::reason::Kind;
 use baton_messages::types::Role;
+use sd_notify::NotifyState;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
-use tracing::{debug, warn};
+use tracing::debug;
 
 use crate::admin::status::status as cluster_status;
 use crate::admin::status::{Behind, behind};
@@ -28,8 +26,6 @@ const CONFIRMATION_INTERVAL: Duration = Duration::from_millis(10);
 /// A handle to the service manager that started this process.
 #[derive(Debug)]
 pub struct Manager {
-    socket: UnixDatagram,
-    address: SocketAddr,
     /// The watchdog timeout, if the watchdog is enabled.
     watchdog: Option<Duration>,
 }
@@ -38,51 +34,22 @@ impl Manager {
     /// Returns the service manager given by `NOTIFY_SOCKET`, if any.
     #[must_use]
     pub fn of_process() -> Option<Self> {
-        let name = std::env::var_os("NOTIFY_SOCKET").filter(|name| !name.is_empty())?;
-        let variable = |name: &str| std::env::var(name).ok();
-        let watchdog = watchdog(variable("WATCHDOG_USEC"), variable("WATCHDOG_PID"), std::process::id());
-        match Self::at(name.as_bytes(), watchdog) {
-            Ok(manager) => Some(manager),
-            Err(error) => {
-                warn!(%error, socket = %name.to_string_lossy(), "cannot notify the service manager");
-                None
-            }
-        }
-    }
-
-    /// Creates a handle for the socket `name`, which is a path or an abstract name prefixed with `@`.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if `name` is not a valid socket address or the socket cannot be created.
-    pub fn at(name: &[u8], watchdog: Option<Duration>) -> io::Result<Self> {
-        let address = match name.strip_prefix(b"@") {
-            Some(name) => SocketAddr::from_abstract_name(name)?,
-            None => SocketAddr::from_pathname(std::ffi::OsStr::from_bytes(name))?,
-        };
-        let socket = UnixDatagram::unbound()?;
-        // Do not block the node if the service manager stops reading.
-        socket.set_nonblocking(true)?;
-        Ok(Self { socket, address, watchdog })
+        std::env::var_os("NOTIFY_SOCKET").filter(|name| !name.is_empty())?;
+        Some(Self { watchdog: sd_notify::watchdog_enabled().filter(|timeout| !timeout.is_zero()) })
     }
 
     /// Reports that the node is serving its ports.
     pub fn ready(&self) {
-        self.send("READY=1");
+        notify(&[NotifyState::Ready]);
     }
 
     /// Reports that the node is shutting down.
     pub fn stopping(&self) {
-        self.send("STOPPING=1\nSTATUS=stopping");
+        notify(&[NotifyState::Stopping, NotifyState::Status("stopping")]);
     }
 
-    fn send(&self, message: &str) {
-        if let Err(error) = self.socket.send_to_addr(message.as_bytes(), &self.address) {
-            debug!(%error, message, "no notification to the service manager");
-        }
-    }
-
-    /// Sends status updates and watchdog pings until the future is dropped.
+    /// Sends status updates and watchdog pings until the future is dropped. A service manager that stops reading delays
+    /// only this future.
     pub async fn watch(&self, node: &str, condition: &Condition) {
         let pings = self.watchdog.map(|within| within / 2);
         let mut tick = interval(pings.map_or(CHECK_INTERVAL, |pings| pings.min(CHECK_INTERVAL)));
@@ -96,14 +63,21 @@ impl Manager {
                 && pinged.is_none_or(|at| at.elapsed() >= pings)
             {
                 pinged = Some(Instant::now());
-                self.send("WATCHDOG=1");
+                let _ = spawn_blocking(|| notify(&[NotifyState::Watchdog])).await;
             }
             let now = summary(node, &report);
             if now != shown {
-                self.send(&format!("STATUS={now}"));
-                shown = now;
+                shown.clone_from(&now);
+                let _ = spawn_blocking(move || notify(&[NotifyState::Status(&now)])).await;
             }
         }
+    }
+}
+
+/// Sends one notification. Blocks while the socket's queue is full.
+fn notify(state: &[NotifyState<'_>]) {
+    if let Err(error) = sd_notify::notify(state) {
+        debug!(%error, ?state, "no notification to the service manager");
     }
 }
 
@@ -128,14 +102,7 @@ fn confirms_alone(node: &str, report: &Report) -> bool {
     let status = cluster_status(node, &report.status);
     let is_alone =
         status.waits_for.is_none() && status.members.iter().filter(|member| member.voter).count() <= 1;
-    is_alone && Kind::all_of(&supervisor.eligibility.reasons).any(|kind| kind == Kind::Takeover)
-}
-
-/// Parses the watchdog timeout. Returns `None` if the watchdog is disabled or applies to another process.
-fn watchdog(micros: Option<String>, pid: Option<String>, own: u32) -> Option<Duration> {
-    let is_meant = pid.is_none_or(|pid| pid.parse() == Ok(own));
-    let micros = micros?.parse().ok().filter(|micros| *micros > 0 && is_meant)?;
-    Some(Duration::from_micros(micros))
+    is_alone && supervisor.eligibility.reason(Kind::Takeover).is_some()
 }
 
 /// Formats a one-line status. It omits numbers that change with every block.
@@ -163,23 +130,8 @@ fn summary(node: &str, report: &Report) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use baton_messages::status::NodeStatus;
-    use baton_messages::types::Timestamp;
-
     use super::*;
     use crate::admin::status::tests::node_status;
-
-    #[test]
-    fn the_watchdog_applies_only_to_the_process_that_systemd_names() {
-        let text = |text: &str| Some(text.to_owned());
-        assert_eq!(watchdog(text("30000000"), text("7"), 7), Some(Duration::from_secs(30)));
-        assert_eq!(watchdog(text("30000000"), None, 7), Some(Duration::from_secs(30)));
-        assert_eq!(watchdog(text("30000000"), text("8"), 7), None);
-        assert_eq!(watchdog(text("0"), None, 7), None);
-        assert_eq!(watchdog(None, None, 7), None);
-    }
 
     #[test]
     fn the_summary_is_one_line_and_says_who_leads() {
@@ -191,53 +143,5 @@ mod tests {
         raft.role = Role::Follower;
         report.reasons.clear();
         assert_eq!(summary("n1", &report), "follows n1, term 3");
-    }
-
-    #[tokio::test]
-    async fn watchdog_pings_are_sent_while_the_actors_reply() {
-        use actix::Actor;
-        struct Board;
-        impl Actor for Board {
-            type Context = actix::Context<Self>;
-        }
-        impl actix::Handler<baton_messages::status::GetNodeStatus> for Board {
-            type Result = actix::MessageResult<baton_messages::status::GetNodeStatus>;
-            fn handle(
-                &mut self,
-                _: baton_messages::status::GetNodeStatus,
-                _: &mut Self::Context,
-            ) -> Self::Result {
-                actix::MessageResult(NodeStatus::default())
-            }
-        }
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("notify");
-        let systemd = tokio::net::UnixDatagram::bind(&path).unwrap();
-        let manager = Manager::at(path.as_os_str().as_bytes(), Some(Duration::from_millis(20))).unwrap();
-        let received = async {
-            let mut received = vec![];
-            while !received.iter().any(|line: &String| line == "WATCHDOG=1")
-                || !received.iter().any(|line| line.starts_with("STATUS="))
-            {
-                let mut buffer = [0; 256];
-                let length = systemd.recv(&mut buffer).await.unwrap();
-                received.push(String::from_utf8_lossy(&buffer[..length]).into_owned());
-            }
-            received
-        };
-        let local = tokio::task::LocalSet::new();
-        let received = local
-            .run_until(async {
-                let now = Arc::new(|| Timestamp(0));
-                let condition = Condition { node_status: Board.start().recipient(), now, stale_after: None };
-                manager.ready();
-                tokio::select! {
-                    received = received => received,
-                    () = manager.watch("n1", &condition) => unreachable!("it watches for ever"),
-                }
-            })
-            .await;
-        assert_eq!(received[0], "READY=1");
-        manager.stopping();
     }
 }

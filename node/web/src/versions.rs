@@ -4,16 +4,13 @@
 //! for each boot of a member.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_messages::cluster::{ClusterView, CompareSettings, MemberSettings, MemberView};
+use baton_messages::cluster::{ClusterView, CompareSettings, MemberSettings, MemberView, VERSION_KEY};
 use baton_messages::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout};
-
-/// The entry of [`MemberSettings`] that holds the version.
-pub const KEY: &str = "version";
 
 /// Minimum time between two surveys, and the timeout of one.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(5);
@@ -26,7 +23,10 @@ pub type Versions = BTreeMap<String, String>;
 /// Extracts the versions from the members' settings.
 #[must_use]
 pub fn of(settings: &BTreeMap<String, MemberSettings>) -> Versions {
-    settings.iter().filter_map(|(name, settings)| Some((name.clone(), settings.get(KEY)?.clone()))).collect()
+    settings
+        .iter()
+        .filter_map(|(name, settings)| Some((name.clone(), settings.get(VERSION_KEY)?.clone())))
+        .collect()
 }
 
 /// Describes the versions of `members`. It names the members only if they differ.
@@ -98,13 +98,13 @@ impl Survey {
         let mut known = self.known();
         for boot in running {
             if let Some(settings) = replies.get(&boot.0) {
-                known.boots.insert(boot, settings.get(KEY).cloned());
+                known.boots.insert(boot, settings.get(VERSION_KEY).cloned());
             }
         }
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 }
 
@@ -146,7 +146,7 @@ mod tests {
 
         fn handle(&mut self, _: CompareSettings, _: &mut Context<Self>) -> Self::Result {
             self.0 += 1;
-            let settings = MemberSettings::from([(KEY.to_owned(), self.0.to_string())]);
+            let settings = MemberSettings::from([(VERSION_KEY.to_owned(), self.0.to_string())]);
             MessageResult(BTreeMap::from([
                 ("n1".to_owned(), MemberSettings::new()),
                 ("n2".to_owned(), settings),

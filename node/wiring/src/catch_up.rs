@@ -15,19 +15,20 @@ pub mod plan;
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_actors::execution::syncer::rules;
 use baton_actors::signing::signer::guard::{Guard, GuardStore};
 use baton_actors::signing::signer::slot::ChainId;
-use baton_actors::world::World;
+use baton_actors::support::rules;
 use baton_messages::chain::SignedHeader;
 use baton_messages::follow::{GetObserverView, GetSyncView, ObserverView, ProductionWaits, SyncView};
 use baton_messages::p2p::FetchHead;
 use baton_messages::types::{Hash, Height};
+use baton_ports::world::World;
 use baton_storage::{Reader, StoreError};
 use bytes::Bytes;
-use plan::{Decision, Guarded, Heads, Observation, Plan, Wait};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
+
+use self::plan::{Decision, Guarded, Heads, Observation, Plan, Wait};
 
 /// Interval between checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -67,18 +68,8 @@ impl<G: GuardStore> CatchUp<G> {
     /// Waits until the node may continue the chain, and returns the last block.
     ///
     /// Meanwhile it reports the unmet conditions. After the timeout, it logs an error and keeps waiting.
-    pub async fn done(self) -> (Height, Hash) {
-        self.done_with_keys(|_| true).await
-    }
-
-    /// Like [`Self::done`], but also waits while `holds_key` is false for the address of the next proposer.
-    pub async fn done_with_keys(self, holds_key: impl Fn(&Bytes) -> bool) -> (Height, Hash) {
-        self.done_unless(holds_key, || None).await
-    }
-
-    /// Like [`Self::done_with_keys`], but also waits while `obstacle` returns a reason.
-    #[doc(hidden)]
-    pub async fn done_unless(
+    /// It also waits while `holds_key` is false for the next proposer's address, or `obstacle` returns a reason.
+    pub async fn done(
         mut self,
         holds_key: impl Fn(&Bytes) -> bool,
         obstacle: impl Fn() -> Option<String>,

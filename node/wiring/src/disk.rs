@@ -54,16 +54,13 @@ pub struct Config {
 #[derive(Clone)]
 pub struct FreeSpaceHook(pub Arc<dyn Fn() -> io::Result<Option<String>> + Send + Sync>);
 
-#[doc(hidden)]
-pub use self::FreeSpaceHook as Relief;
-
 impl std::fmt::Debug for FreeSpaceHook {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("FreeSpaceHook")
     }
 }
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// Metrics of the disk watch.
     pub struct Metrics {
         prefix "" {
@@ -252,15 +249,6 @@ impl DiskWatch {
         config: Config,
         listeners: Vec<Recipient<DiskHealthChanged>>,
         metrics: Metrics,
-    ) -> Addr<Self> {
-        Self::start_with_growth(config, listeners, metrics, GrowthMetrics::default())
-    }
-
-    /// Like [`DiskWatch::start`], and also reports how fast the disk fills up.
-    pub fn start_with_growth(
-        config: Config,
-        listeners: Vec<Recipient<DiskHealthChanged>>,
-        metrics: Metrics,
         growth: GrowthMetrics,
     ) -> Addr<Self> {
         let prober = Prober { growth: Growth::new(growth), ..Prober::new(config.clone(), metrics) };
@@ -409,7 +397,7 @@ mod tests {
         type Result = ();
 
         fn handle(&mut self, message: DiskHealthChanged, _: &mut Context<Self>) {
-            self.0.lock().unwrap().push(message.trouble);
+            self.0.lock().push(message.trouble);
         }
     }
 
@@ -429,10 +417,10 @@ mod tests {
         let _watch = DiskWatch::over(config, prober, vec![recorder.start().recipient()]).start();
         tokio::time::sleep(Duration::from_secs(15)).await;
         {
-            assert_eq!(*reports.lock().unwrap(), [Some(hangs(Path::new("/data")))]);
+            assert_eq!(*reports.lock(), [Some(hangs(Path::new("/data")))]);
         }
         tokio::time::sleep(Duration::from_secs(15)).await;
-        assert_eq!(reports.lock().unwrap().last(), Some(&None));
-        assert_eq!(reports.lock().unwrap().len(), 2);
+        assert_eq!(reports.lock().last(), Some(&None));
+        assert_eq!(reports.lock().len(), 2);
     }
 }

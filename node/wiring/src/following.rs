@@ -18,7 +18,7 @@ use baton_actors::execution::syncer::{self, follow};
 use baton_actors::following::archive_source::Purpose;
 use baton_actors::following::{da_retriever, p2p, peer_sync};
 use baton_actors::retention::archive::Archive;
-use baton_actors::world::World;
+use baton_actors::retention::keeping::HoldSources;
 use baton_messages::engine::GetNextProposer;
 use baton_messages::follow::{DaHint, ForkFound, GetObserverView, GetSyncView, Offer, ProductionWaits};
 use baton_messages::history::GetHistoryView;
@@ -26,14 +26,13 @@ use baton_messages::p2p::{FetchHead, GetNetInfo, Gossiped, PeerChanged};
 use baton_messages::raft::Applied;
 use baton_messages::sequencer::{AwaitError, AwaitTx, PostTxs, SubmitError};
 use baton_messages::supervisor::{DiskHealthChanged, IntegrityStop, Shutdown};
+use baton_ports::world::World;
 use baton_storage::{Reader, Store};
 
-pub use crate::wiring::PeerPorts;
-use crate::wiring::{EnginePorts, Make, Threads};
+use crate::wiring::{EnginePorts, Make, PeerPorts, Threads};
 
 /// A full node's reaction to forced transactions that have missed their deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum OnOmission {
     /// Accept no further block, as ev-node does.
     Stop,
@@ -42,7 +41,6 @@ pub enum OnOmission {
 }
 
 /// An archive that a node reads beside its peers.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct ReadArchive {
     pub archive: Archive,
@@ -77,7 +75,7 @@ pub struct Settings {
     pub snapshots: Option<syncer::snapshots::Config>,
 }
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// The metrics of each actor.
     pub struct Metrics {
         prefix "" {
@@ -123,6 +121,16 @@ pub struct Following {
     pub parts: Parts,
     /// The app's pool, which shows the transactions that this node has forwarded. `None` if the app has none.
     pub pool: Option<crate::wiring::Pool>,
+    /// An archive as a further source of blocks and snapshots.
+    pub archive: Option<ReadArchive>,
+    /// The needs of a restored sequencer; `None` on any other node.
+    pub restore: Option<syncer::Restore>,
+    /// The sources of the holds on old data, and the targets of their report.
+    pub retention: HoldSources,
+    /// The reaction to omitted forced transactions.
+    pub on_omission: OnOmission,
+    /// The value of `node.prune_headers`.
+    pub prunes_headers: bool,
     /// Recipients that are notified of each stored block.
     pub applied: Vec<Recipient<Applied>>,
     /// Recipients, in addition to the observer, that are notified if the proposer signed two chains.

@@ -8,7 +8,6 @@ pub mod following;
 pub mod journal;
 #[cfg(feature = "evm")]
 pub mod mempool;
-#[doc(hidden)]
 pub mod options;
 pub mod wiring;
 pub mod witness;

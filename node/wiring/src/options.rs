@@ -5,12 +5,13 @@
 use std::time::Duration;
 
 use baton_actors::availability::da_submitter::batching::Batching;
-use baton_actors::availability::{da, da_submitter};
+use baton_actors::availability::{da, da_backlog, da_submitter};
 use baton_actors::consensus::raft;
 use baton_actors::execution::{barrier, engine, syncer};
 use baton_actors::leadership::supervisor::peers::Times;
 use baton_actors::leadership::{supervisor, tip_verifier};
 use baton_actors::production::{executor, inbox, reaper, sequencer};
+use baton_actors::retention::keeping::BackfillConfig;
 use baton_actors::signing::signer;
 use baton_actors::signing::signer::slot::ChainId;
 use baton_messages::chain::Signer;
@@ -22,7 +23,7 @@ use baton_messages::relay::Acknowledge;
 use baton_messages::types::{DaHeight, Height, Member};
 use uuid::Uuid;
 
-use crate::wiring::{Extras, Settings};
+use crate::wiring::{Settings, Wiring};
 
 /// Maximum bytes of Raft log entries to keep, excluding block bodies.
 const LOG_BYTES: u64 = 256 << 20;
@@ -130,10 +131,9 @@ impl Options {
                 max_bytes: self.max_block_bytes,
                 max_da_backlog: self.max_pending,
                 max_da_bytes: match self.forced_namespace {
-                    Some(_) => da_submitter::batching::bytes_in_time(
-                        genesis.da_epoch_forced_inclusion,
-                        self.max_blob_bytes,
-                    ),
+                    Some(_) => {
+                        da_backlog::bytes_in_time(genesis.da_epoch_forced_inclusion, self.max_blob_bytes)
+                    }
                     None => 0,
                 },
                 reply_within,
@@ -183,7 +183,7 @@ impl Options {
                 reply_within,
                 retry_after,
                 log_every: 1_000,
-                backfill: syncer::backfill::Config::default(),
+                backfill: BackfillConfig::default(),
                 executes: !is_witness,
             },
             supervisor: supervisor::Config {
@@ -216,18 +216,21 @@ impl Options {
         }
     }
 
-    /// Returns the further actors that every member runs.
+    /// Sets the fields of a wiring, beside its `settings`, that follow from these options.
+    pub fn apply(&self, wiring: &mut Wiring) {
+        wiring.tip_verifier = Some(self.tip_verifier());
+        wiring.da_start = self.da_start_height;
+        wiring.prunes_headers = self.prunes_headers;
+        wiring.detects_silence = self.detects_silence;
+    }
+
+    /// Returns the tip verifier's setup.
     #[must_use]
-    pub fn extras(&self) -> Extras {
-        let mut lookout = tip_verifier::Setup::default();
-        lookout.waits_for_da = self.waits_for_da;
-        lookout.trusted_tip.clone_from(&self.trusted_tip);
-        Extras {
-            lookout: Some(lookout),
-            da_start: self.da_start_height,
-            prunes_headers: self.prunes_headers,
-            detects_silence: self.detects_silence,
-            ..Extras::default()
+    pub fn tip_verifier(&self) -> tip_verifier::Setup {
+        tip_verifier::Setup {
+            waits_for_da: self.waits_for_da,
+            trusted_tip: self.trusted_tip.clone(),
+            ..tip_verifier::Setup::default()
         }
     }
 

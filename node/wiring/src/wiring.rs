@@ -32,11 +32,12 @@ use baton_actors::execution::syncer;
 use baton_actors::following::p2p;
 use baton_actors::leadership::supervisor::{self, Producer};
 use baton_actors::leadership::{timekeeper, tip_verifier};
-use baton_actors::production::{executor, inbox, reaper, sequencer};
+use baton_actors::production::{da_meter, executor, inbox, reaper, sequencer};
 use baton_actors::retention::archiver;
+use baton_actors::retention::history::replay::Scratch;
+use baton_actors::retention::keeping::HoldSources;
 use baton_actors::signing::key_tracker::StoredKeys;
 use baton_actors::signing::signer;
-use baton_actors::world::World;
 use baton_messages::app_calls::AppCalls;
 use baton_messages::archive::GetArchiveView;
 use baton_messages::cluster::{
@@ -58,19 +59,20 @@ use baton_messages::supervisor::{
 };
 use baton_messages::timing::MeasureTiming;
 use baton_messages::types::DaHeight;
+use baton_ports::world::World;
 use baton_storage::{Reader, Store};
 
-pub use addresses::{RaftActor, SupervisorActor, SyncerActor};
-pub use pool::{Pool, PoolLinks};
-#[doc(hidden)]
-pub use ports::Handles as Hears;
-use ports::port;
-pub use ports::{
+pub use self::addresses::{RaftActor, SupervisorActor, SyncerActor};
+use self::factories::Factories;
+pub use self::pool::{Pool, PoolLinks};
+use self::ports::port;
+pub use self::ports::{
     Between, ClusterPorts, DaPorts, EnginePorts, Handles, P2pPorts, PeerPorts, RaftPorts, SequencerEvents,
     SequencerPorts, SignerPorts, SupervisorPorts, SyncerPorts,
 };
-pub use producers::{checking_producer, finishing_producer, producer};
-pub use replacing::{Links, OnStart};
+pub use self::producers::{checking_producer, finishing_producer, producer};
+use self::replacing::Connect;
+pub use self::replacing::Links;
 
 /// The configuration of each actor.
 #[derive(Clone, Debug)]
@@ -98,7 +100,7 @@ pub struct Settings {
     pub keep_blocks: Option<u64>,
 }
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// The metrics of each actor.
     pub struct Metrics {
         prefix "" {
@@ -110,6 +112,8 @@ baton_actors::metrics! {
             pub reaper: reaper::Metrics;
             pub da: da::Metrics;
             pub da_submitter: da_submitter::Metrics;
+            pub da_fees: da_submitter::fees::Metrics;
+            pub da_meter: da_meter::Metrics;
             pub syncer: syncer::Metrics;
             pub history: baton_actors::retention::history::Metrics;
             pub timekeeper: timekeeper::Metrics;
@@ -178,15 +182,30 @@ impl StatePorts {
 ///
 /// [`Wiring::replace_executor`] and its siblings replace a core actor with one that gets the same setup. The optional
 /// fields replace or intercept an actor's ports, and take precedence. `None` selects the real actor.
-#[derive(Debug)]
 pub struct Wiring {
     pub settings: Settings,
     pub metrics: Metrics,
     pub parts: Parts,
     /// Access to the record that holds the third vote of a cluster with two machines.
-    pub third_vote: baton_actors::vote_store::ThirdVote,
+    pub third_vote: baton_ports::vote_store::ThirdVote,
     /// Detects keys that are removed while the node runs; `None` if none can be.
     pub stored_keys: Option<Arc<dyn StoredKeys>>,
+    /// With a tip verifier, the node produces only once its tip is confirmed (P13). Without one, it trusts its disk.
+    pub tip_verifier: Option<tip_verifier::Setup>,
+    /// The archiver's setup; `None` without an archive.
+    pub archiver: Option<archiver::Setup>,
+    /// The place in which a member with an archive rebuilds the history that no node has.
+    pub scratch: Option<Arc<dyn Scratch>>,
+    /// The sources of the holds on old data, and the targets of their report.
+    pub retention: HoldSources,
+    /// Forced transactions below this DA height are given up if the DA node has pruned them.
+    pub da_start: DaHeight,
+    /// Whether the member deletes headers below the floor (`node.prune_headers`).
+    pub prunes_headers: bool,
+    /// Whether a silent leader is replaced before the election timeouts expire.
+    pub detects_silence: bool,
+    /// The value of `archive.ended`.
+    pub ends_archive: bool,
     /// A replacement for the Raft actor.
     pub raft: Option<RaftPorts>,
     /// An interceptor between the producers and Raft.
@@ -230,54 +249,13 @@ pub struct Wiring {
     /// Recipients that record the members' DA submissions. If this is empty, members do not send DA reports
     /// to each other.
     pub da_reports: Vec<Recipient<DaReported>>,
-    /// The callbacks of [`Wiring::on_start`], and of [`Wiring::replace_executor`] and its siblings.
-    pub on_start: Vec<OnStart>,
+    /// The functions that create the core actors.
+    factories: Factories,
+    /// The callbacks of [`Wiring::on_start`].
+    connects: Vec<Connect>,
 }
 
-/// What a member can start with, beside its [`Wiring`].
-#[derive(Debug, Default)]
-#[non_exhaustive]
-pub struct Extras {
-    /// With a tip verifier, the node produces only once its tip is confirmed (P13).
-    pub lookout: Option<tip_verifier::Setup>,
-    #[doc(hidden)]
-    pub archiver: Option<archiver::Setup>,
-    /// The place in which a member with an archive rebuilds the history that no node has.
-    #[doc(hidden)]
-    pub scratch: Option<Arc<dyn baton_actors::retention::history::replay::Scratch>>,
-    /// Forced transactions below this DA height are given up if the DA node has pruned them.
-    pub da_start: DaHeight,
-    /// Whether the member deletes headers below the floor (`node.prune_headers`).
-    pub prunes_headers: bool,
-    /// Whether a silent leader is replaced before the election timeouts expire.
-    pub detects_silence: bool,
-    #[doc(hidden)]
-    pub da_meter: baton_actors::production::da_meter::Metrics,
-    #[doc(hidden)]
-    pub da_fees: baton_actors::availability::da_submitter::fees::Metrics,
-    #[doc(hidden)]
-    pub retention: baton_actors::execution::syncer::retention::Setup,
-    /// The value of `archive.ended`.
-    #[doc(hidden)]
-    pub ends_archive: bool,
-}
-
-/// The handles that a [`Node`] lacks.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct ExtraPorts {
-    /// Reports the archive's progress; `None` without an archiver.
-    pub archive: Option<Recipient<GetArchiveView>>,
-    /// Takes the results of the periodic checks.
-    pub checked: Recipient<supervisor::Checked>,
-    /// Takes reasons of any kind.
-    pub reasons: Recipient<ReasonsFound>,
-    /// Signs the challenge of a rotation; `None` without the built-in signer.
-    #[doc(hidden)]
-    pub prove_key: Option<Recipient<ProveKey>>,
-    /// Reports whether DA limits blocks; `None` on a witness.
-    pub da_limit: Option<Recipient<GetDaLimit>>,
-}
+baton_ports::debug_with!(Wiring { settings, parts });
 
 /// Handles to a running member, for its servers and for tests.
 #[derive(Clone, Debug)]
@@ -331,6 +309,14 @@ pub struct Node {
     pub reads: Reads,
     /// Reports the barrier's state; `None` if the node reads locally.
     pub reads_view: Option<Recipient<GetReadsView>>,
+    /// Reports the archive's progress; `None` without an archiver.
+    pub archive: Option<Recipient<GetArchiveView>>,
+    /// Receives the reasons that the node's periodic checks find.
+    pub reasons: Recipient<ReasonsFound>,
+    /// Signs the challenge of a rotation; `None` without the built-in signer.
+    pub prove_key: Option<Recipient<ProveKey>>,
+    /// Reports whether DA limits blocks; `None` on a witness.
+    pub da_limit: Option<Recipient<GetDaLimit>>,
     /// Read access to the store.
     pub reader: Reader,
 }
@@ -343,8 +329,16 @@ impl Wiring {
             settings,
             metrics: Metrics::default(),
             parts,
-            third_vote: baton_actors::vote_store::ThirdVote::default(),
+            third_vote: baton_ports::vote_store::ThirdVote::default(),
             stored_keys: None,
+            tip_verifier: None,
+            archiver: None,
+            scratch: None,
+            retention: HoldSources::default(),
+            da_start: DaHeight(0),
+            prunes_headers: false,
+            detects_silence: false,
+            ends_archive: false,
             raft: None,
             proposals: None,
             told: None,
@@ -365,7 +359,8 @@ impl Wiring {
             integrity_stop,
             leadership_audit: Vec::new(),
             da_reports: Vec::new(),
-            on_start: Vec::new(),
+            factories: Factories::default(),
+            connects: Vec::new(),
         }
     }
 }

@@ -20,7 +20,7 @@ struct InterceptingBackend {
 
 impl Backend for InterceptingBackend {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<bytes::Bytes>, StoreError> {
-        if let Some(act) = self.act.lock().expect("one thread").take() {
+        if let Some(act) = self.act.lock().take() {
             act();
         }
         self.device.get(family, key)

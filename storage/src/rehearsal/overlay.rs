@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::sync::Mutex;
 use bytes::Bytes;
@@ -46,7 +46,7 @@ impl Overlay {
     }
 
     fn changes(&self, family: Family) -> Arc<Changes> {
-        self.changes.lock().unwrap_or_else(PoisonError::into_inner)[family as usize].clone()
+        self.changes.lock()[family as usize].clone()
     }
 }
 
@@ -91,7 +91,7 @@ impl Backend for Overlay {
     }
 
     fn write(&self, batch: Batch) -> Result<(), StoreError> {
-        let mut families = self.changes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut families = self.changes.lock();
         for operation in batch.operations {
             match operation {
                 Operation::Put(family, key, value) => {
@@ -114,7 +114,7 @@ impl Backend for Overlay {
     }
 
     fn freeze(&self, read: &mut ReadView<'_>) -> Result<(), StoreError> {
-        let changes = self.changes.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let changes = self.changes.lock().clone();
         read(&Self { base: self.base.clone(), changes: Mutex::new(changes) })
     }
 }

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::sync::{Arc, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ struct Deleted(Mutex<BTreeMap<(Family, Option<u8>), Bytes>>);
 
 impl Deleted {
     fn ends(&self) -> MutexGuard<'_, BTreeMap<(Family, Option<u8>), Bytes>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn insert(&self, family: Family, first_byte: Option<u8>, to: Bytes) {

@@ -8,7 +8,6 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::sync::PoisonError;
 
 use baton_messages::sync::Mutex;
 use rocksdb::DB;
@@ -59,7 +58,7 @@ impl SyncCounter {
 
     /// Returns a number that follows all earlier writes in the log.
     fn number_writes(&self, db: &DB) -> Result<u64, rocksdb::Error> {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         let sequence = db.latest_sequence_number();
         if sequence != last.sequence {
             let number = last.number + 1;

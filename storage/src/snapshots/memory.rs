@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::Height;
@@ -21,7 +21,7 @@ pub struct MemoryFiles {
 
 impl MemoryFiles {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Height, Folder>> {
-        self.folders.lock().unwrap_or_else(PoisonError::into_inner)
+        self.folders.lock()
     }
 
     /// Simulates silent disk corruption by flipping one bit in the file that `pick` selects. Returns the

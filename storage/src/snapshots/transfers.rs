@@ -3,7 +3,6 @@
 //! The rules are in [`Transfers`]. A held snapshot has a non-empty file `held`, so that the hold survives a restart.
 
 use std::io;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use baton_messages::holds::{Receiver, Transfers};
@@ -19,7 +18,7 @@ const HELD: &str = "held";
 
 impl Snapshots {
     pub(super) fn transfers(&self) -> MutexGuard<'_, Transfers> {
-        self.transfers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.transfers.lock()
     }
 
     /// Continues the hold that a complete snapshot had when the node stopped.

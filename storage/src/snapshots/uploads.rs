@@ -2,8 +2,6 @@
 //!
 //! Unlike a transfer, an upload has a known end and needs no later blocks, so its hold is a guard without a lease.
 
-use std::sync::PoisonError;
-
 use baton_messages::sync::MutexGuard;
 use baton_messages::types::Height;
 
@@ -19,7 +17,7 @@ pub struct UploadHold<'a> {
 
 impl Snapshots {
     pub(super) fn uploads(&self) -> MutexGuard<'_, Vec<Height>> {
-        self.uploads.lock().unwrap_or_else(PoisonError::into_inner)
+        self.uploads.lock()
     }
 
     /// Keeps a snapshot however many later ones are completed. Only a shortage of space removes it.

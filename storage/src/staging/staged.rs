@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
@@ -41,8 +41,7 @@ impl Staged {
         let create = || -> Result<Arc<Area>, StoreError> {
             let none = || StoreError::Io("this staging area has no files".into());
             let area = Arc::new(Area::create(self.directory.as_deref().ok_or_else(none)?)?);
-            *self.inner.staged_files.lock().unwrap_or_else(PoisonError::into_inner) =
-                Some(Arc::downgrade(&area));
+            *self.inner.staged_files.lock() = Some(Arc::downgrade(&area));
             Ok(area)
         };
         self.area.get_or_init(create).as_ref().map_err(StoreError::clone)

@@ -42,7 +42,7 @@ pub fn no_notify() -> Notify {
 pub fn listener() -> (Notify, Arc<Mutex<Vec<AppliedEvent>>>) {
     let events = Arc::new(Mutex::new(vec![]));
     let recorded = events.clone();
-    (Box::new(move |event| recorded.lock().unwrap().push(event)), events)
+    (Box::new(move |event| recorded.lock().push(event)), events)
 }
 
 pub fn create(disk: &Disk) -> Store {

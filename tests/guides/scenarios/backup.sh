@@ -17,7 +17,7 @@ holds 9 after
 
 finish "${process[lib/baton]}"
 rm -r lib/baton
-at 2 serve recovery 'baton backup restore' 12D3KooW… "$(peer_id 9)"
+at 2 serve single-node 'restore /backup/monday' 12D3KooW… "$(peer_id 9)"
 write 2 restored
 holds 2 before
 holds 2 after

@@ -16,13 +16,6 @@ lose() { # hosts
         ssh "root@$host" 'systemctl stop baton && rm -rf /var/lib/baton /etc/baton.passphrase /etc/baton.host'
     done
 }
-operate() {
-    block deploy haproxy.cfg >balance
-    grep 0xd3c21bcecceda1000000 balance
-    block deploy prometheus.yml
-    block deploy 'cluster timing'
-    block deploy 'baton handoff'
-}
 # Stands in for the admin's multisig.
 send_printed_call() {
     set +x
@@ -31,30 +24,21 @@ send_printed_call() {
         --rpc-url http://10.0.0.10:8545 --remote 10.0.0.1:7332
 }
 
-if has_block deploy launch.sh; then
-    block deploy launch.sh
-    block deploy 'config check'
-    operate
-    block deploy drill.sh
-    send_printed_call >admin.log 2>&1 &
-    (block keys rotate.sh) >rotate.log 2>&1
-    lose node{1..6}
-    block recovery restore.sh
-    block membership replace.sh
-    block upgrade upgrade.sh
-    until_true prints 'node1 node2 node3 node4 node' voters
-    prints node7 baton cluster status
-else
-    block deploy 'cat > ops.sh'
-    block deploy 'baton cluster status'
-    operate
-    block deploy 'deploy full1'
-    block deploy 'backup create'
-    lose node{1..5}
-    block deploy --restore
-    block deploy 'cluster promote'
-    block deploy 'cluster replace'
-    until_true has_voters 'node1 node2 node3 node4 node6'
-fi
+block deploy launch.sh
+block deploy 'config check'
+block deploy haproxy.cfg >balance
+grep 0xd3c21bcecceda1000000 balance
+block deploy prometheus.yml
+block deploy 'cluster timing'
+block deploy 'baton handoff'
+block deploy drill.sh
+send_printed_call >admin.log 2>&1 &
+(block stolen-key rotate.sh) >rotate.log 2>&1
+lose node{1..6}
+block lost-cluster restore.sh
+block membership replace.sh
+block upgrade upgrade.sh
+until_true prints 'node1 node2 node3 node4 node' voters
+prints node7 baton cluster status
 hash=$(hash_at 10.0.0.9)
 until_true prints "${hash:?}" hash_at 10.0.0.1

@@ -1,23 +1,10 @@
 # shellcheck shell=bash disable=SC2154  # lib.sh and the blocks share their variables with a scenario
-# A single node, and a change of its fees.
-block first-chain 'baton init'
-block first-chain 'baton start'
-server=$!
-prints 0xd3c21bcecceda1000000 eth 127.0.0.1:8545 eth_getBalance "\"$OWNER\", \"latest\""
-export BATON_HOME=node
-block fees --calldata >call
-grep '^0x' call
-block fees --key-file
-until_true prints '"gasLimit":"0x7270e00"' eth 127.0.0.1:8545 eth_getBlockByNumber '"latest", false'
-
-# The guide to keys has this step as text: a wallet hands the chain over with `setNextProposer`.
-successor=abababababababababababababababababababababababababababababababab
-finish $server
-baton start --eth.announced_proposer $successor >>node.log 2>&1 &
-caught_up node
-# The owner's second transaction.
-call=0x02f893830b13f101843b9aca0085174876e80083030d4094000000000000000000000000000000000000f10180a475e26c7aababababababababababababababababababababababababababababababababc080a049513922b0a08b23784df0979b912f8f2dcc603be4862e365e227c83c569c1b0a002be6304114404641ac7331c724a8a69336cb4c28d0118f055506d9ff1e97db4
-hash=$(eth 127.0.0.1:8545 eth_sendRawTransaction "\"$call\"" | field result)
-until_true prints '"status"' eth 127.0.0.1:8545 eth_getTransactionReceipt "\"${hash:?}\""
-prints '"status":"0x1"' eth 127.0.0.1:8545 eth_getTransactionReceipt "\"$hash\""
-prints $successor eth 127.0.0.1:8545 evolve_getNextProposer '"latest"'
+# Three machines from `baton cluster new`, whose leader is killed.
+# The guide starts its own DA server.
+finish $!
+for host in node{1..3}; do make_host "$host"; done
+for page in "$BLOCKS"/first-chain.*; do block "${page##*/}" ''; done
+has_voters 'node1 node2 node3'
+prints 0xd3c21bcecceda1000000 eth 10.0.0.2:8545 eth_getBalance "\"$OWNER\", \"latest\""
+next=$(($(eth 10.0.0.2:8545 eth_blockNumber | field result) + 1))
+until_true prints '"hash"' eth 10.0.0.2:8545 eth_getBlockByNumber "\"$(printf 0x%x $next)\", false"

@@ -11,6 +11,7 @@ uses() {
         awk '{
             command = $1 ($1 ~ /^(backup|chain|cluster|config|keys|queue|signer|store|tls)$/ && $2 !~ /^-/ ? " " $2 : "")
             if ($1 == "da" && $2 == "account") command = "da account" ($3 ~ /^[a-z]/ ? " " $3 : "")
+            if ($1 == "chain" && $2 == "senders") command = "chain senders " $3
             print command
             for (i = 2; i <= NF; i++) if (match($i, /^--[a-z][a-z0-9._-]*/)) print command, substr($i, 1, RLENGTH) "=1"
                 else if ($i == "--") break

@@ -8,7 +8,7 @@ baton cluster wait --caught-up
 prints '"executed"' block http wait=executed
 prints '"hash"' block http since=
 until_true prints '"header"' block http GetBlock
-block forced-inclusion 'baton force'
+block forced-inclusion key=value
 until_true prints value curl -fsS 'http://127.0.0.1:9090/kv?key=key'
 
 baton pause

@@ -6,20 +6,12 @@ block cluster-plan 'operators/admin/env'
 write 2 launched
 block roster maintenance
 baton cluster roster maintenance off
-text_of upgrade --can-stop | ssh root@node2 bash -ex
+text_of by-hand --can-stop | ssh root@node2 bash -ex
 block certificates renew.sh
 block certificates --authority
 write 2 renewed
 for host in node{1..3}; do ssh "root@$host" systemctl stop baton; done
 unset BATON_REMOTE BATON_REMOTE_TLS
-
-if has_block keys copy-of-new-key; then
-    OLD=$(baton keys list --home cluster/chain | grep -oE '[0-9a-f]{64}')
-    NEW=$(ssh root@node1 baton keys add --generate --home /var/lib/baton --signer.passphrase_file /etc/baton.passphrase)
-    scp -qr "root@node1:/var/lib/baton/config/keys/$NEW" copy-of-new-key
-    block keys copy-of-new-key
-    [ -e "cluster/chain/config/keys/$NEW" ]
-fi
 
 # A second chain, without systemd.
 mkdir trial

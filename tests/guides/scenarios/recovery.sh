@@ -9,8 +9,8 @@ server=${process[lib/baton]}
 write 3 first
 until_true test -e archive/head.json
 profile=$(baton profile --home lib/baton | grep -oE '[0-9a-f]{64}')
-at 3 block joining --profile-hash 5f1c… "$profile" \
-    … "--home full --node.aggregator=false --da.address $DA --p2p.peers /ip4/10.0.0.3/tcp/7676/p2p/$(peer_id 3)"
+at 3 baton init --home full --node.aggregator=false --profile-hash "$profile" --da.address "$DA" \
+    --p2p.peers "/ip4/10.0.0.3/tcp/7603/p2p/$(peer_id 3)"
 launch 1 full
 sequencer=$server
 at 9 serve archive 'baton init' https://archive.example.org/my-chain "$PWD/archive"
@@ -46,16 +46,16 @@ restart() {
 }
 
 lose
-at 3 serve archive 'baton backup restore' s3://my-bucket/my-chain "$PWD/archive" 12D3KooW… "$(peer_id 9)"
+at 3 serve single-node s3:// s3://my-bucket/my-chain "$PWD/archive" 12D3KooW… "$(peer_id 9)"
 continues archived
 
 lose
-at 3 serve recovery --node.catchup_timeout /ip4/10.0.0.2/tcp/7676/p2p/12D3KooW… "/ip4/10.0.0.9/tcp/7676/p2p/$(peer_id 9)" \
+at 3 serve single-node --node.catchup_timeout /ip4/10.0.0.2/tcp/7676/p2p/12D3KooW… "/ip4/10.0.0.9/tcp/7676/p2p/$(peer_id 9)" \
     12D3KooW… "$(peer_id 1)"
 continues followed
 
 # The only peer is unreachable, so the operator names the last block.
-for page in recovery archive; do
+for page in single-node archive; do
     gone=$(peer_id 3)
     lose
     init 3 lib/baton --genesis genesis.json --signer-from backup/config --node.catchup_timeout 2m \
@@ -72,5 +72,5 @@ reply=$(curl -fsS --data trusted=yes 'http://10.0.0.3:9090/tx?wait=executed')
 holds 9 trusted
 until_true is_on_da "$(field height <<<"$reply")"
 at 4 baton init --home late --node.aggregator=false --genesis genesis.json --da.address "$DA" --da.namespace my-chain
-BATON_HOME=late at 4 serve recovery --node.trusted_block HEIGHT "$(field height <<<"$reply")" HASH "$(field header_hash <<<"$reply")"
+BATON_HOME=late at 4 serve lost-cluster --node.trusted_block HEIGHT "$(field height <<<"$reply")" HASH "$(field header_hash <<<"$reply")"
 holds 4 trusted

@@ -18,20 +18,17 @@ block signers softhsm2-util
 signs node1
 
 init 1 node1 --chain_id my-chain --signer.data_key_from 1
-block keys vault https://vault.example.com:8200 $VAULT_ADDR /run/secrets/ "$PWD/"
+block signers 'baton keys add' cluster/chain node1 https://vault.example.com:8200 $VAULT_ADDR /run/secrets/ "$PWD/"
 prints sequencer baton keys list --home node1
-cp -a node1/config old
-block signer-service --signer-from
-rm -r lib/baton-signer
 
 everywhere+=(signer.example 10.0.0.5)
 baton tls ca --out ca
-block signer-service 'baton tls node'
+block signers 'baton tls node'
 mkdir -p lib/baton{,-signer}/config
 cp -a signer-tls lib/baton-signer/config/tls
-cp -a n1-tls lib/baton/config/tls
-serve signer-service --listen
+baton tls node n1 --ca ca --out lib/baton/config/tls
+serve signers --listen
 until_true bash -c ': </dev/tcp/10.0.0.5/7340'
-export BATON_DA_ADDRESS=$DA
-block signer-service grpc
+baton init --home lib/baton --chain_id my-chain --da.address "$DA" --signer.signer_type grpc --signer.grpc.address 10.0.0.5:7340 \
+    --signer.grpc.ca_file config/tls/ca.pem --signer.grpc.cert_file config/tls/node.pem --signer.grpc.key_file config/tls/node.key
 signs lib/baton

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use sim::process::{CALM_FLAGS, Load, Members, TIMES, Wish, last_line};
+use sim::process::{CALM_FLAGS, Load, Members, TIMES, Wish};
 use tokio::time::{Instant, sleep};
 
 /// Default number of blocks that a new member lacks. `BATON_BEHIND` overrides it.
@@ -71,10 +71,7 @@ async fn is_caught_up(members: &Members) -> bool {
 }
 
 /// Starts three members with the old binary that `BATON_OLD` names. Upgrades two of them, downgrades these
-/// two again, and then upgrades all three.
-///
-/// Once a newer command version is active, a downgrade is impossible. The old binary must then report that
-/// version and write nothing.
+/// two again, upgrades all three, and downgrades all three.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_upgrade_rolls_through_and_back_under_load() {
     let check = "an_upgrade_rolls_through_and_back_under_load";
@@ -91,7 +88,7 @@ async fn an_upgrade_rolls_through_and_back_under_load() {
     members.start_all().await;
     let load = Load::over(&members.kv_urls(), &members.oracle, 3, Duration::from_millis(20));
     let program = |new: bool| if new { None } else { Some(old.as_path()) };
-    for (new, changed) in [(true, 0..2), (false, 0..2), (true, 0..3)] {
+    for (new, changed) in [(true, 0..2), (false, 0..2), (true, 0..3), (false, 0..3)] {
         for number in changed {
             members.terminate(number).await;
             members.set_program(number, program(new));
@@ -104,27 +101,6 @@ async fn an_upgrade_rolls_through_and_back_under_load() {
         }
         let height = members.height().await;
         members.reach(height + 5).await;
-    }
-    let versions = || async {
-        let known = members.get(0, "/raft/node").await.unwrap_or_default();
-        known["command_version"].as_u64().unwrap_or(0)
-    };
-    let before = versions().await;
-    let knows_more = u64::from(baton_messages::command::SHARED_VERSION) > before;
-    if knows_more {
-        members.until("entries of this version", || async { versions().await > before }).await;
-    }
-    let in_force = versions().await;
-    if number("BATON_OLD_VERSION").is_some_and(|old| old < in_force) {
-        members.terminate(2).await;
-        members.set_program(2, Some(&old));
-        members.start(2, &[]);
-        let code = members.ended(2, Duration::from_secs(30)).await;
-        assert_ne!(code, Some(0), "an older program runs on entries that it does not know");
-        assert!(last_line(&members.log(2)).contains(&format!("version {in_force}")), "{}", members.tail(2));
-        members.set_program(2, None);
-        members.start(2, &[]);
-        members.until("the member to catch up", || members.is_caught_up(2)).await;
     }
     load.stop().await;
     let found = members.verify().await;
@@ -141,9 +117,6 @@ async fn two_releases_hand_over_in_both_directions() {
             "scripts/upgrade.sh runs this",
         );
     };
-    let version =
-        std::process::Command::new(&old).arg("--version").output().expect("the old release runs").stdout;
-    let clock_reason = if String::from_utf8_lossy(&version).contains(" 0.2.") { "settings" } else { "clock" };
     let flags = [&CALM_FLAGS[..], &["--node.block_time=500ms"]].concat();
     let mut members = Members::new(Wish { program: Some(old), ..Wish::of(3, &flags) }).await;
     members.set_program(2, None);
@@ -163,11 +136,11 @@ async fn two_releases_hand_over_in_both_directions() {
         hand_off(&members, to).await;
     }
 
-    // The old members get a reason of a new kind in their own words.
+    // Both releases show the new member's reason.
     members.terminate(2).await;
     members.start(2, &[("BATON_CLOCK_OFFSET_MS", "28800000".to_owned())]);
     shows(&members, 2, "clock: this node's clock").await;
-    shows(&members, 0, &format!("n2 is not preferred as leader: {clock_reason}: this node's clock")).await;
+    shows(&members, 0, "n2 is not preferred as leader: clock: this node's clock").await;
 
     // A stopping leader takes the new member as a last resort, which hands over once an old one is better.
     hand_off(&members, 0).await;

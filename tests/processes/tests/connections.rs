@@ -103,8 +103,8 @@ async fn a_full_node_follows_a_changed_entry_of_etc_hosts() {
     let directory = tempfile::tempdir().expect("a directory");
     let hosts = own_hosts(directory.path(), &entries("127.0.0.2"));
     let mut members = Members::new(Wish::of(1, &CALM_FLAGS)).await;
-    let key = baton::keys::node_key(members.home(0)).expect("init made one");
-    let peer = format!("/dns/sequencer.test/tcp/{PORT}/p2p/{}", baton::p2p::peer_id(&key));
+    let key = baton_runtime::keys::node_key(members.home(0)).expect("init made one");
+    let peer = format!("/dns/sequencer.test/tcp/{PORT}/p2p/{}", baton_transport::p2p::peer_id(&key));
     let mut follower = Follower::of(&members.home(0).genesis(), &[("--evnode.p2p.peers", &peer)], &[]).await;
     follower.start();
     for ip in ["127.0.0.2", "127.0.0.3"] {

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton::config::recommended::RECOMMENDED;
-use baton::config::{Config, Env, Flags};
 use baton::wiring::Wiring;
 use baton_actors::availability::da_cost::{BlockFees, Meter, Pricing, UTIA_PER_TIA};
 use baton_actors::availability::da_submitter::batching::Batching;
 use baton_messages::da::Namespace;
+use baton_runtime::config::recommended::RECOMMENDED;
+use baton_runtime::config::{Config, Env, Flags};
 use sim::{Machine, Node, Plan, Power, sim_run};
 
 const SECOND: Duration = Duration::from_secs(1);

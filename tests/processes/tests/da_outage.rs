@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use baton::cli::place::open_options;
 use baton_messages::chain::DaHeaderEnvelope;
+use baton_runtime::place::open_options;
 use baton_storage::{Namespaces, Store};
 use rustix::process::Signal;
 use sim::process::{Follower, Load, PATIENCE, Site, is_logged, last_line, verify};

@@ -4,7 +4,7 @@
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::process::Stdio;
 
-use baton::devnet::TIME_OVER;
+use baton_devtools::devnet::TIME_OVER;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde_json::Value;
 use sim::process::{CALM, Devnet, PATIENCE, baton, free_ports, pid};

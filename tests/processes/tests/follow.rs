@@ -174,7 +174,7 @@ async fn a_full_node_follows_a_cluster_whose_leaders_are_killed() {
     follower.reach(members.height().await).await;
     assert_eq!(follower.status().await["follow"]["evidence"], json!(0), "one chain is seen from outside");
     follower.terminate().await;
-    let genesis = baton::genesis::load(&members.home(0).genesis()).expect("there is one");
+    let genesis = baton_base::genesis::load(&members.home(0).genesis()).expect("there is one");
     members.verify().await;
     same(&follower.hashes(), &hashes(members.home(0), &genesis), 30);
 }

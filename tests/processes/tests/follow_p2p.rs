@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use baton::cli::place::open_options;
 use baton_actors::execution::engine::Execution;
 use baton_actors::execution::engine::kv::{Config, Kv};
 use baton_messages::engine::InitChain;
 use baton_messages::types::Height;
+use baton_runtime::place::open_options;
 use baton_storage::Store;
 use serde_json::json;
 use sim::process::{Follower, Load, Members, Site, TIMES, Wish, hashes};
@@ -31,7 +31,7 @@ async fn engine_alone(site: &Site, blocks: u64) -> f64 {
     let genesis = site.genesis();
     let source = Store::open(open_options(&site.home, &genesis)).expect("the node has stopped");
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let home = baton::home::Home::new(directory.path().join("engine"));
+    let home = baton_base::home::Home::new(directory.path().join("engine"));
     std::fs::create_dir_all(home.data()).expect("it can be made");
     let own = Store::create(open_options(&home, &genesis), uuid::Uuid::from_u128(1)).expect("a new store");
     let mut engine = Kv::open(own.backend(), Config::default()).expect("it opens");
@@ -123,8 +123,8 @@ async fn a_gossiping_full_node_sees_one_chain_across_leader_kills() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
     // The full node syncs only from peers. Its one configured peer has a member's ID, but an address at which
     // nobody listens. So the full node cannot dial out, and the members must dial it.
-    let key = baton::keys::node_key(members.home(0)).expect("init made one");
-    let peer = format!("/ip4/127.0.0.1/tcp/1/p2p/{}", baton::p2p::peer_id(&key));
+    let key = baton_runtime::keys::node_key(members.home(0)).expect("init made one");
+    let peer = format!("/ip4/127.0.0.1/tcp/1/p2p/{}", baton_transport::p2p::peer_id(&key));
     let mut observer = Follower::of(&members.home(0).genesis(), &[("--evnode.p2p.peers", &peer)], &[]).await;
     let env = [("BATON_P2P_PEERS", observer.peer_address())];
     observer.start();
@@ -158,7 +158,7 @@ async fn a_gossiping_full_node_sees_one_chain_across_leader_kills() {
     assert!(gossip, "nothing was gossiped: {metrics}");
     observer.terminate().await;
     members.drain().await;
-    let genesis = baton::genesis::load(&members.home(0).genesis()).expect("there is one");
+    let genesis = baton_base::genesis::load(&members.home(0).genesis()).expect("there is one");
     members.verify().await;
     let (seen, chain) = (observer.hashes(), hashes(members.home(0), &genesis));
     assert!(seen.len() as u64 >= height);

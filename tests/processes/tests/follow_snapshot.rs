@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use baton::cli::place::open_options;
 use baton_messages::types::Height;
+use baton_runtime::place::open_options;
 use baton_storage::Store;
 use sim::process::{Follower, Load, Members, Wish, baton};
 use tokio::process::Command;
@@ -30,7 +30,7 @@ const CALM: [&str; 10] = [
 /// Returns two heights of a stopped full node: the height up to which its block bodies are pruned, and its
 /// tip.
 fn held(follower: &Follower) -> (Height, Height) {
-    let genesis = baton::genesis::load(&follower.home.genesis()).expect("init took it over");
+    let genesis = baton_base::genesis::load(&follower.home.genesis()).expect("init took it over");
     let store = Store::open(open_options(&follower.home, &genesis)).expect("the store opens");
     let reader = store.reader();
     let held = (reader.pruned(), reader.tip().height);

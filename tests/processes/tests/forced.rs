@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use baton::cli::place::open_options;
 use baton_messages::types::{Height, Tx};
+use baton_runtime::place::open_options;
 use baton_storage::{Namespaces, Store};
 use sim::process::{Child, Follower, Site};
 

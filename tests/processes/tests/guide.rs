@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use baton::admin::show::HEADINGS;
+use baton_web::admin::show::HEADINGS;
 use sim::process::{EvNode, baton, free_ports};
 use sim::skip;
 

@@ -10,13 +10,12 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use baton::config::{Env, Flags, Settings};
-use baton::home::Home;
-use baton::import::judge::Refusal;
+use baton_base::home::Home;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
-use serde_json::Value;
-use serde_json::json;
+use baton_runtime::config::{Env, Flags, Settings};
+use baton_tools::import::judge::Refusal;
+use serde_json::{Value, json};
 use sim::process::{Child, EvNode, FEES, Follower, Geth, PATIENCE, Site, baton, free_ports, hashes};
 use sim::skip;
 use tempfile::TempDir;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use baton::cli::place::open_options;
-use baton::home::Home;
+use baton_base::home::Home;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
+use baton_runtime::place::open_options;
 use baton_storage::{FollowError, Store};
 use serde_json::{Value, json};
 use sim::process::{EvNode, Follower, Load, Members, Site, TIMES, Wish, hashes};
@@ -117,8 +117,8 @@ async fn a_killed_light_node_resumes_and_serves_another_light_node() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_light_node_of_a_cluster_sees_one_chain_across_leader_kills() {
     let mut members = Members::new(Wish::of(3, &TIMES)).await;
-    let key = baton::keys::node_key(members.home(0)).expect("init made one");
-    let peer = format!("/ip4/127.0.0.1/tcp/1/p2p/{}", baton::p2p::peer_id(&key));
+    let key = baton_runtime::keys::node_key(members.home(0)).expect("init made one");
+    let peer = format!("/ip4/127.0.0.1/tcp/1/p2p/{}", baton_transport::p2p::peer_id(&key));
     let genesis = members.home(0).genesis();
     let mut light = Follower::of(&genesis, &[("--evnode.p2p.peers", &peer)], &LIGHT).await;
     // Every member dials the light node and gossips to it.
@@ -151,7 +151,7 @@ async fn a_light_node_of_a_cluster_sees_one_chain_across_leader_kills() {
     assert_eq!(status["follow"]["evidence"], json!(0), "P1: two headers of one height: {status}");
     light.terminate().await;
     members.drain().await;
-    let genesis = baton::genesis::load(&genesis).expect("there is one");
+    let genesis = baton_base::genesis::load(&genesis).expect("there is one");
     members.verify().await;
     same(&header_hashes(&light.home, &genesis), &hashes(members.home(0), &genesis), height);
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use baton::rpc::Limits;
-use baton::rpc::serve::raise_open_files;
 use baton_messages::da::Namespace;
+use baton_web::rpc::Limits;
+use baton_web::rpc::serve::raise_open_files;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
 use sim::process::{Child, Footprint, Site, free_ports};

@@ -214,7 +214,7 @@ async fn the_devnets_url_survives_the_kill_that_it_suggests() {
     kill_process(leader.and_then(Pid::from_raw).expect("a kill is suggested"), Signal::KILL)
         .expect("it runs");
     let key = Key::new(FIRST_KEY).expect("a constant is a key");
-    transfer(&eth, baton::devnet::plan::ETH_CHAIN_ID, &key, 1).await;
+    transfer(&eth, baton_devtools::devnet::plan::ETH_CHAIN_ID, &key, 1).await;
     let height = eth.height().await + 1;
     while quantity::<u64>(&socket.notification().await.expect("the socket stays open")["number"]) < height {}
     timeout(PATIENCE, follow(&eth, &filter, &mut last, height)).await.expect("the filter continues");

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use baton::admin::protocol::Answer;
-use baton::home::Home;
 use baton_actors::support::journal::{self, Event};
-use baton_messages::command::PAUSE_VERSION;
+use baton_base::home::Home;
+use baton_messages::command::SHARED_VERSION;
 use baton_messages::types::{Hash, Height};
+use baton_web::admin::protocol::Answer;
 use reqwest::{Client, Method};
 use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
@@ -214,7 +214,7 @@ async fn leadership_moves_on_command_and_after_a_kill_and_is_audited() {
         assert!(Instant::now() < deadline, "to {to}: {failover}");
     };
 
-    let can_pause = |status: &Value| status["command_version"].as_u64() >= Some(PAUSE_VERSION.into());
+    let can_pause = |status: &Value| status["command_version"].as_u64() >= Some(SHARED_VERSION.into());
     site.until_cluster(&from, "entries that can say a pause", can_pause).await;
     let paused = site.order(&["pause", "--reason", "a look"], 0).await;
     site.until_cluster(&paused, "the pause", |status| status["pause"].is_string()).await;

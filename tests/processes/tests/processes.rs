@@ -2,7 +2,6 @@
 //!
 //! They share one binary, because each test binary links the whole node.
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
-#![allow(clippy::disallowed_types, reason = "only the locks of the node are checked")]
 
 mod any_language;
 mod backup;
@@ -70,6 +69,7 @@ mod plan_networks;
 mod production;
 mod pruned_space;
 mod released_guides;
+mod released_stores;
 mod signer_service;
 mod signers;
 mod simulated_settings;

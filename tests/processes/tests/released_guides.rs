@@ -1,4 +1,4 @@
-//! Runs the main guides of earlier releases against this binary. `make nightly` runs the others.
+//! Runs the main guides of the last release against this binary. `make nightly` runs the others.
 
 use std::process::{Command, Stdio};
 
@@ -35,4 +35,9 @@ fn released_guides_rotate_the_key() {
 #[test]
 fn released_guides_restore_a_backup() {
     follow("released_guides_restore_a_backup", "backup");
+}
+
+#[test]
+fn released_guides_change_the_fees() {
+    follow("released_guides_change_the_fees", "fees");
 }

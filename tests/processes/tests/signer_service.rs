@@ -97,7 +97,7 @@ async fn chain_and_guard_survive_a_kill_of_the_signer_service() {
     std::fs::copy(site.home.guard(), root.join("s/config/guard")).unwrap();
     expect_exit(root, copy, 0).await;
     expect_exit(root, "signer guard --home @/t", 0).await;
-    let guarded = baton::keys::show_guard(&site.home).unwrap().hash.unwrap();
+    let guarded = baton_runtime::keys::show_guard(&site.home).unwrap().hash.unwrap();
     assert!(last_line(&root.join("log")).ends_with(&guarded));
 }
 

@@ -1,9 +1,9 @@
 //! Compares the simulation's settings with the binary's table.
 
-use baton::config::key::Treatment;
-use baton::config::recommended::RECOMMENDED;
-use baton::config::table::KEYS;
 use baton_messages::relay::Acknowledge;
+use baton_runtime::config::key::Treatment;
+use baton_runtime::config::recommended::RECOMMENDED;
+use baton_runtime::config::table::KEYS;
 use sim::themes::lasting::settings::{EXCLUDED, VARIED};
 
 fn covers(pattern: &str, key: &str) -> bool {

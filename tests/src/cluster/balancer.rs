@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Actor;
-use baton_actors::world::Clock;
 use baton_messages::reads::Stage;
 use baton_messages::types::Tx;
+use baton_ports::world::Clock;
 use baton_web::rpc::Condition;
 use baton_web::status::{Board, Config, Links};
 
@@ -48,7 +48,6 @@ async fn unready(node: &Node, stale_after: Duration) -> Vec<String> {
 
 impl Cluster {
     /// Returns the reasons why a member is not ready.
-    #[doc(hidden)]
     pub fn unready(&mut self, index: usize) -> Vec<String> {
         let stale_after = self.plan.block_time * 5;
         let reasons = self.ask(index, move |node| async move { unready(&node, stale_after).await });

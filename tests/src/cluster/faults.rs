@@ -416,7 +416,7 @@ impl Cluster {
     pub(crate) fn has_met(&self, who: usize, other: usize) -> bool {
         let (storage, life) = (self.hosts[other].storage(), self.hosts[other].boot());
         let seen = self.hosts[who].with_machine(|machine| {
-            let lives = machine.lives.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+            let lives = machine.lives.lock();
             lives.get(&storage).map(|life| life.boot)
         });
         seen == Some(life)

@@ -227,7 +227,6 @@ impl Cluster {
     }
 
     /// Starts a restored sequencer in the place of the full node. `peers` is its `p2p.peers`.
-    #[doc(hidden)]
     pub fn start_restore(&mut self, sources: Sources, peers: Vec<String>, replay_window: u64) {
         let machine = self.hosts[0].machine().another(FULL);
         let full = self.make_full(FULL_NAME.to_owned(), machine, sources, false, None);
@@ -242,7 +241,6 @@ impl Cluster {
     /// # Panics
     ///
     /// Panics if no restore has started, or if its store refuses the takeover.
-    #[doc(hidden)]
     #[must_use]
     pub fn finish_restore(mut self, refetches_from: Option<Height>) -> Self {
         let votes = self.hosts.iter().filter_map(|host| host.vote());
@@ -262,7 +260,7 @@ impl Cluster {
         continuation.refetches_from = refetches_from;
         let writer = store.writer(Box::new(|_| {}));
         let own = member(0, &machine);
-        block_on(writer.take_over_with(height, hash, own, Uuid::from_u128(7), term, continuation))
+        block_on(writer.take_over(height, hash, own, Uuid::from_u128(7), term, continuation))
             .expect("the store has a signed tip");
         drop((writer, store));
         self.restored(machine)

@@ -1,10 +1,11 @@
 //! Simulates the duration of disk syncs: a sync can return at once, take time, or hang.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_storage::backend::SyncContinuation;
 use baton_storage::memory::SyncWait;
+use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -37,7 +38,7 @@ impl SyncGate {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Sets the duration of each later sync. `None` restores the normal duration.

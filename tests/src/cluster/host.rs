@@ -9,11 +9,11 @@ use std::time::Duration;
 use actix::Addr;
 use baton_actors::consensus::raft::Bootstrap;
 use baton_actors::signing::signer::slot::Slots;
-use baton_actors::world::World;
-use baton_messages::command::{COMMAND_VERSION, SHARED_VERSION};
+use baton_messages::command::COMMAND_VERSION;
 use baton_messages::engine::EngineError;
 use baton_messages::relay::Acknowledge;
 use baton_messages::types::{Member, MemberId, Tip};
+use baton_ports::world::World;
 use baton_storage::memory::Disk;
 use baton_storage::raft_types::Vote;
 use baton_storage::{OpenError, Store};
@@ -380,11 +380,7 @@ impl Host {
     ///
     /// A member that has acknowledged transactions locally holds them beside the leader's shared ones.
     pub(super) fn queue_limit(&self) -> i64 {
-        let is_mixed = match self.plan.tuning.quorum_nodes {
-            0 => false,
-            Tuning::ALL_NODES => !self.plan.command_versions.is_empty(),
-            _ => true,
-        };
+        let is_mixed = !matches!(self.plan.tuning.quorum_nodes, 0 | Tuning::ALL_NODES);
         i64::try_from(self.plan.queue_txs).unwrap_or(i64::MAX).saturating_mul(1 + i64::from(is_mixed))
     }
 
@@ -393,17 +389,8 @@ impl Host {
         self.plan.tuning.acknowledges_by_quorum(self.index)
     }
 
-    /// Returns whether the cluster began with a release that has neither shared queue nor consistent reads.
-    pub(super) fn began_older(&self) -> bool {
-        self.plan.command_versions.values().any(|version| *version < SHARED_VERSION)
-    }
-
     pub(crate) fn owed(&self) -> Owed {
-        match (self.acknowledges_by_quorum(), self.began_older()) {
-            (false, _) => Owed::Local,
-            (true, false) => Owed::Quorum,
-            (true, true) => Owed::QuorumAfterUpgrade,
-        }
+        if self.acknowledges_by_quorum() { Owed::Quorum } else { Owed::Local }
     }
 
     /// Counts the node's state as shown to clients.

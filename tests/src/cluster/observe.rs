@@ -126,7 +126,7 @@ fn wrap<T: 'static>(slot: &mut Option<Between<T>>, outer: impl FnOnce(T) -> T + 
 /// state to be in the node's store, and the test's engine does not keep its state there.
 pub(super) fn adjust_history(wiring: &mut Wiring, adjust: impl FnOnce(&mut Wiring)) {
     let adapter = wiring.parts.da.clone().map(|layer| {
-        DaPorts::of(&Da::new(layer, wiring.settings.da.clone(), wiring.metrics.da.clone()).start())
+        DaPorts::of(&Da::new(layer, wiring.settings.da.clone(), wiring.metrics.da.clone(), None).start())
     });
     wiring.da.clone_from(&adapter);
     let engine_token = Arc::new(());

@@ -8,7 +8,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use baton_actors::execution::barrier;
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::reads::{ReadError, Stage};
 use baton_messages::types::{Height, LogIndex};
 
@@ -65,11 +64,7 @@ impl Readers {
     /// Performs and checks one read. Returns the height that it shows.
     async fn read(&self, host: &Host, node: &Node, stage: Stage) -> Result<Height, ReadError> {
         self.show(host, node);
-        // The history decides whether the promise is in force. After an upgrade, a log entry begins it.
-        let is_owed = !host.began_older()
-            || node.reader().command_version() >= SHARED_VERSION
-            || node.reader().has_belonged() == Ok(false);
-        let (power, floor) = (host.power(), self.shown.get().filter(|_| is_owed));
+        let (power, floor) = (host.power(), self.shown.get());
         node.ports().reads.wait(stage).await?;
         let height = match stage {
             Stage::Executed if !host.is_witness() => node.tip().height.min(host.executions().reached()),

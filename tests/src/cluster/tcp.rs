@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use baton_actors::consensus::raft::transport::Transport;
-use baton_actors::world::World;
 use baton_messages::types::Member;
+use baton_ports::world::World;
 use baton_storage::Store;
 use baton_transport::cluster::net::Listen;
 use baton_transport::cluster::{

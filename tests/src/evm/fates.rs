@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use alloy_primitives::{Address, B256, U256};
-use baton_evm_engine::pool::{Config, Fate, Order, PendingTx, Status};
+use baton_evm_engine::pool::{Config, Fate, Order, Status};
 use baton_evm_engine::rules::envelope::Sent;
+use baton_evm_engine::rules::pending::PendingTx;
 use baton_evm_engine::state::tables::Account;
 use baton_evm_engine::state::{self, records};
 use baton_messages::types::Hash;

@@ -4,7 +4,7 @@ mod model;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, Bytes, U256, address, keccak256};
@@ -171,11 +171,11 @@ impl GovernedChain {
 
     /// Replaces the file that the full node reads at its next start.
     pub(crate) fn give(&self, rules: &Rules) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = rules.clone();
+        *self.0.lock() = rules.clone();
     }
 
     fn rules(&self) -> Rules {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 }
 

@@ -2,14 +2,15 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
 use baton_actors::execution::engine::Execution;
-use baton_evm_engine::pool::{Config, Ledger, Metrics, Order, PendingTx, Pool, Reading, StoreLedger};
+use baton_evm_engine::pool::{Config, Ledger, Metrics, Order, Pool, Reading, StoreLedger};
+use baton_evm_engine::rules::pending::PendingTx;
 use baton_evm_engine::rules::tx::Refusal;
 use baton_evm_engine::state::records;
 use baton_evm_engine::{Chain, EvmHandle};
@@ -17,6 +18,7 @@ use baton_messages::engine::EngineError;
 use baton_messages::types::{Hash, Tx};
 use baton_storage::{Backend, Reader};
 use baton_wiring::wiring;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
 
@@ -64,7 +66,7 @@ impl Boot {
     }
 
     pub(super) fn opened(&self) -> Option<Arc<dyn Backend>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.state.lock().clone()
     }
 
     pub(super) fn state(&self) -> Arc<dyn Backend> {
@@ -78,7 +80,7 @@ impl Boot {
 
 impl SimApp for Boot {
     fn open(&self, state: Arc<dyn Backend>) -> Result<Box<dyn Execution>, EngineError> {
-        *self.state.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&state));
+        *self.state.lock() = Some(Arc::clone(&state));
         open_with(self.node, state, self.shared.clone(), self.record.clone())
     }
 
@@ -92,7 +94,7 @@ struct SharedFates(Arc<Mutex<Fates>>);
 
 impl SharedFates {
     fn lock(&self) -> MutexGuard<'_, Fates> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

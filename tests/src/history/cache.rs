@@ -1,7 +1,9 @@
 //! Caches the outcomes of the histories that have run in this process.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
 
 use super::{History, Outcome};
 
@@ -11,7 +13,7 @@ type Once = Arc<OnceLock<Arc<Outcome>>>;
 /// history, waits for its result.
 pub(super) fn outcome(seed: u64) -> Arc<Outcome> {
     static CACHE: Mutex<BTreeMap<u64, Once>> = Mutex::new(BTreeMap::new());
-    let cached = CACHE.lock().unwrap_or_else(PoisonError::into_inner).entry(seed).or_default().clone();
+    let cached = CACHE.lock().entry(seed).or_default().clone();
     let run = || {
         let outcome = History::of(seed).run();
         // The event log is large, and is needed only if a promise was broken.

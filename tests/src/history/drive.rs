@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use baton_messages::command::{PAUSE_VERSION, SHARED_VERSION};
+use baton_messages::command::COMMAND_VERSION;
 use baton_messages::types::{Hash, Height};
 use baton_storage::runtime::seed_rng;
 use baton_wiring::wiring::Wiring;
@@ -152,8 +152,7 @@ impl Driver {
     fn new(history: &History, app: ChainApp, adjust: Adjust) -> Self {
         let shape = &history.shape;
         let usual = shape.weather.weather();
-        // With acknowledgements by quorum, the upgrade is the one that activates them.
-        let newer_version = if shape.tuning.quorum_nodes == 0 { PAUSE_VERSION } else { SHARED_VERSION };
+        let newer_version = COMMAND_VERSION;
         let command_versions: BTreeMap<usize, u8> = if shape.older.is_empty() {
             BTreeMap::new()
         } else {

@@ -16,7 +16,6 @@ use crate::cluster::ENDED_AT;
 
 /// A fault that a themed history has injected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Injected {
     /// The position among the faults that the seed draws.
     pub number: usize,
@@ -98,7 +97,6 @@ impl Faults {
 
 /// The result of a themed history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Report {
     /// The first broken promise.
     pub broken: Option<Broken>,

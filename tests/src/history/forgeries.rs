@@ -2,10 +2,9 @@
 //! to DA.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::following::p2p::network::AskFailure;
 use baton_actors::signing::signer::key::{Key, data_key};
 use baton_messages::chain::{
     DaHeaderEnvelope, Header, P2pData, P2pSignedHeader, SignedData, SignedHeader, Signer,
@@ -15,8 +14,10 @@ use baton_messages::genesis::Genesis;
 use baton_messages::types::{Height, Timestamp, Tx};
 use baton_messages::wire::exchange::{HeaderRequest, HeaderResponse};
 use baton_messages::wire::p2p::Service;
+use baton_ports::p2p::network::AskFailure;
 use baton_storage::Reader;
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use crate::key::Keys;
@@ -87,7 +88,7 @@ impl Forger {
     }
 
     fn known(&self) -> MutexGuard<'_, ChainCopy> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     /// Copies the new signed blocks from a member's store.

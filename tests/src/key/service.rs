@@ -1,11 +1,12 @@
 //! An external key service, such as a KMS, in virtual time.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_actors::signing::signer::key::{Key, KeyFailure, Signing, Urgency};
 use baton_messages::chain::Header;
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -49,7 +50,7 @@ pub struct KeyService(Arc<Mutex<State>>);
 
 impl KeyService {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Sets or clears the fault for new requests. Keys in memory are not affected.

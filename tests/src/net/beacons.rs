@@ -8,7 +8,7 @@ use baton_messages::types::Member;
 use tokio::time::{Instant, sleep, sleep_until};
 use uuid::Uuid;
 
-use super::{Arrival, Endpoint, Stream, locked};
+use super::{Arrival, Endpoint, Stream};
 
 /// A beacon in transit.
 pub(super) struct Beacon {
@@ -44,7 +44,7 @@ impl Beacons {
 
 impl Endpoint {
     pub(super) fn set_beacons(&self, receivers: Vec<Member>, limit: Duration) {
-        let mut beacons = locked(&self.beacons);
+        let mut beacons = self.beacons.lock();
         beacons.receivers = receivers;
         beacons.limit = limit;
         if !beacons.is_sending && !beacons.receivers.is_empty() {
@@ -61,7 +61,7 @@ impl Endpoint {
     /// Sends one beacon to each receiver. Returns the time until the next round, or `None` without receivers.
     fn send_round(&self) -> Option<Duration> {
         let from = self.own().storage;
-        let mut beacons = locked(&self.beacons);
+        let mut beacons = self.beacons.lock();
         let mut net = self.net.lock();
         for to in &beacons.receivers {
             if !net.is_held(&self.address, &to.address)
@@ -82,7 +82,7 @@ impl Endpoint {
 
     pub(super) async fn receive_beacon(self, Beacon { from, limit, due }: Beacon) {
         sleep_until(due).await;
-        let mut beacons = locked(&self.beacons);
+        let mut beacons = self.beacons.lock();
         beacons.record_data(from);
         beacons.last_beacons.insert(from, (Instant::now(), limit));
     }

@@ -7,12 +7,12 @@
 //! The model has no task: every access first accounts for the time since the previous one.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use baton_actors::consensus::raft::transport::Class;
 use baton_actors::consensus::raft::transport::progress::PROGRESS_INTERVAL;
 use baton_transport::cluster::Limits;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 
 /// Undelivered bytes above which a connection takes no further call. A call that ends before then is never sent.
@@ -126,7 +126,7 @@ pub(super) struct Wires(Mutex<State>);
 
 impl Wires {
     fn state(&self) -> MutexGuard<'_, State> {
-        let mut state = super::locked(&self.0);
+        let mut state = self.0.lock();
         if !state.rates.is_empty() {
             state.advance();
         }

@@ -10,16 +10,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use baton_actors::retention::archive::{Archive, HEAD, HEAD_COPY, Head, NEWEST, Objects};
-use baton_actors::world::Clock;
 use baton_messages::codec;
 use baton_messages::snapshot::Manifest;
 use baton_messages::types::{Hash, Height, Timestamp};
+use baton_ports::world::Clock;
 use bytes::Bytes;
 use futures::stream::BoxStream;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::cluster::Executions;
 use crate::run::SimClock;
@@ -242,7 +243,7 @@ pub(crate) struct Claims(Arc<Mutex<Record>>);
 
 impl Claims {
     fn lock(&self) -> MutexGuard<'_, Record> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Returns one member's connection to `archive`, which checks each request and takes no time of its own.

@@ -1,10 +1,9 @@
 //! The scratch store of a replay, on a disk in memory that lasts for one boot.
 
-use std::sync::{Mutex, PoisonError};
-
 use baton_actors::execution::engine::Execution;
 use baton_actors::retention::history::replay::Scratch;
 use baton_storage::Store;
+use parking_lot::Mutex;
 
 use super::Machine;
 
@@ -19,14 +18,14 @@ impl MemoryScratch {
 
 impl Scratch for MemoryScratch {
     fn open(&self) -> Result<(Store, Box<dyn Execution>), String> {
-        let machine = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let machine = self.0.lock();
         let store = machine.open();
         let engine = machine.open_engine(&store);
         Ok((store, engine))
     }
 
     fn remove(&self) -> Result<(), String> {
-        let mut machine = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut machine = self.0.lock();
         *machine = machine.another(0);
         Ok(())
     }

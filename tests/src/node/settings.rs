@@ -16,7 +16,6 @@ use uuid::Uuid;
 use super::{Plan, QUEUE_BYTES, QUEUE_TXS, REPLAY_WINDOW};
 
 /// Returns the choices that `baton init` writes for a member, with times and sizes that suit a run of seconds.
-#[doc(hidden)]
 #[must_use]
 pub fn recommended() -> Options {
     Options {
@@ -57,7 +56,7 @@ pub fn recommended() -> Options {
     }
 }
 
-/// Returns the options of a home that lacks those choices. Tests that were written for an earlier release rely on
+/// Returns the options of a home that lacks those choices. Many tests rely on
 /// them, for example on a first transaction being accepted at once.
 pub(super) fn unset() -> Options {
     Options {

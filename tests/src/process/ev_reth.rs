@@ -16,7 +16,7 @@
 //! in `engine_newPayload`.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use alloy_consensus::{Transaction, TxEnvelope};
 use alloy_primitives::{B256, Bytes, U64, U256};
@@ -28,6 +28,7 @@ use baton_evm_engine::rules::ev_tx::SignedEvTx;
 use baton_evm_engine::rules::senders::Senders;
 use baton_evm_engine::rules::tx;
 use baton_messages::types::Hash;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 
 use super::geth::Geth;
@@ -97,7 +98,7 @@ impl EvReth {
     ///
     /// Panics if the proxy has panicked.
     pub fn set_next_proposer(&self, number: u64, proposer: B256) {
-        self.memory.lock().expect("nothing panics").proposers.insert(number, proposer);
+        self.memory.lock().proposers.insert(number, proposer);
     }
 
     /// Behaves as after a restart at block `number`, up to which blocks are now read from the database.
@@ -106,7 +107,7 @@ impl EvReth {
     ///
     /// Panics if the proxy has panicked.
     pub fn restart_at(&self, number: u64) {
-        self.memory.lock().expect("nothing panics").restarted_at = number;
+        self.memory.lock().restarted_at = number;
     }
 
     /// Returns the URL that serves both the Engine API and Ethereum's JSON-RPC.
@@ -148,7 +149,7 @@ fn is_fatal(raw: &[u8], base_fee: u64) -> bool {
 
 impl Proxy {
     fn memory(&self) -> MutexGuard<'_, Memory> {
-        self.memory.lock().expect("nothing panics")
+        self.memory.lock()
     }
 
     async fn answer(&self, request: &Value, token: Option<&str>) -> Value {

@@ -1,8 +1,9 @@
 //! Measures stalls of the whole machine, such as those caused by CPU overload.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 /// A background task that sleeps repeatedly, and records each late wake-up as a stall.
@@ -22,7 +23,7 @@ impl Stalls {
                 sleep(step).await;
                 let late = began.elapsed().saturating_sub(step);
                 if late > Duration::from_millis(10) {
-                    found.lock().expect("nobody panics with it").push((began, late));
+                    found.lock().push((began, late));
                 }
             }
         });
@@ -32,7 +33,7 @@ impl Stalls {
     /// Returns the total duration of the stalls since `then`.
     #[must_use]
     pub fn since(&self, then: Instant) -> Duration {
-        let seen = self.1.lock().expect("nobody panics with it");
+        let seen = self.1.lock();
         seen.iter().filter(|(at, _)| *at >= then).map(|(_, late)| *late).sum()
     }
 }

@@ -20,7 +20,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use baton_messages::cluster::MemberChange;
-use baton_messages::command::{COMMAND_VERSION, Command, SHARED_VERSION};
+use baton_messages::command::Command;
 use baton_messages::types::{Height, Term};
 use baton_storage::memory::Keep;
 use baton_storage::{Continuation, Namespaces, Reader};
@@ -56,8 +56,8 @@ enum Step {
     Retention(Option<u64>),
     /// A rolling restart moves the chain to another namespace.
     DaMove,
-    /// A member runs an earlier release for a while.
-    EarlierRelease,
+    /// A member restarts, and leads.
+    RestartAndLead,
     /// All machines are lost. A backup continues the chain, and two new members join.
     Restore,
     /// A rolling restart moves the chain to the second DA network.
@@ -88,12 +88,12 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
             retention,
             retention,
             Step::DaMove,
-            Step::EarlierRelease,
+            Step::RestartAndLead,
             Step::Restore,
         ];
         let step = history.rng.pick(&faults.subset(&steps));
         let step = history.vary(step, &mut roles_rng);
-        let must_lead = matches!(step, Step::Replace | Step::EarlierRelease);
+        let must_lead = matches!(step, Step::Replace | Step::RestartAndLead);
         let victims = if must_lead { history.engines() } else { history.members() };
         let victim = history.rng.pick(&victims);
         let detail = format!("{step:?}, n{victim}, {roles:?}");
@@ -228,14 +228,12 @@ impl Driver {
                 self.roll(|_, _| {});
             }
             Step::DaMove => self.with_repost(Self::move_namespaces),
-            Step::EarlierRelease => {
-                for version in [SHARED_VERSION, COMMAND_VERSION] {
-                    self.cluster.kill(victim);
-                    self.cluster.restart_knowing(victim, version);
-                    self.require_eligibility();
-                    self.cluster.elect(victim);
-                    self.pass(4);
-                }
+            Step::RestartAndLead => {
+                self.cluster.kill(victim);
+                self.cluster.restart(victim);
+                self.require_eligibility();
+                self.cluster.elect(victim);
+                self.pass(8);
             }
             Step::Restore => return self.restore(),
             Step::NetworkMove => self.with_repost(Self::move_network),
@@ -311,7 +309,7 @@ impl Driver {
             .expect("a backup");
         let writer = machine.open().writer(Box::new(|_| {}));
         let (founder, cluster_id) = (member(0, &machine), Uuid::from_u128(7));
-        block_on(writer.take_over_with(tip.height, tip.hash, founder, cluster_id, term, continuation))
+        block_on(writer.take_over(tip.height, tip.hash, founder, cluster_id, term, continuation))
             .expect("a restore");
         drop(writer);
 

@@ -3,8 +3,8 @@
 
 use actix::{Handler, ResponseFuture};
 use baton_actors::following::da_retriever::{self, DaRetriever};
-use baton_messages::da::{AwaitDaBlock, Blob, DaError, DaHead, GetBlobs, GetDaHead, Namespace};
-use baton_messages::follow::{DaHint, Offer, RetrievalChanged, Taken};
+use baton_messages::da::{AwaitDaBlock, Blob, DaError, DaHead, GetBlobs, GetDaHead, GetDaHeader, Namespace};
+use baton_messages::follow::{DaHint, DaPruned, Offer, RetrievalChanged, Taken};
 
 use super::*;
 
@@ -82,6 +82,8 @@ impl Rig {
         let links = da_retriever::Links {
             get: line.start().recipient(),
             head: probe(|_: &GetDaHead| Ok(DaHead { height: DaHeight(100_000), ..Default::default() })).0,
+            header: probe(|_: &GetDaHeader| panic!("DA has pruned nothing")).0,
+            pruned: probe(|_: &DaPruned| panic!("DA has pruned nothing")).0,
             announced: probe(|_: &AwaitDaBlock| Err(DaError::Other("nothing".to_owned()))).0,
             offer,
             state: state_link,
@@ -99,7 +101,9 @@ impl Rig {
             reply_within: REPLY,
             taken_within: REPLY,
         };
-        let retriever = DaRetriever::new(config, links, da_retriever::Metrics::default()).start();
+        let retriever =
+            DaRetriever::new(config, links, da_retriever::Metrics::default(), da_retriever::Start::default())
+                .start();
         Self { retriever, offered, state }
     }
 
@@ -198,6 +202,8 @@ fn a_reset_da_layer_is_read_again_from_the_start() {
                 })
             })
             .0,
+            header: probe(|_: &GetDaHeader| panic!("DA has pruned nothing")).0,
+            pruned: probe(|_: &DaPruned| panic!("DA has pruned nothing")).0,
             announced: probe(|_: &AwaitDaBlock| Err(DaError::Other("nothing".to_owned()))).0,
             offer,
             state: probe(|_: &RetrievalChanged| ()).0,
@@ -221,8 +227,8 @@ fn a_reset_da_layer_is_read_again_from_the_start() {
         };
         let start = |from, held| {
             let config = da_retriever::Config { from: DaHeight(from), ..config.clone() };
-            let retriever = DaRetriever::new(config, links.clone(), da_retriever::Metrics::default());
-            retriever.held(DaHeight(1), held).start()
+            let start = da_retriever::Start { held, ..Default::default() };
+            DaRetriever::new(config, links.clone(), da_retriever::Metrics::default(), start).start()
         };
         let first = start(1, None);
         pass(5_000).await;

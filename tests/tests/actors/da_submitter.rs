@@ -120,9 +120,8 @@ impl Rig {
             pool_blocks: self.pool_blocks,
             gas_price: String::new(),
         };
-        let (links, metrics, reader) =
-            (self.links.clone(), da_submitter::Metrics::default(), self.stage.reader());
-        child::spawn("da submitter", |_| DaSubmitter::new(config, links, metrics, world(), reader, GRANT))
+        let setup = bare::da_submitter(config, self.links.clone(), world(), self.stage.reader());
+        child::spawn("da submitter", |_| DaSubmitter::from_setup(setup, GRANT))
     }
 
     /// Passes each submission to `refusal` first. If `refusal` returns an error, the submission fails with

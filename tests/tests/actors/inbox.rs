@@ -72,9 +72,9 @@ impl Rig {
         };
         let metrics = inbox::Metrics::default();
         let links = inbox::Links { get, head };
-        let inbox = Inbox::new(config, links, metrics.clone(), world(), stage.reader())
-            .with_start(DaHeight(layer.start))
-            .start();
+        let inbox =
+            Inbox::new(config, links, metrics.clone(), world(), stage.reader(), DaHeight(layer.start))
+                .start();
         Self { stage, layer, inbox, read, metrics }
     }
 

@@ -19,13 +19,12 @@ mod timekeeper;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler, Recipient, ResponseFuture};
 use baton_actors::leadership::child::{self, Child};
 use baton_actors::signing::signer::key::{FileKey, Key};
-use baton_actors::world::{Clock, World};
 use baton_messages::chain::Block;
 use baton_messages::cluster::{
     BroadcastCondition, Campaign, CollectDaHeads, Condition, ConditionReceived, FetchBlocks, FetchError,
@@ -57,12 +56,14 @@ use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 use baton_messages::types::{
     DaHeight, Hash, Height, Member, MemberId, Place, Role, StateRoot, Term, Timestamp, Tip, Tx,
 };
+use baton_ports::world::{Clock, World};
 use baton_storage::Backfill;
 use baton_storage::backend::SyncContinuation;
 use baton_storage::memory::{Disk, EffectOutcome, Keep};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng};
-use sim::{GRANT, Probe, SimClock, Stage, is_alone, probe, root_of, sim_run, tx};
+use sim::{GRANT, Probe, SimClock, Stage, bare, is_alone, probe, root_of, sim_run, tx};
 
 const REPLY: Duration = Duration::from_secs(5);
 

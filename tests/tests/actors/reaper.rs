@@ -15,7 +15,8 @@ fn config() -> reaper::Config {
 
 fn start(pending_txs: Recipient<PendingTxs>, submit_txs: Recipient<SubmitTxs>) -> Child {
     let links = reaper::Links { pending_txs, submit_txs };
-    child::spawn("reaper", |_| Reaper::new(config(), links, reaper::Metrics::default())).1
+    let setup = reaper::Setup { config: config(), links, metrics: reaper::Metrics::default() };
+    child::spawn("reaper", |_| Reaper::from_setup(setup)).1
 }
 
 #[test]

@@ -353,10 +353,8 @@ fn texts(sent: &[ForwardTxs]) -> Vec<Vec<String>> {
 }
 
 fn witness(stage: &Stage, forward: Option<actix::Recipient<ForwardTxs>>) -> Addr<Sequencer> {
-    let (links, metrics) = (sequencer::Links { forward, ..Default::default() }, Default::default());
-    Sequencer::new(small(), links, metrics, &world(), stage.reader(), stage.store.queue())
-        .on_witness(true)
-        .start()
+    let host = sequencer::Host { is_witness: true, ..Default::default() };
+    start_linked(stage, small(), sequencer::Links { forward, host, ..Default::default() })
 }
 
 #[test]
@@ -432,7 +430,7 @@ fn a_tx_committed_during_its_disk_write_is_not_queued_again() {
         let held: Arc<Mutex<Vec<SyncContinuation>>> = Arc::default();
         let hold = held.clone();
         stage.machine.disk.set_sync_wait(Some(Arc::new(move |go| {
-            hold.lock().expect("one thread").push(go);
+            hold.lock().push(go);
             None
         })));
         let posted = sequencer.send(PostTxs { txs: vec![tx("a=1")], since: Some(Height(0)) });
@@ -441,7 +439,7 @@ fn a_tx_committed_during_its_disk_write_is_not_queued_again() {
         stage.grow(8);
         sequencer.send(Applied { tip: stage.tip() }).await.expect("alive");
         stage.machine.disk.set_sync_wait(None);
-        held.lock().expect("one thread").drain(..).for_each(|go| go());
+        held.lock().drain(..).for_each(|go| go());
         let posted = posted.await.expect("it ends").expect("alive").expect("known");
         assert!(matches!(posted.receipts[0], Receipt::InChain(..)), "P3: it would run twice: {posted:?}");
         pass(2_000).await;
@@ -462,7 +460,7 @@ fn a_tx_leaving_the_window_while_queued_for_disk_is_not_new() {
         let held: Arc<Mutex<Vec<SyncContinuation>>> = Arc::default();
         let hold = held.clone();
         stage.machine.disk.set_sync_wait(Some(Arc::new(move |go| {
-            hold.lock().expect("one thread").push(go);
+            hold.lock().push(go);
             None
         })));
         let other = tokio::task::spawn_local(sequencer.send(SubmitTxs { txs: vec![tx("b=1")] }));
@@ -473,7 +471,7 @@ fn a_tx_leaving_the_window_while_queued_for_disk_is_not_new() {
         stage.grow(1);
         sequencer.send(Applied { tip: stage.tip() }).await.expect("alive");
         stage.machine.disk.set_sync_wait(None);
-        held.lock().expect("one thread").drain(..).for_each(|go| go());
+        held.lock().drain(..).for_each(|go| go());
         other.await.expect("it ends").expect("alive").expect("accepted");
         let posted = posted.await.expect("it ends").expect("alive").expect("known");
         assert!(matches!(posted.receipts[0], Receipt::InChain(..)), "P3: it would run twice: {posted:?}");

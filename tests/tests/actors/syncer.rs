@@ -1,6 +1,7 @@
 //! Tests the syncer's replay, rollback, finality and backfill against a fake engine.
 
 use baton_actors::execution::syncer::{self, Syncer};
+use baton_actors::retention::keeping::{BackfillConfig, BackfillLinks};
 use baton_storage::StoreError;
 use baton_storage::memory::Effect;
 
@@ -75,11 +76,11 @@ impl Rig {
 
     fn start(&self) -> Addr<Syncer> {
         let retry_after = Duration::from_millis(100);
-        let backfill = syncer::backfill::Config::default();
+        let backfill = BackfillConfig::default();
         let config =
             syncer::Config { reply_within: REPLY, retry_after, log_every: 1_000, backfill, executes: true };
         let (links, reader) = (self.links.clone(), self.stage.reader());
-        Syncer::new(config, links, syncer::Metrics::default(), reader).start()
+        Syncer::from_setup(bare::syncer(config, links, reader)).start()
     }
 
     fn heights(&self) -> Vec<u64> {
@@ -252,7 +253,7 @@ impl Rig {
         let (filler, signer) = (stage.store.filler(), stage.signer());
         let mut rig = Self::on(stage);
         let sign_again = probe(|_: &SignAgain| Err(SignError::Key("scripted".to_owned()))).0;
-        rig.links.source = Some(syncer::backfill::Source { fetch, filler, signer, sign_again });
+        rig.links.source = Some(BackfillLinks { fetch, filler, signer, sign_again });
         (rig, asked)
     }
 }

@@ -267,8 +267,7 @@ fn what_contradicts_the_protocol_is_refused_whoever_says_it() {
             answers
         });
         for answer in answers.expect("the node is up") {
-            let denied =
-                matches!(&answer, Err(CallError::Denied(reason)) if Denial::Malformed.matches_text(reason));
+            let denied = matches!(&answer, Err(CallError::Denied(reason)) if reason.starts_with(&Denial::Malformed.to_string()));
             assert!(denied, "{answer:?}");
         }
         assert_eq!(cluster.reader(witness).last_log().map(|(term, _)| term), Some(term));

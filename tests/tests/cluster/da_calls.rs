@@ -30,7 +30,7 @@ pub(super) fn observe(sim: &mut DaCluster, blocks: u64) -> (Vec<usize>, usize) {
 
 fn reasons(sim: &mut DaCluster, index: usize) -> String {
     let view = sim.cluster.ask(index, async |node| node.supervisor().await).expect("it runs");
-    view.eligibility.reasons.join("; ")
+    baton_messages::reason::describe(&view.eligibility.reasons)
 }
 
 #[test]

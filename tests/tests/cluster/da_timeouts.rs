@@ -53,7 +53,7 @@ fn a_lost_submission_costs_ten_da_blocks() {
     }
 }
 
-/// The record is the one that release 0.4.0 reads, and that release also waits exactly until its height.
+/// A successor waits exactly until the height in the record.
 #[test]
 fn the_log_has_the_longer_timeout_of_a_retry() {
     cluster_run(8, |seed| {

@@ -83,9 +83,9 @@ fn a_leader_whose_port_is_closed_hands_over_for_good() {
             assert_ne!(successor, first);
             let view = site.cluster.view(successor);
             let reports = view.members.iter().filter_map(|member| member.condition.as_ref());
-            let reasons: Vec<&String> = reports.flat_map(|report| &report.reasons).collect();
+            let reasons: Vec<_> = reports.flat_map(|report| &report.reasons).collect();
             let link = format!("cannot call {}", sim::name(first));
-            assert!(reasons.iter().any(|reason| reason.contains(&link)), "{reasons:?}");
+            assert!(reasons.iter().any(|reason| reason.text.contains(&link)), "{reasons:?}");
             site.cluster.pass(Duration::from_secs(20));
             assert_eq!(site.cluster.leader(), Some(successor));
             site.cluster.heal();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use baton_actors::consensus::raft::Bootstrap;
 use baton_messages::cluster::MemberChange;
-use baton_messages::command::{COMMAND_VERSION, Command, SHARED_VERSION};
+use baton_messages::command::Command;
 use baton_messages::control::KeyEntry;
 use baton_messages::floor::FLOOR_KEY;
 use baton_messages::types::Height;
@@ -148,20 +148,24 @@ fn a_member_leads_while_it_fetches_older_blocks() {
     cluster_run(3, |seed| {
         let plan = ClusterPlan { keep_blocks: None, ..plan() };
         let mut cluster = Cluster::start_with(3, seed, plan);
+        cluster.reach_everywhere(1);
+        let absent = cluster.join();
         cluster.reach_everywhere(200);
+        cluster.kill(absent);
         // The members cannot serve the first blocks, as if the chain were too long to fetch.
         for index in 0..3 {
             cluster.kill(index);
             block_on(cluster.machine(index).open().filler().prune(Height(50))).expect("the disk works");
-            cluster.restart_knowing(index, SHARED_VERSION);
+            cluster.restart(index);
         }
         cluster.pass(SECOND * 3);
         let new = replace_and_lead(&mut cluster);
-        assert_eq!(cluster.reader(new).gaps(), [(Height(1), Height(50))], "earlier releases hold the floor");
-        for index in 0..2 {
-            cluster.kill(index);
-            cluster.restart_knowing(index, COMMAND_VERSION);
-        }
+        assert_eq!(
+            cluster.reader(new).gaps(),
+            [(Height(1), Height(50))],
+            "the absent learner holds the floor"
+        );
+        cluster.change_at_leader(&MemberChange::Remove(name(absent)));
         until_all(&mut cluster, "the floor", |reader| {
             reader.floor() == Height(51) && reader.gaps().is_empty()
         });
@@ -230,7 +234,7 @@ fn peers_refute_a_disk_from_before_the_floor_and_a_rotation() {
         cluster.pass(SECOND * 10);
         let view = cluster.ask(2, async |node| node.supervisor().await).expect("it runs");
         assert!(
-            view.eligibility.reasons.iter().any(|reason| reason.contains("a peer has block 39,")),
+            view.eligibility.reasons.iter().any(|reason| reason.to_string().contains("a peer has block 39,")),
             "{view:?}"
         );
     });

@@ -255,20 +255,3 @@ fn without_da_production_stops_before_forced_txs_are_overdue() {
         cluster.come_to_rest();
     });
 }
-
-#[test]
-fn forced_inclusion_starts_only_once_every_voter_supports_it() {
-    cluster_run(65, |seed| {
-        let command_versions = BTreeMap::from([(2, FORCED_VERSION - 1)]);
-        let mut cluster = Cluster::start_with(3, seed, ClusterPlan { command_versions, ..plan() });
-        let mut users = Users::default();
-        users.post(&cluster.machine(0), 3);
-        cluster.reach_everywhere(40);
-        let position = cluster.reader(0).forced();
-        assert_eq!((position.da_height, users.places(&cluster.reader(0)).len()), (DaHeight(0), 0));
-        cluster.kill(2);
-        cluster.restart_knowing(2, FORCED_VERSION);
-        wait_for_inclusion(&mut cluster, &users);
-        cluster.come_to_rest();
-    });
-}

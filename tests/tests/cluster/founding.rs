@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
-use baton_messages::command::SHARED_VERSION;
+use baton_messages::cluster::Pause;
+use baton_messages::command::{COMMAND_VERSION, SHARED_VERSION};
 use baton_messages::reads::Stage;
-use baton_messages::types::Height;
+use baton_messages::types::{Height, Tx};
+use bytes::Bytes;
+use futures::executor::block_on;
 use sim::history::Tuning;
 use sim::{Ack, Cluster, ClusterPlan, Readers, Weather, cluster_run};
 
@@ -63,10 +66,51 @@ fn a_majority_acknowledges_by_quorum_without_a_founder() {
             cluster.reach_everywhere(1);
             cluster.submit(survivor, "a=1");
             cluster.until("an acknowledgement", is_acknowledged);
-            assert_eq!(cluster.reader(survivor).command_version(), SHARED_VERSION);
+            assert!(cluster.reader(survivor).command_version() >= SHARED_VERSION);
             cluster.come_to_rest();
         });
     }
+}
+
+#[test]
+fn a_pause_activates_the_version_that_it_needs() {
+    cluster_run(4, |seed| {
+        let (mut cluster, leader) = just_founded(seed);
+        let pause = Pause { reason: "scripted".to_owned() };
+        let reply = cluster.ask(leader, |node| async move { node.ports().pause.send(pause).await });
+        reply.expect("the node is up").expect("raft replies").expect("it leads");
+        let reader = cluster.reader(leader);
+        assert!(reader.pause().is_some() && reader.command_version() >= SHARED_VERSION);
+    });
+}
+
+/// The stores of 0.1.0 are in this state.
+#[test]
+fn a_local_queue_from_before_the_activation_is_mined() {
+    cluster_run(5, |seed| {
+        let (mut cluster, leader) = just_founded(seed);
+        (0..3).for_each(|index| cluster.kill(index));
+        let txs: Vec<Tx> = (0..3).map(|index| Tx(Bytes::from(format!("queued{index}=1")))).collect();
+        for (index, tx) in txs.iter().enumerate() {
+            let machine = cluster.machine(index);
+            machine.oracle.attempt(tx);
+            let store = machine.open();
+            assert!(store.reader().command_version() < SHARED_VERSION);
+            block_on(store.queue().append(vec![tx.clone()], Height(0))).expect("the disk works");
+        }
+        (0..3).for_each(|index| cluster.restart(index));
+        cluster.reach_everywhere(1);
+        cluster.until("the transactions in blocks", |cluster| {
+            let reader = cluster.reader(leader);
+            let heights = (1..=reader.tip().height.0).map(Height);
+            let blocks: Vec<_> =
+                heights.filter_map(|height| reader.block(height).expect("readable")).collect();
+            txs.iter().all(|tx| blocks.iter().any(|block| block.txs().contains(tx)))
+        });
+        cluster.until("the newest version", |cluster| {
+            cluster.reader(leader).command_version() == COMMAND_VERSION
+        });
+    });
 }
 
 /// A second grant could not know whether the first submission was sent, and would wait for DA's mempool.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use baton_messages::cluster::DiskSpace;
 use baton_messages::cluster::{HandOff, HandOffError, HandedOff};
+use baton_messages::reason::Reason;
 use baton_messages::supervisor::{DiskHealthChanged, Shutdown};
 use baton_messages::types::Height;
 use sim::{Cluster, cluster_run, listed_seeds, name};
@@ -120,7 +121,7 @@ fn a_leader_with_a_disk_filling_up_hands_over_leadership() {
         assert_ne!(cluster.leader(), Some(ill), "E18, S2");
         assert!(longest_gap(&cluster, before - 1) <= 2.5, "a block or two late");
         let view = cluster.ask(ill, |node| async move { node.supervisor().await }).expect("up");
-        assert_eq!(view.eligibility.reasons, ["disk: scripted"]);
+        assert_eq!(view.eligibility.reasons, ["disk: scripted"].map(Reason::decode));
         // While its disk is unhealthy, the node is neither a hand-off target nor elected.
         let leader = cluster.wait_for_leader();
         let refusal = hand_off(&mut cluster, leader, Some(ill)).expect_err("the target is unfit");

@@ -9,7 +9,7 @@ use sim::{Cluster, ClusterPlan, cluster_run};
 use super::highest_tip;
 
 /// Starts a cluster in which a member uses hints only if `shares` returns `true` for its index. The other
-/// members behave like an older version without hints.
+/// members take and send no hints.
 fn start(seed: u64, shares: impl Fn(usize) -> bool + 'static) -> Cluster {
     let adjust = move |index: usize, wiring: &mut baton_wiring::wiring::Wiring| {
         wiring.settings.engine.hints = shares(index);

@@ -9,12 +9,10 @@ use std::time::Duration;
 
 use baton_actors::retention::history::Metrics;
 use baton_messages::cluster::{MemberChange, Pause, Resume};
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::history::{CompareHistory, HistoryItem};
 use baton_messages::snapshot::SnapshotAnswer;
 use baton_messages::types::Height;
 use baton_storage::Snapshots;
-use baton_storage::memory::Keep;
 use sim::evm::EvmChain;
 use sim::{ChainApp, Cluster, ClusterPlan, KeyPlan, P2pNet, Rotation, Sender, Sources, cluster_run, name};
 
@@ -81,6 +79,9 @@ fn history_outlives_the_members_that_executed_it() {
         }
         let last = join(&mut cluster);
         wait_for_history(&mut cluster, last);
+        let views =
+            cluster.ask(last, |node| async move { node.ports().compare_history.send(CompareHistory).await });
+        assert_eq!(views.expect("it runs").expect("raft replies")[&name(last)].first, Height(1));
         cluster.check();
     });
 }
@@ -97,34 +98,6 @@ fn a_returning_member_keeps_its_receipts() {
         cluster.until("the member to run", |cluster| cluster.heights()[2] > Height(2 * SNAPSHOT));
         cluster.until("its execution", |cluster| cluster.metrics(2).syncer.height.get() > goal);
         assert_eq!(cluster.metrics(2).syncer.snapshot.taken.get(), 0);
-    });
-}
-
-#[test]
-fn a_member_waits_for_a_release_that_serves_history() {
-    cluster_run(52, |seed| {
-        let command_versions = (0..3).map(|index| (index, SHARED_VERSION - 1)).collect();
-        let mut cluster = with_a_snapshot(seed, ClusterPlan { command_versions, ..ClusterPlan::default() });
-        let late = join(&mut cluster);
-        // The records in the snapshot need no other node.
-        let first = SNAPSHOT - 255;
-        cluster.until("verified records", |cluster| {
-            u64::try_from(cluster.metrics(late).history.left.get()) == Ok(first - 1)
-        });
-        cluster.crash(late, Keep::All);
-        cluster.restart(late);
-        cluster.pass(Duration::from_secs(1));
-        let views =
-            cluster.ask(late, |node| async move { node.ports().compare_history.send(CompareHistory).await });
-        let views = views.expect("it runs").expect("raft replies");
-        let firsts: Vec<_> = views.into_iter().map(|(name, view)| (name, view.first.0)).collect();
-        assert_eq!(firsts, [(name(late), first)], "earlier releases receive no request");
-
-        cluster.kill(1);
-        cluster.restart_knowing(1, SHARED_VERSION);
-        wait_for_history(&mut cluster, late);
-        assert_eq!(cluster.metrics(late).history.blocks.get(), first - 1, "the restart lost no progress");
-        cluster.come_to_rest();
     });
 }
 

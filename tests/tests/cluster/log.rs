@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use baton_messages::command::{BlockEntry, Command};
+use baton_messages::command::{BlockEntry, COMMAND_VERSION, Command};
 use baton_messages::types::Height;
 use baton_storage::StoreError;
 use sim::{Cluster, ClusterPlan, cluster_run};
 
 use super::{highest_tip, running_cluster};
+
+const PREVIOUS_VERSION: u8 = COMMAND_VERSION - 1;
 
 /// Hazard E19: committing a block takes one quorum round trip and at most one fsync per node.
 #[test]
@@ -39,22 +41,26 @@ fn a_block_costs_one_round_and_one_fsync_per_node() {
 #[test]
 fn a_new_entry_version_is_activated_once_every_voter_knows_it() {
     cluster_run(32, |seed| {
-        let command_versions = BTreeMap::from([(0, 2), (1, 2), (2, 1)]);
+        let command_versions = BTreeMap::from([(2, PREVIOUS_VERSION)]);
         let plan = ClusterPlan { command_versions, ..ClusterPlan::default() };
         let mut cluster = Cluster::start_with(3, seed, plan);
         cluster.reach_everywhere(30);
         for index in 0..3 {
-            assert_eq!(cluster.reader(index).command_version(), 1, "one voter does not know it");
+            assert_eq!(
+                cluster.reader(index).command_version(),
+                PREVIOUS_VERSION,
+                "one voter does not know it"
+            );
         }
         cluster.kill(2);
-        cluster.restart_knowing(2, 2);
+        cluster.restart_knowing(2, COMMAND_VERSION);
         cluster.until("the newer version in force", |cluster| {
-            (0..3).all(|index| cluster.reader(index).command_version() == 2)
+            (0..3).all(|index| cluster.reader(index).command_version() == COMMAND_VERSION)
         });
         cluster.kill(1);
-        cluster.restart_knowing(1, 2);
+        cluster.restart(1);
         cluster.pass(Duration::from_secs(1));
-        assert_eq!(cluster.reader(1).command_version(), 2, "it is part of what is stored");
+        assert_eq!(cluster.reader(1).command_version(), COMMAND_VERSION, "it is part of what is stored");
         let height = highest_tip(&cluster);
         cluster.reach_everywhere(height.0 + 10);
     });
@@ -64,15 +70,12 @@ fn a_new_entry_version_is_activated_once_every_voter_knows_it() {
 #[test]
 fn an_unknown_entry_version_stops_the_node_with_an_upgrade_hint() {
     cluster_run(33, |seed| {
-        let command_versions = BTreeMap::from([(0, 2), (1, 2), (2, 2)]);
-        let plan = ClusterPlan { command_versions, ..ClusterPlan::default() };
-        let mut cluster = Cluster::start_with(3, seed, plan);
+        let mut cluster = Cluster::start(3, seed);
         cluster.step();
-        let newer = StoreError::newer(2, 1).to_string();
+        let newer = StoreError::newer(COMMAND_VERSION, PREVIOUS_VERSION).to_string();
         cluster.node(2).announce_alarm(&newer);
-        // This node claims to support version 2, so the cluster activates that version. But the node can
-        // decode only version 1.
-        cluster.node(2).pretend_to_know(1);
+        // This node reports the newest version, so the cluster activates that. But the node cannot decode it.
+        cluster.node(2).pretend_to_know(PREVIOUS_VERSION);
         cluster.elect(0);
         cluster.until("the older node to stop", |cluster| !cluster.node(2).alarms().is_empty());
         assert_eq!(cluster.node(2).alarms().remove(0), newer);

@@ -46,6 +46,7 @@ mod reads;
 mod record;
 mod recovery;
 mod regressions;
+mod releases;
 mod removal;
 mod restore;
 mod resume;

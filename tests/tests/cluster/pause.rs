@@ -1,15 +1,13 @@
 //! Tests that an operator's pause applies to every leader until it is lifted. The operator can lift it
 //! through any member.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use baton_actors::consensus::members::pausing::Refusal;
 use baton_messages::cluster::{ChangeError, HandOff, Pause, Resume};
-use baton_messages::command::PAUSE_VERSION;
+use baton_messages::command::MAX_PAUSE_REASON;
 use baton_messages::control::{KeyEntry, WriteKey};
 use baton_messages::types::{Hash, LogIndex};
-use sim::{Cluster, ClusterPlan, cluster_run};
+use sim::{Cluster, cluster_run};
 
 use super::{highest_tip, running_cluster};
 
@@ -24,16 +22,6 @@ fn resume(cluster: &mut Cluster, index: usize) -> Result<LogIndex, ChangeError> 
     answer.expect("the node is up").expect("raft answers")
 }
 
-/// Starts a cluster and waits until every member has activated a command version (format of log entries) that
-/// supports pauses.
-fn started(seed: u64) -> Cluster {
-    let mut cluster = running_cluster(seed);
-    cluster.until("entries of the newer version", |cluster| {
-        (0..3).all(|index| cluster.reader(index).command_version() >= PAUSE_VERSION)
-    });
-    cluster
-}
-
 /// Asserts that no block is produced for three seconds.
 fn assert_paused(cluster: &mut Cluster) {
     cluster.pass(Duration::from_millis(500));
@@ -45,7 +33,7 @@ fn assert_paused(cluster: &mut Cluster) {
 #[test]
 fn a_paused_leader_keeps_leadership_and_can_be_resumed() {
     cluster_run(54, |seed| {
-        let mut cluster = started(seed);
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         pause(&mut cluster, leader).expect("it leads");
         assert_paused(&mut cluster);
@@ -60,7 +48,7 @@ fn a_paused_leader_keeps_leadership_and_can_be_resumed() {
 #[test]
 fn a_pause_survives_leader_changes_and_any_member_can_lift_it() {
     cluster_run(55, |seed| {
-        let mut cluster = started(seed);
+        let mut cluster = running_cluster(seed);
         for round in 0..4 {
             let leader = cluster.wait_for_leader();
             let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -112,7 +100,7 @@ fn lag(cluster: &Cluster, index: usize) -> u64 {
 #[test]
 fn blocks_committed_before_a_pause_reach_a_slow_da_during_it() {
     cluster_run(57, |seed| {
-        let mut cluster = started(seed);
+        let mut cluster = running_cluster(seed);
         cluster.machine(0).ledger.set_slow(Duration::from_millis(1_500));
         let leader = cluster.wait_for_leader();
         let height = cluster.reader(leader).tip().height.0;
@@ -125,7 +113,7 @@ fn blocks_committed_before_a_pause_reach_a_slow_da_during_it() {
         drains(&mut cluster);
         let view = cluster.ask(leader, |node| async move { node.supervisor().await }).expect("it is up");
         assert_eq!(view.pause.as_deref(), Some("operator: paused: scripted"), "it still says so");
-        assert_eq!(view.paused.as_deref(), Some("scripted"));
+        assert_eq!(view.paused.clone().map(String::from).as_deref(), Some("scripted"));
         assert!(view.grant.is_some() && view.eligibility.reasons.is_empty(), "{view:?}");
         assert_eq!(cluster.leader(), Some(leader));
         // The admin service repeats the request while DA is being read.
@@ -140,7 +128,7 @@ fn blocks_committed_before_a_pause_reach_a_slow_da_during_it() {
 #[test]
 fn a_leader_elected_during_a_pause_posts_the_pending_blocks() {
     cluster_run(58, |seed| {
-        let mut cluster = started(seed);
+        let mut cluster = running_cluster(seed);
         for round in 0..3 {
             cluster.machine(0).ledger.set_away(true);
             let leader = cluster.wait_for_leader();
@@ -181,7 +169,7 @@ fn a_leader_elected_during_a_pause_posts_the_pending_blocks() {
 #[test]
 fn a_new_leader_takes_a_command_at_once() {
     cluster_run(57, |seed| {
-        let mut cluster = started(seed);
+        let mut cluster = running_cluster(seed);
         let has_led = (0..10).any(|_| {
             cluster.pass(Duration::from_secs(3));
             let old = cluster.wait_for_leader();
@@ -204,21 +192,9 @@ fn a_new_leader_takes_a_command_at_once() {
 }
 
 #[test]
-fn a_pause_needs_a_quorum_and_support_by_every_voter() {
+fn a_pause_needs_a_quorum() {
     cluster_run(56, |seed| {
-        let command_versions = BTreeMap::from([(2, PAUSE_VERSION - 1)]);
-        let plan = ClusterPlan { command_versions, ..ClusterPlan::default() };
-        let mut cluster = Cluster::start_with(3, seed, plan);
-        cluster.reach_everywhere(20);
-        let leader = cluster.wait_for_leader();
-        let early = pause(&mut cluster, leader);
-        let refusal = Refusal::Version(PAUSE_VERSION - 1);
-        assert_eq!(early, Err(ChangeError::Refused(refusal.to_string())));
-        cluster.kill(2);
-        cluster.restart_knowing(2, PAUSE_VERSION);
-        cluster.until("entries of the newer version", |cluster| {
-            (0..3).all(|index| cluster.reader(index).command_version() == PAUSE_VERSION)
-        });
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         cluster.partition(&[leader]);
         let alone = pause(&mut cluster, leader);
@@ -230,33 +206,29 @@ fn a_pause_needs_a_quorum_and_support_by_every_voter() {
 #[test]
 fn a_pause_right_after_the_first_start_succeeds() {
     for count in [1, 3, 5] {
-        let is_early = move |seed| {
+        cluster_run(57, move |seed| {
             let mut cluster = Cluster::start(count, seed);
             cluster.reach(1);
             let leader = cluster.wait_for_leader();
-            let is_early = cluster.reader(leader).command_version() < PAUSE_VERSION;
-            pause(&mut cluster, (leader + 1) % count).expect("every voter supports it");
+            pause(&mut cluster, (leader + 1) % count).expect("it is recorded");
             assert_paused(&mut cluster);
             resume(&mut cluster, leader).expect("it leads");
             cluster.come_to_rest();
-            is_early
-        };
-        assert!((57..67).any(|seed| cluster_run(seed, is_early)), "the version was always active already");
+        });
     }
 }
 
 #[test]
-fn an_early_pause_names_a_voter_of_unknown_version() {
+fn the_length_of_a_reason_is_limited() {
     cluster_run(60, |seed| {
-        let command_versions = BTreeMap::from([(2, PAUSE_VERSION - 1)]);
-        let mut cluster =
-            Cluster::start_with(3, seed, ClusterPlan { command_versions, ..ClusterPlan::default() });
-        cluster.reach_everywhere(3);
-        cluster.kill(2);
-        cluster.pass(Duration::from_secs(2));
+        let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
-        let refusal = Refusal::Unreported("n2".to_owned());
-        assert_eq!(pause(&mut cluster, leader), Err(ChangeError::Refused(refusal.to_string())));
-        cluster.come_to_rest();
+        let mut pause_with = |bytes| {
+            let asked = Pause { reason: "x".repeat(bytes) };
+            let answer = cluster.ask(leader, |node| async move { node.ports().pause.send(asked).await });
+            answer.expect("the node is up").expect("raft answers")
+        };
+        assert!(matches!(pause_with(MAX_PAUSE_REASON + 1), Err(ChangeError::Refused(_))));
+        pause_with(MAX_PAUSE_REASON).expect("it fits");
     });
 }

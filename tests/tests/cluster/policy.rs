@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use baton_messages::cluster::MemberChange;
-use baton_messages::reason::{Effect, Kind};
+use baton_messages::reason::{self, Effect, Kind, Reason};
 use sim::{Cluster, ClusterPlan, cluster_run, name};
 
 use super::roster::{advance, repairing};
@@ -14,7 +14,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Returns the reasons of the member `of`, as the member `at` has received them.
 fn reasons(cluster: &mut Cluster, at: usize, of: usize) -> String {
     let line = cluster.view(at).members.into_iter().find(|line| line.member.name == name(of));
-    line.and_then(|line| line.condition).expect("it has reported").reasons.join("; ")
+    reason::describe(&line.and_then(|line| line.condition).expect("it has reported").reasons)
 }
 
 /// Lets time pass while DA makes blocks, and returns the sequence of leaders.
@@ -141,11 +141,7 @@ fn every_member_shows_a_fork_and_stays_eligible() {
 #[test]
 fn the_table_of_reasons_is_consistent() {
     for &kind in Kind::ALL {
-        let fallback = kind.row().fallback;
-        assert_eq!(Kind::of(&kind.because("disk: x").to_string()), kind);
-        assert!(fallback.is_none_or(|it| it.row().fallback == Some(it)), "{kind:?} falls back to a new kind");
-        assert!(!kind.is_obstacle() || fallback.is_some_and(Kind::is_obstacle), "old members miss {kind:?}");
-        assert!(!kind.is_warning() || fallback.is_none(), "old members take {kind:?} for an obstacle");
+        assert_eq!(Reason::decode(&kind.because("disk: x").to_string()).kind, kind);
         assert!(!kind.has(Effect::Stops) || kind.has(Effect::Produces), "{kind:?}");
     }
 }
@@ -187,16 +183,5 @@ fn the_alerts_name_the_reasons_of_the_table() {
         let effects = [Effect::TakesOver, Effect::Posts, Effect::Unproven, Effect::Pace, Effect::Votes];
         let needs_alert = effects.into_iter().any(|effect| kind.has(effect));
         assert!(!needs_alert || names.contains(&kind.name()), "no alert names {kind:?}");
-    }
-}
-
-#[test]
-fn a_condition_lists_its_reasons_without_warnings() {
-    for kind in Kind::ALL {
-        let reasons = [Kind::Deadline, *kind].map(|kind| kind.because("text").to_string());
-        let condition =
-            baton_messages::cluster::Condition { reasons: reasons.to_vec(), ..Default::default() };
-        let expected = if condition.is_eligible() { &[][..] } else { &reasons[1..] };
-        assert_eq!(condition.reasons_without_warnings().collect::<Vec<_>>(), expected, "{kind:?}");
     }
 }

@@ -2,7 +2,6 @@
 
 use std::rc::Rc;
 
-use baton_messages::command::SHARED_VERSION;
 use baton_wiring::wiring::Wiring;
 use sim::{Cluster, ClusterPlan, HEARTBEAT, cluster_run};
 
@@ -44,13 +43,4 @@ fn idle_members_report_every_second_heartbeat() {
             assert!(oldest_report(&mut cluster, 0) <= HEARTBEAT.as_millis() * 5 / 2);
         });
     }
-}
-
-#[test]
-fn a_member_of_an_earlier_version_gets_every_report() {
-    cluster_run(2, |seed| {
-        let plan = ClusterPlan { command_versions: [(0, SHARED_VERSION)].into(), ..ClusterPlan::default() };
-        let mut cluster = idle_cluster(3, seed, plan);
-        assert!(oldest_report(&mut cluster, 0) <= HEARTBEAT.as_millis() * 3 / 2);
-    });
 }

@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use baton_actors::consensus::raft::transport::{CallError, Caller, Class, Serve, Transport};
 use baton_actors::consensus::raft::wire::{self, Call, RaftCall, Request};
-use baton_messages::command::SHARED_VERSION;
-use baton_messages::reads::{GetReadsView, ReadError, ReadMode, ReadsView, Stage};
+use baton_messages::reads::{GetReadsView, ReadError, ReadsView, Stage};
 use baton_messages::supervisor::Shutdown;
 use baton_messages::types::{Height, Member};
 use baton_storage::memory::Keep;
@@ -31,7 +30,7 @@ fn plan() -> ClusterPlan {
     }
 }
 
-/// Starts a cluster, and waits until its reads are consistent. Returns it with its leader.
+/// Starts a cluster, and returns it with its leader.
 fn start(voters: usize, seed: u64) -> (Cluster, usize) {
     start_with(voters, seed, plan())
 }
@@ -39,15 +38,8 @@ fn start(voters: usize, seed: u64) -> (Cluster, usize) {
 fn start_with(voters: usize, seed: u64, plan: ClusterPlan) -> (Cluster, usize) {
     let mut cluster = Cluster::start_with(voters, seed, plan);
     cluster.reach_everywhere(2);
-    until_consistent(&mut cluster);
     let leader = cluster.wait_for_leader();
     (cluster, leader)
-}
-
-fn until_consistent(cluster: &mut Cluster) {
-    let is_consistent =
-        |cluster: &Cluster, index| cluster.node(index).ports().reads.mode() == ReadMode::Consistent;
-    cluster.until("consistent reads", |cluster| cluster.up().all(|index| is_consistent(cluster, index)));
 }
 
 /// Waits for the end of a read. Returns its result and the time of the wait.
@@ -120,8 +112,7 @@ impl<F: Fn(&mut Request) + Send + Sync + 'static> Transport for Intercepted<F> {
         request: Bytes,
         within: Duration,
     ) -> BoxFuture<'static, Result<(Caller, Bytes), CallError>> {
-        // Queries are no `Request`.
-        let Ok(mut request) = wire::request(&request) else { return self.0.call(to, class, request, within) };
+        let mut request = wire::request(&request).expect("a request");
         self.1(&mut request);
         self.0.call(to, class, wire::encode(&request), within)
     }
@@ -247,7 +238,6 @@ fn a_single_node_reads_without_the_barrier() {
             cluster.crash(0, Keep::None);
             cluster.restart(0);
             cluster.pass(LATENCY);
-            until_consistent(&mut cluster);
         }
         assert!(read(&mut cluster, 0).0.is_ok());
         let learner = cluster.join();
@@ -301,35 +291,6 @@ fn reads_do_not_keep_a_leader_with_a_hung_disk_in_office() {
         cluster.hang_disk(leader);
         cluster.until("another leader", |cluster| cluster.leader().is_some_and(|new| new != leader));
         cluster.reach(highest_tip(&cluster).0 + 2);
-    });
-}
-
-#[test]
-fn reads_stay_local_until_every_voter_is_upgraded() {
-    cluster_run(8, |seed| {
-        let command_versions = [(2, SHARED_VERSION - 1)].into();
-        let mut cluster = Cluster::start_with(3, seed, ClusterPlan { command_versions, ..plan() });
-        cluster.reach_everywhere(15);
-        assert_eq!(view(&mut cluster, 0).mode, ReadMode::AwaitingVersion);
-        assert!(read(&mut cluster, 0).0.is_ok());
-        assert_eq!(cluster.metrics(0).reads.rounds.get(), 0, "an older member would refuse the request");
-        cluster.kill(2);
-        cluster.restart_knowing(2, SHARED_VERSION);
-        cluster.pass(LATENCY);
-        until_consistent(&mut cluster);
-        assert!(read(&mut cluster, 0).0.is_ok());
-        assert!(cluster.metrics(0).reads.rounds.get() > 0);
-    });
-}
-
-#[test]
-fn a_read_before_joining_an_older_cluster_leaves_the_member_ready() {
-    cluster_run(11, |seed| {
-        let command_versions = [(0, SHARED_VERSION - 1), (1, SHARED_VERSION - 1)].into();
-        let mut cluster = Cluster::start_with(3, seed, ClusterPlan { command_versions, ..plan() });
-        cluster.step();
-        assert!(read(&mut cluster, 2).0.is_err());
-        assert_eq!(view(&mut cluster, 2).trouble, None);
     });
 }
 

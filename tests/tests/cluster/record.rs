@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use baton_messages::cluster::{ChangeError, MemberChange};
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::reads::Stage;
 use baton_messages::types::{Member, RECORD_NAME};
 use baton_storage::memory::Keep;
@@ -259,12 +258,7 @@ fn the_record_is_added_once_nothing_prevents_it() {
     cluster_run(11, |seed| {
         let store = FakeVoteStore::default();
         store.put("another program's data");
-        let command_versions = [(1, SHARED_VERSION - 1)].into();
-        let mut cluster = Cluster::start_with(2, seed, ClusterPlan { command_versions, ..plan(&store) });
-        cluster.reach_everywhere(15);
-        assert!(trouble(&mut cluster, 0).contains("both members run this version"));
-        cluster.kill(1);
-        cluster.restart_knowing(1, SHARED_VERSION);
+        let mut cluster = Cluster::start_with(2, seed, plan(&store));
         cluster.reach_everywhere(35);
         let leader = cluster.wait_for_leader();
         assert!(trouble(&mut cluster, leader).contains("other data"));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use baton_actors::consensus::raft::membership::Refusal;
 use baton_messages::cluster::{MemberChange, Pause, Resume};
-use baton_messages::command::PAUSE_VERSION;
+use baton_messages::command::SHARED_VERSION;
 use baton_messages::sequencer::{GetQueueView, Receipt, SubmitError, SubmitTxs};
 use baton_messages::status::NodeStatus;
 use baton_messages::types::Tx;
@@ -40,7 +40,7 @@ fn waiting(cluster: &mut Cluster, index: usize) -> usize {
 /// Pauses production, so that accepted transactions stay queued. Returns the leader.
 fn pause(cluster: &mut Cluster) -> usize {
     cluster.until("entries of the version of a pause", |cluster| {
-        cluster.up().all(|index| cluster.reader(index).command_version() >= PAUSE_VERSION)
+        cluster.up().all(|index| cluster.reader(index).command_version() >= SHARED_VERSION)
     });
     let leader = cluster.wait_for_leader();
     let asked = Pause { reason: "scripted".to_owned() };
@@ -245,7 +245,7 @@ fn a_removed_member_advises_no_restore() {
         let supervisor = cluster.ask(out, |node| async move { node.supervisor().await });
         let status = NodeStatus { supervisor, cluster: Some(cluster.view(out)), ..NodeStatus::default() };
         assert!(status.removal().is_some_and(|it| it.contains("was removed")), "{status:?}");
-        let reasons = status.supervisor.unwrap().eligibility.reasons.join("; ");
+        let reasons = baton_messages::reason::describe(&status.supervisor.unwrap().eligibility.reasons);
         assert!(
             reasons.contains("takeover: this node was removed") && !reasons.contains("restore"),
             "{reasons}"

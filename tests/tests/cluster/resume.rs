@@ -164,7 +164,7 @@ fn only_a_long_pause_needs_da() {
 
 fn pause_reason(cluster: &mut Cluster) -> String {
     let leader = cluster.wait_for_leader();
-    cluster.reader(leader).pause().as_deref().unwrap_or_default().to_owned()
+    cluster.reader(leader).pause().map(String::from).unwrap_or_default()
 }
 
 /// Asserts that a resume is accepted, and brings no block.

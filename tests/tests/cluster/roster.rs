@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use baton_messages::cluster::{HandOff, MemberChange, Resume};
-use baton_messages::command::{ROSTER_VERSION, SHARED_VERSION};
 use baton_messages::control::{KeyEntry, KeyTable, MAX_KEYS};
 use baton_messages::roster::{ROSTER_KEY, Roster};
 use baton_messages::types::Hash;
@@ -198,23 +197,6 @@ fn only_named_nodes_join_and_forward_commands() {
         resume(&mut cluster).unwrap();
         cluster.join();
         advance(&mut cluster);
-    });
-}
-
-#[test]
-fn only_a_roster_activates_its_version_after_the_upgrade() {
-    cluster_run(9, |seed| {
-        let plan = ClusterPlan { command_versions: [(2, SHARED_VERSION)].into(), ..ClusterPlan::default() };
-        let mut cluster = Cluster::start_with(3, seed, plan);
-        cluster.reach_everywhere(5);
-        assert!(cluster.edit_roster(&["revoke bob"]).unwrap_err().to_string().contains("upgrade n2"));
-        cluster.kill(2);
-        cluster.restart_knowing(2, ROSTER_VERSION);
-        advance(&mut cluster);
-        assert_eq!(cluster.reader(2).command_version(), SHARED_VERSION);
-        cluster.edit_roster(&["revoke bob"]).unwrap();
-        advance(&mut cluster);
-        assert_eq!(cluster.reader(2).command_version(), ROSTER_VERSION);
     });
 }
 

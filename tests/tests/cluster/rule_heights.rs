@@ -54,7 +54,7 @@ fn a_majority_that_forms_after_the_height_changes_no_rule() {
         update(&mut cluster, &files, (leader + 2) % 3, from);
         cluster.reach_everywhere(from + 20);
         assert_eq!((recorded(&cluster, leader), cluster.leader()), (settings(None), Some(leader)));
-        // A leader of an earlier version would record a hash that both members report.
+        // No member reports a hash that the record must not follow.
         let mut reports = cluster.view(leader).members.into_iter().filter_map(|member| member.condition);
         assert!(reports.all(|report| report.config != settings(Some(from)).hash));
         let order = AdoptSettings { name: name((leader + 1) % 3), force: false };
@@ -94,7 +94,7 @@ fn a_paused_chain_takes_an_announced_rule_for_its_next_block() {
             let members = cluster.view(leader).members;
             let mut reasons =
                 members.iter().flat_map(|member| &member.condition).flat_map(|report| &report.reasons);
-            assert!(!reasons.any(|reason| reason.starts_with("rules")), "{members:?}");
+            assert!(!reasons.any(|reason| reason.kind == baton_messages::reason::Kind::Rules), "{members:?}");
             cluster
                 .ask(leader, |node| async move { node.ports().resume.send(Resume).await })
                 .unwrap()

@@ -5,8 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use baton_actors::signing::signer::audit::Event;
-use baton_messages::cluster::{ChangeError, ConditionReceived};
-use baton_messages::command::SHARED_VERSION;
+use baton_messages::cluster::ChangeError;
 use baton_messages::settings::{AdoptSettings, ClusterSettings, Rules};
 use baton_messages::supervisor::SupervisorView;
 use baton_messages::types::{Hash, Height};
@@ -103,13 +102,16 @@ impl Forking {
     fn expect_held(&mut self, index: usize, fork: u64) {
         let SupervisorView { executed, eligibility, grant, .. } = self.view(index);
         assert!(self.is_before(index, executed, fork) && !self.is_before(index, executed.next(), fork));
-        assert!(eligibility.reasons.iter().any(|it| it.starts_with("rules: osaka is ")), "{eligibility:?}");
+        assert!(
+            eligibility.reasons.iter().any(|it| it.to_string().starts_with("rules: osaka is ")),
+            "{eligibility:?}"
+        );
         assert_eq!(grant, None);
         self.expect_nothing_signed(index, fork);
     }
 
     fn expect_eligible(&mut self, index: usize) {
-        assert_eq!(self.view(index).eligibility.reasons, [""; 0]);
+        assert_eq!(self.view(index).eligibility.reasons, []);
         assert_eq!(self.cluster.metrics(index).supervisor.rules_differ.get(), 0);
     }
 }
@@ -221,49 +223,6 @@ fn an_operator_settles_a_tie_of_two_members() {
         all.advance(10);
         all.expect_eligible(leader);
         all.restart_with(updated, None);
-        all.cluster.come_to_rest();
-    });
-}
-
-#[test]
-fn before_the_record_exists_the_majority_leads() {
-    scenario("before_the_record_exists_the_majority_leads", |seed| {
-        let command_versions = [(usize::try_from(seed % 3).expect("small"), SHARED_VERSION - 1)].into();
-        let plan = ClusterPlan { command_versions, ..ClusterPlan::default() };
-        let (mut all, [forgotten, one, other], fork) = Forking::running(seed, plan);
-        all.restart_with(one, Some(fork));
-        all.restart_with(other, Some(fork));
-        all.pass(fork);
-        assert_eq!(all.recorded(one), None);
-        all.expect_nothing_signed(forgotten, fork);
-        all.cluster.come_to_rest();
-    });
-}
-
-#[test]
-fn an_old_leader_that_missed_a_fork_is_deposed() {
-    scenario("an_old_leader_that_missed_a_fork_is_deposed", |seed| {
-        let files = Rc::new(RefCell::new([None; 3]));
-        let read = files.clone();
-        // Like an earlier version, member 0 neither compares itself with the others nor knows any rules.
-        let adjust = move |index: usize, wiring: &mut baton_wiring::wiring::Wiring| {
-            wiring.settings.supervisor.settings = settings(read.borrow()[index]);
-            if index == 0 {
-                wiring.settings.supervisor.settings.rules = Rules::default();
-                wiring.told = Some(sim::probe(|_: &ConditionReceived| ()).0);
-            }
-        };
-        let command_versions = [(0, SHARED_VERSION - 1)].into();
-        let plan = ClusterPlan { adjust: Some(Rc::new(adjust)), command_versions, ..ClusterPlan::default() };
-        let mut all = Forking { cluster: Cluster::start_with(3, seed, plan), files, odd: Rc::default() };
-        all.cluster.elect(0);
-        all.advance(10);
-        let fork = all.cluster.reader(0).tip().time.0 / SECOND + 6;
-        all.restart_with(1, Some(fork));
-        assert_eq!(all.cluster.leader(), Some(0));
-        all.restart_with(2, Some(fork));
-        all.pass(fork);
-        all.expect_nothing_signed(0, fork);
         all.cluster.come_to_rest();
     });
 }

@@ -64,7 +64,7 @@ fn a_witness_leads_only_until_another_member_has_its_entries() {
             assert!(took < Duration::from_secs(4), "P6: it took {took:?}");
             assert_eq!(cluster.leader(), Some(other));
             let view = cluster.ask(other, |node| async move { node.supervisor().await }).expect("up");
-            assert_eq!(view.eligibility.reasons, [""; 0]);
+            assert_eq!(view.eligibility.reasons, []);
             cluster.restart(leader);
             cluster.reach_everywhere(before + 25);
             // A hand-off between the two members with an engine still works, because the witness's settings
@@ -110,7 +110,7 @@ fn an_unfit_leader_is_replaced_during_a_rolling_settings_change() {
             cluster.restart(last);
             cluster.reach_everywhere(cluster.reader(next).tip().height.0 + 10);
             let view = cluster.ask(next, |node| async move { node.supervisor().await }).expect("up");
-            assert_eq!(view.eligibility.reasons, [""; 0], "its settings are the cluster's now");
+            assert_eq!(view.eligibility.reasons, [], "its settings are the cluster's now");
             cluster.come_to_rest();
         });
     });

@@ -3,8 +3,6 @@
 use std::time::Duration;
 
 use baton_messages::cluster::{MemberChange, Pause, Resume};
-use baton_messages::command::SHARED_VERSION;
-use baton_messages::relay::Acknowledging;
 use baton_messages::sequencer::{DropTxs, GetQueueView, QueueView, Receipt, SubmitError, SubmitTxs};
 use baton_messages::types::{Hash, Tx};
 use bytes::Bytes;
@@ -206,25 +204,5 @@ fn a_snapshot_carries_a_queue_of_several_parts() {
         assert!(cluster.metrics(follower).raft.snapshots_installed.get() > 0, "it did not replay the log");
         cluster.pass(Duration::from_secs(1));
         assert_eq!(view(&mut cluster, follower).txs, 300);
-    });
-}
-
-#[test]
-fn quorum_begins_when_the_last_voter_is_upgraded() {
-    cluster_run(8, |seed| {
-        let plan = ClusterPlan { command_versions: [(2, SHARED_VERSION - 1)].into(), ..plan(0b011) };
-        let (mut cluster, _, _) = paused(seed, plan);
-        assert_eq!(view(&mut cluster, 1).acknowledging, Acknowledging::AwaitingVersion);
-        post(&mut cluster, 1, "before=1").unwrap();
-        assert_eq!(shared(&cluster, 1), 0);
-        cluster.kill(2);
-        cluster.restart_knowing(2, SHARED_VERSION);
-        cluster.until("version 4", |cluster| cluster.reader(1).command_version() == SHARED_VERSION);
-        assert_eq!(view(&mut cluster, 1).acknowledging, Acknowledging::Quorum);
-        post(&mut cluster, 1, "after=1").unwrap();
-        assert_eq!(shared(&cluster, 1), 2, "the earlier transaction is shared too");
-        resume(&mut cluster);
-        until_mined_once(&mut cluster, &["before=1", "after=1"]);
-        cluster.come_to_rest();
     });
 }

@@ -46,7 +46,10 @@ fn a_member_that_old_disks_have_outvoted_is_not_eligible() {
         for _ in 0..10 {
             sim.pass(4);
             let view = sim.cluster.ask(intact, async |node| node.supervisor().await).unwrap();
-            assert!(view.eligibility.reasons.iter().any(|reason| reason.contains("old disks")), "{view:?}");
+            assert!(
+                view.eligibility.reasons.iter().any(|reason| reason.to_string().contains("old disks")),
+                "{view:?}"
+            );
         }
     });
 }
@@ -87,7 +90,7 @@ fn old_disks_learn_from_each_other_of_a_member_that_has_gone() {
         for index in &stale[1..] {
             let view = sim.cluster.ask(*index, async |node| node.supervisor().await).unwrap();
             let reasons = &view.eligibility.reasons;
-            assert!(reasons.iter().any(|reason| reason.contains("a member has block")), "{view:?}");
+            assert!(reasons.iter().any(|reason| reason.text.contains("a member has block")), "{view:?}");
         }
 
         sim.cluster.restart(intact);

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::timing::{MeasureTiming, Measurement, Outcome, Probe, TimingError};
 use sim::{Cluster, ClusterPlan, FakeVoteStore, Weather, cluster_run, name};
 
@@ -59,19 +58,6 @@ fn a_dead_member_and_a_hung_disk_delay_no_other_result() {
         assert_eq!(measured(&outcomes[0]).round_trips[&name(2)].latency(), None);
         assert_eq!(measured(&outcomes[1]).sync.latency(), None);
         assert!(matches!(outcomes[2], Outcome::Failed(_)), "{outcomes:?}");
-    });
-}
-
-#[test]
-fn no_member_is_asked_to_measure_before_the_upgrade() {
-    cluster_run(3, |seed| {
-        let plan =
-            ClusterPlan { command_versions: [(2, SHARED_VERSION - 1)].into(), ..ClusterPlan::default() };
-        let mut cluster = Cluster::start_with(3, seed, plan);
-        cluster.reach_everywhere(5);
-        let outcomes = measure(&mut cluster, 0, SECOND).unwrap();
-        assert!(measured(&outcomes[0]).round_trips.values().all(|probe| probe.latency().is_some()));
-        assert_eq!(outcomes[1..], [Outcome::AwaitsUpgrade, Outcome::EarlierVersion]);
     });
 }
 

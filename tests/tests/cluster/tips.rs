@@ -41,9 +41,9 @@ pub(super) fn assert_refuses(cluster: &mut Cluster, index: usize, words: &str) -
     cluster.pass(5 * SECOND);
     let view = cluster.ask(index, async |node| node.supervisor().await).expect("it runs");
     assert_eq!((view.grant, cluster.reader(index).tip()), (None, tip));
-    let reason = view.eligibility.reasons.iter().find(|reason| reason.contains(words));
+    let reason = view.eligibility.reasons.iter().find(|reason| reason.to_string().contains(words));
     let reason = reason.unwrap_or_else(|| panic!("{words}: {view:?}"));
-    let code = reason.split_once("(code ").and_then(|(_, code)| code.split(')').next());
+    let code = reason.text.split_once("(code ").and_then(|(_, code)| code.split(')').next());
     code.expect("a lasting refusal has a code").to_owned()
 }
 

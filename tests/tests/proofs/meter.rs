@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
-use std::sync::Mutex;
 
 use baton_evm_engine::state::tables::{self, UndoRecord};
 use baton_storage::backend::{Operation, ReadView};
 use baton_storage::memory::{Disk, Memory};
 use baton_storage::{Backend, Batch, Direction, Family, StoreError};
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::Mode;
 
@@ -40,7 +40,7 @@ impl Meter {
 
     /// Returns the counts since the last call.
     pub fn take(&self) -> Counts {
-        std::mem::take(&mut *self.counts.lock().unwrap())
+        std::mem::take(&mut *self.counts.lock())
     }
 
     /// Returns the blocks that have records of checkpoints.
@@ -58,7 +58,7 @@ impl Meter {
 
 impl Backend for Meter {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let (value, mut counts) = (self.store.get(family, key)?, self.counts.lock().unwrap());
+        let (value, mut counts) = (self.store.get(family, key)?, self.counts.lock());
         counts.reads += 1;
         if is_of_checkpoints(family, key) {
             counts.of_checkpoints += 1;
@@ -79,12 +79,12 @@ impl Backend for Meter {
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         let found = self.store.scan(family, range, direction, limit)?;
-        self.counts.lock().unwrap().reads += found.len().max(1);
+        self.counts.lock().reads += found.len().max(1);
         Ok(found)
     }
 
     fn write(&self, batch: Batch) -> Result<(), StoreError> {
-        let mut counts = self.counts.lock().unwrap();
+        let mut counts = self.counts.lock();
         for operation in &batch.operations {
             let (family, key, bytes) = match operation {
                 Operation::Put(family, key, more) | Operation::DeleteRange(family, key, more) => {

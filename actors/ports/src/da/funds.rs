@@ -6,7 +6,6 @@ use crate::da_cost::{Pricing, UTIA_PER_TIA};
 
 /// An account or a grant that limits a member's fees.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Source {
     /// The address of the account that signs, or several with commas.
     Account(String),

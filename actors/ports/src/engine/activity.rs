@@ -3,8 +3,8 @@
 //! A call may block the engine actor's thread, which then answers no message. The adapter therefore notes its block
 //! here, with a way to check that it is alive. Only the monitor reads the note.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use baton_messages::engine::Work;
@@ -32,7 +32,7 @@ impl std::fmt::Debug for Activity {
 
 impl Activity {
     fn note(&self) -> MutexGuard<'_, Option<Note>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Notes work on the block at `height`, until the result is dropped. The engine must have executed its parent.

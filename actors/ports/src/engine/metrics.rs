@@ -41,7 +41,6 @@ fn one() -> Gauge {
 }
 
 impl Metrics {
-    #[doc(hidden)]
     pub fn count(&self, end: HintOutcome) {
         match end {
             HintOutcome::Leads => return,

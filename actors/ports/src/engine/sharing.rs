@@ -4,7 +4,6 @@ use bytes::Bytes;
 
 /// How a hint was used in the execution of a block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum HintOutcome {
     /// This node is the leader and receives no hints.
     #[default]
@@ -79,7 +78,6 @@ impl Sharing {
     }
 
     /// Ends the exchange. If the leader shared nothing, notifies the other members so that they stop waiting.
-    #[doc(hidden)]
     pub fn end(self) -> HintOutcome {
         if let Some(share) = self.share {
             share(None);

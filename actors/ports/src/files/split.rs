@@ -29,7 +29,6 @@ const MAX_LIMIT: usize = 1 << 24;
 
 /// The clients' part of a limit of open files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Split {
     /// The budget of all clients together.
     pub clients: usize,

@@ -121,25 +121,6 @@ fn open(path: &Path) -> Result<File, FileError> {
     File::open(path).map_err(refused)
 }
 
-/// Converts text with a byte-order mark to UTF-8 without the mark. Windows editors and shells often write
-/// such files, in UTF-8 or UTF-16.
-#[must_use]
-pub fn utf8(bytes: Zeroizing<Vec<u8>>) -> Zeroizing<Vec<u8>> {
-    let text = match &bytes[..] {
-        [0xef, 0xbb, 0xbf, text @ ..] => Some(text.to_vec()),
-        [0xff, 0xfe, text @ ..] => from_utf16(text, u16::from_le_bytes),
-        [0xfe, 0xff, text @ ..] => from_utf16(text, u16::from_be_bytes),
-        _ => None,
-    };
-    text.map_or(bytes, Zeroizing::new)
-}
-
-fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {
-    let units =
-        Zeroizing::new(bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect::<Vec<_>>());
-    String::from_utf16(&units).ok().map(String::into_bytes)
-}
-
 fn read_limited(path: &Path, file: File, limit: u64) -> Result<Zeroizing<Vec<u8>>, FileError> {
     // Allocate the full size up front, because a growing vector leaves copies of the secret in memory.
     let length = file.metadata().map_or(0, |metadata| metadata.len()).min(limit);
@@ -296,18 +277,6 @@ mod tests {
             assert_eq!(std::fs::metadata(&path).unwrap().mode() & 0o7777, closed);
             std::fs::remove_file(&path).unwrap();
         }
-    }
-
-    #[test]
-    fn text_with_a_byte_order_mark_is_converted_to_plain_utf8() {
-        let utf16 =
-            |unit: fn(u16) -> [u8; 2]| "\u{feff}ä=1\r\n".encode_utf16().flat_map(unit).collect::<Vec<u8>>();
-        for saved in
-            [utf16(u16::to_le_bytes), utf16(u16::to_be_bytes), "\u{feff}ä=1\r\n".into(), "ä=1\r\n".into()]
-        {
-            assert_eq!(*utf8(Zeroizing::new(saved)), *"ä=1\r\n".as_bytes());
-        }
-        assert_eq!(*utf8(Zeroizing::new(vec![0xff, 0xfe, 0, 0xd8])), [0xff, 0xfe, 0, 0xd8], "no text at all");
     }
 
     #[test]

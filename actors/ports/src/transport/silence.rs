@@ -9,7 +9,6 @@ pub const BEACONS_PER_LIMIT: u32 = 5;
 
 /// The last data from a node that sends beacons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Silence {
     /// The time of the last byte, on any connection.
     pub since: Instant,

@@ -7,7 +7,6 @@
 //!
 //! The paying account is not part of a blob, so the bytes on DA do not depend on it (P7).
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use baton_messages::da::DaError;
@@ -29,7 +28,7 @@ pub struct AccountLabel {
     pub account: String,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Metrics per account.
     pub struct Metrics {
         prefix "" {
@@ -62,7 +61,12 @@ impl Outcome {
     pub fn of<T>(answer: &Result<T, DaError>) -> Self {
         match answer {
             Ok(_) => Self::Taken,
-            Err(DaError::AccountSequence(_) | DaError::Rejected(_) | DaError::Other(_)) => Self::Refused,
+            Err(
+                DaError::AccountSequence(_)
+                | DaError::Rejected(_)
+                | DaError::NotCalled { .. }
+                | DaError::Other(_),
+            ) => Self::Refused,
             Err(DaError::Unavailable(_) | DaError::NotIncluded(_) | DaError::AlreadyInMempool(_)) => {
                 Self::Unknown
             }
@@ -179,8 +183,7 @@ impl Payers {
     }
 
     fn accounts(&self) -> MutexGuard<'_, Accounts> {
-        // No update can panic halfway, so the data is consistent even if the lock is poisoned.
-        self.accounts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.accounts.lock()
     }
 
     /// Waits for the next free account. Returns `None` if no account is configured.

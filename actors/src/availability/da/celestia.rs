@@ -10,8 +10,8 @@ mod reply;
 mod signed;
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -381,6 +381,7 @@ impl DaLayer for Celestia {
             DaError::Other(text) if self.submit_options.gas > 0 && rpc::lacks_gas(&text) => {
                 DaError::TooBig(format!("{text}; raise or remove gas in da.submit_options"))
             }
+            DaError::NotCalled { code, message } => DaError::Rejected(format!("{message} (code {code})")),
             DaError::Other(text) if rpc::was_never_sent(&text) => DaError::Rejected(text),
             error => error,
         });
@@ -470,8 +471,7 @@ impl DaLayer for Celestia {
         let header = self.current_header().await?;
         self.has_mempool.store(header.has_commit(), Ordering::Relaxed);
         // A server without an id gets the empty one, so that it cannot pass for a network that has one.
-        *self.network.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(header.network().unwrap_or_default().to_owned());
+        *self.network.lock() = Some(header.network().unwrap_or_default().to_owned());
         Ok(header.head())
     }
 
@@ -480,7 +480,7 @@ impl DaLayer for Celestia {
     }
 
     fn network(&self) -> Option<String> {
-        self.network.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.network.lock().clone()
     }
 
     fn has_mempool(&self) -> bool {

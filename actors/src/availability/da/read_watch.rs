@@ -37,7 +37,7 @@ impl ReadWatch {
                     self.reasons.do_send(Kind::DaRead.found(None));
                 }
             }
-            Some(error @ (DaError::Unavailable(_) | DaError::Other(_))) => {
+            Some(error @ (DaError::Unavailable(_) | DaError::NotCalled { .. } | DaError::Other(_))) => {
                 let since = *self.failing_since.get_or_insert(began.max(self.succeeded_at));
                 if since.elapsed() >= REPORT_AFTER && !self.is_reported {
                     self.is_reported = true;

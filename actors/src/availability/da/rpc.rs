@@ -112,9 +112,8 @@ pub fn classify(error: &ErrorObject) -> DaError {
             None => DaError::Other(message),
         },
         _ if is_oversized_request(error) => DaError::TooBig(message),
-        code if code == PANIC || NOT_CALLED.contains(&code) => {
-            DaError::Other(format!("{message} (code {code})"))
-        }
+        code if NOT_CALLED.contains(&code) => DaError::NotCalled { code, message },
+        PANIC => DaError::Other(format!("{message} (code {PANIC})")),
         code => DaError::Unavailable(format!("{message} (code {code})")),
     }
 }
@@ -143,7 +142,6 @@ pub fn was_never_sent(text: &str) -> bool {
         "fee-grant not found",
     ];
     WORDS.iter().any(|words| text.contains(words))
-        || NOT_CALLED.iter().any(|code| text.ends_with(&format!("(code {code})")))
 }
 
 /// Returns whether a mempool refused the submission because its gas limit is too low.
@@ -201,7 +199,6 @@ mod tests {
     fn a_submission_refused_by_an_admission_check_counts_as_never_sent() {
         for text in [
             "broadcast tx error: hash 6F error: insufficient fees code: 13",
-            "method 'blob.Submit' not found (code -32601)",
             "missing permission to invoke 'Submit' (need 'write')",
             "state: estimated gas price exceeds max gas price in tx config",
             "rpc error: code = Unknown desc = codespace sdk code 38: not found: fee-grant not found:",
@@ -255,7 +252,7 @@ mod tests {
         let error = br#"{"id":1,"jsonrpc":"2.0","error":{"code":-32601,"message":"method 'm' not found"}}"#;
         assert_eq!(
             response::<u64>("m", error),
-            Err(DaError::Other("method 'm' not found (code -32601)".into()))
+            Err(DaError::NotCalled { code: -32601, message: "method 'm' not found".into() })
         );
         for garbage in ["", "[]", "7", "{\"result\":\"x\"}", "<html>", "{\"result\":null}"] {
             assert!(response::<u64>("m", garbage.as_bytes()).is_err(), "{garbage}");

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use baton_messages::da::DaError;
-use baton_messages::sync::{Mutex, MutexGuard};
+use baton_messages::sync::Mutex;
 use baton_ports::dial::Dialler;
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
@@ -279,7 +279,7 @@ impl AsyncRead for TrackedStream {
         let before = buf.filled().len();
         let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
         if buf.filled().len() > before {
-            *lock(&self.last_read) = Instant::now();
+            *self.last_read.lock() = Instant::now();
         }
         polled
     }
@@ -348,11 +348,11 @@ where
                 None => return "no longer needed".to_owned(),
                 Some(Outgoing::Cancel { id }) => Message::text(cancellation(id)),
                 Some(Outgoing::Retire) => {
-                    lock(waiting).retire();
+                    waiting.lock().retire();
                     continue;
                 }
                 Some(Outgoing::Request { id, text, waiter }) => {
-                    let requests = &mut lock(waiting).requests;
+                    let requests = &mut waiting.lock().requests;
                     // Remove the entries of callers that have stopped waiting.
                     requests.retain(|_, waiter| !waiter.is_closed());
                     requests.insert(id, waiter);
@@ -381,12 +381,12 @@ where
     loop {
         match timeout(IDLE_TIMEOUT, stream.next()).await {
             // A large message is still being received.
-            Err(_) if lock(last_read).elapsed() < IDLE_TIMEOUT => {}
+            Err(_) if last_read.lock().elapsed() < IDLE_TIMEOUT => {}
             Err(_) => return format!("no message for {IDLE_TIMEOUT:?}"),
             Ok(None | Some(Ok(Message::Close(_)))) => return "closed by the server".to_owned(),
             Ok(Some(Err(error))) => return error.to_string(),
             Ok(Some(Ok(Message::Text(text)))) => {
-                if let Err(error) = dispatch(text, &mut lock(waiting)) {
+                if let Err(error) = dispatch(text, &mut waiting.lock()) {
                     return format!("not JSON-RPC: {error}");
                 }
             }
@@ -455,11 +455,6 @@ fn dispatch_value(text: Utf8Bytes, waiting: &mut Pending) -> Result<(), serde_js
         }
     }
     Ok(())
-}
-
-fn lock<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No code panics while it holds the lock, so poisoning can be ignored.
-    of.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

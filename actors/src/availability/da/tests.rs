@@ -77,7 +77,7 @@ async fn an_older_grant_is_refused_once_a_newer_one_was_seen() {
         .run_until(async {
             let layer = Rc::new(Slow::default());
             let metrics = Metrics::default();
-            let da = Da::new(layer.clone(), config(), metrics.clone()).start();
+            let da = Da::new(layer.clone(), config(), metrics.clone(), None).start();
             for _ in 0..2 {
                 layer.gate.notify_one();
                 assert!(da.send(submit(5)).await.unwrap().is_ok());
@@ -99,7 +99,7 @@ async fn a_request_without_a_reply_times_out_and_frees_its_slot() {
         .run_until(async {
             let layer = Rc::new(Slow::default());
             let metrics = Metrics::default();
-            let da = Da::new(layer.clone(), config(), metrics.clone()).start();
+            let da = Da::new(layer.clone(), config(), metrics.clone(), None).start();
             let started = Instant::now();
             let (first, second) = tokio::join!(da.send(submit(1)), da.send(submit(1)));
             assert!(matches!(first.unwrap(), Err(DaError::Unavailable(_))));
@@ -119,7 +119,7 @@ async fn submissions_over_the_limit_are_refused_but_reads_are_not() {
         .run_until(async {
             let layer = Rc::new(Slow::default());
             let metrics = Metrics::default();
-            let da = Da::new(layer.clone(), config(), metrics.clone()).start();
+            let da = Da::new(layer.clone(), config(), metrics.clone(), None).start();
             let given_up = da.send(submit(1)).timeout(Duration::from_secs(1)).await;
             assert!(given_up.is_err(), "the caller stops waiting, the request goes on");
             let second = tokio::task::spawn_local(da.send(submit(1)));
@@ -152,9 +152,8 @@ async fn a_trial_needs_the_funds_for_the_waiting_blocks_too() {
         let layer = Rc::new(Slow { funds_utia, ..Slow::default() });
         layer.gate.notify_one();
         let trial = async {
-            let da = Da::new(layer.clone(), config(), Metrics::default())
-                .with_backlog(chain.store.reader())
-                .start();
+            let da = Da::new(layer.clone(), config(), Metrics::default(), None);
+            let da = Da { backlog: Some(chain.store.reader()), ..da }.start();
             assert_eq!(da.send(TryPosting).await.unwrap(), DaTrial::Running);
             tokio::time::sleep(Duration::from_secs(1)).await;
             da.send(TryPosting).await.unwrap()

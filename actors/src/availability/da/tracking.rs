@@ -8,7 +8,6 @@ use std::time::Duration;
 use actix::{AsyncContext, Context, Handler, MessageResult, ResponseFuture, WrapFuture};
 use baton_messages::da::{GetTxHeight, GetTxId};
 use baton_messages::types::DaHeight;
-use prometheus_client::metrics::counter::Counter;
 use tokio::time::{sleep, timeout};
 
 use super::Da;
@@ -16,13 +15,6 @@ use super::Da;
 const FEE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Da {
-    /// Adds the fees that the layer's account pays to `paid`, if the layer tracks its transactions.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_fees(self, paid: Counter) -> Self {
-        Self { fees: self.layer.tracker().is_some().then_some(paid), ..self }
-    }
-
     pub(super) fn begin_counting_fees(&self, ctx: &mut Context<Self>) {
         let Some(paid) = self.fees.clone() else { return };
         let layer = Rc::clone(&self.layer);

@@ -14,15 +14,6 @@ use crate::availability::da_cost::fee_of_backlog;
 use crate::availability::da_network::MARKERS;
 use crate::support::blocking::blocking;
 
-impl Da {
-    /// Makes a trial fail unless the funds also pay for the blocks that wait in this store.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_backlog(self, reader: Reader) -> Self {
-        Self { backlog: Some(reader), ..self }
-    }
-}
-
 /// Refuses a trial that this member could not follow up as the leader. It would spend the last funds, which the
 /// members may share, and move the lead in vain. Unknown funds are left to the trial.
 async fn check_funds(layer: &dyn DaLayer, backlog: Option<Reader>) -> Result<(), DaError> {

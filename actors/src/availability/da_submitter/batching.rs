@@ -13,10 +13,6 @@
 
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::availability::da_backlog::PendingSizes as Pile;
-pub use crate::availability::da_backlog::{PendingSizes, bytes_in_time};
-
 /// The condition on which a lane posts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Strategy {
@@ -106,9 +102,6 @@ pub struct PendingBlocks {
     /// Whether an operator has paused production.
     pub paused: bool,
 }
-
-#[doc(hidden)]
-pub use self::PendingBlocks as Waiting;
 
 impl Batching {
     /// Adapts the settings to a chain with forced inclusion. If blocks of such a chain reach DA late, full

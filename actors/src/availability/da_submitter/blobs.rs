@@ -13,12 +13,12 @@ use baton_messages::chain::{Block, DaHeaderEnvelope, SignedData, SignedHeader, S
 use baton_messages::command::Lane;
 use baton_messages::signer::{SignData, SignEnvelope, SignError};
 use baton_messages::types::Height;
+use baton_ports::key::{Key, data_key};
 use baton_storage::StoreError;
 use bytes::Bytes;
 use futures::future::join_all;
 
 use super::posting::{Error, Item, Posting};
-use crate::key::{Key, data_key};
 use crate::support::blocking::blocking;
 
 /// Maximum number of heights in one range. Bounds the work in the data lane when most blocks are empty.

@@ -8,7 +8,7 @@ use prometheus_client::metrics::counter::Counter;
 
 use super::DaSubmitter;
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Metrics of the fees that were paid.
     pub struct Metrics {
         prefix "spending" {

@@ -3,7 +3,7 @@
 //! The header lane writes the record, as one of its steps. Neither lane posts to a destination that the log lacks.
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
-use baton_messages::command::{Command, DaNote, Lane, SHARED_VERSION, Submitted};
+use baton_messages::command::{Lane, SHARED_VERSION};
 use baton_messages::da::GetDaHead;
 use baton_messages::da_move::{BlockRange, Blocks, DaMove, Destination, PerLane, Situation};
 use baton_messages::raft::Record;
@@ -180,7 +180,7 @@ impl Recorder {
         // DA replies only once the log has its network, so the store is read afterwards.
         let head = self.links.head.send(GetDaHead).timeout(self.config.submit_within).await;
         let head = head.map_err(|source| Error::NoReply { callee: Error::DA_LAYER, source })??.height;
-        // An earlier record or an earlier release may show that the chain has posted on this network already.
+        // An earlier record or the store may show that the chain has posted on this network already.
         let arrival = self.reader.da_arrival()?.map_or(head, |arrival| arrival.min(head));
         let network_arrival = self.reader.moved_after()?.map(|_| arrival);
         let record = situation(&self.reader, self.own).begin(self.known.as_ref(), head, network_arrival);
@@ -190,24 +190,11 @@ impl Recorder {
             up_to = record.last_moved.0,
             "recorded the blocks to post again: new blocks go first"
         );
-        if record.namespace_moves == self.known.as_ref().map_or(0, |known| known.namespace_moves) {
-            return Ok(());
-        }
-        // A successor of an earlier release reads only these notes.
-        for lane in [Lane::Header, Lane::Data] {
-            for blocks in record.pending.get(lane) {
-                self.append(Command::Submitted(Submitted::noting(lane, *blocks, DaNote::Lost))).await?;
-            }
-        }
         Ok(())
     }
 
     async fn write(&self, record: &DaMove) -> Result<(), Error> {
         let command = record.command(&self.reader.idempotency_keys());
-        self.append(command).await
-    }
-
-    async fn append(&self, command: Command) -> Result<(), Error> {
         let record = Record { grant: self.grant, command };
         let recorded = self.links.record.send(record).timeout(self.config.reply_within).await;
         Ok(recorded.map_err(|source| Error::NoReply { callee: "raft", source })??)

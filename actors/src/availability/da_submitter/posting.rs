@@ -166,9 +166,6 @@ impl Target {
     }
 }
 
-#[doc(hidden)]
-pub use self::Target as What;
-
 /// A block height and its blob. An empty block has no blob in the data lane.
 pub(super) type Item = (Height, Option<Bytes>);
 
@@ -201,18 +198,13 @@ pub struct Posting {
 }
 
 impl Posting {
-    /// Posts the next range and records it.
+    /// Posts the next range, records it, and fills in the terms of the submission.
     ///
     /// # Errors
     ///
     /// Returns an error if DA, the signer, the engine, the store or Raft fails. If `Failed::sent` is set, the
     /// range may be on DA anyway.
-    pub async fn post(self) -> Result<Posted, Failed> {
-        self.post_with_terms(&mut Terms::default()).await
-    }
-
-    /// Like [`Self::post`], and fills in the terms of the submission.
-    pub(super) async fn post_with_terms(mut self, terms: &mut Terms) -> Result<Posted, Failed> {
+    pub(super) async fn post(mut self, terms: &mut Terms) -> Result<Posted, Failed> {
         // After a failure, probe DA first, so that no blobs are read and signed while it is unreachable.
         if self.has_failed {
             self.head = Some(self.head().await?.height);

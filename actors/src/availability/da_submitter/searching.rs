@@ -73,11 +73,11 @@ impl Posting {
                 Err(Gap::Lagging) => break,
                 Err(Gap::Unreadable(error)) => {
                     match error {
-                        DaError::Other(_) if Instant::now() < skip_from => {
+                        DaError::NotCalled { .. } | DaError::Other(_) if Instant::now() < skip_from => {
                             tokio::time::sleep(REREAD_PAUSE).await;
                             continue;
                         }
-                        DaError::Other(_) => {}
+                        DaError::NotCalled { .. } | DaError::Other(_) => {}
                         DaError::Unavailable(_) if scan.da.lacks(scan.position()).await => {}
                         _ => return Err(Error::Da(error).into()),
                     }

@@ -3,15 +3,14 @@
 use actix::Recipient;
 use baton_messages::da::{HasMempool, MempoolWaitChanged, SubmitUntil};
 use baton_messages::da_limit::GetDaLimit;
+use baton_ports::world::World;
 use baton_storage::Reader;
 
 use super::{Config, Links, Metrics, Tracking, fees};
 use crate::support::patience::Patience;
-use crate::world::World;
 
 /// Everything that a DA submitter needs, except its grant.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Setup {
     pub config: Config,
     pub links: Links,
@@ -29,28 +28,8 @@ pub struct Setup {
     /// Counts the fees of the submissions through `submit_until`. Not exported if the DA actor counts them.
     pub fee_metrics: fees::Metrics,
     /// Notified when posting only waits for DA's mempool.
-    pub wait_changed: Option<Recipient<MempoolWaitChanged>>,
+    pub wait_changed: Recipient<MempoolWaitChanged>,
     /// Reports whether DA's rate limits blocks. Data then waits for no batch, and submissions are shorter.
+    /// `None` on a witness.
     pub da_limit: Option<Recipient<GetDaLimit>>,
-}
-
-impl Setup {
-    /// Creates a setup whose optional parts are off.
-    #[must_use]
-    pub fn new(config: Config, links: Links, metrics: Metrics, world: World, reader: Reader) -> Self {
-        Self {
-            config,
-            links,
-            metrics,
-            world,
-            reader,
-            patience: Patience::default(),
-            mempool: None,
-            submit_until: None,
-            tracking: None,
-            fee_metrics: fees::Metrics::default(),
-            wait_changed: None,
-            da_limit: None,
-        }
-    }
 }

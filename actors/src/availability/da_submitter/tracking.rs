@@ -17,9 +17,7 @@ use super::posting::{Error, Posting};
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The links to a DA layer that tracks its transactions.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Tracking {
     tx_id: Recipient<GetTxId>,
     tx_height: Recipient<GetTxHeight>,

@@ -15,11 +15,9 @@ impl DaSubmitter {
         } else {
             MempoolWaitChanged::Repeated
         };
-        if self.published_wait != wait
-            && let Some(link) = &self.wait_changed
-        {
+        if self.published_wait != wait {
             self.published_wait = wait;
-            link.do_send(wait);
+            self.wait_changed.do_send(wait);
         }
     }
 }

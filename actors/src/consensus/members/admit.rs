@@ -13,7 +13,7 @@ use baton_storage::LogIdRecord;
 use uuid::Uuid;
 
 pub use super::denial::Denial;
-use super::wire::{Call, RaftCall, Request};
+use super::wire::{Call, RaftCall, Request, StatusReport};
 
 /// The local state that admission depends on.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,9 +27,6 @@ pub struct LocalState {
     pub leads: bool,
 }
 
-#[doc(hidden)]
-pub use self::LocalState as Here;
-
 /// The caller's status in this node's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberStatus {
@@ -41,9 +38,6 @@ pub enum MemberStatus {
     Stranger,
 }
 
-#[doc(hidden)]
-pub use self::MemberStatus as Standing;
-
 /// Checks that the caller's name matches the name that the membership records for the caller's storage UUID.
 /// `Identify` and `Join` requests are exempt.
 ///
@@ -52,14 +46,9 @@ pub use self::MemberStatus as Standing;
 /// Returns `Impostor` if the names differ. The caller is then a different node that runs on a copy of a
 /// member's disk.
 pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<(), Denial> {
-    match request {
-        Request::Identify | Request::Join { .. } => Ok(()),
-        _ => check_name(known, name),
+    if matches!(request, Request::Identify | Request::Join { .. }) {
+        return Ok(());
     }
-}
-
-/// Checks the caller's name like [`admit_name`], without exemptions.
-pub(crate) fn check_name(known: Option<&str>, name: &str) -> Result<(), Denial> {
     match known {
         Some(known) if !known.eq_ignore_ascii_case(name) => Err(Denial::Impostor),
         Some(_) | None => Ok(()),
@@ -81,17 +70,15 @@ pub fn admit(
     match request {
         // Open to any node of the same chain. The handshake has already checked the chain.
         Request::Identify | Request::Join { .. } => Ok(()),
-        Request::Condition(condition) if condition.member != caller => Err(Denial::Impostor),
+        Request::Status(StatusReport(condition)) if condition.member != caller => Err(Denial::Impostor),
         // Open to all members. No stricter check is needed, because these requests allow nothing that a
-        // member could not do as the leader.
-        Request::Condition(_)
+        // member could not do as the leader. A node that reopens its store knows no members, but its clock still counts.
+        Request::Status(_)
         | Request::Forward { .. }
         | Request::Fetch { .. }
         | Request::Pause { .. }
         | Request::Peer { .. }
         | Request::Admit(_)
-        | Request::App(_)
-        | Request::Control(_)
         | Request::Accepted
         | Request::Offers { .. }
         | Request::Chunk { .. }
@@ -101,13 +88,32 @@ pub fn admit(
         | Request::ReadIndex
         | Request::DaHead
         | Request::Timing { .. }
-        | Request::Reserved
         | Request::Hint(_)
         | Request::Report(_)
-        | Request::ClusterSettings
-        | Request::Status(..)
-        | Request::Settings => {
+        | Request::Clock => {
             if caller_status == MemberStatus::Stranger && here.initialised {
+                Err(Denial::Stranger)
+            } else {
+                Ok(())
+            }
+        }
+        // Open only to members, even on a node without a membership.
+        Request::App(_)
+        | Request::Control(_)
+        | Request::Settings
+        | Request::ClusterSettings
+        | Request::Tip(_)
+        | Request::Evidence
+        | Request::EvidenceAndTip
+        | Request::FreshEvidence(_)
+        | Request::DaNetwork
+        | Request::DaReading
+        | Request::DaTrial
+        | Request::StepTimes
+        | Request::Holdings
+        | Request::Rotations
+        | Request::Links => {
+            if caller_status == MemberStatus::Stranger {
                 Err(Denial::Stranger)
             } else {
                 Ok(())
@@ -198,18 +204,6 @@ mod tests {
         admit(&here(), CALLER, caller_status, request)
     }
 
-    /// Other versions of Baton send this exact text. A node relies on the text to detect that it has been
-    /// removed, so the text must not change.
-    #[test]
-    fn the_denial_text_for_non_members_is_stable() {
-        let words = "the caller's storage is not in the membership: add it as a learner first";
-        assert_eq!(Denial::Stranger.to_string(), words);
-        assert!(Denial::Stranger.matches_text(words));
-        for other in Denial::ALL.into_iter().filter(|denial| *denial != Denial::Stranger) {
-            assert!(!Denial::Stranger.matches_text(&other.to_string()));
-        }
-    }
-
     #[test]
     fn a_voter_may_request_votes_and_append_entries() {
         assert_eq!(asked(MemberStatus::Voter, &raft(OWN, ballot(10))), Ok(()));
@@ -228,14 +222,17 @@ mod tests {
     fn a_caller_may_not_use_the_id_of_another_member() {
         assert_eq!(asked(MemberStatus::Voter, &raft(OWN, append(MemberId(8)))), Err(Denial::Impostor));
         let condition = Condition { member: MemberId(8), ..Condition::default() };
-        assert_eq!(asked(MemberStatus::Voter, &Request::Condition(condition)), Err(Denial::Impostor));
+        assert_eq!(
+            asked(MemberStatus::Voter, &Request::Status(StatusReport(condition))),
+            Err(Denial::Impostor)
+        );
     }
 
     #[test]
     fn a_member_disk_under_another_node_name_may_only_identify() {
         let ballot = raft(OWN, ballot(10));
         assert_eq!(admit_name(Some("n1"), "n4", &ballot), Err(Denial::Impostor));
-        let condition = Request::Condition(Condition { member: CALLER, ..Condition::default() });
+        let condition = Request::Status(StatusReport(Condition { member: CALLER, ..Condition::default() }));
         assert_eq!(admit_name(Some("n1"), "n4", &condition), Err(Denial::Impostor));
         assert_eq!(admit_name(Some("n1"), "N1", &ballot), Ok(()), "names of hosts have no case");
         assert_eq!(admit_name(None, "n4", &ballot), Ok(()), "the rules for strangers hold");
@@ -275,6 +272,15 @@ mod tests {
     }
 
     #[test]
+    fn a_node_without_a_cluster_shows_its_clock_but_no_settings() {
+        let asked = |request| admit(&LocalState::default(), CALLER, MemberStatus::Stranger, &request);
+        assert_eq!(asked(Request::Clock), Ok(()));
+        for request in [Request::Settings, Request::Control("a".into()), Request::EvidenceAndTip] {
+            assert_eq!(asked(request), Err(Denial::Stranger));
+        }
+    }
+
+    #[test]
     fn non_members_may_only_send_identify_and_join_requests() {
         assert_eq!(asked(MemberStatus::Stranger, &Request::Identify), Ok(()));
         assert_eq!(asked(MemberStatus::Stranger, &Request::Join { member: Member::default() }), Ok(()));
@@ -285,7 +291,7 @@ mod tests {
         let pause = Request::Pause { reason: None };
         let peer = Request::Peer { address: String::new() };
         let others = [fetch, forward, pause, peer, Request::DaHead, Request::Settings];
-        for request in [Request::Condition(condition)].into_iter().chain(others) {
+        for request in [Request::Status(StatusReport(condition))].into_iter().chain(others) {
             assert_eq!(asked(MemberStatus::Stranger, &request), Err(Denial::Stranger));
             assert_eq!(asked(MemberStatus::Learner, &request), Ok(()));
         }

@@ -30,6 +30,7 @@ impl ClusterState {
         if member.is_record() {
             return Err(CallError::Unreachable("the vote record serves no requests".to_owned()));
         }
+        self.outdated.check_callee(MemberId::of(member.storage))?;
         let class = question.class;
         let bytes = question.request.len();
         let limit = self.transport.limit(class);
@@ -44,15 +45,18 @@ impl ClusterState {
         let (_, answer) = call.await.inspect_err(|error| self.metrics.call_failed(name, class, error))?;
         let answer =
             wire::answer(&answer).map_err(|error| CallError::Denied(format!("invalid reply: {error}")));
-        match &answer {
-            Ok(Answer::Denied { reason, .. }) => {
-                self.metrics.call_failed(name, class, &CallError::Denied(reason.clone()));
-            }
-            Ok(_) | Err(_) => self.metrics.record_contact(name),
-        }
-        // Not a denial, because the member may have executed the request.
-        (question.reply)(answer?)
-            .ok_or_else(|| CallError::Unreachable("it replied to another request".to_owned()))
+        let error = if let Ok(Answer::Denied { reason, .. }) = &answer {
+            let error = CallError::Denied(reason.clone());
+            self.metrics.call_failed(name, class, &error);
+            Some(error)
+        } else {
+            self.metrics.record_contact(name);
+            None
+        };
+        // Any other reply is no denial, because the member may have executed the request.
+        (question.reply)(answer?).ok_or_else(|| {
+            error.unwrap_or_else(|| CallError::Unreachable("it replied to another request".to_owned()))
+        })
     }
 
     /// Sends a request to the leader, unless that is this node or not the `expected` member.

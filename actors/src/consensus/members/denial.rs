@@ -54,19 +54,6 @@ impl Denial {
             Self::Busy => "busy",
         }
     }
-
-    /// Returns whether a member's error text denotes this denial. Versions before command version 4 send
-    /// only the text, so it must not change.
-    #[must_use]
-    pub fn matches_text(self, reason: &str) -> bool {
-        reason.starts_with(&self.to_string())
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_said_in(self, reason: &str) -> bool {
-        self.matches_text(reason)
-    }
 }
 
 impl fmt::Display for Denial {

@@ -14,7 +14,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::PoisonError;
 
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::MemberId;
@@ -95,7 +94,7 @@ impl MemberState {
 
 impl RollbackDetector {
     fn known(&self) -> MutexGuard<'_, BTreeMap<MemberId, MemberState>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Checks a member's status report and advances its watermark.

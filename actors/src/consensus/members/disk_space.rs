@@ -51,9 +51,9 @@ mod tests {
         let ids = (1..=3).map(MemberId).collect();
         let membership = Membership::new(vec![ids], (1..=3).map(member).collect::<BTreeMap<_, _>>());
         let condition = |reason: &str| {
-            let reasons = if reason.is_empty() { vec![] } else { vec![reason.to_owned()] };
+            let reasons = if reason.is_empty() { vec![] } else { vec![reason.to_owned().into()] };
             Condition {
-                space: crate::consensus::members::legacy::disk_space(&reasons),
+                space: if reason.contains("bytes are free") { DiskSpace::Low } else { DiskSpace::Enough },
                 reasons,
                 ..Condition::default()
             }

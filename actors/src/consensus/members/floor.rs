@@ -35,7 +35,7 @@ impl Holdings {
     }
 }
 
-/// The report of each member. It is `None` if the member is away, or runs an earlier release.
+/// The report of each member. It is `None` if the member is away, or has no report yet.
 pub(crate) type Survey = BTreeMap<MemberId, Option<Holdings>>;
 
 /// Returns the record that follows `old`. `tip` is the leader's.

@@ -1,6 +1,6 @@
 //! Splits a large Raft snapshot into several calls, and joins them on the receiver.
 //!
-//! Only a snapshot with a shared queue is large, so members of older versions never receive a part.
+//! Only a snapshot with a shared queue is large.
 
 use baton_messages::types::Hash;
 use baton_storage::MAX_SHARED_BYTES;

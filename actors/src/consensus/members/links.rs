@@ -12,12 +12,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use baton_messages::reason::{Kind, Reason, cut_link_prefix};
+use baton_messages::reason::{Kind, Reason};
 use baton_messages::types::{Member, MemberId};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::reasons::TypedStatus;
+use super::wire::StatusReport;
 
 /// The kinds of reason that this module finds.
 pub(crate) const KINDS: [Kind; 4] = [Kind::Inbound, Kind::Outbound, Kind::LeaderLink, Kind::Link];
@@ -26,7 +26,7 @@ pub(crate) const KINDS: [Kind; 4] = [Kind::Inbound, Kind::Outbound, Kind::Leader
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LinkReport {
     /// The responder's status report, if it is current.
-    pub(crate) status: Option<TypedStatus>,
+    pub(crate) status: Option<StatusReport>,
     /// The members that have replied to the responder's last call.
     pub(crate) reached: Vec<MemberId>,
     /// The members that have not.
@@ -139,21 +139,17 @@ impl Links {
     /// Returns the members to probe now. Each must be followed by [`Self::on_probed`].
     ///
     /// A healthy cluster sends no probes. A link that works in one direction is probed at once, and any other at times.
-    pub(crate) fn begin_probes(
-        &mut self,
-        now: Instant,
-        knows_probes: impl Fn(MemberId) -> bool,
-    ) -> Vec<Member> {
+    pub(crate) fn begin_probes(&mut self, now: Instant) -> Vec<Member> {
         let interval = self.limit / 2;
         let is_overdue = |link: &Link| now - link.called_at > interval;
         if !self.links.values().any(|link| is_overdue(link) || link.error.is_some()) {
             return vec![];
         }
         let mut members = vec![];
-        for (id, link) in &mut self.links {
+        for link in self.links.values_mut() {
             let is_one_way = is_overdue(link) != link.error.is_some();
             let is_due = is_one_way || link.probed_at.is_none_or(|at| now - at >= interval);
-            if is_due && !link.is_probing && knows_probes(*id) {
+            if is_due && !link.is_probing {
                 link.is_probing = true;
                 link.probed_at = Some(now);
                 members.push(link.member.clone());
@@ -222,11 +218,7 @@ impl Links {
                 continue;
             };
             let kind = if roles.leader == Some(*id) { Kind::LeaderLink } else { Kind::Link };
-            reasons.push(kind.because(format!(
-                "{}{}: {error}",
-                cut_link_prefix(&member.name),
-                member.address
-            )));
+            reasons.push(Reason::cut_link(kind, member, error));
             if roles.voters.contains(id) {
                 voters.push(member.name.as_str());
             }
@@ -282,7 +274,7 @@ mod tests {
         links.set_members(others.iter(), start);
         let (mut reasons, mut probes) = (vec![], 0);
         for now in (0..millis).step_by(50).map(|ms| start + Duration::from_millis(ms)) {
-            let probed = links.begin_probes(now, |_| true);
+            let probed = links.begin_probes(now);
             probes += probed.len();
             for other in [1, 2] {
                 if can_call(other, 0) {

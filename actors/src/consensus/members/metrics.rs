@@ -1,8 +1,8 @@
 //! Prometheus metrics of the Raft actor.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use baton_messages::sync::Mutex;
@@ -48,7 +48,7 @@ pub struct Refused {
     pub cause: &'static str,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     /// The Raft actor's metrics.
     pub struct Metrics {
         prefix "raft" {
@@ -152,7 +152,7 @@ impl Metrics {
     /// member.
     pub(crate) fn found_reverted(&self, member: &str, lost: &Rollback) {
         self.reverted.get_or_create(&Peer { member: member.to_owned() }).inc();
-        let mut rollback_logged_at = self.rollback_logged_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rollback_logged_at = self.rollback_logged_at.lock();
         if rollback_logged_at.get(member).is_none_or(|at| at.elapsed() >= ROLLBACK_LOG_INTERVAL) {
             rollback_logged_at.insert(member.to_owned(), Instant::now());
             // Operators' log filters name this target.
@@ -176,7 +176,7 @@ impl Metrics {
     }
 
     fn contacts(&self) -> baton_messages::sync::MutexGuard<'_, BTreeMap<String, Instant>> {
-        self.contacts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.contacts.lock()
     }
 
     /// Updates the time since the last contact with each member, and removes the gauges of former members.

@@ -13,7 +13,6 @@
 //! Pledges are kept in memory and can only refuse pre-votes. Raft's safety does not depend on them.
 
 use std::cmp::Reverse;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -64,7 +63,7 @@ impl Pledges {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Pledge>> {
-        self.pledge.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pledge.lock()
     }
 
     /// Pledges this node to `ballot`, unless it holds a pledge that `gives_way` keeps. Returns whether it did.

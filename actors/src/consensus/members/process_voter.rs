@@ -17,6 +17,7 @@ use tracing::{debug, info};
 use super::disk_rollback::{Rollback, RollbackDetector};
 use super::head_parts;
 use super::metrics::Metrics;
+use super::outdated::Outdated;
 use super::shared::Moved;
 use super::transport::{CallError, Class, Transport, transfer_time};
 use super::voter::{MAX_ENTRIES, Pending, RemoteVoter, VoteReply};
@@ -32,6 +33,7 @@ pub(crate) struct Calls {
     pub(crate) rollbacks: Arc<RollbackDetector>,
     /// New addresses of members that have moved.
     pub(crate) moved: Arc<Moved>,
+    pub(crate) outdated: Arc<Outdated>,
     /// Timeout for an append, including the receiver's fsync.
     pub(crate) append_within: Duration,
     /// Timeout for sending a snapshot.
@@ -134,7 +136,8 @@ impl ProcessVoter {
     /// Sends a request. Returns the member's boot counter, which rises with each of its restarts, and its
     /// reply.
     async fn send(&self, class: Class, request: Bytes, within: Duration) -> Result<(u64, Answer), CallError> {
-        let Calls { transport, metrics, .. } = &self.calls;
+        let Calls { transport, metrics, outdated, .. } = &self.calls;
+        outdated.check_callee(self.target())?;
         let limit = transport.limit(class);
         if request.len() > limit {
             return Err(CallError::TooLarge { bytes: request.len(), limit });

@@ -27,9 +27,8 @@ use uuid::Uuid;
 use super::denial::Denial;
 use super::floor::Holdings;
 use super::links::LinkReport;
-use super::query::{Inquiry, Query};
 use super::transport::Class;
-use super::wire::{Answer, Ballot, Call, Identity, JoinRefusal, RaftCall, Request};
+use super::wire::{self, Answer, Ballot, Call, Identity, JoinRefusal, RaftCall, Request, StatusReport};
 
 /// An encoded request whose reply is an `R`.
 #[derive(Clone)]
@@ -56,7 +55,7 @@ macro_rules! questions {
                 $($answer => Some($value),)+
                 _ => None,
             };
-            Question { request: Inquiry::from($request).encode(), class: Class::$class, within: None, reply }
+            Question { request: wire::encode(&$request), class: Class::$class, within: None, reply }
         }
     )*};
 }
@@ -68,27 +67,23 @@ questions! {
     open_bulk_link() -> () = Bulk(Request::Identify), Answer::Identity(_) => ();
     join(member: Member) -> Result<(), JoinRefusal> =
         Bulk(Request::Join { member }), Answer::Join(reply) => reply;
-    status(report: Condition, is_typed: bool) -> Option<(Denial, String)> =
-        Urgent(if is_typed { Request::Status(report.clone(), report.space) } else { Request::Condition(report) }),
+    status(report: Condition) -> Option<(Denial, String)> = Urgent(Request::Status(StatusReport(report))),
         Answer::Taken => None, Answer::Denied { denial, reason } => Some((denial, reason));
-    typed_status(report: Condition) -> Option<(Denial, String)> = Urgent(Query::Status(Box::new(report.into()))),
-        Answer::Taken => None, Answer::Denied { denial, reason } => Some((denial, reason));
-    links() -> Option<LinkReport> = Urgent(Query::Links), Answer::App(reply) => codec::decode(&reply).ok();
+    links() -> Option<LinkReport> = Urgent(Request::Links), Answer::App(reply) => codec::decode(&reply).ok();
     step_times() -> Option<StepTimes> =
-        Urgent(Query::StepTimes), Answer::App(reply) => codec::decode(&reply).ok();
+        Urgent(Request::StepTimes), Answer::App(reply) => codec::decode(&reply).ok();
     pre_vote(cluster: Uuid, ballot: Ballot) -> bool =
         Urgent(Request::Raft(RaftCall { cluster, call: Call::PreVote(ballot) })),
         Answer::Vote { granted, .. } => granted;
     cluster_settings() -> Option<ClusterSettings> =
         Bulk(Request::ClusterSettings), Answer::ClusterSettings(reply) => reply;
-    clock() -> Option<ClockReading> = Urgent(Query::Clock), Answer::App(reply) => codec::decode(&reply).ok();
+    clock() -> Option<ClockReading> = Urgent(Request::Clock), Answer::App(reply) => codec::decode(&reply).ok();
     tip(own: TipReport) -> Option<TipReport> =
-        Urgent(Query::Tip(own)), Answer::App(reply) => codec::decode(&reply).ok();
-    evidence() -> Option<DaEvidence> = Urgent(Query::Evidence), Answer::App(reply) => codec::decode(&reply).ok();
+        Urgent(Request::Tip(own)), Answer::App(reply) => codec::decode(&reply).ok();
     evidence_and_tip() -> Option<(DaEvidence, Height)> =
-        Urgent(Query::EvidenceAndTip), Answer::App(reply) => codec::decode(&reply).ok();
+        Urgent(Request::EvidenceAndTip), Answer::App(reply) => codec::decode(&reply).ok();
     fresh_evidence(check: Hash) -> Option<DaEvidence> =
-        Urgent(Query::FreshEvidence(check)), Answer::App(reply) => codec::decode(&reply).ok();
+        Urgent(Request::FreshEvidence(check)), Answer::App(reply) => codec::decode(&reply).ok();
 
     // Transactions and the app.
     forward(txs: Vec<Tx>, checked: Height) -> Result<Vec<Receipt>, ForwardError> =
@@ -108,18 +103,18 @@ questions! {
     history(wanted: ReadHistory) -> Vec<HistoryItem> =
         Bulk(Request::History(wanted)), Answer::History(reply) => reply;
     holdings() -> Option<Holdings> =
-        Bulk(Query::Holdings), Answer::App(reply) => codec::decode(&reply).unwrap_or(None);
+        Bulk(Request::Holdings), Answer::App(reply) => codec::decode(&reply).unwrap_or(None);
     rotations() -> Vec<SignedHeader> =
-        Bulk(Query::Rotations), Answer::App(reply) => codec::decode(&reply).unwrap_or_default();
+        Bulk(Request::Rotations), Answer::App(reply) => codec::decode(&reply).unwrap_or_default();
 
     // DA and peers.
     da_head() -> Option<DaHeight> = Bulk(Request::DaHead), Answer::DaHead(reply) => reply;
     da_network() -> Option<String> =
-        Bulk(Query::DaNetwork), Answer::App(reply) => codec::decode(&reply).unwrap_or(None);
+        Bulk(Request::DaNetwork), Answer::App(reply) => codec::decode(&reply).unwrap_or(None);
     da_reading() -> Option<DaReading> =
-        Bulk(Query::DaReading), Answer::App(reply) => codec::decode(&reply).unwrap_or(None);
+        Bulk(Request::DaReading), Answer::App(reply) => codec::decode(&reply).unwrap_or(None);
     da_trial() -> Option<DaTrial> =
-        Bulk(Query::DaTrial), Answer::App(reply) => codec::decode(&reply).unwrap_or(None);
+        Bulk(Request::DaTrial), Answer::App(reply) => codec::decode(&reply).unwrap_or(None);
     da_report(report: DaReport) -> () = Bulk(Request::Report(report)), Answer::Taken => ();
     peer_address(address: String) -> () = Bulk(Request::Peer { address }), Answer::Taken => ();
 
@@ -128,6 +123,7 @@ questions! {
     pause(reason: Option<String>) -> Result<LogIndex, ChangeError> =
         Bulk(Request::Pause { reason }), Answer::Pause(reply) => reply;
     settings() -> MemberSettings = Bulk(Request::Settings), Answer::Settings(reply) => reply;
+    release() -> MemberSettings = Urgent(Request::Settings), Answer::Settings(reply) => reply;
     history_view() -> Option<HistoryView> = Bulk(Request::HistoryView), Answer::HistoryView(reply) => reply;
     keys() -> (Option<Vec<KeyView>>, Vec<Signer>) =
         Bulk(Request::Keys), Answer::Keys { keys, known } => (keys, known);
@@ -145,16 +141,16 @@ mod tests {
         let mut report = TipReport::default();
         report.tip = Height(7);
         report.vouches = true;
-        assert_eq!(tip(report).request[..], [1, 14, 7, 0, 1]);
+        assert_eq!(tip(report).request[..], [1, 26, 1, 7, 0, 1]);
         assert_eq!((tip(report).reply)(Answer::App(Bytes::from_static(&[1, 7, 0, 1]))), Some(Some(report)));
         let mut shown = DaEvidence::default();
         shown.log_end = Height(7);
         shown.is_highest = true;
-        assert_eq!(evidence().request[..], [1, 26, 2]);
         assert_eq!(fresh_evidence(Hash([7; 32])).request[..], [&[1, 26, 6][..], &[7; 32]].concat());
         let with_tip = Answer::App(Bytes::from_static(&[1, 7, 0, 1, 0, 9]));
         assert_eq!((evidence_and_tip().reply)(with_tip), Some(Some((shown.clone(), Height(9)))));
-        assert_eq!((evidence().reply)(Answer::App(Bytes::from_static(&[1, 7, 0, 1, 0]))), Some(Some(shown)));
+        let fresh = Answer::App(Bytes::from_static(&[1, 7, 0, 1, 0]));
+        assert_eq!((fresh_evidence(Hash([7; 32])).reply)(fresh), Some(Some(shown)));
     }
 
     #[test]
@@ -166,7 +162,7 @@ mod tests {
 
     #[test]
     fn the_encoding_of_a_clock_reading_is_stable() {
-        assert_eq!(clock().request[..], [1, 14]);
+        assert_eq!(clock().request[..], [1, 26, 0]);
         let reading = ClockReading::new(baton_messages::types::Timestamp(7), true);
         assert_eq!((clock().reply)(Answer::App(Bytes::from_static(&[1, 7, 1]))), Some(Some(reading)));
     }
@@ -175,7 +171,7 @@ mod tests {
     fn a_question_accepts_only_its_own_kind_of_reply() {
         let question = control("a".into());
         let body = Bytes::from("b");
-        assert_eq!(Inquiry::decode(&question.request), Ok(Request::Control("a".into()).into()));
+        assert_eq!(wire::request(&question.request), Ok(Request::Control("a".into())));
         assert_eq!((question.reply)(Answer::App(body.clone())), None);
         assert_eq!((question.reply)(Answer::Control(body.clone())), Some(body));
     }

@@ -40,13 +40,13 @@ use baton_messages::sequencer::CountAccepted;
 use baton_messages::signer::GetSignerView;
 use baton_messages::sync::Mutex;
 use baton_messages::tips::{GetDaEvidence, GetFreshEvidence, MemberTip};
+use baton_ports::world::World;
 use baton_storage::{Completion, Snapshots};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::denial::Denial;
 use super::history::ServedHistory;
 use super::shared::ClusterState;
-use crate::world::World;
 
 /// The parts of this node that other members can reach. `raft::Links` describes the recipients.
 pub(crate) struct Services {
@@ -64,23 +64,22 @@ pub(crate) struct Services {
     pub(crate) load: Load,
 }
 
-/// The servers that register after the Raft actor's creation.
-#[derive(Default)]
+/// The other actors that serve members. `app` and `control` register after the Raft actor's creation.
 pub(crate) struct Registered {
-    pub(crate) history: OnceLock<ServedHistory>,
-    pub(crate) archive: OnceLock<Recipient<GetArchiveView>>,
+    pub(crate) history: ServedHistory,
+    pub(crate) archive: Option<Recipient<GetArchiveView>>,
     /// The value of `archive.ended`.
-    pub(crate) ends_archive: OnceLock<bool>,
-    pub(crate) reasons: OnceLock<Recipient<ReasonsFound>>,
-    pub(crate) keys: OnceLock<Recipient<GetSignerView>>,
-    pub(crate) da_reads: OnceLock<da_reads::Probe>,
-    pub(crate) da_trials: OnceLock<Recipient<TryPosting>>,
-    pub(crate) clock: OnceLock<World>,
-    pub(crate) tips: OnceLock<Recipient<MemberTip>>,
-    pub(crate) evidence: OnceLock<Recipient<GetDaEvidence>>,
-    pub(crate) fresh_evidence: OnceLock<Recipient<GetFreshEvidence>>,
-    pub(crate) step_times: OnceLock<Recipient<GetStepTimes>>,
-    pub(crate) timed: OnceLock<Recipient<StepTimed>>,
+    pub(crate) ends_archive: bool,
+    pub(crate) reasons: Recipient<ReasonsFound>,
+    pub(crate) keys: Recipient<GetSignerView>,
+    pub(crate) da_reads: da_reads::Probe,
+    pub(crate) da_trials: Option<Recipient<TryPosting>>,
+    pub(crate) clock: World,
+    pub(crate) tips: Option<Recipient<MemberTip>>,
+    pub(crate) evidence: Option<Recipient<GetDaEvidence>>,
+    pub(crate) fresh_evidence: Option<Recipient<GetFreshEvidence>>,
+    pub(crate) step_times: Recipient<GetStepTimes>,
+    pub(crate) timed: Recipient<StepTimed>,
     pub(crate) app: OnceLock<AppHandler>,
     pub(crate) control: OnceLock<AppHandler>,
 }
@@ -95,7 +94,7 @@ pub(crate) struct Load {
     da_reports: Slots<32>,
     disk_reads: Slots<2>,
     measurements: Slots<1>,
-    hints: Mutex<hints::Hints>,
+    hints: Slots<64>,
     /// Size of the largest block fetched from another member, in bytes.
     largest_fetched: AtomicUsize,
 }

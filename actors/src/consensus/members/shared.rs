@@ -3,7 +3,7 @@
 //! The handlers use this state directly, so that requests do not pass through the actor's mailbox.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use actix::Recipient;
@@ -26,6 +26,7 @@ use super::disk_rollback::{Rollback, RollbackDetector};
 use super::head_parts::{Assembly, HeadPart, PartError};
 use super::links::Links;
 use super::metrics::Metrics;
+use super::outdated::Outdated;
 use super::pledge::Pledges;
 use super::record::link::RecordLink;
 use super::stale_logs::StaleLogs;
@@ -39,8 +40,6 @@ pub struct ClusterState {
     pub(crate) own: Member,
     /// This member's values of the settings that the log records. Unset on a witness.
     pub(crate) cluster_settings: OnceLock<Arc<ClusterSettings>>,
-    /// The time at which a post first waited for a voter's status report.
-    pub(crate) awaits_reports_since: OnceLock<Instant>,
     /// The configured address of the vote record.
     pub(crate) record_address: OnceLock<String>,
     pub(crate) record: Arc<RecordLink>,
@@ -59,6 +58,7 @@ pub struct ClusterState {
     pub(crate) rollbacks: Arc<RollbackDetector>,
     /// New addresses of members that have moved.
     pub(crate) moved: Arc<Moved>,
+    pub(crate) outdated: Arc<Outdated>,
     /// This node's support for a candidate.
     pub(crate) pledges: Arc<Pledges>,
     pub(crate) stale_logs: StaleLogs,
@@ -141,7 +141,7 @@ const ANNOUNCEMENT_TTL: Duration = Duration::from_secs(10);
 
 impl Moved {
     fn places(&self) -> MutexGuard<'_, BTreeMap<MemberId, MovedTo>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Records the address that a member announced.
@@ -190,7 +190,6 @@ impl ClusterState {
         Self {
             own,
             cluster_settings: OnceLock::new(),
-            awaits_reports_since: OnceLock::new(),
             record_address: OnceLock::new(),
             record: Arc::new(record),
             store,
@@ -203,6 +202,7 @@ impl ClusterState {
             times,
             rollbacks: Arc::default(),
             moved: Arc::default(),
+            outdated: Arc::default(),
             stale_logs: StaleLogs::default(),
             awaited: Awaited::default(),
             pledges: Arc::new(Pledges::new(times.election_max, times.heartbeat)),
@@ -212,11 +212,11 @@ impl ClusterState {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(crate) fn links(&self) -> MutexGuard<'_, Links> {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
+        self.links.lock()
     }
 
     pub(crate) fn id(&self) -> MemberId {
@@ -348,11 +348,6 @@ impl ClusterState {
         self.state().conditions.get(&member).is_some_and(|(report, _)| report.silent)
     }
 
-    /// Returns the newest command version that a member supports, according to its latest status report.
-    pub(crate) fn reported_version(&self, member: MemberId) -> Option<u8> {
-        self.state().conditions.get(&member).map(|(report, _)| report.command_version)
-    }
-
     /// Returns the boot counter in a member's latest status report.
     pub(crate) fn reported_boot(&self, member: MemberId) -> Option<u64> {
         self.state().conditions.get(&member).map(|(report, _)| report.boot)
@@ -445,6 +440,7 @@ impl ClusterState {
         self.state().peers.retain(|id, _| membership.get_node(id).is_some());
         self.state().gone.retain(|id| membership.get_node(id).is_some());
         self.rollbacks.retain(|id| membership.get_node(&id).is_some());
+        self.outdated.retain(|id| membership.get_node(&id).is_some());
     }
 
     /// Returns the local state that `admit` needs to check a request, and the `View` from which that state

@@ -1,6 +1,5 @@
 //! Keeps a majority on old disks from electing a leader, and notices a leader that such a majority has elected.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -22,7 +21,7 @@ struct State {
 
 impl StaleLogs {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(crate) fn support(&self, witnesses: SupportWitnesses) {

@@ -6,22 +6,22 @@
 //! format version. The tests detect such a change by comparing the encoding with fixed bytes.
 
 mod consensus;
+mod request;
+mod status;
 
 use baton_messages::chain::Signer;
 use baton_messages::cluster::{
-    ChangeError, Condition, DiskSpace, FetchError, FetchedBlock, ForwardError, LeaderHint, MemberSettings,
+    ChangeError, FetchError, FetchedBlock, ForwardError, LeaderHint, MemberSettings,
 };
 use baton_messages::codec::{self, CodecError};
-use baton_messages::hint::BuildHint;
-use baton_messages::history::{HistoryItem, HistoryView, ReadHistory};
-use baton_messages::relay::{AdmitPosts, Admitted, RelayError};
-use baton_messages::report::DaReport;
+use baton_messages::history::{HistoryItem, HistoryView};
+use baton_messages::relay::{Admitted, RelayError};
 use baton_messages::sequencer::Receipt;
 use baton_messages::settings::ClusterSettings;
 use baton_messages::signer::KeyView;
 use baton_messages::snapshot::Offer;
 use baton_messages::timing::{Measurement, TimingError};
-use baton_messages::types::{DaHeight, Hash, Height, LogIndex, Member, Tx};
+use baton_messages::types::{DaHeight, LogIndex, Member};
 use baton_storage::raft_types::TypeConfig;
 use baton_storage::{LogIdRecord, VoteRecord};
 use bytes::Bytes;
@@ -30,148 +30,12 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::denial::Denial;
-use super::legacy;
-use super::reasons::from_old_form;
 pub use consensus::{
     Append, Appended, Ballot, Call, Commit, Content, RaftCall, ReadReport, Record, TransferRefusal, entry_of,
     head_bytes, record_of,
 };
-
-/// Maximum number of problem descriptions (`reasons`) in a member's status report.
-const MAX_REASONS: usize = 8;
-/// Maximum length of each reason, in bytes.
-const MAX_REASON: usize = 200;
-
-/// A request to another member.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Request {
-    /// A Raft protocol call.
-    Raft(RaftCall),
-    /// The caller's status report. The reply is [`Answer::Taken`].
-    Condition(Condition),
-    /// Transactions for the leader's queue.
-    Forward {
-        /// The transactions.
-        txs: Vec<Tx>,
-        /// A height up to which the caller has checked the chain. No block up to this height contains any of
-        /// these transactions.
-        checked: Height,
-    },
-    /// Requests blocks in descending order of height.
-    Fetch {
-        /// Height of the highest block.
-        from: Height,
-        /// Header hash of the highest block.
-        hash: Hash,
-        /// Size limit of the reply, in bytes. The first block is returned even if it is larger.
-        max_bytes: u64,
-        /// Height of the lowest block.
-        down_to: Height,
-    },
-    /// Requests the receiver's identity.
-    Identify,
-    /// Requests to add the caller as a learner.
-    Join {
-        /// The membership entry to add. Its storage must be the caller's.
-        member: Member,
-    },
-    /// Forwards an operator's command to pause or resume block production.
-    Pause {
-        /// The reason for the pause, or `None` to resume.
-        reason: Option<String>,
-    },
-    /// Announces the caller's peer-to-peer address. The reply is [`Answer::Taken`].
-    Peer {
-        /// A multiaddress that ends in `/p2p/<id>`.
-        address: String,
-    },
-    /// Requests the receiver's count of accepted transactions. The leader sends this before it removes the
-    /// receiver.
-    Accepted,
-    /// Requests the receiver's DA height. The leader sends this when its blocks do not reach the DA layer.
-    DaHead,
-    /// Reports the caller's DA submissions. The reply is [`Answer::Taken`].
-    Report(DaReport),
-    /// Requests the receiver's settings, for an operator to compare.
-    Settings,
-    /// Requests the list of the receiver's engine state snapshots.
-    Offers {
-        /// The lowest useful snapshot height.
-        from: Height,
-    },
-    /// Requests one chunk of an engine state snapshot.
-    Chunk {
-        /// The snapshot's height.
-        height: Height,
-        /// The index of the chunk.
-        index: u32,
-        /// The SHA-256 hash of the chunk.
-        hash: Hash,
-    },
-    /// The wire form of the queries for a clock and for a tip, which `members/query.rs` converts.
-    Reserved,
-    /// The block that the leader's engine built. The reply is [`Answer::Taken`].
-    Hint(BuildHint),
-    /// Clients' posts for the shared queue. Requires command version 4.
-    Admit(AdmitPosts),
-    /// A request from the app's server to the receiver's. Sent only from `SHARED_VERSION` on.
-    App(Bytes),
-    /// Requests the engine's records of old blocks.
-    History(ReadHistory),
-    /// Requests the extent of the receiver's history, for an operator to compare.
-    HistoryView,
-    /// Requests the receiver's vote and, from a leader, its commit index. Requires command version 4.
-    ReadIndex,
-    /// Requests the receiver's values of the settings that the log records. Sent only to members that report
-    /// command version 4.
-    ClusterSettings,
-    /// A status report with the typed state that `Condition` does not encode. Requires command version 4.
-    /// [`request`] converts it to [`Request::Condition`].
-    Status(Condition, DiskSpace),
-    /// Requests a measurement of the receiver's round trips and sync times. Requires command version 4.
-    Timing {
-        /// The duration of the measurement.
-        millis: u64,
-    },
-    /// An operator's command for the receiver's admin service. Sent only to members that support command version 4.
-    Control(Bytes),
-    /// Requests the receiver's signing keys. Sent only to members that support command version 4.
-    Keys,
-}
-
-impl Request {
-    /// Returns the name used in logs and metrics.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
-        match self {
-            Self::Raft(call) => call.call.name(),
-            Self::Condition(_) | Self::Status(..) => "condition",
-            Self::Forward { .. } => "forward",
-            Self::Fetch { .. } => "fetch",
-            Self::Identify => "identify",
-            Self::Join { .. } => "join",
-            Self::Pause { .. } => "pause",
-            Self::Peer { .. } => "peer",
-            Self::Accepted => "accepted",
-            Self::DaHead => "da_head",
-            Self::Report(_) => "report",
-            Self::Settings => "settings",
-            Self::Offers { .. } => "offers",
-            Self::Chunk { .. } => "chunk",
-            Self::Reserved => "reserved",
-            Self::Hint(_) => "hint",
-            Self::Admit(_) => "admit",
-            Self::App(_) => "app",
-            Self::History(_) => "history",
-            Self::Keys => "keys",
-            Self::HistoryView => "history_view",
-            Self::ReadIndex => "read_index",
-            Self::ClusterSettings => "cluster_settings",
-            Self::Timing { .. } => "timing",
-            Self::Control(_) => "control",
-        }
-    }
-}
+pub use request::Request;
+pub use status::StatusReport;
 
 /// The reply to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -215,7 +79,7 @@ pub enum Answer {
     Chunk(Option<Bytes>),
     /// Reply to relayed posts.
     Admit(Result<Admitted, RelayError>),
-    /// The response of the app's server.
+    /// The response of the app's server, or the encoded reply to a request that has no variant here.
     App(Bytes),
     /// The requested history, newest first. Empty if the member does not have it.
     History(Vec<HistoryItem>),
@@ -225,8 +89,7 @@ pub enum Answer {
     ReadIndex(ReadReport),
     /// The member's values of the settings that the log records, or `None` on a witness.
     ClusterSettings(Option<ClusterSettings>),
-    /// The denial of a status report. Sent only to members that report command version 4. Earlier versions get
-    /// `reason` as the error of the call.
+    /// A denial. 0.6.0 reads it only as the reply to a status report, so other calls fail with `reason` instead.
     Denied {
         denial: Denial,
         /// A description for the operator.
@@ -293,38 +156,13 @@ pub fn encode<T: Serialize>(value: &T) -> Bytes {
 ///
 /// Returns an error if the bytes are not a valid request.
 pub fn request(bytes: &[u8]) -> Result<Request, CodecError> {
-    let request = match codec::decode(bytes)? {
-        Request::Status(condition, space) => {
-            Request::Condition(Condition { space, ..from_old_form(condition) })
-        }
-        Request::Condition(condition) => Request::Condition(Condition {
-            space: legacy::disk_space(&condition.reasons),
-            ..from_old_form(condition)
-        }),
-        other => other,
-    };
-    Ok(bounded(request))
-}
-
-/// Truncates a request's oversized fields.
-pub(crate) fn bounded(mut request: Request) -> Request {
-    if let Request::Report(report) = &mut request {
-        report.shorten();
+    let mut request = Request::decode(bytes)?;
+    match &mut request {
+        Request::Report(report) => report.shorten(),
+        Request::Hint(hint) => hint.shorten(),
+        _ => {}
     }
-    if let Request::Hint(hint) = &mut request {
-        hint.shorten();
-    }
-    if let Request::Condition(condition) = &mut request {
-        condition.reasons.truncate(MAX_REASONS);
-        for reason in &mut condition.reasons {
-            let mut end = reason.len().min(MAX_REASON);
-            while !reason.is_char_boundary(end) {
-                end -= 1;
-            }
-            reason.truncate(end);
-        }
-    }
-    request
+    Ok(request)
 }
 
 /// Decodes a reply.
@@ -340,23 +178,44 @@ pub fn answer(bytes: &[u8]) -> Result<Answer, CodecError> {
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
     use std::fmt::Debug;
+    use std::time::Duration;
 
+    use baton_messages::cluster::Condition;
     use baton_messages::command::{Command, Lane};
-    use baton_messages::relay::{RelayedPost, Repeats};
-    use baton_messages::report::{Outcome, Submission};
+    use baton_messages::hint::BuildHint;
+    use baton_messages::history::ReadHistory;
+    use baton_messages::pace::{Step, StepTimes};
+    use baton_messages::relay::{AdmitPosts, RelayedPost, Repeats};
+    use baton_messages::report::{DaReport, Outcome, Submission};
     use baton_messages::sequencer::{Posted, SubmitError};
-    use baton_messages::types::{MemberId, Term, Timestamp};
+    use baton_messages::tips::TipReport;
+    use baton_messages::types::{Hash, Height, MemberId, Term, Timestamp, Tx};
     use baton_storage::MembersRecord;
     use baton_storage::raft_types::{Entry, Membership, log_id};
     use openraft::EntryPayload;
-    use serde::de::DeserializeOwned;
 
     use super::*;
 
-    fn golden<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T, expected: &str) {
+    trait Sent: Serialize + PartialEq + Debug + Sized {
+        fn read(bytes: &[u8]) -> Result<Self, CodecError>;
+    }
+
+    impl Sent for Request {
+        fn read(bytes: &[u8]) -> Result<Self, CodecError> {
+            Self::decode(bytes)
+        }
+    }
+
+    impl Sent for Answer {
+        fn read(bytes: &[u8]) -> Result<Self, CodecError> {
+            answer(bytes)
+        }
+    }
+
+    fn golden<T: Sent>(value: &T, expected: &str) {
         assert_eq!(hex::encode(encode(value)), expected, "{value:?}");
         let bytes = hex::decode(expected).expect("hexadecimal");
-        assert_eq!(codec::decode::<T>(&bytes).as_ref(), Ok(value));
+        assert_eq!(T::read(&bytes).as_ref(), Ok(value));
     }
 
     const CLUSTER: Uuid = Uuid::from_u128(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10);
@@ -409,32 +268,7 @@ mod tests {
 
     #[test]
     fn the_encoding_of_other_requests_is_stable() {
-        let condition = Condition {
-            member: MemberId(1),
-            boot: 2,
-            term: Term(3),
-            reasons: vec!["r".into()],
-            witness: true,
-            closing: false,
-            silent: false,
-            producing: true,
-            tip: Height(4),
-            executed: Height(5),
-            last_log: LogIndex(6),
-            last_log_term: Term(11),
-            first_body: Height(7),
-            command_version: 8,
-            config: Hash([9; 32]),
-            rpc: "h:1".into(),
-            intake: "h:2".into(),
-            space: DiskSpace::Enough,
-            has_ended: false,
-        };
         let nines = "09".repeat(32);
-        let expected =
-            format!("0101010203010172010000010405060b0708{nines}03683a3103683a32").replace(' ', "");
-        golden(&Request::Status(condition.clone(), DiskSpace::Low), &format!("0116{}01", &expected[4..]));
-        golden(&Request::Condition(condition), &expected);
         golden(&Answer::Denied { denial: Denial::Stranger, reason: "r".into() }, "0115020172");
         golden(&Answer::Denied { denial: Denial::Reverted, reason: "r".into() }, "0115050172");
         let forward = Request::Forward { txs: vec![Tx(Bytes::from_static(b"a"))], checked: Height(3) };
@@ -486,6 +320,34 @@ mod tests {
         golden(&Request::Hint(hint.clone()), &format!("010f07{nines}00"));
         let hint = BuildHint { built: Some(Bytes::from_static(&[1, 2])), ..hint };
         golden(&Request::Hint(hint), &format!("010f07{nines}01020102"));
+    }
+
+    #[test]
+    fn the_encoding_of_requests_with_long_tags_is_stable() {
+        golden(&Request::Clock, "011a00");
+        let report = TipReport { tip: Height(7), vouches: true, ..TipReport::default() };
+        golden(&Request::Tip(report), "011a01070001");
+        golden(&Request::Evidence, "011a02");
+        golden(&Request::DaNetwork, "011a03");
+        let condition = hex::encode(&encode(&Condition::default())[1..]);
+        golden(&Request::Status(StatusReport(Condition::default())), &format!("011a04{condition}0000"));
+        golden(&Request::StepTimes, "011a05");
+        golden(&Request::FreshEvidence(Hash([7; 32])), &format!("011a06{}", "07".repeat(32)));
+        golden(&Request::DaReading, "011a07");
+        golden(&Request::Holdings, "011a08");
+        golden(&Request::Rotations, "011a09");
+        golden(&Request::DaTrial, "011a0a");
+        golden(&Request::Links, "011a0b");
+        golden(&Request::EvidenceAndTip, "011a0c");
+        let times = StepTimes::new(|step| (step == Step::Engine).then_some(Duration::new(7, 9)));
+        assert_eq!(encode(&times)[..], [1, 5, 0, 0, 1, 7, 9, 0, 0]);
+    }
+
+    #[test]
+    fn unknown_and_truncated_requests_are_errors() {
+        for bytes in [&[1, 26][..], &[1, 26, 200], &[1, 26, 2, 0], &[1, 26, 1, 7], &[1, 27], &[2, 4]] {
+            assert!(request(bytes).is_err(), "{bytes:?}");
+        }
     }
 
     #[test]
@@ -601,27 +463,6 @@ mod tests {
         let members = MembersRecord { configs: vec![BTreeSet::from([MemberId(1)])], nodes: BTreeMap::new() };
         let record = Record { id: id(1, 1), content: Content::Membership(members) };
         assert!(entry_of(record).is_err());
-    }
-
-    #[test]
-    fn an_oversized_status_report_is_truncated() {
-        let reasons = vec!["ä".repeat(150); 20];
-        let bytes = encode(&Request::Condition(Condition { reasons, ..Condition::default() }));
-        let Ok(Request::Condition(condition)) = request(&bytes) else { panic!("a condition") };
-        assert_eq!(condition.reasons, vec!["ä".repeat(100); 8]);
-    }
-
-    #[test]
-    fn only_untyped_reports_are_searched_for_low_disk_space() {
-        let space = |sent: Request| match request(&encode(&sent)) {
-            Ok(Request::Condition(condition)) => condition.space,
-            other => panic!("{other:?}"),
-        };
-        let worded = Condition { reasons: vec!["disk: 7 bytes are free".into()], ..Condition::default() };
-        assert_eq!(space(Request::Condition(worded.clone())), DiskSpace::Low);
-        assert_eq!(space(Request::Condition(Condition::default())), DiskSpace::Enough);
-        assert_eq!(space(Request::Status(worded, DiskSpace::Enough)), DiskSpace::Enough);
-        assert_eq!(space(Request::Status(Condition::default(), DiskSpace::Low)), DiskSpace::Low);
     }
 
     #[test]

@@ -130,9 +130,6 @@ pub enum WaitReason {
     NoLeader,
 }
 
-#[doc(hidden)]
-pub use self::WaitReason as Waiting;
-
 /// Chooses the next action from the replies of the listed nodes.
 #[must_use]
 pub fn decide(

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::cluster::{ChangeError, MemberChange, PlannedChange};
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::repair::{Repair, RepairMembers};
 use baton_messages::types::{LogIndex, Member, MemberId, is_record_address};
 use baton_storage::raft_types::{Payload, TypeConfig};
@@ -16,10 +15,8 @@ use openraft::membership::{RaftMembership, RaftMembershipEdit};
 use openraft::raft::Precondition;
 use tracing::{debug, info, warn};
 
-use super::Openraft;
 use super::membership::{self, Change, QueueLength, Situation, leaver, names};
-use crate::consensus::members::denial::Denial;
-use crate::consensus::members::legacy;
+use super::{Openraft, release_check};
 use crate::consensus::members::question;
 use crate::consensus::members::shared::{self, ClusterState, View};
 use crate::consensus::members::transport::CallError;
@@ -49,7 +46,7 @@ async fn prepare(
         (_, identified) => identified,
     };
     if let Some(identity) = &identified {
-        check_version(shared, &identity.member).await?;
+        check_release(shared, &identity.member).await?;
     }
     let holds = match leaver(change) {
         Some(name) if !force => accepted(shared, name).await,
@@ -208,27 +205,17 @@ async fn identify(shared: &ClusterState, address: &str) -> Result<Identity, Chan
     reply.map_err(|error| ChangeError::Refused(format!("cannot add the node at {address}: {error}")))
 }
 
-/// Refuses a new node whose release cannot read the log. Such a node would wait for the log for ever.
-///
-/// A node's identity has no version, so the check sends a request that earlier releases do not know.
-async fn check_version(shared: &ClusterState, node: &Member) -> Result<(), ChangeError> {
+/// Refuses a new node whose release is too old.
+async fn check_release(shared: &ClusterState, node: &Member) -> Result<(), ChangeError> {
     let id = MemberId::of(node.storage);
     let is_member =
         shared.view().is_some_and(|view| view.membership_config.membership().get_node(&id).is_some());
-    if is_member || !shared.reader().voters_support_sharing() {
+    if is_member {
         return Ok(());
     }
     // A node that requests to join waits for the reply meanwhile.
     let within = shared.times.request_timeout / 2;
-    match shared.ask(node, &question::cluster_settings().within(within)).await {
-        Err(CallError::Denied(reason)) if legacy::denial(&reason) == Some(Denial::Malformed) => {
-            Err(ChangeError::Refused(format!(
-                "{} runs a release that cannot read log entries of version {SHARED_VERSION}: upgrade it",
-                node.name
-            )))
-        }
-        Ok(_) | Err(_) => Ok(()),
-    }
+    release_check::check_newcomer(shared, node, within).await.map_err(ChangeError::Refused)
 }
 
 /// Returns this node and the members that recently acknowledged a heartbeat.

@@ -8,21 +8,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{AsyncContext, Context, WrapFuture};
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::types::{Member, MemberId};
-use baton_storage::marked_cluster_id;
 use openraft::errors::{InitializeError, RaftError};
 use tokio::time::Instant;
 use tracing::{info, warn};
 use uuid::Uuid;
 
-use crate::consensus::members::denial::Denial;
+use crate::consensus::members::question;
 use crate::consensus::members::shared::{self, ClusterState};
-use crate::consensus::members::transport::{CallError, Class};
-use crate::consensus::members::wire::{self, Identity, JoinRefusal, Request};
-use crate::consensus::members::{legacy, question};
+use crate::consensus::members::transport::CallError;
+use crate::consensus::members::wire::{Identity, JoinRefusal};
 use crate::consensus::raft::bootstrap::{self, Bootstrap, Step, WaitReason};
-use crate::consensus::raft::{Openraft, Raft};
+use crate::consensus::raft::{Openraft, Raft, release_check};
 use crate::support::log_throttle::LogThrottle;
 
 /// Initial delay between rounds. Doubles after each round.
@@ -116,21 +113,6 @@ async fn identify(shared: &ClusterState, address: &str) -> Result<Identity, Stri
     }
 }
 
-/// Returns whether a founder supports the shared queue and consistent reads. An identity has no version, so the check
-/// sends a request that earlier releases do not know.
-async fn supports_sharing(shared: &ClusterState, founder: &Member) -> Result<bool, String> {
-    if founder.storage == shared.own.storage {
-        return Ok(shared.store.known_command_version() >= SHARED_VERSION);
-    }
-    let request = wire::encode(&Request::ReadIndex);
-    let within = shared.times.request_timeout.min(REPLY_TIMEOUT);
-    match shared.transport.call(founder.clone(), Class::Urgent, request, within).await {
-        Ok(_) => Ok(true),
-        Err(CallError::Denied(reason)) if legacy::denial(&reason) == Some(Denial::Malformed) => Ok(false),
-        Err(error) => Err(WaitReason::NoReply(vec![format!("{} ({error})", founder.address)]).to_string()),
-    }
-}
-
 /// Forms a cluster, or resumes an interrupted attempt. The cluster id is stored before the first log entry.
 pub(crate) async fn initialise(
     shared: &ClusterState,
@@ -138,9 +120,9 @@ pub(crate) async fn initialise(
     fresh: Uuid,
     members: BTreeMap<MemberId, Member>,
 ) -> Result<(), String> {
-    let support = members.values().map(|founder| supports_sharing(shared, founder));
-    let is_mixed = futures::future::try_join_all(support).await?.contains(&false);
-    let fresh = if is_mixed { fresh } else { marked_cluster_id(fresh) };
+    let within = shared.times.request_timeout.min(REPLY_TIMEOUT);
+    let checks = members.values().map(|founder| release_check::check_newcomer(shared, founder, within));
+    futures::future::try_join_all(checks).await?;
     let cluster = shared.store.make_cluster(fresh).await.map_err(|error| error.to_string())?;
     let names: Vec<&str> = members.values().map(|member| member.name.as_str()).collect();
     info!(%cluster, members = names.join(" "), "forming the cluster");

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::{Condition, MembershipDenialChanged};
-use baton_messages::command::{Command, ROSTER_VERSION, SHARED_VERSION};
+use baton_messages::command::{Command, SHARED_VERSION};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::pace::Step;
 use baton_messages::types::{MemberId, Term};
@@ -36,11 +36,10 @@ use super::retention::{self, Holder, Limits, Situation};
 use super::round_trips::RoundTrips;
 use super::{Raft, change};
 use crate::consensus::members::admit::Denial;
-use crate::consensus::members::legacy;
+use crate::consensus::members::question;
 use crate::consensus::members::services::reporting;
 use crate::consensus::members::shared::View;
 use crate::consensus::members::transport::CallError;
-use crate::consensus::members::{question, reasons};
 
 /// Age at which a status report is ignored, in heartbeat intervals.
 const REPORT_MAX_AGE_BEATS: u32 = 100;
@@ -55,8 +54,6 @@ pub(crate) struct Maintenance {
     beats: u32,
     pace: ReportPace,
     round_trips: RoundTrips,
-    /// The members that deny typed reasons, each with its boot counter. A restart may be an upgrade.
-    untyped: BTreeMap<MemberId, Option<u64>>,
     activating: bool,
     /// Whether an address update to the leader is in flight.
     announcing: bool,
@@ -88,9 +85,11 @@ impl Raft {
         }
         self.metrics.age_contacts(|name| membership.nodes().any(|(_, member)| member.name == name));
         self.metrics.command_version.set(i64::from(self.shared.reader().command_version()));
+        // A new log begins with its activation.
+        let is_active = self.shared.reader().command_version() >= SHARED_VERSION;
         let led = self
             .notified_term
-            .filter(|term| view.state == ServerState::Leader && term.0 == view.current_term);
+            .filter(|term| is_active && view.state == ServerState::Leader && term.0 == view.current_term);
         self.review_settings(&view, led, ctx);
         self.begin_activation(&view, ctx);
         self.maintain_record(&view, led, ctx);
@@ -100,7 +99,7 @@ impl Raft {
             self.begin_announcing(&view, ctx);
             reporting::repeat_da_error(&self.services, &view);
             if let Some(took) = self.maintenance.round_trips.take(membership.voter_ids()) {
-                Step::Link.report(took, self.services.registered.timed.get());
+                Step::Link.report(took, Some(&self.services.registered.timed));
             }
             let leads = view.state == ServerState::Leader;
             let unfinished = change::is_joint(&view) || self.shared.has_moved(&view);
@@ -174,8 +173,7 @@ impl Raft {
 
     /// On the leader, activates a newer command version once every voter can apply it (hazard A25).
     fn begin_activation(&mut self, view: &View, ctx: &mut Context<Self>) {
-        // The first roster activates its own version.
-        let known = self.store.known_command_version().min(SHARED_VERSION);
+        let known = self.store.known_command_version();
         let term = Term(view.current_term);
         if view.state != ServerState::Leader
             || self.notified_term != Some(term)
@@ -190,9 +188,9 @@ impl Raft {
         // The vote record applies no entries.
         let record = super::third_vote::record_of(view).map(|record| MemberId::of(record.storage));
         let voters = view.membership_config.membership().voter_ids().map(|id| match conditions.get(&id) {
-            _ if id == own || Some(id) == record => Some(known),
-            Some((condition, age)) if *age < fresh => Some(condition.command_version.min(SHARED_VERSION)),
-            Some(_) | None => self.shared.reader().voters_support_sharing().then_some(SHARED_VERSION),
+            _ if id == own || Some(id) == record => known,
+            Some((condition, age)) if *age < fresh => condition.command_version,
+            Some(_) | None => SHARED_VERSION,
         });
         let Some(version) = common_version(voters) else { return };
         if version <= self.shared.reader().command_version() {
@@ -250,9 +248,6 @@ impl Raft {
         let membership = view.membership_config.membership();
         self.removal.retain(|id| membership.get_node(&id).is_some());
         self.maintenance.reverted.retain(|id, _| membership.get_node(id).is_some());
-        self.maintenance
-            .untyped
-            .retain(|id, boot| membership.get_node(id).is_some() && *boot == self.shared.reported_boot(*id));
         self.maintenance.pace.retain(|id| membership.get_node(&id).is_some());
         self.full = if self.shared.any_disk_is_full() {
             let reachable = super::change::reachable(&self.shared, &view);
@@ -277,9 +272,7 @@ impl Raft {
                 continue;
             }
             let report = SentReport { condition: condition.clone(), committed, at: Instant::now() };
-            // Earlier versions expect every report. No log entry is involved, so the version need not be active.
-            let is_current = self.shared.reported_version(*id) >= Some(ROSTER_VERSION);
-            if is_steady && is_current && self.maintenance.pace.can_omit(*id, &report, self.shared.times) {
+            if is_steady && self.maintenance.pace.can_omit(*id, &report, self.shared.times) {
                 continue;
             }
             if !self.reports_in_flight.insert(*id) {
@@ -289,14 +282,8 @@ impl Raft {
             let shared = self.shared.clone();
             let member = member.clone();
             let id = *id;
-            let is_typed = self.shared.reader().command_version() >= SHARED_VERSION;
             let within = self.config.election_timeout_max.max(Duration::from_millis(50));
-            let has_kinds = reasons::needs_types(&condition) && !self.maintenance.untyped.contains_key(&id);
-            let question = if has_kinds {
-                question::typed_status(condition.clone()).within(within)
-            } else {
-                question::status(reasons::to_old_form(condition.clone()), is_typed).within(within)
-            };
+            let question = question::status(condition.clone()).within(within);
             // No retry is needed, because the next report supersedes this one.
             let sent = async move { (member.name.clone(), shared.ask(&member, &question).await) };
             ctx.spawn(sent.into_actor(self).map(move |(name, answer), this, _| {
@@ -310,7 +297,7 @@ impl Raft {
 }
 
 impl Raft {
-    /// Records what a reply shows about the link and about the member's release.
+    /// Records what a reply shows about the link.
     fn observe_status_reply(&mut self, id: MemberId, name: &str, took: Duration, error: Option<&CallError>) {
         self.observe_link(id, error);
         match error {
@@ -321,9 +308,6 @@ impl Raft {
                     && self.shared.links().has_replied(id, Instant::now()) =>
             {
                 self.record_round_trip(id, name, took);
-            }
-            Some(CallError::Denied(reason)) if legacy::denial(reason) == Some(Denial::Malformed) => {
-                self.maintenance.untyped.insert(id, self.shared.reported_boot(id));
             }
             Some(_) => {}
         }
@@ -343,12 +327,7 @@ impl Raft {
         let (denial, reason) = match answer {
             Ok(Some((denial, reason))) => (Some(denial), CallError::Denied(reason).to_string()),
             Ok(None) => (None, String::new()),
-            #[allow(deprecated, reason = "a custom transport may still report this cause as text")]
-            Err(error) if error.is_outlived() => (Some(Denial::Reverted), error.to_string()),
-            Err(CallError::Denied(reason)) => match legacy::denial(&reason) {
-                Some(denial) => (Some(denial), CallError::Denied(reason).to_string()),
-                None => return,
-            },
+            Err(error @ CallError::Outlived(_)) => (Some(Denial::Reverted), error.to_string()),
             Err(_) => return,
         };
         let denied = match denial {
@@ -408,20 +387,7 @@ impl Raft {
 /// While the rejecting member runs, it repeats the rejection every heartbeat interval.
 const ROLLBACK_REPORT_TIMEOUTS: u32 = 10;
 
-/// Returns the newest version that all voters support, or `None` if any voter's version is unknown.
-fn common_version(voters: impl Iterator<Item = Option<u8>>) -> Option<u8> {
-    let known = voters.collect::<Option<Vec<u8>>>()?.into_iter();
-    if planted(Mutation::ActivateEarly) { known.max() } else { known.min() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_common_version_needs_a_report_from_every_voter() {
-        assert_eq!(common_version([Some(2), Some(3)].into_iter()), Some(2));
-        assert_eq!(common_version([Some(2), None].into_iter()), None);
-        assert_eq!(common_version(std::iter::empty()), None);
-    }
+/// Returns the newest version that all voters support.
+fn common_version(voters: impl Iterator<Item = u8>) -> Option<u8> {
+    if planted(Mutation::ActivateEarly) { voters.max() } else { voters.min() }
 }

@@ -55,9 +55,6 @@ pub enum QueueLength {
     Unknown(String),
 }
 
-#[doc(hidden)]
-pub use self::QueueLength as Holds;
-
 /// Returns the name of the member that a change removes, if any.
 #[must_use]
 pub fn leaver(change: &MemberChange) -> Option<&str> {

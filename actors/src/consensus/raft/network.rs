@@ -134,9 +134,6 @@ pub struct MemberClient {
 
 baton_ports::debug_with!(MemberClient { target });
 
-#[doc(hidden)]
-pub use self::MemberClient as Line;
-
 impl MemberClient {
     fn failed(&self, action: RPCTypes, error: CallError) -> RPCError<TypeConfig> {
         match error {

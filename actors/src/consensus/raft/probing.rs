@@ -1,10 +1,8 @@
 //! Probes the other members while a link fails, and reports the cuts to the supervisor. `members::links` decides.
 
-use std::collections::BTreeMap;
-
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::Condition;
-use baton_messages::reason::{Kind, Reason};
+use baton_messages::reason::{Kind, Reason, ReasonsFound};
 use baton_messages::types::{Member, MemberId};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
@@ -14,20 +12,18 @@ use crate::consensus::members::links::{KINDS, LinkReport, Roles};
 use crate::consensus::members::question;
 use crate::consensus::members::shared::ClusterState;
 use crate::consensus::members::transport::CallError;
-use crate::consensus::members::wire::{self, Request};
+use crate::consensus::members::wire::StatusReport;
 
 /// The Raft actor's state of the probes.
 #[derive(Debug, Default)]
 pub(super) struct Probing {
     reported: Vec<Reason>,
-    /// The members that have denied a probe, each with its boot counter. A restart may be an upgrade.
-    denied_by: BTreeMap<MemberId, Option<u64>>,
 }
 
 /// Serves another member's probe.
 pub(super) fn answer(shared: &ClusterState) -> LinkReport {
     // A member whose supervisor hangs must look silent.
-    let status = shared.recent_report(shared.id(), shared.times.election_max).map(Into::into);
+    let status = shared.recent_report(shared.id(), shared.times.election_max).map(StatusReport);
     LinkReport { status, ..shared.links().report(Instant::now()) }
 }
 
@@ -43,16 +39,10 @@ impl Raft {
             .collect();
         let voters: Vec<MemberId> = membership.voter_ids().collect();
         let roles = Roles { own: &self.shared.own, leader: view.current_leader, voters: &voters };
-        self.probing
-            .denied_by
-            .retain(|id, boot| membership.get_node(id).is_some() && *boot == self.shared.reported_boot(*id));
         let (probed, reasons) = {
             let mut links = self.shared.links();
             links.set_members(others.into_iter(), now);
-            (
-                links.begin_probes(now, |id| !self.probing.denied_by.contains_key(&id)),
-                links.review(roles, now),
-            )
+            (links.begin_probes(now), links.review(roles, now))
         };
         for member in probed {
             let shared = self.shared.clone();
@@ -66,7 +56,8 @@ impl Raft {
 
     /// Records whether a call has reached a member.
     pub(super) fn observe_link(&self, id: MemberId, error: Option<&CallError>) {
-        let error = match error {
+        let refusal = self.shared.outdated.check_callee(id).err();
+        let error = match refusal.as_ref().or(error) {
             // A copied or rolled-back disk has its own reason.
             None | Some(CallError::Denied(_) | CallError::Outlived(_) | CallError::TooLarge { .. }) => None,
             Some(error) => Some(error.to_string()),
@@ -76,23 +67,19 @@ impl Raft {
 
     fn end_probe(&mut self, id: MemberId, reply: Result<Option<LinkReport>, CallError>) {
         self.observe_link(id, reply.as_ref().err());
-        if matches!(reply, Err(CallError::Denied(_))) {
-            self.probing.denied_by.insert(id, self.shared.reported_boot(id));
-        }
         let mut report = reply.ok().flatten();
         let status = report.as_mut().and_then(|report| report.status.take());
         self.shared.links().on_probed(id, report, Instant::now());
         let is_overdue = self.shared.links().is_overdue(id, Instant::now());
-        if let Some(status) = status
+        if let Some(StatusReport(condition)) = status
             && is_overdue
         {
-            self.accept_fetched_status(id, status.into());
+            self.accept_fetched_status(id, condition);
         }
     }
 
     /// Applies the checks of a status report that the member has sent itself.
     fn accept_fetched_status(&self, from: MemberId, condition: Condition) {
-        let Request::Condition(condition) = wire::bounded(Request::Condition(condition)) else { return };
         let Some(view) = self.shared.view() else { return };
         if condition.member != from || view.membership_config.membership().get_node(&from).is_none() {
             return;
@@ -119,11 +106,10 @@ impl Raft {
         if before.iter().any(|reason| is_link(&reason)) && !now.iter().any(|reason| is_link(&reason)) {
             info!("no link to a running member is cut any more");
         }
-        let Some(link) = self.services.registered.reasons.get() else { return };
+        let link = &self.services.registered.reasons;
         for kind in KINDS {
-            link.do_send(
-                kind.found(now.iter().filter(|reason| reason.kind == kind).map(|reason| reason.text.clone())),
-            );
+            let reasons = now.iter().filter(|reason| reason.kind == kind).cloned().collect();
+            link.do_send(ReasonsFound { kind, reasons });
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::cluster::ChangeError;
-use baton_messages::command::{BlockEntry, Command, Verdict};
+use baton_messages::command::{BlockEntry, Command, SHARED_VERSION, Verdict};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::{Committed, ProposeBlock, ProposeError, Record, Settle};
 use baton_messages::types::{LogIndex, Term};
@@ -58,8 +58,21 @@ pub(crate) async fn write(
     Ok((LogIndex(reply.log_id.index), reply.data))
 }
 
-/// Writes an entry on an operator's behalf, and waits for at most the request timeout.
+/// Writes an entry that needs no grant, after the activation of [`SHARED_VERSION`] if the log lacks that.
 pub(crate) async fn confirmed(
+    shared: &ClusterState,
+    raft: &Openraft,
+    term: Term,
+    command: Command,
+) -> Result<(LogIndex, Verdict), ChangeError> {
+    if shared.reader().command_version() < SHARED_VERSION {
+        write_in_time(shared, raft, term, Command::Activate(SHARED_VERSION)).await?;
+    }
+    write_in_time(shared, raft, term, command).await
+}
+
+/// Writes an entry, and waits for at most the request timeout.
+async fn write_in_time(
     shared: &ClusterState,
     raft: &Openraft,
     term: Term,

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use baton_messages::cluster::ChangeError;
-use baton_messages::command::ROSTER_VERSION;
 use baton_messages::roster::Roster;
 use baton_messages::types::MemberId;
 
@@ -12,31 +11,6 @@ use crate::consensus::members::admit::MemberStatus;
 use crate::consensus::members::shared::{ClusterState, View};
 use crate::consensus::members::transport::Caller;
 use crate::consensus::members::wire::Request;
-
-/// Refuses the first roster while a member would not enforce it.
-pub(super) fn check_versions(shared: &ClusterState, view: &View) -> Result<(), ChangeError> {
-    let nodes = || view.membership_config.membership().nodes();
-    let version = |id: MemberId| {
-        let own = (id == shared.id()).then(|| shared.store.known_command_version());
-        own.or_else(|| shared.reported_version(id))
-    };
-    // A stolen voter must not prevent its own revocation. With an earlier release, it stops at this entry.
-    let ready = nodes().filter(|(id, member)| member.is_record() || version(**id) >= Some(ROSTER_VERSION));
-    let has_quorum = is_quorum(view, &ready.map(|(id, _)| *id).collect());
-    for (id, member) in nodes().filter(|(_, member)| !member.is_record()) {
-        let remedy = match version(*id) {
-            Some(ROSTER_VERSION..) => continue,
-            None if has_quorum => continue,
-            Some(_) => "upgrade",
-            None => "start or replace",
-        };
-        return Err(ChangeError::Refused(format!(
-            "a roster requires log entries of version {ROSTER_VERSION}: {remedy} {}",
-            member.name
-        )));
-    }
-    Ok(())
-}
 
 /// Refuses revocations that would cut off the leader or the quorum, because no later entry could undo them.
 pub(super) fn check_revocations(shared: &ClusterState, view: &View, value: &[u8]) -> Result<(), ChangeError> {

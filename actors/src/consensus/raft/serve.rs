@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::cluster::{Condition, ConditionReceived, ForwardedTxs, MemberChange};
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::p2p::MAX_ADDRESS;
 use baton_messages::sequencer::CountAccepted;
 use baton_messages::types::{Member, Term};
@@ -12,6 +11,7 @@ use baton_storage::raft_types::{LogId, TypeConfig};
 use baton_storage::{Head, Snapshot, StoreError, VoteRecord};
 use openraft::errors::{Fatal, RaftError};
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
+use serde::Serialize;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 use uuid::Uuid;
@@ -19,7 +19,7 @@ use uuid::Uuid;
 use super::requests::{pausing, read_index, relaying};
 use super::{probing, roster, settings_record};
 use crate::consensus::members::admit::{self, Denial, MemberStatus};
-use crate::consensus::members::query::{Inquiry, Query};
+use crate::consensus::members::legacy;
 use crate::consensus::members::services::{
     Services, app_calls, blocks, clocks, da_heads, da_networks, da_reads, da_trials, forwarding,
     fresh_evidence, hints, history, holdings, keys, reporting, snapshots, step_times, timing, tips,
@@ -27,7 +27,9 @@ use crate::consensus::members::services::{
 use crate::consensus::members::shared::{ClusterState, View, record};
 use crate::consensus::members::transport::{Caller, Serve};
 use crate::consensus::members::validate::{self, Fault, Known};
-use crate::consensus::members::wire::{self, Answer, Append, Call, JoinRefusal, RaftCall, Request};
+use crate::consensus::members::wire::{
+    self, Answer, Append, Call, JoinRefusal, RaftCall, Request, StatusReport,
+};
 use crate::consensus::raft::change;
 use crate::consensus::raft::succession;
 
@@ -42,18 +44,13 @@ pub(crate) fn serve(services: &Arc<Services>) -> Serve {
         Box::pin(async move {
             let services = services.ok_or_else(|| Denial::Stopped.to_string())?;
             let name = caller.name.clone();
-            let inquiry = Inquiry::decode(&bytes).map_err(malformed);
-            let is_typed = matches!(&inquiry, Ok(Inquiry::Request(Request::Condition(report))) if report.command_version >= SHARED_VERSION);
-            if matches!(&inquiry, Ok(Inquiry::Request(Request::Condition(_)) | Inquiry::Query(Query::Links)))
-            {
+            let request = legacy::request(&bytes).unwrap_or_else(|| wire::request(&bytes));
+            let is_status = matches!(request, Ok(Request::Status(_)));
+            if is_status || matches!(request, Ok(Request::Links)) {
                 services.cluster.links().on_call(caller.id, Instant::now());
             }
-            let answered = async {
-                match inquiry? {
-                    Inquiry::Request(request) => answer(&services, &caller, request).await,
-                    Inquiry::Query(query) => answer_query(&services, &caller, query).await,
-                }
-            };
+            services.cluster.outdated.check_caller(&caller)?;
+            let answered = async { answer(&services, &caller, request.map_err(malformed)?).await };
             let Refusal { denial, reason } = match answered.await {
                 Ok(answer) => return Ok(wire::encode(&answer)),
                 Err(refusal) => refusal,
@@ -63,7 +60,7 @@ pub(crate) fn serve(services: &Arc<Services>) -> Serve {
             }
             debug!(%name, class = class.name(), %reason, "denied a call");
             match denial {
-                Some(denial) if is_typed => Ok(wire::encode(&Answer::Denied { denial, reason })),
+                Some(denial) if is_status => Ok(wire::encode(&Answer::Denied { denial, reason })),
                 _ => Err(reason),
             }
         })
@@ -116,35 +113,9 @@ fn recorded_name<'a>(view: Option<&'a View>, caller: &Caller) -> Option<&'a str>
     (!member.address.is_empty()).then_some(member.name.as_str())
 }
 
-async fn answer_query(services: &Services, caller: &Caller, query: Query) -> Result<Answer, Refusal> {
-    let (here, view) = services.cluster.here();
-    let caller_status = ClusterState::member_status(view.as_ref(), caller.id);
-    // A node that reopens its store knows no members, but its clock still counts.
-    if caller_status == MemberStatus::Stranger && (here.initialised || query != Query::Clock) {
-        return Err(Denial::Stranger.into());
-    }
-    admit::check_name(recorded_name(view.as_ref(), caller), &caller.name)?;
-    services.cluster.metrics.record_contact(&caller.name);
-    Ok(Answer::App(match query {
-        Query::Clock => wire::encode(&clocks::answer(services)?),
-        Query::Tip(report) => {
-            wire::encode(&tips::compare(services, &caller.name, caller_status, report).await?)
-        }
-        Query::DaNetwork => wire::encode(&da_networks::answer(services).await),
-        Query::DaReading => wire::encode(&da_reads::answer(services).await),
-        Query::Holdings => wire::encode(&holdings::own(services)),
-        Query::Rotations => wire::encode(&services.cluster.reader().rotations().map_err(unreadable)?),
-        Query::DaTrial => wire::encode(&da_trials::answer(services).await),
-        Query::Links => wire::encode(&probing::answer(&services.cluster)),
-        Query::StepTimes => wire::encode(&step_times::answer(services).await?),
-        Query::Status(_) => return Err(malformed("a status report is decoded as a request")),
-        Query::FreshEvidence(check) => wire::encode(&fresh_evidence::answer(services, check).await?),
-        Query::Evidence => wire::encode(&tips::evidence(services).await?),
-        Query::EvidenceAndTip => {
-            let evidence = tips::evidence(services).await?;
-            wire::encode(&(&evidence, evidence.voters_tip))
-        }
-    }))
+/// Wraps a reply that has no variant of its own.
+fn encoded(reply: &impl Serialize) -> Answer {
+    Answer::App(wire::encode(reply))
 }
 
 async fn answer(services: &Services, caller: &Caller, request: Request) -> Result<Answer, Refusal> {
@@ -171,11 +142,11 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
         }
         // The sender treats an accepted status report as proof that it is still a member. While Raft is
         // stopped, this node cannot check the sender's membership, so it denies the report.
-        Request::Condition(_) if view.is_none() => Err(Denial::Stopped.into()),
+        Request::Status(_) if view.is_none() => Err(Denial::Stopped.into()),
         // A node without a membership accepts reports from any node. It does not store them, because the
         // number of non-members is unbounded.
-        Request::Condition(_) if caller_status == MemberStatus::Stranger => Ok(Answer::Taken),
-        Request::Condition(condition) => {
+        Request::Status(_) if caller_status == MemberStatus::Stranger => Ok(Answer::Taken),
+        Request::Status(StatusReport(condition)) => {
             accept_status(services, condition);
             Ok(Answer::Taken)
         }
@@ -207,11 +178,9 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
             reporting::receive(services, caller.id, &report);
             Ok(Answer::Taken)
         }
-        Request::App(_) if caller_status == MemberStatus::Stranger => Err(Denial::Stranger.into()),
         Request::App(request) => {
             Ok(Answer::App(app_calls::answer(services.registered.app.get(), request).await?))
         }
-        Request::Control(_) if caller_status == MemberStatus::Stranger => Err(Denial::Stranger.into()),
         Request::Control(request) => {
             Ok(Answer::Control(app_calls::answer(services.registered.control.get(), request).await?))
         }
@@ -219,14 +188,9 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
         Request::Timing { millis } => {
             Ok(Answer::Timing(timing::answer(services, Duration::from_millis(millis)).await))
         }
-        // `Inquiry::decode` converts these.
-        Request::Reserved | Request::Status(..) => Err(Denial::Malformed.into()),
         Request::Hint(hint) => {
             hints::receive(services, caller.id, hint);
             Ok(Answer::Taken)
-        }
-        Request::Settings | Request::ClusterSettings if caller_status == MemberStatus::Stranger => {
-            Err(Denial::Stranger.into())
         }
         Request::Settings => Ok(Answer::Settings(services.settings.clone())),
         Request::ClusterSettings => Ok(Answer::ClusterSettings(settings_record::answer(shared))),
@@ -252,6 +216,23 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
         Request::Accepted => {
             let count = services.accepted.send(CountAccepted).timeout(shared.times.request_timeout);
             Ok(Answer::Accepted(count.await.ok().flatten()))
+        }
+        Request::Clock => Ok(encoded(&clocks::answer(services))),
+        Request::Tip(report) => {
+            Ok(encoded(&tips::compare(services, &caller.name, caller_status, report).await?))
+        }
+        Request::DaNetwork => Ok(encoded(&da_networks::answer(services).await)),
+        Request::DaReading => Ok(encoded(&da_reads::answer(services).await)),
+        Request::DaTrial => Ok(encoded(&da_trials::answer(services).await)),
+        Request::Holdings => Ok(encoded(&holdings::own(services))),
+        Request::Rotations => Ok(encoded(&shared.reader().rotations().map_err(unreadable)?)),
+        Request::Links => Ok(encoded(&probing::answer(shared))),
+        Request::StepTimes => Ok(encoded(&step_times::answer(services).await?)),
+        Request::FreshEvidence(check) => Ok(encoded(&fresh_evidence::answer(services, check).await?)),
+        Request::Evidence => Ok(encoded(&tips::evidence(services).await?)),
+        Request::EvidenceAndTip => {
+            let evidence = tips::evidence(services).await?;
+            Ok(encoded(&(&evidence, evidence.voters_tip)))
         }
     }
 }
@@ -295,8 +276,8 @@ fn admit_disk(
     let boot = caller.boot;
     let judged = match request {
         // Non-members are not tracked, because their number is unbounded.
-        Request::Condition(_) if caller_status == MemberStatus::Stranger => Ok(()),
-        Request::Condition(condition) => shared.check_rollback(condition, view),
+        Request::Status(_) if caller_status == MemberStatus::Stranger => Ok(()),
+        Request::Status(StatusReport(condition)) => shared.check_rollback(condition, view),
         Request::Raft(RaftCall { call: Call::Vote(ballot) | Call::PreVote(ballot), .. }) => {
             rollbacks.on_vote(caller.id, boot, ballot.last)
         }
@@ -320,10 +301,20 @@ fn admit_disk(
         | Request::DaHead
         | Request::Timing { .. }
         | Request::Report(_)
-        | Request::Reserved
         | Request::Hint(_)
         | Request::ClusterSettings
-        | Request::Status(..)
+        | Request::Clock
+        | Request::Tip(_)
+        | Request::Evidence
+        | Request::EvidenceAndTip
+        | Request::FreshEvidence(_)
+        | Request::DaNetwork
+        | Request::DaReading
+        | Request::DaTrial
+        | Request::StepTimes
+        | Request::Holdings
+        | Request::Rotations
+        | Request::Links
         | Request::Settings => Ok(()),
     };
     judged.map_err(|lost| {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, ResponseFuture, WrapFuture};
 use baton_messages::chain::{Block, Header};
 use baton_messages::cluster::{ChangeError, Condition};
-use baton_messages::command::{Command, SHARED_VERSION, Verdict};
+use baton_messages::command::{Command, Verdict};
 use baton_messages::settings::{AdoptSettings, ClusterSettings, Difference, SettingsEntry, SettingsRecord};
 use baton_messages::types::{Hash, Member, MemberId, Term, Tip};
 use futures::future::join_all;
@@ -32,9 +32,6 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay after a failed request or log entry, in heartbeat intervals.
 const RETRY_BEATS: u32 = 4;
 
-/// Minimum time between two elections against a leader of an earlier version, in heartbeat intervals.
-const CHALLENGE_BEATS: u32 = 50;
-
 /// The Raft actor's state for the record.
 #[derive(Debug, Default)]
 pub(crate) struct SettingsRecorder {
@@ -45,8 +42,6 @@ pub(crate) struct SettingsRecorder {
     step: Step,
     /// Number of requests so far. Each goes to another member.
     requests: usize,
-    /// The time at which this node last challenged a leader of an earlier version.
-    challenged_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -114,7 +109,7 @@ impl Raft {
     /// Returns the difference that forbids this member to propose the block with this header.
     ///
     /// Settings that are about to be recorded count like the record. Otherwise a leader could pass the majority's
-    /// fork just before the entry, or at any time while the command version has no record.
+    /// fork just before the entry.
     pub(crate) fn rules_conflict(&self, header: &Header) -> Option<Difference> {
         let own = self.shared.cluster_settings.get()?;
         let reader = self.shared.reader();
@@ -135,14 +130,6 @@ impl Raft {
         let reader = self.shared.reader();
         let common = tally.majority();
         let record = reader.settings();
-        let reports: Vec<_> = voters.iter().filter_map(|voter| voter.report.as_ref()).collect();
-        let pause = self.config.heartbeat_interval * CHALLENGE_BEATS;
-        if let Some(hash) = common
-            && self.settings_recorder.challenged_at.is_none_or(|at| at.elapsed() >= pause)
-            && self.depose_old_leader(view, hash, &reports, ctx)
-        {
-            self.settings_recorder.challenged_at = Some(Instant::now());
-        }
         let known = &mut self.settings_recorder.known;
         known.extend(self.shared.cluster_settings.get().map(|own| (own.hash, own.clone())));
         known.retain(|hash, _| tally.0.contains(&Some(*hash)));
@@ -163,17 +150,11 @@ impl Raft {
                 }
                 None => !self.settings_recorder.known.contains_key(&reported),
             };
-            // Earlier versions do not know the request.
-            let serves = |voter: &Voter| {
-                voter.report.as_ref().is_some_and(|report| {
-                    is_wanted(report.config) && report.command_version >= SHARED_VERSION
-                })
-            };
+            let serves = |voter: &Voter| voter.report.as_ref().is_some_and(|report| is_wanted(report.config));
             let sources = voters.into_iter().filter(serves).collect();
             return self.begin_fetching_settings(sources, ctx);
         };
         if let Some(term) = led
-            && reader.command_version() >= SHARED_VERSION
             && let Some(entry) =
                 following(record.as_deref(), majority, &last_block(&self.shared, &self.proposed))
         {
@@ -287,13 +268,6 @@ async fn adopt(
     let refuse = |reason: String| Err(ChangeError::Refused(reason));
     let (_, view) = change::leading(shared)?;
     let reader = shared.reader();
-    let version = reader.command_version();
-    if version < SHARED_VERSION {
-        return refuse(format!(
-            "the record requires log entries of version {SHARED_VERSION}, but version {version} is in force: upgrade \
-             every voter"
-        ));
-    }
     let voters = voters(shared, &view, shared.times.heartbeat);
     let Some(voter) = voters.iter().find(|voter| voter.member.name == *name) else {
         return refuse(format!("{name} is not a voter with an engine"));

@@ -23,7 +23,6 @@ use detector::Detector;
 const SHORTEST_LIMIT: Duration = Duration::from_millis(250);
 
 /// Returns the silence after which a voter supports an election, for this maximum election timeout.
-#[doc(hidden)]
 #[must_use]
 pub fn silence_limit(election_max: Duration) -> Duration {
     (election_max / 2).max(election_max.min(SHORTEST_LIMIT))

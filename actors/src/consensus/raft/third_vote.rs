@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::{Condition, ConditionReceived};
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::types::{Member, MemberId, RECORD_NAME, Term};
+use baton_ports::vote_store::ThirdVote;
 use baton_storage::LogIdRecord;
 use openraft::{ChangeMembers, ServerState};
 use tokio::sync::mpsc;
@@ -23,7 +23,6 @@ use crate::consensus::members::record::rules::{RENEW_INTERVAL, RecordState};
 use crate::consensus::members::record::worker::{self, Worker};
 use crate::consensus::members::shared::{self, ClusterState, View};
 use crate::support::log_throttle::LogThrottle;
-use crate::vote_store::ThirdVote;
 
 /// Interval at which a leader that does not depend on the record stores its position there.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(10);
@@ -204,14 +203,12 @@ impl Raft {
             Some(address) if lacks_record(view) => address.clone(),
             _ => return link.set_absence(None),
         };
-        let is_active = self.shared.reader().command_version() >= SHARED_VERSION;
         let reason = match self.record.failure.as_deref() {
-            _ if !is_active => "it requires that both members run this version",
             Some(failure) if led.is_some() => failure,
             _ => "the leader adds it, see its status",
         };
         link.set_absence(Some(format!("the record is not a voter yet: {reason}")));
-        if is_active && led.is_some() && self.record.adding.begin() {
+        if led.is_some() && self.record.adding.begin() {
             let added = add(self.shared.clone(), self.record.access.clone(), address);
             ctx.spawn(added.into_actor(self).map(|added, this, _| this.end_adding(added.err())));
         }

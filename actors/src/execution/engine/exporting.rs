@@ -86,13 +86,6 @@ impl SnapshotPlan {
 }
 
 impl Engine {
-    /// Enables the export and import of snapshots.
-    #[must_use]
-    pub fn with_snapshots(mut self, plan: SnapshotPlan) -> Self {
-        self.snapshots = Some(plan);
-        self
-    }
-
     /// Queues a snapshot if one is due at the height just executed. The next block waits only until the state
     /// is captured.
     pub(super) fn snapshot_if_due(&mut self, height: Height) {

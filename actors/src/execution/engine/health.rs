@@ -4,9 +4,6 @@ use std::time::Duration;
 
 use baton_messages::engine::EngineError;
 
-/// Prefix of the health report for a hung call. The call's name and the timeout follow it.
-pub const HUNG_CALL_PREFIX: &str = "the engine has not responded to";
-
 /// The engine's current problems, and the problem that was last reported.
 #[derive(Debug, Default)]
 pub(super) struct Health {
@@ -27,7 +24,7 @@ pub(super) struct Health {
 impl Health {
     /// Records that a call has exceeded its timeout.
     pub(super) fn record_timeout(&mut self, call: &str, limit: Duration) {
-        self.hung = Some(format!("{HUNG_CALL_PREFIX} {call} for {limit:?}"));
+        self.hung = Some(format!("the engine has not responded to {call} for {limit:?}"));
     }
 
     /// Returns a description of the hung call, if there is one.

@@ -210,9 +210,12 @@ impl Fixture {
             executed: vec![recorder_addr.clone().recipient()],
             health: recorder_addr.clone().recipient(),
             hints: hints.then(|| recorder_addr.recipient()),
+            timed: None,
         };
         let config = Config { call_timeout: Duration::from_secs(1), max_waiting: 4, results_kept: 2, hints };
-        let engine = Engine::new(Box::new(script.clone()), config, links, metrics.clone()).start();
+        let engine =
+            Engine::new(Box::new(script.clone()), config, links, metrics.clone(), Patience::default(), None)
+                .start();
         Self { script, recorder, engine, metrics }
     }
 
@@ -319,7 +322,7 @@ async fn a_hung_call_is_reported_and_requests_are_refused_until_it_ends() {
         assert!(unavailable(&executed) && unavailable(&waiting), "{executed:?} {waiting:?}");
         let health = fixture.health();
         let [Some(reason)] = &health[..] else { panic!("{health:?}") };
-        assert!(reason.starts_with(&format!("{HANGS} execute_block ")), "{reason}");
+        assert!(reason.starts_with("the engine has not responded to execute_block "), "{reason}");
         assert_eq!(fixture.metrics.healthy.get(), 0);
 
         assert_eq!(fixture.position().await, Err(EngineError::Unavailable(reason.clone())), "at once");
@@ -491,10 +494,11 @@ async fn a_receiver_with_a_full_mailbox_still_learns_of_every_block() {
         let heights = Rc::new(RefCell::new(vec![]));
         let slow = Slow(Rc::clone(&heights)).start();
         let health = Recorder::default().start().recipient();
-        let links = Links { executed: vec![slow.recipient()], health, hints: None };
+        let links = Links { executed: vec![slow.recipient()], health, hints: None, timed: None };
         let script = Box::new(Script::default());
         let config = Config { call_timeout: Duration::from_secs(5), ..Config::default() };
-        let engine = Engine::new(script, config, links, Metrics::default()).start();
+        let engine =
+            Engine::new(script, config, links, Metrics::default(), Patience::default(), None).start();
         for height in 1..=12 {
             engine.send(ExecuteBlock { block: block(height, "a") }).await.unwrap().unwrap();
         }

@@ -39,7 +39,6 @@ mod missing;
 mod offers;
 mod progress;
 mod proposer;
-#[doc(hidden)]
 pub mod runner;
 mod runs;
 mod skipped;
@@ -50,32 +49,28 @@ mod validation;
 use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, Recipient, WrapFuture};
+use baton_messages::engine::GetNextProposer;
 use baton_messages::follow::{DaGapChanged, DaHint, DaRead, ForkFound, RotationSuspected};
 use baton_messages::p2p::{FetchTrustedData, ReportPeer};
 use baton_messages::raft::Applied;
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp, Tip};
+use baton_ports::world::World;
 use baton_storage::{Evidence, Filler, FollowError, FollowRecord, Store, StoreError, Writer};
 use bytes::Bytes;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+pub use self::metrics::{Metrics, Refused, Source};
+use self::offers::DelayedOffer;
+use self::proposer::Proposer;
+use self::storing::Prepared;
 use super::Syncer;
-use crate::following::standby;
+use crate::following::candidates::{Candidates, Limits};
+use crate::following::catch_up::CatchUp;
+use crate::following::inclusion::Inclusion;
+use crate::following::standby::{DataSearch, Standby};
 use crate::retention::keeping::Released;
-use crate::world::World;
-use candidates::{Candidates, Limits};
-use catch_up::CatchUp;
-use inclusion::Inclusion;
-use offers::DelayedOffer;
-use proposer::Proposer;
-use standby::{DataSearch, Standby};
-use storing::Prepared;
-
-#[doc(hidden)]
 pub use crate::support::proofs::Proofs;
-pub use metrics::{Metrics, Refused, Source};
-
-pub use crate::following::{candidates, catch_up, inclusion};
 
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -123,6 +118,12 @@ pub struct Links {
     pub hint: Option<Recipient<DaHint>>,
     /// Receives reports about peers that sent useless data. `None` if the node reads only DA.
     pub report: Option<Recipient<ReportPeer>>,
+    /// Receives the reason why pruned DA blocks make the node unready.
+    pub gaps: Recipient<DaGapChanged>,
+    /// Whether an archive is among the node's sources.
+    pub has_archive: bool,
+    /// A restored sequencer takes unsigned metadata only from the first of these that has it. `None` on other nodes.
+    pub trusted: Option<Vec<Recipient<FetchTrustedData>>>,
 }
 
 /// The part of the syncer's state that only full and light nodes have.
@@ -189,8 +190,6 @@ pub struct Following {
     /// height.
     held_cursor: Option<DaHeight>,
     gap: Option<gap::Gap>,
-    gap_subscriber: Option<Recipient<DaGapChanged>>,
-    has_archive: bool,
     /// `None` unless this is a restored sequencer, or its drill.
     base_link: Option<base_link::BaseLink>,
     flushing: flushing::State,
@@ -227,6 +226,7 @@ impl Following {
         let now = Instant::now();
         metrics.forks.set(i64::try_from(reader.evidence().len()).unwrap_or(i64::MAX));
         metrics.seconds_left.set(-1);
+        let base_link = links.trusted.clone().map(base_link::BaseLink::new);
         Ok(Self {
             proposer: Proposer::new(reader.tip_proposer()?),
             candidates: Candidates::new(config.limits),
@@ -266,12 +266,20 @@ impl Following {
             links_proven: false,
             held_cursor: None,
             gap: None,
-            gap_subscriber: None,
-            has_archive: false,
-            base_link: None,
+            base_link,
             flushing: flushing::State::default(),
             stranding: stranding::State::default(),
         })
+    }
+
+    /// Connects the engine, which a light node lacks. It names the next proposer, and its runner executes runs of blocks.
+    pub fn connect_engine(
+        &mut self,
+        next_proposer: Recipient<GetNextProposer>,
+        runner: Recipient<runner::ExecuteRun>,
+    ) {
+        self.proposer.link = Some(next_proposer);
+        self.runner = Some(runner);
     }
 
     /// Enables the forced inclusion check. Once the check has found a violation, the node accepts no further
@@ -290,25 +298,10 @@ impl Following {
     }
 
     /// Makes the check wait for omitted transactions, and notify `included` once the chain has them.
-    #[doc(hidden)]
     pub fn wait_for_late_forced(&mut self, included: Recipient<baton_messages::follow::ForcedIncluded>) {
         if let Some(check) = &mut self.check {
             check.wait_for_late(included);
         }
-    }
-
-    /// Sets whether an archive is among the node's sources.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_archive(self, has_archive: bool) -> Self {
-        Self { has_archive, ..self }
-    }
-
-    /// Makes the node a restored sequencer, which takes unsigned metadata only from the first of `trusted` that has it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_restore(self, trusted: Vec<Recipient<FetchTrustedData>>) -> Self {
-        Self { base_link: Some(base_link::BaseLink::new(trusted)), ..self }
     }
 
     pub(super) const fn highest_seen(&self) -> Height {
@@ -325,7 +318,7 @@ impl Following {
     }
 
     pub(super) const fn has_archive(&self) -> bool {
-        self.has_archive
+        self.links.has_archive
     }
 
     /// Returns whether the node has a block that was made after its start.
@@ -345,7 +338,7 @@ impl Following {
     /// Returns whether a snapshot may skip blocks that the check of forced inclusion would read: if DA has pruned
     /// their epochs, or if a new node starts from an archive. It never skips a known omission.
     pub(super) fn may_skip_blocks(&self, is_new: bool) -> bool {
-        let is_needed = self.gap.is_some() || (self.has_archive && is_new);
+        let is_needed = self.gap.is_some() || (self.links.has_archive && is_new);
         self.check.is_none() || (is_needed && self.store.reader().held_by().is_none())
     }
 

@@ -27,7 +27,7 @@ use crate::support::blocking::blocking;
 use crate::support::log_throttle::LogThrottle;
 use crate::support::planner::Missing;
 
-crate::metrics! {
+baton_ports::metrics! {
     pub struct Metrics {
         prefix "snapshot" {
             pub left: Gauge => "chunks_left", "Chunks still missing from the snapshot that is being fetched";

@@ -37,9 +37,6 @@ pub struct ServedBlocks {
     hashes: Hashes,
 }
 
-#[doc(hidden)]
-pub use self::ServedBlocks as Library;
-
 /// Index from data hash to height for a range of recent blocks.
 ///
 /// The index is built lazily: each request by hash reads a few more block bodies, and no body is read twice.

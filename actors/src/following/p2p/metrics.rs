@@ -1,12 +1,11 @@
 //! Metrics of the p2p actor.
 
+use baton_messages::p2p::Verdict;
+use baton_messages::wire::p2p::Service;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-
-use baton_messages::p2p::Verdict;
-use baton_messages::wire::p2p::Service;
 
 /// Labels for received gossip.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -25,9 +24,6 @@ pub struct ServiceLabel {
     pub service: &'static str,
 }
 
-#[doc(hidden)]
-pub use self::ServiceLabel as Of;
-
 /// Labels for requests to peers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Question {
@@ -37,7 +33,7 @@ pub struct Question {
     pub outcome: &'static str,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Metrics of the p2p actor.
     pub struct Metrics {
         prefix "p2p" {

@@ -48,9 +48,6 @@ pub enum PeerBehaviour {
     Lied,
 }
 
-#[doc(hidden)]
-pub use self::PeerBehaviour as Deed;
-
 /// A token bucket for rate limiting.
 #[derive(Clone, Debug)]
 struct Bucket {

@@ -40,9 +40,7 @@ use super::peers::PeerBehaviour;
 use super::{P2p, RequestIds, metrics};
 use crate::support::blocking::blocking;
 use crate::support::rules;
-pub use crate::support::snapshot_plan::ServedSnapshots;
-#[doc(hidden)]
-pub use crate::support::snapshot_plan::ServedSnapshots as Shelf;
+use crate::support::snapshot_plan::ServedSnapshots;
 
 /// Maximum number of snapshots in one reply.
 const MAX_OFFERS: usize = 2;
@@ -88,6 +86,18 @@ struct Offered {
 
 type Outcome = Result<SnapshotAnswer, AskFailure>;
 
+/// The node's part in the snapshot protocol.
+#[derive(Debug, Default)]
+pub struct Host {
+    /// The snapshots that it serves.
+    pub shelf: Option<ServedSnapshots>,
+    /// The source of the history that it serves.
+    pub history: Option<Recipient<ReadHistory>>,
+    /// Whether it is a restored sequencer. That takes offers only from its configured peers, because nothing proves
+    /// that the blocks below a snapshot are on DA.
+    pub is_restore: bool,
+}
+
 /// State of incoming and outgoing snapshot requests.
 #[derive(Debug)]
 pub(super) struct Exchange {
@@ -109,20 +119,21 @@ pub(super) struct Exchange {
 }
 
 impl Exchange {
-    pub(super) fn new(config: Config, reader: Reader) -> Self {
+    pub(super) fn new(config: Config, reader: Reader, host: Host) -> Self {
+        let Host { shelf, history, is_restore } = host;
         Self {
             config,
             began: Instant::now(),
             reader,
-            shelf: None,
-            history: None,
+            shelf,
+            history,
             budget: Budget { left: f64::from(config.bytes_per_second), at: Instant::now() },
             reading: BTreeMap::new(),
             ids: RequestIds::default(),
             in_flight: BTreeMap::new(),
             unsupported: BTreeSet::new(),
             offered: BTreeMap::new(),
-            is_restore: false,
+            is_restore,
         }
     }
 
@@ -270,22 +281,6 @@ struct ListPeers;
 struct RecordOffers(Vec<(PeerId, Hash, Height)>);
 
 impl P2p {
-    /// Enables serving the given snapshots to peers.
-    #[must_use]
-    pub fn serving(mut self, shelf: Option<ServedSnapshots>) -> Self {
-        self.snapshots.shelf = shelf;
-        self
-    }
-
-    /// Sets whether the node is a restored sequencer. It takes offers only from its configured peers, because nothing
-    /// proves that the blocks below a snapshot are on DA.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn with_restore(mut self, is_restore: bool) -> Self {
-        self.snapshots.is_restore = is_restore;
-        self
-    }
-
     pub(super) fn on_snapshot_request(
         &mut self,
         token: Token,
@@ -516,7 +511,7 @@ mod tests {
     fn exchange() -> Exchange {
         let store = Store::create_in_memory(&Disk::new(), options("chain"), Uuid::nil()).expect("empty");
         let config = Config { bytes_per_second: 1000, reads: 3, reads_of_one: 2, ..Config::default() };
-        Exchange::new(config, store.reader())
+        Exchange::new(config, store.reader(), Host::default())
     }
 
     fn peers(names: &[&str]) -> Vec<PeerId> {

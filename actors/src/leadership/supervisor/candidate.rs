@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use baton_messages::cluster::{Condition, HandOffError};
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::reason::{Effect, Kind};
 use baton_messages::types::{Hash, Member, MemberId};
 
@@ -12,11 +11,9 @@ use super::handoff::HandOffCause;
 use super::peers::{Moment, Peers, Position, Unfit};
 use super::policy::{self, Candidate, Impairment, Leader, Trigger};
 
-/// Returns whether a reported reason counts against a member. `cluster` is the hash of the cluster's settings.
-pub(super) fn counts(kind: Kind, report: &Condition, cluster: Option<Hash>) -> bool {
-    // A member of an earlier version compares its settings with the leader's, even if the leader differs.
-    let is_mistaken = kind == Kind::Settings && cluster.is_some() && report.command_version < SHARED_VERSION;
-    !(is_mistaken || (report.witness && kind.is_normal_for_witness()))
+/// Returns whether a reported reason counts against a member.
+pub(super) fn counts(kind: Kind, report: &Condition) -> bool {
+    !(report.witness && kind.is_normal_for_witness())
 }
 
 impl Peers {
@@ -48,7 +45,7 @@ impl Peers {
             let Some(report) = report.filter(|report| !report.closing && !report.has_ended) else {
                 return absent;
             };
-            let kinds = report.kinds().filter(|kind| counts(*kind, report, cluster));
+            let kinds = report.kinds().filter(|kind| counts(*kind, report));
             let has_other_settings = !absent.is_witness && cluster.is_some_and(|hash| hash != report.config);
             Candidate {
                 impairment: Impairment::of(kinds.clone().chain(has_other_settings.then_some(Kind::Settings))),

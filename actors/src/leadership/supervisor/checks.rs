@@ -4,10 +4,11 @@ use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::Kind;
 use baton_messages::signer::GetSignerView;
+use baton_ports::health::NOT_A_VOTER;
 use baton_storage::QueueStore;
 
+use super::Supervisor;
 use super::plan::Part;
-use super::{NOT_A_VOTER, Supervisor};
 
 /// What determines the oldest block that a leader reads.
 #[derive(Debug)]
@@ -42,15 +43,14 @@ impl Supervisor {
         let reader = &self.sources.reader;
         let (_, missing) = reader.gaps().pop()?;
         let fetching = || format!("fetching old blocks: {} left", reader.bodies_missing());
-        let Some(needs) = &self.needs else { return Some(fetching()) };
-        let Ok(checked) = needs.queue.needed() else { return Some(fetching()) };
+        let Ok(checked) = self.needs.queue.needed() else { return Some(fetching()) };
         let may_hold_queued = checked.is_some_and(|checked| checked < missing);
         if may_hold_queued && missing < reader.floor() {
             let reason = "pruned blocks may contain this node's queued transactions: run `baton queue export`, \
                           and replace the member";
             return Some(reason.to_owned());
         }
-        let is_in_window = missing.0.saturating_add(needs.replay_window) > reader.tip().height.0;
+        let is_in_window = missing.0.saturating_add(self.needs.replay_window) > reader.tip().height.0;
         (may_hold_queued || is_in_window || missing >= reader.da_progress().included).then(fetching)
     }
 

@@ -20,7 +20,7 @@ mod trials;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use actix::{ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, Handler, MailboxError, WrapFuture};
 use baton_messages::cluster::CollectDaHeads;
 use baton_messages::da::{CollectDaReadings, CollectDaTrials, DaReading, DaTrial, MempoolWaitChanged};
 use baton_messages::mutation::{Mutation, planted};
@@ -77,8 +77,6 @@ struct Posting {
 pub(super) struct DaHealth {
     watch: DaWatch,
     posting: Posting,
-    pub(super) collect_readings: Option<Recipient<CollectDaReadings>>,
-    pub(super) collect_trials: Option<Recipient<CollectDaTrials>>,
     /// The DA submitter's current error.
     submit_error: Option<String>,
     /// Whether the DA submitter only waits for the outcome of a submission.
@@ -90,8 +88,6 @@ impl DaHealth {
         Self {
             watch: DaWatch::new(limit, poll_interval),
             posting: Posting::default(),
-            collect_readings: None,
-            collect_trials: None,
             submit_error: None,
             awaits_mempool: false,
         }
@@ -206,7 +202,7 @@ impl Supervisor {
     }
 
     fn has(&self, kind: Kind) -> bool {
-        !self.plan.texts(kind).is_empty()
+        !self.plan.reasons_of(kind).is_empty()
     }
 
     /// Ends a refusal once a block has reached DA, or the account has had time to be funded.
@@ -264,20 +260,15 @@ impl Supervisor {
         self.metrics.da_questions.inc();
         let within = self.config.reply_within * 2;
         let heads = self.links.cluster.ask_da.send(CollectDaHeads).timeout(within);
-        let readings = self
-            .da
-            .collect_readings
-            .as_ref()
-            .map(|raft| raft.send(CollectDaReadings::default()).timeout(within));
+        let readings =
+            self.links.cluster.collect_da_readings.send(CollectDaReadings::default()).timeout(within);
         // A trial costs a fee.
-        let trials = match &self.da.collect_trials {
-            Some(raft) if may && self.has(Kind::Refused) => Some(raft.send(CollectDaTrials).timeout(within)),
-            Some(_) | None => None,
-        };
-        let poll = join3(heads, OptionFuture::from(readings), OptionFuture::from(trials)).into_actor(self);
+        let trials = (may && self.has(Kind::Refused))
+            .then(|| self.links.cluster.collect_da_trials.send(CollectDaTrials).timeout(within));
+        let poll = join3(heads, readings, OptionFuture::from(trials)).into_actor(self);
         ctx.spawn(poll.map(|(heads, readings, trials), this, ctx| {
             let trials = trials.and_then(Result::ok).unwrap_or_default();
-            this.end_da_poll(heads, &readings.and_then(Result::ok).unwrap_or_default(), &trials, ctx);
+            this.end_da_poll(heads, &readings.unwrap_or_default(), &trials, ctx);
         }));
     }
 
@@ -307,7 +298,7 @@ impl Supervisor {
             if readers.is_empty() { 0 } else { self.da.posting.worse_readings.saturating_add(1) };
         let reads_worse = self.da.posting.worse_readings >= WORSE_READINGS;
         heads.retain(|_, head| !lags || is_ahead(head));
-        if !lags && self.da.collect_trials.is_some() && (is_refused || self.has(Kind::Refused)) {
+        if !lags && (is_refused || self.has(Kind::Refused)) {
             let limit = self.config.da_limit;
             let known = &mut self.da.posting.stall.trials;
             heads.retain(|member, _| known.is_better(*member, trials.get(member).copied(), now, limit));
@@ -330,7 +321,7 @@ impl Supervisor {
         );
     }
 
-    /// Returns the voters that read what this member cannot. Untested voters count only if no tested one does.
+    /// Returns the voters that read what this member cannot.
     fn better_readers(
         &self,
         own_head: Option<DaHeight>,
@@ -343,13 +334,10 @@ impl Supervisor {
             candidates.iter().filter(|member| !member.has_other_settings).map(|member| member.id);
         let comparable = comparable
             .filter(|id| heads.get(id).is_some_and(|head| check_better_da(Some(*head), own_head).is_err()));
-        let with = |reading| {
-            comparable.clone().filter(|id| readings.get(id) == Some(&reading)).collect::<BTreeSet<_>>()
-        };
-        let working = with(DaReading::Works);
         match readings.get(&self.sources.member) {
-            Some(DaReading::Fails) if working.is_empty() => with(DaReading::Untested),
-            Some(DaReading::Fails | DaReading::Behind) => working,
+            Some(DaReading::Fails | DaReading::Behind) => {
+                comparable.filter(|id| readings.get(id) == Some(&DaReading::Works)).collect()
+            }
             _ => BTreeSet::new(),
         }
     }

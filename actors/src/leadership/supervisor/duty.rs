@@ -79,19 +79,14 @@ pub(super) struct Duty {
 }
 
 impl Duty {
-    pub(super) fn new(config: &Config) -> Self {
+    pub(super) fn new(config: &Config, block_time: Duration, lazy_interval: Option<Duration>) -> Self {
         Self {
-            block_time: Duration::ZERO,
-            lazy_interval: None,
+            block_time,
+            lazy_interval,
             reviewed_at: Moment::ZERO,
             tip: AtTip::default(),
             stall: StallWatch::new(config.stalled_after, config.times.election_max * ABDICATION_PAUSE),
         }
-    }
-
-    pub(super) fn set_schedule(&mut self, block_time: Duration, lazy_interval: Option<Duration>) {
-        self.block_time = block_time;
-        self.lazy_interval = lazy_interval;
     }
 
     pub(super) fn is_stalled(&self) -> bool {

@@ -90,7 +90,6 @@ impl Gate {
         }
     }
 
-    #[doc(hidden)]
     pub fn heard(&mut self, leader: MemberId, now: Moment) {
         self.on_leader_activity(leader, now);
     }

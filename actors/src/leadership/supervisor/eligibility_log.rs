@@ -28,9 +28,6 @@ pub enum EligibilityChange {
     Fit,
 }
 
-#[doc(hidden)]
-pub use self::EligibilityChange as News;
-
 /// Tracks the unhealthy components and which of them have been logged.
 #[derive(Debug, Default)]
 pub struct EligibilityLog {
@@ -38,9 +35,6 @@ pub struct EligibilityLog {
     since: BTreeMap<Part, Moment>,
     logged: BTreeSet<Part>,
 }
-
-#[doc(hidden)]
-pub use self::EligibilityLog as Outlook;
 
 impl EligibilityLog {
     /// Takes the currently unhealthy components and returns the change to log, if any.

@@ -33,9 +33,6 @@ pub enum HandOffCause {
     Da,
 }
 
-#[doc(hidden)]
-pub use self::HandOffCause as Why;
-
 impl HandOffCause {
     /// Returns the label used in logs and metrics.
     #[must_use]
@@ -134,9 +131,6 @@ pub struct HandOffMachine {
     /// Earliest time to retry after Raft rejected the transfer because the target was behind.
     retry_at: Moment,
 }
-
-#[doc(hidden)]
-pub use self::HandOffMachine as HandOver;
 
 impl HandOffMachine {
     /// Starts a hand-off. `within` is the time limit for requesting the transfer. If the limit passes first,

@@ -6,6 +6,7 @@ use actix::{
     ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipient, ResponseFuture, WrapFuture,
 };
 use baton_messages::cluster::{HandOff, HandOffError, HandedOff, TransferError, TransferLeadership};
+use baton_messages::reason;
 use baton_messages::relay::HoldQueue;
 use baton_messages::supervisor::{HoldSubmissions, StopProducing};
 use baton_messages::types::{MemberId, Term};
@@ -120,7 +121,7 @@ impl Supervisor {
         let name = self.peers.name(to);
         match cause {
             HandOffCause::Unfit | HandOffCause::Da => {
-                info!(to = %name, term = term.0, reasons = %self.plan.reasons().join("; "), "handing leadership over")
+                info!(to = %name, term = term.0, reasons = %reason::describe(&self.plan.reasons()), "handing leadership over")
             }
             HandOffCause::Operator | HandOffCause::Shutdown => {
                 info!(to = %name, term = term.0, why = cause.name(), "handing leadership over");

@@ -11,7 +11,7 @@ use prometheus_client::metrics::histogram::Histogram;
 
 use super::timeline::Ended;
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Supervisor metrics.
     pub struct Metrics {
         prefix "failover" {

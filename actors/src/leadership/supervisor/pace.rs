@@ -213,7 +213,7 @@ impl Supervisor {
     pub(super) fn review_pace(&mut self, ctx: &mut Context<Self>) {
         let now = self.now();
         let leads = self.leads().is_some();
-        let Some(pace) = &mut self.pace else { return };
+        let pace = &mut self.pace;
         let stats = pace.store.stats();
         let (syncs, ticked_at) = std::mem::replace(&mut pace.last_tick, (stats.fsyncs, now));
         if stats.fsyncs != syncs {
@@ -235,7 +235,7 @@ impl Supervisor {
         } else if !std::mem::replace(&mut pace.is_surveying, true) {
             let survey = pace.survey.send(SurveyStepTimes::default()).timeout(self.config.reply_within);
             ctx.spawn(survey.into_actor(self).map(|others, this, ctx| {
-                this.pace.iter_mut().for_each(|pace| pace.is_surveying = false);
+                this.pace.is_surveying = false;
                 // Without a reply, keep the last verdict.
                 if let Some(others) = others.ok().filter(|others| !others.is_empty()) {
                     debug!(own = ?this.pace, ?others, "compared the times of steps");
@@ -248,7 +248,7 @@ impl Supervisor {
     fn end_survey(&mut self, others: &[StepTimes], ctx: &mut Context<Self>) {
         let now = self.now();
         let leads = self.leads().is_some();
-        let Some(pace) = &mut self.pace else { return };
+        let pace = &mut self.pace;
         let text = pace.watch.compare(others);
         let leader = self.role.leader().and_then(|leader| self.peers.recent(leader, now, pace.round()));
         let is_shared = leader.is_some_and(|report| report.kinds().any(|kind| kind == Kind::Slow));
@@ -269,9 +269,7 @@ impl Handler<StepTimed> for Supervisor {
     type Result = ();
 
     fn handle(&mut self, timed: StepTimed, _: &mut Context<Self>) {
-        if let Some(pace) = &mut self.pace {
-            pace.watch.record(timed.step, timed.took);
-        }
+        self.pace.watch.record(timed.step, timed.took);
     }
 }
 
@@ -279,7 +277,7 @@ impl Handler<GetStepTimes> for Supervisor {
     type Result = MessageResult<GetStepTimes>;
 
     fn handle(&mut self, _: GetStepTimes, _: &mut Context<Self>) -> Self::Result {
-        MessageResult(self.pace.as_ref().map(|pace| pace.watch.times()).unwrap_or_default())
+        MessageResult(self.pace.watch.times())
     }
 }
 

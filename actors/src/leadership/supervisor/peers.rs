@@ -161,7 +161,6 @@ impl Peers {
         }
     }
 
-    #[doc(hidden)]
     pub fn told(&mut self, condition: Condition, now: Moment) {
         self.on_status(condition, now);
     }
@@ -273,7 +272,6 @@ impl Peers {
             && others().any(|(id, member)| !member.witness && !is_reachable(id))
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn misses_somebody(&self, now: Moment, within: Duration) -> bool {
         self.has_unreachable_voter(now, within)
@@ -319,9 +317,9 @@ impl Peers {
         if cluster_config.is_some_and(|cluster| cluster != condition.config) {
             return Err(Unfit::Settings);
         }
-        let refuses = |kind: Kind| kind.refuses_hand_off() && counts(kind, condition, cluster_config);
-        let refusal = condition.reasons.iter().find(|reason| refuses(Kind::of(reason)));
-        refusal.map_or(Ok(()), |reason| Err(Unfit::Reported(reason.clone())))
+        let refuses = |kind: Kind| kind.refuses_hand_off() && counts(kind, condition);
+        let refusal = condition.reasons.iter().find(|reason| refuses(reason.kind));
+        refusal.map_or(Ok(()), |reason| Err(Unfit::Reported(reason.to_string())))
     }
 
     /// Returns another voter's status report if that voter is eligible apart from its settings.
@@ -395,8 +393,8 @@ impl Peers {
         let stands_alone = |id| {
             let mut reasons = self.reports.get(&id).into_iter().flat_map(|report| &report.condition.reasons);
             reasons
-                .find(|reason| Kind::of(reason).has(Effect::Votes))
-                .map_or(Ok(()), |reason| Err(Unfit::Reported(reason.clone())))
+                .find(|reason| reason.kind.has(Effect::Votes))
+                .map_or(Ok(()), |reason| Err(Unfit::Reported(reason.to_string())))
         };
         match self.best_of(position, cluster_config, now, within, stands_alone) {
             Err(reasons) if is_eligible && !has_successor => Err(StopRefused::NobodyProduces(reasons)),
@@ -477,9 +475,6 @@ pub fn can_produce(condition: &Condition) -> bool {
     !condition.witness && !is_absent && !condition.kinds().any(|kind| kind.has(Effect::Produces))
 }
 
-#[doc(hidden)]
-pub use self::can_produce as differs_in_settings_only;
-
 /// Returns whether a member reports stalled storage, which prevents it from voting or leading.
 #[must_use]
 pub fn hangs(condition: &Condition) -> bool {
@@ -488,7 +483,6 @@ pub fn hangs(condition: &Condition) -> bool {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use baton_messages::command::SHARED_VERSION;
 
     use super::*;
 
@@ -526,7 +520,7 @@ pub(super) mod tests {
     }
 
     pub fn unfit(id: u64, index: u64, reason: &str) -> Condition {
-        Condition { reasons: vec![reason.to_owned()], ..fit(id, index) }
+        Condition { reasons: vec![reason.to_owned().into()], ..fit(id, index) }
     }
 
     pub fn position(index: u64) -> Position {
@@ -641,16 +635,6 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn an_old_member_with_the_clusters_settings_is_a_target() {
-        let mut peers = cluster(2);
-        let report = |command_version| Condition { command_version, ..unfit(2, 10, "settings: differ") };
-        peers.on_status(report(SHARED_VERSION - 1), at(0));
-        assert_eq!(best(&peers, 1), Ok(MemberId(2)));
-        peers.on_status(report(SHARED_VERSION), at(0));
-        assert!(best(&peers, 1).is_err());
-    }
-
-    #[test]
     fn a_witness_does_not_compare_settings_when_choosing_a_target() {
         let mut peers = cluster(3);
         peers.on_status(Condition { config: Hash::of(b"one"), ..fit(2, 9) }, at(0));
@@ -709,7 +693,7 @@ pub(super) mod tests {
         peers.on_status(other(3, 10), at(0));
         assert!(best(&peers, 1).is_err());
         assert_eq!(peers.best_with_other_settings(&position(10), at(1), WITHIN), Some(MemberId(3)));
-        peers.on_status(Condition { reasons: vec!["disk: full".to_owned()], ..other(3, 10) }, at(0));
+        peers.on_status(Condition { reasons: vec![Kind::Disk.because("full")], ..other(3, 10) }, at(0));
         assert_eq!(peers.best_with_other_settings(&position(10), at(1), WITHIN), Some(MemberId(2)));
     }
 

@@ -11,9 +11,10 @@
 use std::collections::BTreeMap;
 
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::pause::Pause;
 use baton_messages::reason::{Effect, Kind, Reason};
 use baton_messages::types::{Grant, Height, Role, Term};
-pub use baton_ports::health::{Part, is_advisory};
+pub use baton_ports::health::Part;
 
 /// Reason why a node produces no blocks.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -73,9 +74,8 @@ pub enum Action {
 /// it has executed all blocks.
 const BACKLOG_TO_STOP: u64 = 2;
 
-/// Returns the component that stands for a kind. A later kind that ends the grant counts as its fallback.
+/// Returns the component that stands for a kind.
 pub(super) fn part_of(kind: Kind) -> Option<Part> {
-    let kind = if kind.has(Effect::Stops) { kind.row().fallback.unwrap_or(kind) } else { kind };
     Part::ALL.into_iter().find(|part| part.kind() == kind)
 }
 
@@ -88,12 +88,12 @@ pub struct Plan {
     tip: Height,
     executed: Option<Height>,
     lagging: bool,
-    problems: BTreeMap<Kind, Vec<String>>,
+    problems: BTreeMap<Kind, Vec<Reason>>,
     /// Reason for the operator's pause, if any.
     ///
     /// A pause does not make the node ineligible and does not end the grant. The producers must keep running,
     /// because committed blocks must still reach DA (P7).
-    pause: Option<String>,
+    pause: Option<Pause>,
     grant: Option<Grant>,
     /// Whether the previous grant's producers are still stopping. No grant is issued until they have
     /// terminated.
@@ -145,17 +145,17 @@ impl Plan {
     /// Returns the reported problem of a component, if any.
     #[must_use]
     pub fn trouble(&self, part: Part) -> Option<&str> {
-        self.texts(part.kind()).first().map(String::as_str)
+        self.reasons_of(part.kind()).first().map(|reason| reason.text.as_str())
     }
 
-    pub(super) fn texts(&self, kind: Kind) -> &[String] {
+    pub(super) fn reasons_of(&self, kind: Kind) -> &[Reason] {
         self.problems.get(&kind).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the reason for the operator's cluster-wide pause, if any.
     #[must_use]
-    pub fn pause(&self) -> Option<&str> {
-        self.pause.as_deref()
+    pub fn pause(&self) -> Option<&Pause> {
+        self.pause.as_ref()
     }
 
     /// Returns the unhealthy components. Unlike the texts from `reasons`, the result stays constant while the
@@ -172,16 +172,12 @@ impl Plan {
 
     /// Returns this node's reasons, without the warnings.
     #[must_use]
-    pub fn reasons(&self) -> Vec<String> {
-        self.all_reasons()
-            .filter(|reason| !reason.kind.is_warning())
-            .map(|reason| reason.to_string())
-            .collect()
+    pub fn reasons(&self) -> Vec<Reason> {
+        self.all_reasons().filter(|reason| !reason.kind.is_warning()).collect()
     }
 
     pub(super) fn all_reasons(&self) -> impl Iterator<Item = Reason> + '_ {
-        let problems =
-            self.problems.iter().flat_map(|(kind, texts)| texts.iter().map(|text| kind.because(text)));
+        let problems = self.problems.values().flatten().cloned();
         let execution = match self.executed {
             None => Some("the engine has not reported its height yet".to_owned()),
             Some(executed) if self.lagging => Some(format!("executed {executed} of {}", self.tip)),
@@ -201,7 +197,7 @@ impl Plan {
     #[must_use]
     pub fn waiting_for(&self) -> Option<Halt> {
         if self.grant.is_some() {
-            return self.pause.clone().map(Halt::Paused);
+            return self.pause.as_ref().map(|pause| Halt::Paused(pause.to_string()));
         }
         if self.role != Role::Leader {
             return Some(Halt::NotLeader);
@@ -304,15 +300,15 @@ impl Plan {
 
     /// Records a component's problem, or its recovery if `trouble` is `None`.
     pub fn health_changed(&mut self, part: Part, trouble: Option<String>) -> Vec<Action> {
-        self.set_reasons(part.kind(), Vec::from_iter(trouble))
+        self.set_reasons(part.kind(), Vec::from_iter(trouble.map(|text| part.kind().because(text))))
     }
 
     /// Replaces the reasons of one kind.
-    pub(super) fn set_reasons(&mut self, kind: Kind, texts: Vec<String>) -> Vec<Action> {
-        if texts.is_empty() {
+    pub(super) fn set_reasons(&mut self, kind: Kind, reasons: Vec<Reason>) -> Vec<Action> {
+        if reasons.is_empty() {
             self.problems.remove(&kind);
         } else {
-            self.problems.insert(kind, texts);
+            self.problems.insert(kind, reasons);
         };
         self.decide()
     }
@@ -320,7 +316,7 @@ impl Plan {
     /// Updates the text of an existing problem, such as a count, without re-evaluating the grant.
     pub fn describe(&mut self, part: Part, trouble: &str) {
         if let Some(known) = self.problems.get_mut(&part.kind()) {
-            *known = vec![trouble.to_owned()];
+            *known = vec![part.kind().because(trouble)];
         }
     }
 
@@ -328,7 +324,7 @@ impl Plan {
     ///
     /// Grants are unaffected. The executor builds no blocks, but committed blocks are still signed, published
     /// and posted to DA.
-    pub fn pause_changed(&mut self, pause: Option<String>) {
+    pub fn pause_changed(&mut self, pause: Option<Pause>) {
         self.pause = pause;
     }
 
@@ -412,15 +408,6 @@ mod tests {
     }
 
     #[test]
-    fn every_part_is_decoded_from_its_reason() {
-        for part in Part::ALL {
-            let reason = Halt::Trouble { part, trouble: "disk: full".to_owned() }.to_string();
-            assert_eq!(Part::of_reason(&reason), Some(part));
-        }
-        assert_eq!(Part::of_reason("keyboard: missing"), None);
-    }
-
-    #[test]
     fn a_leader_waits_for_its_own_entry_before_it_produces() {
         let plan = leading(3, 5);
         assert_eq!(plan.grant(), Some(Grant { term: Term(3) }));
@@ -472,7 +459,7 @@ mod tests {
     fn an_operators_pause_affects_neither_grant_nor_eligibility() {
         let mut plan = leading(1, 5);
         let paused = Halt::Paused("a look".to_owned());
-        plan.pause_changed(Some("a look".to_owned()));
+        plan.pause_changed(Some("a look".to_owned().into()));
         assert_eq!(plan.applied(Height(5)), []);
         assert_eq!(plan.grant(), Some(Grant { term: Term(1) }), "what is committed has still to get to DA");
         assert_eq!((plan.waiting_for(), plan.reasons()), (Some(paused.clone()), vec![]));
@@ -488,11 +475,11 @@ mod tests {
     #[test]
     fn a_health_problem_is_reported_in_preference_to_a_pause() {
         let mut plan = leading(1, 5);
-        plan.pause_changed(Some("a look".to_owned()));
+        plan.pause_changed(Some("a look".to_owned().into()));
         let actions = plan.health_changed(Part::Engine, Some("away".to_owned()));
         assert_eq!(actions, [Action::StopProducers(broken(Part::Engine, "away"))]);
         assert_eq!(plan.waiting_for(), Some(broken(Part::Engine, "away")));
-        assert_eq!(plan.pause(), Some("a look"));
+        assert_eq!(plan.pause(), Some(&"a look".to_owned().into()));
     }
 
     #[test]
@@ -534,7 +521,7 @@ mod tests {
         for part in [Part::Guard, Part::Key, Part::Progress, Part::Settings] {
             let mut plan = leading(1, 5);
             assert_eq!(plan.health_changed(part, Some("not well".to_owned())), []);
-            assert_eq!(plan.reasons(), [format!("{}: not well", part.name())], "the others are told");
+            assert_eq!(plan.reasons(), [part.kind().because("not well")], "the others are told");
             assert_eq!(plan.parts().collect::<Vec<_>>(), [part]);
         }
     }
@@ -546,10 +533,7 @@ mod tests {
         plan.executed_to(Height(40));
         let reasons = plan.reasons();
         let [reason] = &reasons[..] else { panic!("{reasons:?}") };
-        assert!(
-            reason.starts_with("execution: ") && reason.contains("40") && reason.contains("90"),
-            "{reason}"
-        );
+        assert_eq!(*reason, Kind::Execution.because("executed 40 of 90"));
         assert_eq!(plan.parts().collect::<Vec<_>>(), [Part::Execution]);
     }
 
@@ -557,10 +541,10 @@ mod tests {
     fn describe_only_updates_the_text_of_an_existing_problem() {
         let mut plan = leading(1, 5);
         plan.describe(Part::Bodies, "fetching old blocks: 7 left");
-        assert_eq!(plan.reasons(), [""; 0], "a description makes no trouble");
+        assert_eq!(plan.reasons(), [], "a description makes no trouble");
         plan.health_changed(Part::Bodies, Some("fetching old blocks: 7 left".to_owned()));
         plan.describe(Part::Bodies, "fetching old blocks: 3 left");
-        assert_eq!(plan.reasons(), ["bodies: fetching old blocks: 3 left"]);
+        assert_eq!(plan.reasons(), [Kind::Bodies.because("fetching old blocks: 3 left")]);
     }
 
     #[test]

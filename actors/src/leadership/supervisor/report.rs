@@ -2,7 +2,7 @@
 
 use actix::{Context, Handler, MessageResult};
 use baton_messages::cluster::{BroadcastCondition, Condition, DiskSpace};
-use baton_messages::reason::Kind;
+use baton_messages::reason::{self, Kind, Reason};
 use baton_messages::supervisor::{DiskHealthChanged, Eligibility, GetSupervisorView, SupervisorView};
 use baton_messages::types::LogIndex;
 use tracing::{info, warn};
@@ -10,7 +10,7 @@ use tracing::{info, warn};
 use super::eligibility_log::{EligibilityChange, EligibilityLog};
 use super::peers::Moment;
 use super::plan::{Halt, Part};
-use super::{Supervisor, log_target, verdict};
+use super::{Supervisor, log_target};
 
 /// Maximum number of reasons in a status report.
 const MAX_REASONS: usize = 8;
@@ -57,7 +57,7 @@ impl Supervisor {
             return;
         }
         let Some(change) = self.reporting.eligibility_log.look(now, self.plan.parts()) else { return };
-        let reasons = self.plan.reasons().join("; ");
+        let reasons = reason::describe(&self.plan.reasons());
         match change {
             // Removal from the cluster is logged separately.
             EligibilityChange::Unfit { .. } if self.role.removed_by().is_some() => {}
@@ -96,7 +96,7 @@ impl Supervisor {
         let (last_log_term, last_log) = self.sources.reader.durable_log().unwrap_or_default();
         let mut reasons = self.reasons();
         reasons.truncate(MAX_REASONS);
-        reasons.iter_mut().for_each(verdict::shorten);
+        reasons.iter_mut().for_each(Reason::shorten);
         Condition {
             member: self.sources.member,
             boot: self.sources.boot,
@@ -176,21 +176,25 @@ impl Handler<GetSupervisorView> for Supervisor {
             }),
         };
         let hand_over = self.hand_offs.current_step();
-        let unreadable = self.plan.grant().and(self.plan.texts(Kind::DaRead).first()).cloned();
-        let silent = self.step_down.pauses_heartbeats().then(|| self.plan.reasons().join("; "));
+        let unreadable = self.plan.grant().and(self.plan.reasons_of(Kind::DaRead).first());
+        let silent = self.step_down.pauses_heartbeats().then(|| reason::describe(&self.plan.reasons()));
         MessageResult(SupervisorView {
             grant: self.plan.grant(),
             executed: self.plan.executed(),
             // The view has its own field for a pause.
             eligibility: Eligibility { reasons: self.reasons_without(Some(Kind::HeldBack)) },
             pause,
-            paused: self.plan.pause().map(str::to_owned),
+            paused: self.plan.pause().cloned(),
             lease_lapsed: self.lease_lapsed(),
             caretaker,
             silent,
             hand_over,
             last_failover: self.failover.last(),
-            da_trouble: self.da.submit_error().map(str::to_owned).or(unreadable),
+            da_trouble: self
+                .da
+                .submit_error()
+                .map(str::to_owned)
+                .or(unreadable.map(|reason| reason.text.clone())),
         })
     }
 }

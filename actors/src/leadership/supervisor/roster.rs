@@ -27,7 +27,6 @@ const MAX_DOUBLINGS: u32 = 6;
 #[derive(Debug, Default)]
 pub(super) struct RosterState {
     members: MembersChanged,
-    repair: Option<Recipient<RepairMembers>>,
     audit: Option<(Recipient<CommandAudited>, Principal)>,
     ages: BTreeMap<MemberId, Ages>,
     /// The voters of the last membership that was not joint.
@@ -42,13 +41,8 @@ pub(super) struct RosterState {
 }
 
 impl RosterState {
-    pub(super) fn set_links(
-        &mut self,
-        repair: Option<Recipient<RepairMembers>>,
-        audit: Option<(Recipient<CommandAudited>, Principal)>,
-    ) {
-        self.repair = repair;
-        self.audit = audit;
+    pub(super) fn new(audit: Option<(Recipient<CommandAudited>, Principal)>) -> Self {
+        Self { audit, ..Self::default() }
     }
 
     pub(super) fn members_changed(&mut self, members: &MembersChanged) {
@@ -158,7 +152,7 @@ impl Supervisor {
         if steps.is_empty() {
             return;
         }
-        let Some(raft) = self.roster.repair.clone() else { return };
+        let raft = self.links.cluster.repair.clone();
         let version = self.roster.members.version;
         let within = self.config.reply_within + self.config.times.election_max * 4;
         let steps: Vec<_> = steps.into_iter().map(|step| (step, self.describe(step))).collect();
@@ -203,7 +197,6 @@ impl Supervisor {
                 format!("give the vote of {} to {}", name(old), name(new))
             }
             Repair::Forget(id) => format!("remove the lost disk of {}", name(id)),
-            _ => format!("{step:?}"),
         }
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use actix::Context;
 use baton_messages::cluster::Heartbeats;
-use baton_messages::reason::Effect;
+use baton_messages::reason::{self, Effect};
 use tracing::{debug, info, warn};
 
 use super::handoff::HandOffCause;
@@ -160,7 +160,7 @@ impl Supervisor {
         if enabled {
             info!(target: log_target::LEADING, "resuming heartbeats");
         } else {
-            let reasons = self.plan.reasons().join("; ");
+            let reasons = reason::describe(&self.plan.reasons());
             warn!(
                 target: log_target::LEADING,
                 %reasons,

@@ -5,27 +5,26 @@
 
 use actix::{Context, Handler};
 use baton_messages::reason::{Effect, Kind, Reason, ReasonsFound};
-use baton_ports::health::Checked;
 use tracing::{debug, info, warn};
 
+use super::Supervisor;
 use super::peers::can_produce;
 use super::plan::part_of;
-use super::{MAX_REASON_BYTES, Supervisor};
 
 impl Supervisor {
     /// Returns this member's reasons, with the warnings last.
-    pub(super) fn reasons(&self) -> Vec<String> {
+    pub(super) fn reasons(&self) -> Vec<Reason> {
         self.reasons_without(None)
     }
 
-    pub(super) fn reasons_without(&self, omitted: Option<Kind>) -> Vec<String> {
+    pub(super) fn reasons_without(&self, omitted: Option<Kind>) -> Vec<Reason> {
         let reasons = self
             .plan
             .all_reasons()
             .filter(|reason| self.applies(reason.kind) && Some(reason.kind) != omitted);
         let mut reasons: Vec<_> = reasons.collect();
         reasons.sort_by_key(|reason| reason.kind.is_warning());
-        reasons.iter().map(Reason::to_string).collect()
+        reasons
     }
 
     pub(super) fn kinds(&self) -> impl Iterator<Item = Kind> + '_ {
@@ -55,18 +54,21 @@ impl Supervisor {
         texts: impl IntoIterator<Item = String>,
         ctx: &mut Context<Self>,
     ) {
-        let texts: Vec<_> = texts.into_iter().collect();
-        let before = self.plan.texts(kind);
+        self.on_reasons(kind.found(texts), ctx);
+    }
+
+    fn on_reasons(&mut self, ReasonsFound { kind, reasons }: ReasonsFound, ctx: &mut Context<Self>) {
+        let before = self.plan.reasons_of(kind);
         let name = kind.name();
         // The problems of parts are logged once they last, and reasons that do not concern the lead by their sources.
         let should_log = part_of(kind).is_none() && !kind.is_warning() && kind != Kind::LeaderLink;
-        match (before, &texts[..]) {
+        match (before, &reasons[..]) {
             (before, now) if before == now => return,
-            ([], [text, ..]) if should_log => warn!("this node should not lead: {name}: {text}"),
+            ([], [reason, ..]) if should_log => warn!("this node should not lead: {reason}"),
             (_, []) if should_log => info!(kind = name, "a reason has ended"),
-            _ => debug!(kind = name, ?texts, "the reasons have changed"),
+            _ => debug!(kind = name, ?reasons, "the reasons have changed"),
         }
-        let actions = self.plan.set_reasons(kind, texts);
+        let actions = self.plan.set_reasons(kind, reasons);
         self.export_kinds();
         self.act(actions, ctx);
         self.review(ctx);
@@ -84,41 +86,7 @@ impl Supervisor {
 impl Handler<ReasonsFound> for Supervisor {
     type Result = ();
 
-    fn handle(&mut self, ReasonsFound { kind, texts, .. }: ReasonsFound, ctx: &mut Context<Self>) {
-        self.set_reasons(kind, texts, ctx);
-    }
-}
-
-impl Handler<Checked> for Supervisor {
-    type Result = ();
-
-    fn handle(&mut self, Checked { check, reasons, .. }: Checked, ctx: &mut Context<Self>) {
-        self.set_reasons(check.kind(), reasons.iter().map(|reason| Reason::decode(reason).text), ctx);
-    }
-}
-
-/// Fits a reason into a status report. It ends after a word, unless that would lose half of it.
-pub(super) fn shorten(reason: &mut String) {
-    if reason.len() > MAX_REASON_BYTES {
-        let floor = |end: usize| (0..=end).rfind(|end| reason.is_char_boundary(*end)).unwrap_or_default();
-        let kept = &reason[..floor(MAX_REASON_BYTES - '…'.len_utf8())];
-        match kept.rfind(' ').filter(|space| *space > MAX_REASON_BYTES / 2) {
-            Some(space) => reason.replace_range(space.., " …"),
-            None => reason.truncate(floor(MAX_REASON_BYTES)),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_long_reason_ends_after_a_word() {
-        for shift in 0..8 {
-            let mut reason = "x".repeat(shift) + &" größe".repeat(40);
-            shorten(&mut reason);
-            assert!(reason.ends_with(" größe …") && reason.len() <= MAX_REASON_BYTES, "{reason}");
-        }
+    fn handle(&mut self, found: ReasonsFound, ctx: &mut Context<Self>) {
+        self.on_reasons(found, ctx);
     }
 }

@@ -151,7 +151,6 @@ impl StallWatch {
 }
 
 /// Rate limit for hand-offs caused by stalled production. The supervisor reports `Kind::Stalled` instead.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Abdication {
     pause: Duration,
@@ -209,9 +208,6 @@ pub struct PauseInputs {
     pub tip: Height,
 }
 
-#[doc(hidden)]
-pub use self::PauseInputs as Scene;
-
 /// Decides when a leader pauses its heartbeats so that the other voters elect a new leader.
 ///
 /// Replication also stops during the pause. The other voters may need an entry from this leader before they
@@ -234,9 +230,6 @@ pub struct HeartbeatPause {
     /// Time at which the last pause began or ended.
     since: Option<Moment>,
 }
-
-#[doc(hidden)]
-pub use self::HeartbeatPause as Silence;
 
 impl HeartbeatPause {
     /// Creates the state with heartbeats enabled.

@@ -13,6 +13,7 @@ use baton_messages::clock::{
 use baton_messages::da::{DaHead, GetDaHead};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::Timestamp;
+use baton_ports::world::World;
 use baton_storage::Reader;
 use futures::future::join;
 use tokio::sync::oneshot;
@@ -20,7 +21,6 @@ use tokio::sync::oneshot;
 use super::Timekeeper;
 use super::verdict::{ClockVerdict, Clocks};
 use crate::leadership::da_clock::DaClock;
-use crate::world::World;
 
 /// Interval between inquiries without a cause.
 const ROUTINE_INTERVAL: Duration = Duration::from_secs(60);
@@ -37,7 +37,6 @@ const ROUNDS_TO_HAND_OVER: u32 = 2;
 
 /// The timekeeper's outgoing messages.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Links {
     /// Reads the other members' clocks.
     pub read_clocks: Recipient<ReadClocks>,

@@ -6,7 +6,6 @@ use super::verdict::{Doubt, Finding};
 
 /// A place that can have a signed block which this node lacks. Only a header with a valid signature of the next
 /// block's key counts, whichever source shows it.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     Da,

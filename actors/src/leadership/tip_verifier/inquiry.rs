@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use baton_messages::tips::{DaEvidence, HeaderSeen, TipSurvey};
 use baton_messages::types::Height;
+use baton_ports::world::World;
 use tokio::time::Instant;
 
 use super::archived::Archived;
 use super::freshness::{Freshness, MAX_HEAD_AGE};
 use super::sources::{Cursor, Head, Reach, Search, Sources};
 use super::verdict::{Finding, PATIENCE};
-use crate::world::World;
 
 /// Number of a follower's polls, one per second, that cover a leader's pause between two searches and a failover.
 const KEPT_STARTS: usize = 15;

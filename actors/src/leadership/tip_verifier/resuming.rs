@@ -11,10 +11,10 @@ use actix::{
 };
 use baton_messages::cluster::ChangeError;
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::tips::{
-    CheckResume, CollectFreshEvidence, DaEvidence, FinishResume, GetFreshEvidence, awaits_da,
-};
+use baton_messages::pause::PauseKind;
+use baton_messages::tips::{CheckResume, CollectFreshEvidence, DaEvidence, FinishResume, GetFreshEvidence};
 use baton_messages::types::Hash;
+use baton_ports::world::World;
 use futures::future::{FutureExt, LocalBoxFuture, Shared};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
@@ -25,7 +25,6 @@ use super::inquiry::Inquiry;
 use super::sources::{Cursor, REPLY_WITHIN, RETRY_PAUSE, Sources, log_end};
 use super::verdict::{Doubt, Finding, PATIENCE};
 use super::{GUIDE, TipVerifier, is_recent};
-use crate::world::World;
 
 /// Maximum number of checks for which a follower keeps its read.
 const MAX_FRESH_READS: usize = 8;
@@ -108,7 +107,7 @@ impl TipVerifier {
     }
 
     fn is_awaiting_da(&self) -> bool {
-        self.reader.pause().is_some_and(|pause| awaits_da(&pause))
+        self.reader.pause().is_some_and(|pause| pause.kind() == PauseKind::AwaitsDa)
     }
 
     /// Returns whether the pause has lasted as long as the time without a leader that ends a confirmation.

@@ -36,7 +36,6 @@ const MAX_GAPS: usize = 4;
 const SLOW_RETRY: Duration = Duration::from_secs(1);
 
 /// The places outside the cluster that may know later blocks.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Sources {
     pub store: Store,

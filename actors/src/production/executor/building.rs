@@ -18,6 +18,7 @@ use baton_messages::sequencer::{Batch as QueuedBatch, DropTxs, HoldTxs, NextBatc
 use baton_messages::settings::Rules;
 use baton_messages::types::{Height, StateRoot, Timestamp, Tx};
 use baton_messages::wire::p2p::MAX_TXS;
+use baton_ports::world::World;
 use baton_storage::Reader;
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -26,7 +27,6 @@ use tracing::warn;
 use super::backlog::{self, ForcedBacklog};
 use super::{Config, Error, Links, Metrics, Proposal, build, signable};
 use crate::support::patience::Patience;
-use crate::world::World;
 
 /// The inputs for building one block, copied so that the future does not borrow the executor.
 pub(super) struct BlockBuilder {
@@ -357,7 +357,7 @@ impl BlockBuilder {
 
     /// Returns the next forced transactions: one block of them, or during a backlog all that the inbox holds.
     ///
-    /// Returns none if this node has no inbox, or a voter runs a version without forced inclusion.
+    /// Returns none if this node has no inbox, or the log has not activated its version yet.
     async fn forced(&self) -> Result<Forced, Error> {
         let is_supported = self.reader.command_version() >= FORCED_VERSION;
         let inbox = match &self.links.inbox {

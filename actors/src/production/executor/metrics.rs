@@ -7,7 +7,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use tokio::time::Instant;
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Executor metrics.
     pub struct Metrics {
         prefix "sequencer" {

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::chain::Block;
+use baton_messages::pause::Pause;
 use baton_messages::raft::Settle;
 use tracing::{debug, warn};
 
@@ -20,8 +21,8 @@ impl Executor {
     /// Runs a round without building a block.
     ///
     /// If a proposal has an unknown outcome, waits for Raft to decide it instead of proposing it again.
-    pub(super) fn begin_paused_round(&mut self, reason: &str, ctx: &mut Context<Self>) {
-        self.report_pause(Some(format!("operator: paused: {reason}")), false);
+    pub(super) fn begin_paused_round(&mut self, pause: &Pause, ctx: &mut Context<Self>) {
+        self.report_pause(Some(format!("operator: paused: {pause}")), false);
         let Some(proposal) = self.in_doubt.clone() else { return self.wait(self.config.retry_after, ctx) };
         self.phase.enter(Phase::Proposing);
         let settled = self.links.settle.send(Settle).timeout(self.config.reply_within).into_actor(self);

@@ -9,15 +9,14 @@ use baton_messages::da_limit::GetDaLimit;
 use baton_messages::engine::GetExecutionInfo;
 use baton_messages::sequencer::CheckBacklog;
 use baton_messages::settings::Rules;
+use baton_ports::world::World;
 use baton_storage::Reader;
 
 use super::{Config, KeyLimits, Links, Metrics};
 use crate::support::patience::Patience;
-use crate::world::World;
 
 /// Everything that an executor needs, except its grant.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Setup {
     pub config: Config,
     pub links: Links,
@@ -27,10 +26,10 @@ pub struct Setup {
     /// This node's public key, until the signer reports its keys.
     pub signer: Signer,
     /// Checks the clock before a first block that would move the chain's time far ahead.
-    pub check_clock: Option<Recipient<CheckClock>>,
+    pub check_clock: Recipient<CheckClock>,
     /// Reports whether the backlog of the app's pool waits for empty blocks.
     pub check_backlog: Option<Recipient<CheckBacklog>>,
-    /// Provides each block's byte budget while the DA layer's rate is the limit.
+    /// Provides each block's byte budget while the DA layer's rate is the limit. `None` on a witness.
     pub da_limit: Option<Recipient<GetDaLimit>>,
     /// Reports the engine's limits. `None` without the built-in engine actor.
     pub info: Option<Recipient<GetExecutionInfo>>,
@@ -40,33 +39,4 @@ pub struct Setup {
     pub key_limits: KeyLimits,
     /// The engine's rules, some of which the header of their first block announces.
     pub rules: Arc<Rules>,
-}
-
-impl Setup {
-    /// Creates a setup whose optional parts are off.
-    #[must_use]
-    pub fn new(
-        config: Config,
-        links: Links,
-        metrics: Metrics,
-        world: World,
-        reader: Reader,
-        signer: Signer,
-    ) -> Self {
-        Self {
-            config,
-            links,
-            metrics,
-            world,
-            reader,
-            signer,
-            check_clock: None,
-            check_backlog: None,
-            da_limit: None,
-            info: None,
-            patience: Patience::default(),
-            key_limits: KeyLimits::default(),
-            rules: Arc::default(),
-        }
-    }
 }

@@ -10,7 +10,6 @@ use bytes::Bytes;
 const METADATA_BYTES: usize = 80;
 
 /// For the address of each limited key: its longest message, and the height from which the data key signs data.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct KeyLimits(pub BTreeMap<Bytes, (usize, Height)>);
 

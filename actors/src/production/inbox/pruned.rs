@@ -14,13 +14,6 @@ use crate::availability::da_tail;
 use crate::production::forced_switch;
 
 impl Inbox {
-    /// Lets the inbox give up the pruned DA heights below `start`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_start(self, start: DaHeight) -> Self {
-        Self { start, ..self }
-    }
-
     /// Continues at or above `tail`, or returns the reason why the inbox waits for the pruned blocks.
     pub(super) fn skip_pruned(&mut self, tail: DaHeight) -> Option<DaError> {
         let logged = self.logged().unwrap_or_default();

@@ -99,18 +99,14 @@ impl Relay {
         }
         let links = self.links.clone();
         let now = Instant::now();
-        let is_active = self.reader.voters_support_sharing();
-        let waits_for_local = if is_active && let Some(until) = &mut self.local_first {
+        let waits_for_local = if let Some(until) = &mut self.local_first {
             now < *until.get_or_insert(now + self.config.within / 2)
         } else {
             false
         };
-        // The leader may have activated the shared queue before this node has applied that.
-        let stays_local = !is_active && self.has_answered_locally && self.local_first.is_some();
         let sent = async move {
             // A client's earlier transactions may still be in the local queue, and must not be overtaken (hazard B7).
-            if (waits_for_local || stays_local) && links.count_local.send(CountAccepted).await != Ok(Some(0))
-            {
+            if waits_for_local && links.count_local.send(CountAccepted).await != Ok(Some(0)) {
                 return None;
             }
             Some(links.send.send(SendToLeader(request)).await)
@@ -119,13 +115,12 @@ impl Relay {
         let attempt = self.attempt;
         let sent = tokio::time::timeout_at(deadline, sent).into_actor(self).map(move |sent, this, ctx| {
             let Some(InFlight { posts, .. }) = this.in_flight.remove(&attempt) else { return };
-            if is_active && matches!(sent, Ok(Some(_))) {
+            if matches!(sent, Ok(Some(_))) {
                 this.local_first = None;
             }
             match sent {
                 Ok(Some(Ok(result))) => this.end_send(posts, result, now.elapsed(), ctx),
                 Ok(Some(Err(error))) => this.retry(posts, format!("no reply from raft: {error}"), ctx),
-                Ok(None) if stays_local => this.begin_local(posts, ctx),
                 Ok(None) => {
                     this.backlog.put_back(posts);
                     this.retry(
@@ -160,7 +155,6 @@ impl Relay {
             Ok(admitted) => {
                 self.retry(posts, format!("{} results for {count} posts", admitted.results.len()), ctx)
             }
-            Err(RelayError::Unsupported) => self.begin_local(posts, ctx),
             Err(RelayError::NoLeader(reason)) => self.retry(posts, reason, ctx),
             Err(RelayError::TooLarge { bytes, limit }) => {
                 let results = vec![Err(SubmitError::TooLarge { bytes, limit }); count];
@@ -175,16 +169,15 @@ impl Relay {
         let checked = if is_retry { request.checked } else { None };
         let results = self.admit_here(AdmitPosts { checked, ..request });
         self.local_first = self.links.pool.is_none().then_some(None);
-        self.has_answered_locally = true;
         self.window.reset();
         self.attempt += 1;
         let attempt = self.attempt;
         self.in_flight.insert(attempt, InFlight::new(posts, None));
         ctx.spawn(results.into_actor(self).map(move |results, this, ctx| {
             let Some(InFlight { posts, .. }) = this.in_flight.remove(&attempt) else { return };
-            // The sequencer refuses the posts if the shared queue was activated meanwhile.
-            let is_active = this.reader.voters_support_sharing() && !this.answers_locally();
-            this.end_batch(posts, unlogged(results), is_active, ctx);
+            // The sequencer refuses the posts if another member has joined meanwhile.
+            let may_retry = !this.answers_locally();
+            this.end_batch(posts, unlogged(results), may_retry, ctx);
         }));
     }
 

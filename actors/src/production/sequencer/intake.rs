@@ -125,7 +125,7 @@ impl Sequencer {
         if self.leaving.is_some() {
             return Err(stopping());
         }
-        if self.is_witness {
+        if self.links.host.is_witness {
             return Err(SubmitError::NotReady("this node is a witness".to_owned()));
         }
         if let Some(error) = self.disk_error.as_ref().or(self.read_error.as_ref()) {

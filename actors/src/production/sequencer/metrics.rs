@@ -12,7 +12,7 @@ pub struct Cause {
     pub cause: &'static str,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     /// Sequencer metrics.
     pub struct Metrics {
         prefix "queue" {

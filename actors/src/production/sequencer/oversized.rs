@@ -10,13 +10,6 @@ use tracing::warn;
 use super::Sequencer;
 
 impl Sequencer {
-    /// Sets the maximum encoded bytes of a block's transactions.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_block_bytes(self, block_bytes: usize) -> Self {
-        Self { block_bytes, ..self }
-    }
-
     /// Returns whether no block of an earlier term can hold a queued transaction.
     fn has_scanned_earlier_terms(&self) -> bool {
         self.reader.applied().is_some_and(|(_, term)| term == self.term)
@@ -25,8 +18,8 @@ impl Sequencer {
 
     /// Drops a leader's oversized transactions.
     pub(super) fn drop_oversized(&mut self) {
-        if self.leads && !self.is_witness && self.has_scanned_earlier_terms() {
-            let hashes = self.queue.larger_than(self.block_bytes);
+        if self.leads && !self.links.host.is_witness && self.has_scanned_earlier_terms() {
+            let hashes = self.queue.larger_than(self.links.host.block_bytes);
             self.drop_for_size(&hashes);
         }
     }
@@ -36,7 +29,7 @@ impl Sequencer {
     pub(super) fn drop_if_oversized(&mut self, refused: &[Tx]) -> bool {
         let [tx] = refused else { return false };
         let hash = tx.hash();
-        let is_dropped = tx.encoded_len() > self.block_bytes
+        let is_dropped = tx.encoded_len() > self.links.host.block_bytes
             && self.queue.order(&hash).is_some_and(|order| order < FIRST_SHARED)
             && self.has_scanned_earlier_terms();
         if is_dropped {
@@ -47,7 +40,7 @@ impl Sequencer {
 
     fn drop_for_size(&mut self, hashes: &[Hash]) {
         let Some(first) = hashes.first() else { return };
-        let limit = self.block_bytes;
+        let limit = self.links.host.block_bytes;
         warn!(txs = hashes.len(), %first, limit, "accepted transactions exceed block.max_bytes: dropping them");
         let reason = format!("transaction too large for a block: block.max_bytes is now {limit}");
         self.drop_txs(hashes.iter().map(|hash| (*hash, reason.as_str())));

@@ -13,8 +13,7 @@ const MAX_REASON: usize = 200;
 
 /// Cuts a reason to `MAX_REASON` bytes.
 pub(super) fn shortened(reason: &str) -> &str {
-    let end = (0..=MAX_REASON.min(reason.len())).rfind(|end| reason.is_char_boundary(*end));
-    &reason[..end.unwrap_or(0)]
+    &reason[..reason.floor_char_boundary(MAX_REASON)]
 }
 
 /// Rejection reasons by transaction hash.

@@ -13,7 +13,7 @@ use actix::{ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipi
 use baton_messages::command::{QueueEntry, SHARED_VERSION};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::ProposeError;
-use baton_messages::relay::{Acknowledge, Acknowledging, HoldQueue, ProposeQueue};
+use baton_messages::relay::{Acknowledge, HoldQueue, ProposeQueue};
 use baton_messages::sequencer::{QueueChanged, SubmitError, TxsProposed};
 use baton_messages::types::{Hash, Tx};
 use baton_ports::gathering::Gathering;
@@ -58,16 +58,8 @@ impl Additions {
 }
 
 impl Sequencer {
-    pub(super) fn acknowledging(&self) -> Acknowledging {
-        match self.config.acknowledge {
-            Acknowledge::Local => Acknowledging::Local,
-            Acknowledge::Quorum if !self.reader.voters_support_sharing() => Acknowledging::AwaitingVersion,
-            Acknowledge::Quorum => Acknowledging::Quorum,
-        }
-    }
-
     /// Notifies the pool whether it admits transactions itself. Until the shared queue is active they pass through
-    /// the relay, which activates it if every voter supports it.
+    /// the relay, which activates it.
     pub(super) fn review_admission(&mut self) {
         let is_active = self.reader.command_version() >= SHARED_VERSION;
         let admits = self.leads && (is_active || self.config.acknowledge == Acknowledge::Local);
@@ -81,7 +73,7 @@ impl Sequencer {
     /// The only member's disk is a quorum by itself. A leader with local acknowledgements shares its queue once
     /// another member needs that.
     pub(super) fn shares(&self) -> bool {
-        (self.acknowledging() == Acknowledging::Quorum && self.reader.has_other_members())
+        (self.config.acknowledge == Acknowledge::Quorum && self.reader.has_other_members())
             || (self.leads && self.reader.is_queue_shared())
     }
 
@@ -174,7 +166,7 @@ impl Sequencer {
         let id = self.rounds.begin(plan);
         if !self.idle.is_empty()
             && !entry.added.is_empty()
-            && let Some(pool) = &self.proposed
+            && let Some(pool) = &self.links.proposed
         {
             pool.do_send(TxsProposed(self.rounds.pending().collect()));
             // Dropping the reply channels wakes the executor.

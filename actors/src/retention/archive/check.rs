@@ -8,9 +8,8 @@ use super::{Head, Listed};
 /// Maximum number of snapshots that a gap remembers.
 const MAX_HIDDEN_SNAPSHOTS: usize = 8;
 
-/// Progress and results of the checks. Earlier versions drop it, which starts a new pass.
+/// Progress and results of the checks. A head without it starts a new pass.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Check {
     /// The start of the last complete pass.
     pub completed: Option<Timestamp>,
@@ -23,7 +22,6 @@ pub struct Check {
 
 /// A pass in progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Pass {
     pub began: Timestamp,
     /// The archive's last block at that time. Later objects wait for the next pass.
@@ -42,7 +40,6 @@ pub struct Pass {
 
 /// Lost blocks below [`Head::first`]. Readers see only the part of the archive above them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Gap {
     /// The lowest lost block.
     pub from: Height,

@@ -16,7 +16,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The result of [`Archive::later_headers`].
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Later {
     /// Unverified headers, from the height of the node's last block on.
     pub headers: Vec<SignedHeader>,

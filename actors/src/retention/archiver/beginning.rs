@@ -27,13 +27,12 @@ impl Task {
         first: Height,
         may_skip: bool,
     ) -> Result<Option<Height>, Error> {
-        let Some((own, cluster)) = &self.cluster else { return Ok(None) };
         let reader = &self.reader;
         if first <= reader.initial_height() {
             return Ok(None);
         }
-        let view = cluster.send(GetCluster).timeout(REPLY_WITHIN).await?;
-        let oldest = oldest_elsewhere(&view.members, *own, &reader.floor_record(), reader.tip().height);
+        let view = self.cluster.send(GetCluster).timeout(REPLY_WITHIN).await?;
+        let oldest = oldest_elsewhere(&view.members, self.own, &reader.floor_record(), reader.tip().height);
         let Some(oldest) = oldest.filter(|oldest| *oldest < first) else { return Ok(None) };
         if may_skip {
             return Ok(Some(oldest));

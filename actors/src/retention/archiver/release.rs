@@ -21,6 +21,10 @@ pub(super) struct Release {
 }
 
 impl Release {
+    pub(super) fn new(keep_blocks: Option<u64>) -> Self {
+        Self { keep_blocks, ..Self::default() }
+    }
+
     /// Returns the highest block that pruning may remove. `last_missing` is the top of this member's highest gap.
     ///
     /// Nothing is read back until that gap closes. A gap beyond the retention need not be fetched as far as the head

@@ -29,9 +29,8 @@ impl Archiver {
     }
 
     fn report_problems(&mut self, problems: Vec<String>) {
-        let Some(reasons) = &self.reasons else { return };
         if problems != self.reported {
-            reasons.do_send(Kind::Archive.found(problems.clone()));
+            self.links.reasons.do_send(Kind::Archive.found(problems.clone()));
             self.reported = problems;
         }
     }

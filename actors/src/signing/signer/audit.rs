@@ -12,14 +12,14 @@ mod runs;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::sync::Mutex;
 use baton_messages::types::{Hash, Height, Term, Timestamp};
+use baton_ports::serde_formats::{hex_hash, rfc3339};
 use serde::{Deserialize, Serialize};
 
 pub use self::runs::RunAudit;
-use crate::serde_formats::{hex_hash, rfc3339};
 use crate::support::record_file::{RecordFile, Rotation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -164,7 +164,6 @@ impl FileAudit {
     /// # Errors
     ///
     /// Returns an error if the line cannot be written.
-    #[doc(hidden)]
     pub fn record_for_account(&mut self, line: &Line, account: &str) -> Result<(), AuditIo> {
         #[derive(Serialize)]
         struct AccountLine<'a> {
@@ -227,20 +226,20 @@ impl MemoryAudit {
     /// Returns all recorded lines.
     #[must_use]
     pub fn lines(&self) -> Vec<Line> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 
     /// Returns the lines after the first `seen` lines.
     #[must_use]
     pub fn since(&self, seen: usize) -> Vec<Line> {
-        let lines = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let lines = self.0.lock();
         lines.get(seen..).unwrap_or_default().to_vec()
     }
 }
 
 impl Audit for MemoryAudit {
     fn record(&mut self, line: &Line) -> Result<(), AuditIo> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(line.clone());
+        self.0.lock().push(line.clone());
         Ok(())
     }
 }

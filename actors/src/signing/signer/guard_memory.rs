@@ -1,7 +1,7 @@
 //! An in-memory guard store that simulates power loss, for simulations and tests.
 
 use std::fmt;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::sync::Mutex;
 
@@ -94,7 +94,7 @@ impl MemoryGuard {
 
     fn disk(&self) -> baton_messages::sync::MutexGuard<'_, Disk> {
         // Ignore poisoning, because the disk has no invariant that a panic could break.
-        self.disk.lock().unwrap_or_else(PoisonError::into_inner)
+        self.disk.lock()
     }
 
     /// Performs a write, unless the power is cut before or during it.

@@ -6,7 +6,6 @@
 //! The optional `kdf` field selects weaker Argon2id parameters and is meant for tests. ev-node cannot open a
 //! file that has this field.
 
-#[doc(hidden)]
 pub mod account;
 
 use std::fmt;
@@ -16,6 +15,7 @@ use std::path::{Path, PathBuf};
 use aes_gcm::Aes256Gcm;
 use aes_gcm::aead::{Aead, KeyInit};
 use argon2::{Algorithm, Argon2, Params, Version};
+use baton_messages::text::decode;
 use serde::{Deserialize, Serialize};
 use serde_with::base64::Base64;
 use serde_with::serde_as;
@@ -77,10 +77,18 @@ impl Passphrase {
         Ok(Self(Zeroizing::new(trimmed.to_vec())))
     }
 
-    /// Returns the passphrase as an editor displays it: in UTF-8, without a byte-order mark.
+    /// Returns the passphrase as an editor displays it: in UTF-8, without a byte-order mark. Bytes that are not text
+    /// stay as they are. Key files are encrypted with the result, so it must never change.
     fn visible(&self) -> Zeroizing<Vec<u8>> {
-        let text = files::utf8(self.0.clone());
-        Zeroizing::new(trimmed(&text).to_vec())
+        let bytes = &self.0[..];
+        let text = if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = bytes {
+            // Trimming may have cut the last unit of UTF-16 in half.
+            let units = &bytes[..bytes.len() - bytes.len() % 2];
+            decode(units).map_or_else(|_| bytes.to_vec(), |text| text.into_owned().into_bytes())
+        } else {
+            bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes).to_vec()
+        };
+        Zeroizing::new(trimmed(&Zeroizing::new(text)).to_vec())
     }
 
     /// Returns the variants of the passphrase to try, most likely first:
@@ -273,8 +281,9 @@ pub fn read_public(path: &Path) -> Result<[u8; 32], KeyFileError> {
 }
 
 fn parse(path: &Path) -> Result<Json, KeyFileError> {
-    let bytes = files::utf8(files::read_private(path, LIMIT)?);
-    let json: Json = serde_json::from_slice(&bytes).map_err(|error| damaged(path, &error.to_string()))?;
+    let bytes = files::read_private(path, LIMIT)?;
+    let text = decode(&bytes).map_err(|error| damaged(path, &error.to_string()))?;
+    let json: Json = serde_json::from_str(&text).map_err(|error| damaged(path, &error.to_string()))?;
     if json.salt.as_ref().is_none_or(Vec::is_empty) {
         return Err(KeyFileError::NoSalt { path: path.to_path_buf() });
     }
@@ -428,6 +437,20 @@ mod tests {
         let quoted = sealed("quoted", b"'correct horse'");
         assert!(read(&quoted, &Passphrase::new(b"'correct horse'").unwrap()).is_ok());
         assert!(read(&quoted, &passphrase()).is_err(), "quotes may be meant");
+    }
+
+    #[test]
+    fn the_visible_passphrase_has_fixed_bytes() {
+        let cases: [(&[u8], &[u8]); 5] = [
+            (b"\xff\xfep\0\r\0\n\0", b"p"),
+            (b"\xfe\xff\0p\0\r\0\n", b"p"),
+            (b"\xff\xfe\0\xd8", b"\xff\xfe\0\xd8"),
+            (b"\xef\xbb\xbfcaf\xe9\n", b"caf\xe9"),
+            (b"caf\xe9\n", b"caf\xe9"),
+        ];
+        for (saved, visible) in cases {
+            assert_eq!(*Passphrase::new(saved).unwrap().visible(), visible);
+        }
     }
 
     /// ev-node treats a byte-order mark in the passphrase file as part of the passphrase. A key file that was

@@ -4,7 +4,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
-crate::metrics! {
+baton_ports::metrics! {
     /// The signer's metrics.
     pub struct Metrics {
         prefix "signer" {

@@ -606,14 +606,14 @@ struct Failing(Arc<Mutex<bool>>);
 
 impl Failing {
     fn fail(&self, fail: bool) {
-        *self.0.lock().unwrap() = fail;
+        *self.0.lock() = fail;
     }
 }
 
 impl Audit for Failing {
     fn record(&mut self, _: &Line) -> Result<(), AuditIo> {
         let full = AuditIo { path: "audit.jsonl".into(), reason: "no space left".into() };
-        if *self.0.lock().unwrap() { Err(full) } else { Ok(()) }
+        if *self.0.lock() { Err(full) } else { Ok(()) }
     }
 }
 
@@ -624,7 +624,7 @@ impl Key for Failing {
 
     fn sign(&self, message: &[u8]) -> Result<Bytes, KeyFailure> {
         // Fail by signing the wrong message, which the signer must treat as a key failure.
-        if *self.0.lock().unwrap() { key().sign(b"something else") } else { key().sign(message) }
+        if *self.0.lock() { key().sign(b"something else") } else { key().sign(message) }
     }
 }
 

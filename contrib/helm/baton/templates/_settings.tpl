@@ -87,11 +87,10 @@
 - name: BATON_DA_AUTH_TOKEN
   valueFrom: { secretKeyRef: { name: {{ quote . }}, key: token } }
 {{- end }}
-{{- /* Without a limit, the store would size its cache by the machine. Releases before 0.5.0 lack the setting. */}}
+{{- /* Without a limit, the store would size its cache by the machine. */}}
 {{- $resources := .group.resources | default dict }}
 {{- $hasMemory := or (hasKey $given "node.memory") (contains "BATON_NODE_MEMORY" (toJson .group.extraEnv)) }}
-{{- $isOld := regexMatch `^v?0\.[1-4]\.` (coalesce .group.imageTag $values.image.tag "" | toString) }}
-{{- if and (dig "requests" "memory" "" $resources) (not (or (dig "limits" "memory" "" $resources) $hasMemory $isOld)) }}
+{{- if and (dig "requests" "memory" "" $resources) (not (or (dig "limits" "memory" "" $resources) $hasMemory)) }}
 - name: BATON_NODE_MEMORY
   valueFrom: { resourceFieldRef: { resource: requests.memory } }
 {{- end }}

@@ -1,7 +1,6 @@
 //! Limits the warnings that a peer can cause with every message or stream.
 
 use std::collections::HashMap;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use baton_messages::sync::Mutex;
@@ -31,7 +30,7 @@ impl<S: Subscriber> Layer<S> for Throttle {
             return false;
         }
         let now = Instant::now();
-        let mut logged_at = self.logged_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged_at = self.logged_at.lock();
         let is_due =
             logged_at.get(&line.callsite()).is_none_or(|at| now.duration_since(*at) >= REPEAT_INTERVAL);
         if is_due {

@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::fmt::{self, Write};
-use std::sync::PoisonError;
 
 use baton_messages::sync::Mutex;
 use tracing::field::Field;
@@ -49,7 +48,7 @@ impl Recent {
 /// Returns the lines, the oldest first. They may contain secrets.
 #[must_use]
 pub fn lines() -> Vec<String> {
-    RECENT.lock().unwrap_or_else(PoisonError::into_inner).lines.iter().map(|(_, line)| line.clone()).collect()
+    RECENT.lock().lines.iter().map(|(_, line)| line.clone()).collect()
 }
 
 /// The layer that records the lines.
@@ -70,7 +69,7 @@ impl<S: Subscriber> Layer<S> for Recorder {
                 name => write!(line, " {name}={value:?}"),
             };
         });
-        RECENT.lock().unwrap_or_else(PoisonError::into_inner).push((metadata.file(), metadata.line()), line);
+        RECENT.lock().push((metadata.file(), metadata.line()), line);
     }
 }
 

@@ -1,7 +1,6 @@
 //! Follows an account's transactions until their outcome is known, also after the call that sent them has ended.
 
 use std::collections::VecDeque;
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
@@ -65,7 +64,7 @@ impl Payments {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

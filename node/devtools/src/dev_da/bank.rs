@@ -1,7 +1,6 @@
 //! The accounts of the dev DA server. Every address starts with the same balance, and a restart restores it.
 
 use std::collections::BTreeMap;
-use std::sync::PoisonError;
 
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::Hash;
@@ -53,6 +52,6 @@ impl Bank {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Hash, u64>> {
-        self.balances.lock().unwrap_or_else(PoisonError::into_inner)
+        self.balances.lock()
     }
 }

@@ -1,6 +1,5 @@
 //! Fault injection for the dev DA server. The same seed and request order produce the same faults.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use baton_messages::sync::Mutex;
@@ -52,8 +51,7 @@ impl Faults {
     /// Draws the faults for the next request. `submits` is true if the request submits blobs. Submissions
     /// fail with different errors than reads.
     pub fn draw(&self, submits: bool) -> InjectedFaults {
-        // A panic cannot leave the generator inconsistent, so lock poisoning is ignored.
-        let mut random = self.random.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut random = self.random.lock();
         let delay = self.latency.mul_f64(random.random_range(0.5..1.5));
         let fails = random.random_bool(self.error_rate);
         let (message, uncertain) = SUBMIT_FAILURES[random.random_range(0..SUBMIT_FAILURES.len())];

@@ -131,8 +131,8 @@ pub fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("strings, numbers and lists are always JSON")
 }
 
-fn shorten(method: &str) -> String {
-    method.chars().take(64).collect()
+fn shorten(method: &str) -> &str {
+    &method[..method.floor_char_boundary(64)]
 }
 
 #[cfg(test)]

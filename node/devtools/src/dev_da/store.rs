@@ -10,7 +10,6 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::PoisonError;
 
 use baton_messages::sync::{Mutex, MutexGuard, RwLock};
 use tokio::sync::broadcast;
@@ -101,7 +100,7 @@ impl Store {
 
     /// Returns the height of the latest block, or zero if there is none.
     pub fn height(&self) -> u64 {
-        self.places.read().unwrap_or_else(PoisonError::into_inner).len() as u64
+        self.places.read().len() as u64
     }
 
     /// Subscribes to new blocks.
@@ -129,7 +128,7 @@ impl Store {
         }
         let length = u32::try_from(frame.len()).expect("the codec bounds frames far below 4 GiB");
         let place = FramePosition { offset: *end, length, empty: blobs.is_empty() };
-        self.places.write().unwrap_or_else(PoisonError::into_inner).push(place);
+        self.places.write().push(place);
         *end += u64::from(length);
         let namespaces = blobs.iter().map(|blob| blob.namespace).collect();
         // Sending fails only if there are no subscribers.
@@ -158,12 +157,11 @@ impl Store {
 
     fn place(&self, height: u64) -> Option<FramePosition> {
         let index = usize::try_from(height.checked_sub(1)?).ok()?;
-        self.places.read().unwrap_or_else(PoisonError::into_inner).get(index).copied()
+        self.places.read().get(index).copied()
     }
 
     fn lock_end(&self) -> MutexGuard<'_, u64> {
-        // Lock poisoning is harmless, because the offset is updated only after all fallible steps.
-        self.end.lock().unwrap_or_else(PoisonError::into_inner)
+        self.end.lock()
     }
 }
 

@@ -9,8 +9,8 @@ mod mempool;
 mod reads;
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
 
 use axum::body::Bytes;
 use axum::http::{HeaderMap, header};
@@ -30,7 +30,6 @@ const MAX_REQUEST_BYTES: usize = 16 << 20;
 
 /// The settings of the strict mode. Without any token, every request is allowed.
 #[derive(Clone, Debug, Default, clap::Args)]
-#[non_exhaustive]
 pub struct StrictConfig {
     /// Behave like Celestia: check tokens, accounts and gas, and include blobs in the next block.
     #[arg(long)]
@@ -117,7 +116,7 @@ impl Strict {
     }
 
     fn mempool(&self) -> MutexGuard<'_, Mempool> {
-        self.mempool.lock().unwrap_or_else(PoisonError::into_inner)
+        self.mempool.lock()
     }
 
     fn step(&self, shared: &ServerState, request: &Request<'_>) -> Result<Step, RpcError> {

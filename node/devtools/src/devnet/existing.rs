@@ -3,36 +3,36 @@
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 
+use baton_base::exit::ExitError;
+
 use super::plan::{CHAIN_ID, EVM};
 use super::{Args, directory, wish};
-use crate::exit::ExitError;
 
 /// Returns the homes of the devnet's nodes, which are numbered from one.
 fn node_homes(root: &Path) -> Vec<PathBuf> {
     (1..=7).map(|number| root.join(format!("node{number}"))).take_while(|home| home.is_dir()).collect()
 }
 
-/// Takes the number of nodes and the engine from an existing devnet. `is_given` returns whether the command line has a
-/// flag.
+/// Takes the number of nodes and the engine from an existing devnet, unless the flags give them.
 ///
 /// # Errors
 ///
 /// Returns an error if `--engine` contradicts the existing chain, and `--reset` is missing.
-pub fn adopt_shape(args: &mut Args, is_given: impl Fn(&str) -> bool) -> Result<(), ExitError> {
+pub(super) fn adopt_shape(args: &mut Args) -> Result<(), ExitError> {
     let root = directory(args)?;
     let homes = node_homes(&root);
     let Some(first) = homes.first().filter(|_| !root.join(".node1.incomplete").exists()) else {
         return Ok(());
     };
-    if !is_given("nodes") && args.engine_options.is_empty() {
-        args.nodes = u16::try_from(homes.len()).unwrap_or(args.nodes);
+    if args.nodes.is_none() && args.engine_options.is_empty() {
+        args.nodes = u16::try_from(homes.len()).ok();
     }
     let is_ethereum = first.join("config/eth-genesis.json").exists();
-    if is_ethereum && !is_given("engine") {
-        EVM.clone_into(&mut args.engine);
+    if is_ethereum && args.engine.is_none() {
+        args.engine = Some(EVM.to_owned());
     }
     // Flags for the nodes can name a genesis elsewhere.
-    if args.engine == EVM && !is_ethereum && args.node_flags.is_empty() && !is_given("reset") {
+    if args.engine() == EVM && !is_ethereum && args.node_flags.is_empty() && !args.reset {
         return Err(ExitError::usage(format!(
             "{} has a chain of another engine: add --reset to delete it, or choose another --home",
             root.display()
@@ -60,7 +60,7 @@ pub(super) fn require_amsterdam(args: &Args) -> Result<(), ExitError> {
 /// # Errors
 ///
 /// Returns an error if a flag is invalid, if a node runs or belongs to another chain, or if a file cannot be removed.
-pub fn reset(args: &Args, engines: &[&str]) -> Result<(), ExitError> {
+pub(super) fn reset(args: &Args, engines: &[&str]) -> Result<(), ExitError> {
     let root = wish(args, engines)?.home;
     let mut parts = node_homes(&root);
     for home in &parts {
@@ -117,17 +117,18 @@ mod tests {
     #[test]
     fn a_devnet_keeps_its_shape_unless_a_flag_changes_it() {
         let (_root, args) = devnet(&["eth-genesis.json"]);
-        for (flag, nodes) in [("", 3), ("nodes", 1)] {
-            let mut args = args.clone();
-            adopt_shape(&mut args, |id| id == flag).unwrap();
-            assert_eq!((args.nodes, args.engine.as_str()), (nodes, EVM));
+        for (flag, nodes) in [(None, 3), (Some(1), 1)] {
+            let mut args = Args { nodes: flag, ..args.clone() };
+            adopt_shape(&mut args).unwrap();
+            assert_eq!((args.nodes, args.engine()), (Some(nodes), EVM));
         }
         let (_root, args) = devnet(&[]);
-        let mut args = Args { engine: EVM.to_owned(), ..args };
-        let refusal = adopt_shape(&mut args, |id| id == "engine").unwrap_err();
+        let mut args = Args { engine: Some(EVM.to_owned()), ..args };
+        let refusal = adopt_shape(&mut args).unwrap_err();
         assert!(refusal.message.contains("--reset"), "{refusal}");
-        adopt_shape(&mut args, |id| id == "engine" || id == "reset").unwrap();
-        assert_eq!((args.nodes, args.engine.as_str()), (3, EVM));
+        args.reset = true;
+        adopt_shape(&mut args).unwrap();
+        assert_eq!((args.nodes, args.engine()), (Some(3), EVM));
     }
 
     #[test]

@@ -4,9 +4,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use baton_base::engines::KV;
 use serde::Serialize;
-
-use crate::engines::KV;
 
 /// Distance between the first ports of consecutive processes.
 const PORTS_PER_PROCESS: u16 = 10;
@@ -134,9 +133,6 @@ pub struct Options {
     /// Extra flags that are passed unchanged to every node.
     pub node_flags: Vec<String>,
 }
-
-#[doc(hidden)]
-pub use self::Options as Wish;
 
 /// The `engine.kind` of an Ethereum chain.
 pub(super) const EVM: &str = "evm";

@@ -5,8 +5,8 @@
 
 use std::collections::HashMap;
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
@@ -89,10 +89,6 @@ struct Chain {
     refused: AtomicU64,
     sent: AtomicU64,
     stop: AtomicBool,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> baton_messages::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn number(value: &Value) -> Option<u64> {
@@ -224,7 +220,7 @@ impl Chain {
             lasting = if verdicts.contains(&Verdict::Lasting) { lasting + 1 } else { 0 };
             let is_over = self.stop.load(Ordering::Relaxed) || Instant::now() >= deadline;
             if is_over || lasting >= MAX_LASTING_REFUSALS * self.urls.len() {
-                let mut waiting = lock(&self.waiting);
+                let mut waiting = self.waiting.lock();
                 raw.iter().for_each(|raw| _ = waiting.remove(&keccak256(raw)));
                 return answers.into_iter().rev().find_map(Result::err).map_or(Ok(()), Err);
             }
@@ -246,7 +242,7 @@ impl Chain {
             let now = Instant::now();
             let hashes = block.get("transactions").and_then(Value::as_array).into_iter().flatten();
             let hashes: Vec<B256> = hashes.filter_map(|hash| hash.as_str()?.parse().ok()).collect();
-            let (mut waiting, mut times) = (lock(&self.waiting), lock(&self.times));
+            let (mut waiting, mut times) = (self.waiting.lock(), self.times.lock());
             for since in hashes.iter().filter_map(|hash| waiting.remove(hash)) {
                 times.saturating_record(
                     u64::try_from(now.duration_since(since).as_millis()).unwrap_or(u64::MAX),
@@ -279,7 +275,7 @@ impl Chain {
             let raw: Vec<Bytes> =
                 nonces.map(|nonce| key.transfer(self.id, nonce, to, U256::ONE, MAX_FEE)).collect();
             let now = Instant::now();
-            lock(&self.waiting).extend(raw.iter().map(|raw| (keccak256(raw), now)));
+            self.waiting.lock().extend(raw.iter().map(|raw| (keccak256(raw), now)));
             // Each account always sends to the same node, so that this node knows all of the account's
             // pending nonces.
             if let Err(error) = self.send(index % each, raw, until + DRAIN_TIMEOUT).await {
@@ -349,12 +345,12 @@ pub(super) async fn run(args: &Args) -> Result<Summary, Error> {
         _ = &mut ended => {}
     }
     let drained = Instant::now() + DRAIN_TIMEOUT;
-    while !lock(&chain.waiting).is_empty() && Instant::now() < drained {
+    while !chain.waiting.lock().is_empty() && Instant::now() < drained {
         sleep(POLL_INTERVAL).await;
     }
     let seconds = begin.elapsed().as_secs_f64();
     watch.abort();
-    let times = lock(&chain.times).clone();
+    let times = chain.times.lock().clone();
     Ok(Summary {
         sent: chain.sent.load(Ordering::Relaxed),
         mined: times.len(),

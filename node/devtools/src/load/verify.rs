@@ -73,14 +73,14 @@ pub async fn missing(target: &Target, numbers: &Numbers, connections: u32) -> Re
     let look = async || {
         while let Some(number) = all.get(next.fetch_add(1, Ordering::Relaxed)) {
             if !find(target, *number, deadline).await {
-                missing.lock().expect("nobody panics with the list").push(*number);
+                missing.lock().push(*number);
             }
         }
     };
     join_all((0..connections).map(|_| look())).await;
     // Check that a node is still reachable, so that an outage is not reported as data loss.
     target.counters().await?;
-    let mut missing = missing.into_inner().expect("nobody panics with the list");
+    let mut missing = missing.into_inner();
     missing.sort_unstable();
     Ok(missing)
 }

@@ -3,7 +3,7 @@
 use alloy_consensus::Transaction;
 use alloy_eips::eip7825::MAX_TX_GAS_LIMIT_OSAKA;
 use alloy_primitives::{Address, B256, Bytes, U64, U256};
-use baton_evm_engine::pool::PendingTx;
+use baton_evm_engine::rules::pending::PendingTx;
 use baton_evm_engine::rules::senders::Senders;
 use baton_evm_engine::rules::tx::Refusal;
 use baton_evm_engine::rules::{admission, sender_list};

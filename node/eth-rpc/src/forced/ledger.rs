@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, U256};
-use baton_evm_engine::pool::PendingTx;
+use baton_evm_engine::rules::pending::PendingTx;
 use baton_evm_engine::rules::tx::Refusal;
 use baton_ports::da_cost::Pricing;
 use tokio::time::Instant;

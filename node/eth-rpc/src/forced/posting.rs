@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use baton_evm_engine::pool::PendingTx;
+use baton_evm_engine::rules::pending::PendingTx;
 use baton_messages::da::DaError;
 use baton_messages::sync::Mutex;
 use baton_messages::types::DaHeight;

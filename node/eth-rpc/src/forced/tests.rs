@@ -2,7 +2,7 @@
 
 use alloy_primitives::U256;
 use baton_evm_engine::dev::Key;
-use baton_evm_engine::pool::PendingTx;
+use baton_evm_engine::rules::pending::PendingTx;
 use tokio::time::advance;
 
 use super::checks::Account;

@@ -1,6 +1,6 @@
 //! Installs and serves the filters that this node owns, with either back end.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use alloy_primitives::U256;
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -73,7 +73,7 @@ impl Reply {
         })
     }
 
-    /// Returns whether this is a reply for an unknown filter. It has no other mark in earlier versions.
+    /// Returns whether this is a reply for an unknown filter.
     pub(super) fn is_unknown(&self) -> bool {
         match &self.result {
             Ok(result) => result.get() == "false",
@@ -110,7 +110,7 @@ impl Directory {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Registry> {
-        self.registry.lock().unwrap_or_else(PoisonError::into_inner)
+        self.registry.lock()
     }
 
     /// Returns this member's id, or zero on a full node.

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Not;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::app_calls::{AppCallError, AppCalls, CallApp};
@@ -61,8 +61,7 @@ pub(super) enum CopyRequest {
 }
 
 impl From<CopyRequest> for Delegated {
-    /// Versions without copies read the result as a confirmation without effect. A request that they cannot parse
-    /// would count as a failed call between the members.
+    /// The encoding requires `key`, `client` and `call`, which the receiver ignores.
     fn from(request: CopyRequest) -> Self {
         Self {
             key: 0,
@@ -117,11 +116,11 @@ impl Members {
     }
 
     pub(super) fn last_owner(&self, key: u64) -> Option<MemberId> {
-        self.owners.lock().unwrap_or_else(PoisonError::into_inner).get(&key).copied()
+        self.owners.lock().get(&key).copied()
     }
 
     pub(super) fn record_owner(&self, key: u64, owner: MemberId) {
-        let mut owners = self.owners.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut owners = self.owners.lock();
         owners.put(key, owner);
         if owners.len() > MAX_FILTERS {
             owners.pop_lru();
@@ -148,7 +147,7 @@ impl Members {
 
     fn record_silence(&self, member: MemberId, is_silent: bool) {
         let now = Instant::now();
-        let mut silent = self.silent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut silent = self.silent.lock();
         silent.retain(|_, (_, last)| now - *last < FILTER_TIMEOUT);
         if is_silent {
             silent.entry(member).or_insert((now, now)).1 = now;
@@ -160,13 +159,13 @@ impl Members {
     /// Returns whether a filter that no reply has shown may still exist: on its silent `owner`, or on two other silent
     /// members. After a filter's lifetime, a silent member counts as lost.
     pub(super) fn may_hold_filter(&self, owner: MemberId) -> bool {
-        let silent = self.silent.lock().unwrap_or_else(PoisonError::into_inner);
+        let silent = self.silent.lock();
         let is_recent =
             |member: &MemberId| silent.get(member).is_some_and(|(first, _)| first.elapsed() < FILTER_TIMEOUT);
         is_recent(&owner) || self.others().iter().filter(|member| is_recent(member)).count() >= 2
     }
 
-    /// Sends a request about copies. Returns `None` if the member does not reply, or its version keeps no copies.
+    /// Sends a request about copies. Returns `None` if the member does not reply.
     pub(super) async fn ask<R: DeserializeOwned>(&self, to: MemberId, request: CopyRequest) -> Option<R> {
         match self.send(to, request.into(), COPY_TIMEOUT).await {
             Ok(reply) => serde_json::from_slice(&reply).ok(),

@@ -1,6 +1,6 @@
 //! Tests that filters outlive their members.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +16,6 @@ use baton_messages::sync::Mutex;
 use baton_messages::types::MemberId;
 use bytes::Bytes;
 use futures::FutureExt;
-use serde::Deserialize;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
@@ -86,11 +85,11 @@ impl Cluster {
 
     /// Makes a member unreachable, and returns its handler.
     fn disconnect(&self, index: usize) -> AppHandler {
-        self.network.lock().unwrap().handlers.remove(&id(index)).unwrap()
+        self.network.lock().handlers.remove(&id(index)).unwrap()
     }
 
     fn connect(&self, index: usize, handler: AppHandler) {
-        self.network.lock().unwrap().handlers.insert(id(index), handler);
+        self.network.lock().handlers.insert(id(index), handler);
     }
 
     /// Executes a block with one log.
@@ -215,37 +214,6 @@ async fn an_owner_that_cannot_read_loses_its_filter() {
         std::future::ready(Some(Bytes::from(reply))).boxed()
     });
     cluster.connect(0, stuck);
-    cluster.emit();
-    assert_eq!(cluster.blocks(2, &filter).await, [1]);
-}
-
-#[actix::test]
-async fn a_member_of_an_earlier_version_is_passed_over() {
-    /// The requests that version 0.4.0 can parse.
-    #[derive(Deserialize)]
-    #[allow(dead_code, reason = "only the parsing matters")]
-    struct Delegated {
-        key: u64,
-        client: IpAddr,
-        call: Call,
-    }
-    #[derive(Deserialize)]
-    #[allow(dead_code, reason = "only the parsing matters")]
-    enum Call {
-        Poll(Value),
-        Confirm(u64),
-        Logs,
-        Uninstall,
-    }
-    let mut cluster = Cluster::start().await;
-    let earlier: AppHandler = Arc::new(|request: Bytes| {
-        let unknown = r#"{"result":{"Err":{"code":-32000,"message":"filter not found"}},"ticket":null}"#;
-        let reply = serde_json::from_slice::<Delegated>(&request).ok().map(|_| Bytes::from(unknown));
-        std::future::ready(reply).boxed()
-    });
-    cluster.connect(1, earlier);
-    let filter = ask(&cluster.members[0], "eth_newFilter", &json!({})).await;
-    cluster.disconnect(0);
     cluster.emit();
     assert_eq!(cluster.blocks(2, &filter).await, [1]);
 }

@@ -53,7 +53,7 @@ pub(super) async fn external(config: Config, shared: RemoteHandle) -> (Server, R
     let log = Arc::clone(&received);
     let handler = async move |Json(request): Json<Value>| {
         let method = request["method"].as_str().unwrap();
-        log.lock().unwrap().push(method.to_owned());
+        log.lock().push(method.to_owned());
         let mut reply = answer(method, &request["params"]);
         reply["jsonrpc"] = json!("2.0");
         reply["id"] = request["id"].clone();
@@ -94,7 +94,7 @@ async fn both_back_ends_refuse_alike() {
         assert_eq!(status("other.example.com").await, StatusCode::FORBIDDEN);
         assert_eq!(status("rpc.example.com").await, StatusCode::OK);
     }
-    assert_eq!(*received.lock().unwrap(), [""; 0]);
+    assert_eq!(*received.lock(), [""; 0]);
 }
 
 #[tokio::test]

@@ -64,7 +64,7 @@ async fn a_failed_barrier_refuses_only_reads_of_state() {
             assert!(exchange(&server, 1, request("net_version", json!([]))).await.get("result").is_some());
             assert_eq!(passes.swap(0, Ordering::Relaxed), 1, "the batch shares one pass");
         }
-        assert_eq!(*received.lock().unwrap(), ["eth_chainId", "eth_syncing", "net_version"]);
+        assert_eq!(*received.lock(), ["eth_chainId", "eth_syncing", "net_version"]);
     };
     LocalSet::new().run_until(test).await;
 }

@@ -38,7 +38,7 @@ impl Handler<ServeApp> for Link {
     type Result = ();
 
     fn handle(&mut self, ServeApp(handler): ServeApp, _: &mut Context<Self>) {
-        self.1.lock().unwrap().handlers.insert(self.0, handler);
+        self.1.lock().handlers.insert(self.0, handler);
     }
 }
 
@@ -47,7 +47,7 @@ impl Handler<CallApp> for Link {
 
     fn handle(&mut self, delegated: CallApp, _: &mut Context<Self>) -> Self::Result {
         assert_ne!(delegated.to, self.0);
-        let network = self.1.lock().unwrap();
+        let network = self.1.lock();
         let (handler, is_lost) = (network.handlers.get(&delegated.to).cloned(), network.loses_replies);
         Box::pin(async move {
             let reply = handler.ok_or(AppCallError::NoMember)?(delegated.request).await.unwrap();
@@ -60,8 +60,8 @@ impl Handler<CallApp> for Link {
 pub(super) async fn join(server: Server, id: u64, network: &Arc<Mutex<Network>>) -> Server {
     let link = Link(MemberId(id), Arc::clone(network)).start();
     let calls = AppCalls { own: MemberId(id), send: link.clone().recipient(), serve: link.recipient() };
-    let server = server.sharing_filters_among(Some(calls), || (1..=3).map(MemberId).collect());
-    while !network.lock().unwrap().handlers.contains_key(&MemberId(id)) {
+    let server = server.sharing_filters(Some(calls), || (1..=3).map(MemberId).collect());
+    while !network.lock().handlers.contains_key(&MemberId(id)) {
         tokio::task::yield_now().await;
     }
     server
@@ -133,14 +133,14 @@ async fn a_cut_off_member_does_not_deny_a_living_filter() {
     let mut node = Node::at(1);
     let ([_owner, _standby], network, filter) = pair(&node).await;
     let other = join(server(&node, Config::default()), 3, &network).await;
-    network.lock().unwrap().loses_replies = true;
+    network.lock().loses_replies = true;
     let logs = ask(&other, "eth_getFilterLogs", &filter).await;
     assert_eq!(logs, "no reply from the filter's member: try again");
-    network.lock().unwrap().loses_replies = false;
+    network.lock().loses_replies = false;
     let block = grow(&mut node);
     assert_eq!(ask(&other, "eth_getFilterChanges", &filter).await, block);
 
-    network.lock().unwrap().loses_replies = true;
+    network.lock().loses_replies = true;
     tokio::time::pause();
     for expected in [&logs, &logs, &json!("filter not found")] {
         assert_eq!(ask(&other, "eth_getFilterLogs", &filter).await, *expected, "the members count as lost");
@@ -154,7 +154,7 @@ async fn a_reply_lost_between_members_is_read_again() {
     let ([owner, _standby], network, filter) = pair(&node).await;
     let other = join(server(&node, Config::default()), 3, &network).await;
     let block = grow(&mut node);
-    network.lock().unwrap().loses_replies = true;
+    network.lock().loses_replies = true;
     assert!(ask(&other, "eth_getFilterChanges", &filter).await.is_string());
     tokio::time::pause();
     tokio::time::advance(Duration::from_secs(5)).await;

@@ -42,7 +42,7 @@ struct Interrupted {
 
 impl Backend for Interrupted {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let action = self.action.lock().unwrap().take_if(|_| key == self.key);
+        let action = self.action.lock().take_if(|_| key == self.key);
         action.map_or(Ok(()), |action| action())?;
         self.inner.get(family, key)
     }
@@ -272,7 +272,7 @@ async fn pruning_during_a_request_fails_the_request() {
     ] {
         let node = Arc::clone(&node);
         let api = interrupted(&api, key, move || {
-            block_on(node.lock().unwrap().engine.prune(Height(height))).unwrap();
+            block_on(node.lock().engine.prune(Height(height))).unwrap();
             Ok(())
         });
         assert_eq!(code(&api, method, params).await, Some(4444), "{method}");

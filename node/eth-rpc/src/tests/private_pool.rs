@@ -214,5 +214,5 @@ async fn an_external_client_gets_no_pending_transaction() {
         Key::of(1).raw(TxLegacy { gas_price: 100 * GWEI, gas_limit: 60_000, ..TxLegacy::default() });
     let refusal = gateway.offer(&Tx(unprotected.0)).await.unwrap_err();
     assert!(refusal.message.contains("replay-protected"), "{refusal}");
-    assert_eq!(*received.lock().unwrap(), [""; 0]);
+    assert_eq!(*received.lock(), [""; 0]);
 }

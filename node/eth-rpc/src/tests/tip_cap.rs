@@ -44,7 +44,7 @@ async fn every_kind_of_server_refuses_an_excessive_tip() {
             assert_eq!(reply["error"], json!({ "code": -32000, "message": message }));
         }
     }
-    assert!(received.lock().unwrap().iter().all(|method| method != SEND));
+    assert!(received.lock().iter().all(|method| method != SEND));
 }
 
 #[actix::test]

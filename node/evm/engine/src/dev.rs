@@ -2,7 +2,6 @@
 
 pub mod blocks;
 pub mod evnode;
-#[doc(hidden)]
 pub mod slowest;
 
 use alloy_consensus::{SignableTransaction, TxEip1559, TxEnvelope};

@@ -12,6 +12,5 @@ pub(crate) mod pending_rotations;
 pub(crate) mod pool_link;
 pub mod receipt;
 pub(crate) mod rotations;
-#[doc(hidden)]
 pub mod state_change;
 pub(crate) mod unpaid;

@@ -11,7 +11,6 @@ pub mod dev;
 pub mod embedded;
 pub mod execution;
 #[cfg(any(test, feature = "fixtures"))]
-#[doc(hidden)]
 pub mod fixtures;
 pub mod pool;
 pub mod remote;
@@ -19,7 +18,6 @@ pub mod rules;
 pub mod state;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
 pub mod workers;
 
 pub use self::embedded::{Clock, Config, Evm, EvmHandle, OpenError, WrongRules};

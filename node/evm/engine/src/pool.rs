@@ -34,7 +34,7 @@ mod tests;
 mod tip_cap;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use actix::{Addr, Recipient};
@@ -56,9 +56,7 @@ pub use self::tip_cap::MAX_SUGGESTED_TIP;
 use self::tip_cap::TipCap;
 use crate::execution::pool_link::PoolLink;
 use crate::rules::envelope::Sent;
-#[doc(hidden)]
-pub use crate::rules::pending::PendingTx as Waiting;
-pub use crate::rules::pending::{PendingTx, Sponsorship};
+use crate::rules::pending::PendingTx;
 use crate::rules::tx::Refusal;
 
 /// The filter of candidates for a block, with a pool's decoded transactions.
@@ -215,7 +213,6 @@ impl Pool {
     }
 
     /// Makes the engine check queued rotations against the members' keys.
-    #[doc(hidden)]
     pub fn check_rotations(&self, survey: Recipient<SurveyKeys>) {
         self.0.link.survey_keys.get_or_init(|| survey);
     }
@@ -246,11 +243,11 @@ impl Pool {
     }
 
     fn index(&self) -> RwLockReadGuard<'_, Index> {
-        self.0.index.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.index.read()
     }
 
     fn index_mut(&self) -> RwLockWriteGuard<'_, Index> {
-        self.0.index.write().unwrap_or_else(PoisonError::into_inner)
+        self.0.index.write()
     }
 
     /// Admits a client's transactions in order, and returns one result each. An admitted transaction is durable.

@@ -10,10 +10,8 @@
 pub mod accounts;
 mod building;
 pub mod client;
-#[doc(hidden)]
 pub mod code_limit;
 pub mod driver;
-#[doc(hidden)]
 pub mod durability;
 mod evolve;
 mod execution;

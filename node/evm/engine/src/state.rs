@@ -130,7 +130,6 @@ pub fn slot_at(backend: &dyn Backend, address: Address, slot: U256, number: u64)
 }
 
 /// Reader for the stored nodes of one trie.
-#[doc(hidden)]
 pub struct StoredNodes<'a> {
     pub backend: &'a dyn Backend,
     /// The account that owns the storage trie, or `None` for the account trie.

@@ -370,7 +370,7 @@ fn an_unsupported_genesis_setting_is_refused_by_field_name() {
     assert!(matches!(refused, crate::GenesisError::Refused { field: "alloc", .. }), "{refused}");
     bad["alloc"][Address::ZERO.to_string()]["nonce"] = "0x1".into();
     Chain::read(&bad.to_string()).unwrap();
-    assert!(Chain::read("\u{feff}{}").is_err());
+    assert!(Chain::read("{}").is_err());
 }
 
 /// Checks block 0 against a recorded hash. The test `ev_nodes_genesis_makes_the_block_0_that_geth_makes`

@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
+use baton_base::home::Home;
+
 use crate::config::Settings;
-use crate::home::Home;
 
 /// A file that every node with this engine needs, such as the Ethereum genesis.
 pub trait ChainFile: Send + Sync {
@@ -28,7 +29,6 @@ pub trait ChainFile: Send + Sync {
     /// # Errors
     ///
     /// Returns the reason why no chain can begin with the file.
-    #[doc(hidden)]
     fn check_new_chain(&self, _bytes: &[u8]) -> Result<(), String> {
         Ok(())
     }

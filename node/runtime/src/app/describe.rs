@@ -28,7 +28,7 @@ pub fn describe(kind: &str, txs: &[&Tx]) -> Vec<Option<Ethereum>> {
         use baton_evm_engine::rules::tx::Rules;
         let decoded =
             baton_evm_engine::rules::admission::read_all(&Senders::default().with_rules(Rules::EvReth), txs);
-        let names = |tx: baton_evm_engine::pool::PendingTx| Ethereum {
+        let names = |tx: baton_evm_engine::rules::pending::PendingTx| Ethereum {
             hash: format!("{:#x}", tx.hash),
             sender: format!("{:#x}", tx.sender),
             nonce: tx.nonce,

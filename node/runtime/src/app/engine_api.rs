@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use baton_actors::signing::signer::files::{read_public, utf8};
-use baton_actors::world::{Clock, World};
+use baton_actors::signing::signer::files::read_public;
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
 use baton_eth_rpc::gateway::Gateway;
 use baton_eth_rpc::{self as rpc, Server};
 use baton_evm_engine::remote::client::Client;
@@ -16,15 +17,14 @@ use baton_evm_engine::remote::token::Secret;
 use baton_evm_engine::remote::{self, Dialect, Remote, RemoteHandle};
 use baton_evm_engine::rules::senders::Senders;
 use baton_messages::settings::Rules;
+use baton_messages::text::decode;
 use baton_messages::types::Tx;
-use baton_storage::Reader;
+use baton_ports::world::Clock;
 
 use super::{App, EngineProbe, Opened, Serve, Site, pool};
 use crate::clock::SystemClock;
 use crate::config::key::TypedKey;
 use crate::config::{Settings, table, text};
-use crate::exit::ExitError;
-use crate::home::Home;
 use crate::import::record::Record;
 use crate::init::args::InitArgs;
 
@@ -63,8 +63,9 @@ fn secret(files: &Home, settings: &Settings) -> Result<Secret, ExitError> {
     let path = files.root().join(text::path(&given));
     let bytes =
         read_public(&path, MAX_SECRET_BYTES).map_err(|error| ExitError::config(format!("{key}: {error}")))?;
-    Secret::read(text::tidy(&String::from_utf8_lossy(&utf8(bytes.into()))))
-        .map_err(|rule| ExitError::config(format!("{key}: {}: {rule}", path.display())))
+    let refuse = |why: &dyn std::fmt::Display| ExitError::config(format!("{key}: {}: {why}", path.display()));
+    let digits = decode(&bytes).map_err(|error| refuse(&error))?;
+    Secret::read(text::tidy(&digits)).map_err(|rule| refuse(&rule))
 }
 
 /// Builds the engine's configuration from the settings.
@@ -205,17 +206,8 @@ impl App for EngineApi {
     }
 
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {
-        self.open_with_stop(site, None, World::new(Arc::new(SystemClock(0)), 0), super::ServerStop::default())
-    }
-
-    fn open_with_stop(
-        &self,
-        site: &Site<'_>,
-        _reader: Option<Reader>,
-        _world: World,
-        stop: super::ServerStop,
-    ) -> Result<Opened, ExitError> {
-        let Site { files, settings, genesis, store, queued } = site;
+        let Site { files, settings, genesis, store, queued, .. } = site;
+        let stop = site.stop.clone();
         if genesis.initial_height.0 != 1 {
             return Err(ExitError::config(format!(
                 "{} has initial_height {}, but an Ethereum chain must begin with block 1",

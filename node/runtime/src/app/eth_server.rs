@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::Router;
+use baton_base::exit::ExitError;
 use baton_eth_rpc::clients::{ClientLimits, Network};
 use baton_eth_rpc::{Config, Server, Visibility, history};
 use baton_messages::types::MemberId;
@@ -12,7 +13,6 @@ use tokio::runtime::Handle;
 use super::{Intake, ServerStop};
 use crate::config::key::TypedKey;
 use crate::config::{Settings, table};
-use crate::exit::ExitError;
 
 /// Builds the server's configuration.
 ///
@@ -84,8 +84,7 @@ pub(super) fn router(server: Server, intake: &Intake, stop: &ServerStop) -> Rout
     tokio::spawn(server.track_elections(intake.status.clone()));
     tokio::spawn(server.track_stalls(intake.status.clone()));
     let reader = intake.reader.clone();
-    let server =
-        server.sharing_filters_among(intake.app_calls.clone(), move || members_with_engines(&reader));
+    let server = server.sharing_filters(intake.app_calls.clone(), move || members_with_engines(&reader));
     tokio::spawn(server.maintain_filters());
     stop.ethereum.get_or_init(|| (server.clone(), Handle::current()));
     server.router().merge(intake.probes.clone())

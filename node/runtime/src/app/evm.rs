@@ -10,7 +10,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use alloy_primitives::{Address, U256};
-use baton_actors::world::World;
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
 use baton_eth_rpc::address_index::Scope;
 use baton_eth_rpc::forward::{Forward, Member};
 use baton_eth_rpc::{self as rpc, Api, Submission, pending};
@@ -19,19 +20,15 @@ use baton_evm_engine::pool::{Signatures, StoreLedger};
 use baton_evm_engine::state::checkpoints;
 use baton_evm_engine::{Config, Evm, EvmHandle, OpenError, WrongRules, embedded};
 use baton_messages::types::Tx;
-use baton_storage::{Backend, Reader};
+use baton_ports::world::World;
+use baton_storage::Backend;
 
 use self::explorer::{Accounts, Network};
-#[doc(hidden)]
 pub use self::member::try_forwarding;
 use super::{Admit, App, BlockFees, Fault, MakeExplorer, MakeTx, Opened, Serve, Site, StoppedEngine, pool};
 use crate::app::ChainFile;
-use crate::clock::SystemClock;
 use crate::config::text::bindable;
 use crate::config::{Settings, table};
-use crate::exit::ExitError;
-use crate::home::Home;
-use crate::init::added::AddedArgs;
 use crate::init::args::InitArgs;
 
 /// Maximum fee per gas of generated transactions, in wei.
@@ -65,29 +62,7 @@ impl App for EvmApp {
     }
 
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {
-        self.open_with_reader(site, None)
-    }
-
-    fn open_with_reader(&self, site: &Site<'_>, record: Option<Reader>) -> Result<Opened, ExitError> {
-        self.open_with_world(site, record, World::new(Arc::new(SystemClock(0)), 0))
-    }
-
-    fn open_with_world(
-        &self,
-        site: &Site<'_>,
-        record: Option<Reader>,
-        world: World,
-    ) -> Result<Opened, ExitError> {
-        self.open_with_stop(site, record, world, super::ServerStop::default())
-    }
-
-    fn open_with_stop(
-        &self,
-        site: &Site<'_>,
-        record: Option<Reader>,
-        world: World,
-        stop: super::ServerStop,
-    ) -> Result<Opened, ExitError> {
+        let (record, world, stop) = (site.reader.clone(), site.world.clone(), site.stop.clone());
         let Site { files, settings, genesis, store, .. } = site;
         let path = genesis::path(files, settings);
         let chain = Arc::new(genesis::load(&path, store.as_ref())?);
@@ -269,17 +244,7 @@ impl App for EvmApp {
     }
 
     fn init(&self, files: &Home, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
-        genesis::init(files, settings, args, &AddedArgs::default())
-    }
-
-    fn init_with(
-        &self,
-        files: &Home,
-        settings: &Settings,
-        args: &InitArgs,
-        added: &AddedArgs,
-    ) -> Result<(), ExitError> {
-        genesis::init(files, settings, args, added)
+        genesis::init(files, settings, args)
     }
 }
 
@@ -288,7 +253,6 @@ impl App for EvmApp {
 /// # Errors
 ///
 /// Returns an error if the file is missing or invalid.
-#[doc(hidden)]
 pub fn chain_of(files: &Home, settings: &Settings) -> Result<baton_evm_engine::Chain, ExitError> {
     genesis::read(&genesis::path(files, settings))
 }
@@ -337,7 +301,7 @@ mod tests {
         use baton_messages::types::Timestamp;
 
         struct Fast;
-        impl baton_actors::world::Clock for Fast {
+        impl baton_ports::world::Clock for Fast {
             fn now(&self) -> Timestamp {
                 Timestamp(15_400_000_000_000)
             }

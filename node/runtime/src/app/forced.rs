@@ -10,19 +10,19 @@ use axum::response::{IntoResponse, Response};
 use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
 use baton_base::body::{Budget, Unread};
+use baton_base::exit::ExitError;
 use baton_eth_rpc::forced::{Options, Port};
 use baton_messages::da::{Blob, Namespace};
 use baton_ports::address::Address;
 use baton_ports::da_cost::UTIA_PER_TIA;
+use baton_web::rpc::serve::{Limits, Listener, Metrics, raise_open_files};
 use bytes::Bytes;
 
 use super::eth_server;
 use crate::config::table;
 use crate::config::text::bindable;
-use crate::exit::ExitError;
 use crate::init::args::FORCED_INCLUSION_EPOCH;
 use crate::place::StoppedNode;
-use crate::rpc::serve::{Limits, Listener, Metrics, raise_open_files};
 
 const MAX_CONNECTIONS: usize = 256;
 

@@ -14,16 +14,15 @@ mod tests;
 
 use std::sync::Arc;
 
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
 use baton_messages::engine::InitChain;
 use baton_messages::genesis::Genesis;
-use baton_storage::Reader;
 
 use self::connection::{Address, Connection};
 use self::execution::{Config, Remote};
 use super::{App, EngineProbe, Opened, Site};
 use crate::config::{Settings, table};
-use crate::exit::ExitError;
-use crate::home::Home;
 
 /// The app for `engine.kind: grpc`.
 #[derive(Clone, Copy, Debug)]
@@ -91,13 +90,9 @@ impl App for GrpcEngine {
     }
 
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {
-        self.open_with_reader(site, None)
-    }
-
-    fn open_with_reader(&self, site: &Site<'_>, reader: Option<Reader>) -> Result<Opened, ExitError> {
         let mut engine = Remote::new(config(site.settings, site.genesis)?, Arc::clone(&site.store));
         engine.prunes_records = site.settings.value(table::NODE_PRUNE_HEADERS);
-        if let Some(reader) = reader {
+        if let Some(reader) = site.reader.clone() {
             engine.blocks = Box::new(move |height| reader.block(height));
         }
         Ok(Opened { agreement: NAME.to_owned(), has_pool: true, ..Opened::engine(engine) })

@@ -2,7 +2,7 @@
 
 use baton_evm_engine::pool::{self, Ledger, Order};
 use baton_web::pool::PoolGauges;
-pub use baton_wiring::mempool::actor;
+use baton_wiring::mempool;
 
 use super::{Opened, Register};
 use crate::config::signer::parse_address;
@@ -40,7 +40,7 @@ pub(super) fn add(
     server: baton_eth_rpc::Metrics,
 ) -> Opened {
     let metrics = pool::Metrics::default();
-    let pool = Some(actor(pool, ledger, metrics.clone()));
+    let pool = Some(mempool::actor(pool, ledger, metrics.clone()));
     let pool_gauges = Some(PoolGauges {
         ready_txs: metrics.ready.clone(),
         waiting_txs: metrics.waiting.clone(),

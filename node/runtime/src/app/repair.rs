@@ -3,10 +3,9 @@
 //! These commands must work on a node that refuses to start, so they skip every check that a repair can cure.
 
 use baton_actors::execution::engine::Execution;
+use baton_base::exit::ExitError;
 use baton_messages::settings::Rules;
 use baton_messages::types::Height;
-
-use crate::exit::ExitError;
 
 /// The engine of a stopped node.
 pub struct StoppedEngine {

@@ -38,7 +38,6 @@ const PRAGUE_CONTRACTS: [Address; 3] = [
 
 /// A system contract without code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Missing {
     pub address: Address,
     /// The time of the first fork that calls it, in seconds since the Unix epoch.

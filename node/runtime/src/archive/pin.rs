@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use baton_actors::retention::archive::{Archive, Objects};
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
 use baton_messages::codec;
 use baton_messages::snapshot::Manifest;
 use baton_messages::types::Hash;
@@ -15,8 +17,6 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 
 use crate::backup::{SNAPSHOT_PIN, failed};
-use crate::exit::ExitError;
-use crate::home::Home;
 
 /// Hides all other snapshots of `archive` if the home has a [`SNAPSHOT_PIN`].
 ///

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use baton_base::exit::ExitError;
 use baton_ports::http::{Proxy, builder, is_local};
 use http_body_util::{BodyExt, Limited};
 use object_store::ClientOptions;
@@ -13,7 +14,6 @@ use object_store::client::{
 use reqwest::{Body, Client, Url};
 
 use super::evidence::{NotFromBucket, Operation};
-use crate::exit::ExitError;
 
 /// Maximum size of any reply, and of one that reports an error.
 const MAX_REPLY_BYTES: usize = 1 << 30;

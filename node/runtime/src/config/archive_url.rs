@@ -48,7 +48,6 @@ impl FromStr for ArchiveUrl {
 
 impl Settings {
     /// Returns the place of the node's archive. A witness has none.
-    #[doc(hidden)]
     #[must_use]
     pub fn archive_url(&self) -> Option<ArchiveUrl> {
         self.value(table::ARCHIVE_URL).parse().ok().filter(|_| !self.value(table::RAFT_WITNESS))

@@ -1,11 +1,11 @@
 //! Builds the Celestia client's configuration from the node's settings.
 
 use baton_actors::availability::da::celestia::{self, AuthToken, SubmitOptions};
+use baton_base::exit::ExitError;
 use baton_ports::da_cost::{DEFAULT_GAS_PRICE, Pricing, UTIA_PER_TIA};
 
 use crate::config::rules::submit_options;
 use crate::config::{Config, Settings, table};
-use crate::exit::ExitError;
 
 /// The gas price in utia above which a value is probably in another unit. It is 250 times Celestia's minimum.
 const MAX_PLAUSIBLE_GAS_PRICE: f64 = 1.0;

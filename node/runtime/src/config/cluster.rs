@@ -47,9 +47,6 @@ pub enum BootstrapMode {
     Join(Vec<String>),
 }
 
-#[doc(hidden)]
-pub use self::BootstrapMode as First;
-
 /// An initial member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Peer {
@@ -291,7 +288,6 @@ fn is_wildcard(address: &str) -> bool {
 }
 
 /// Returns whether `address` is reachable from this machine only.
-#[doc(hidden)]
 pub fn is_loopback(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or("", |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -322,7 +318,6 @@ pub(super) fn advertised(s: &Settings, key: TypedKey<String>, bound: &str) -> St
 }
 
 /// Returns the roster in `raft.roster`, if that has statements.
-#[doc(hidden)]
 pub fn first_roster(s: &Settings) -> Result<Option<Roster>, ConfigError> {
     let statements = s.non_empty(table::RAFT_ROSTER);
     let roster =

@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::cluster::tls::Files;
+use baton_transport::cluster::tls::Files;
+
 use crate::config::key::TypedKey;
 use crate::config::settings::{Settings, contradiction};
 use crate::config::text::{self, bindable};
@@ -32,7 +33,7 @@ impl Control {
             let rule = "a full or light node accepts no commands: unset control.address";
             return Err(contradiction(s, table::CONTROL_ADDRESS, table::NODE_AGGREGATOR, rule));
         }
-        let path = |text: String| home.join(text::path_in(home, &text, std::env::home_dir().as_deref()));
+        let path = |text: String| home.join(text::path(&text));
         let file = |own: TypedKey<String>, cluster| {
             let rule = "the control API needs certificates: set control.tls.ca, control.tls.cert and control.tls.key, or \
                         the same settings in raft.tls";

@@ -96,7 +96,6 @@ pub fn mark_key_value(home: &Path) -> Result<(), FileError> {
 
 impl Settings {
     /// Returns the engine that the home with the configuration `file` has on record, and the place of that record.
-    #[doc(hidden)]
     #[must_use]
     pub fn recorded_engine(&self, file: &Path) -> Option<(String, PathBuf)> {
         // A file that was copied to another directory has no store.
@@ -124,7 +123,6 @@ impl Settings {
     }
 
     /// Infers `engine.kind`, unless it is set, or `home` has the chain's engine on record.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_inferred_engine(mut self, home: &Path) -> Self {
         if self.setting(table::ENGINE_KIND).is_set() || !has_engine(&self) {
@@ -145,7 +143,6 @@ impl Settings {
     }
 
     /// Returns `engine.kind` if it was inferred. Its source is that of the indication.
-    #[doc(hidden)]
     #[must_use]
     pub fn inferred_engine(&self) -> Option<&Setting> {
         self.is_engine_inferred.then(|| self.setting(table::ENGINE_KIND))

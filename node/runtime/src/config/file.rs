@@ -4,7 +4,7 @@
 use std::fmt;
 use std::path::Path;
 
-use baton_actors::signing::signer::files;
+use baton_messages::text::decode;
 use serde_yaml_ng::Value as Yaml;
 use zeroize::Zeroizing;
 
@@ -195,7 +195,6 @@ impl File<'_> {
     }
 
     /// Returns a warning if YAML has turned the text of `key`, such as `0x0abc`, into a number with other digits.
-    #[doc(hidden)]
     pub fn misread(
         &self,
         key: &'static str,
@@ -281,9 +280,8 @@ fn read_file(path: &Path) -> Result<String, ConfigError> {
     if !metadata.is_file() || metadata.len() > LONGEST_FILE {
         return Err(unreadable(format!("not a file of at most {LONGEST_FILE} bytes")));
     }
-    let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
-    let text = String::from_utf8(files::utf8(Zeroizing::new(bytes)).to_vec());
-    text.map_err(|_| unreadable("not UTF-8 text".to_owned()))
+    let bytes = Zeroizing::new(std::fs::read(path).map_err(|error| unreadable(error.to_string()))?);
+    Ok(decode(&bytes).map_err(|error| unreadable(error.to_string()))?.into_owned())
 }
 
 /// Returns a hint to append to a YAML syntax error. The hint names the first invisible character in `text`,

@@ -129,7 +129,6 @@ const fn is_among(name: &str, mut keys: &[SharedKey]) -> bool {
 
 /// Returns whether a value taken from another node can be left unset. The default of a setting with a recommendation
 /// cannot, because it records that the chain has the weaker choice.
-#[doc(hidden)]
 #[must_use]
 pub fn is_plain_default(setting: &Setting) -> bool {
     setting.value == setting.key.default_value() && RECOMMENDED.iter().all(|one| one.key != setting.key.name)

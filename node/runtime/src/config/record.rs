@@ -45,8 +45,7 @@ pub(super) fn check(s: &Settings) -> Result<(), ConfigError> {
 
 /// Builds the typed settings. Call [`check`] first.
 pub(super) fn typed(s: &Settings, home: &Path) -> record::Settings {
-    let user = std::env::home_dir();
-    let file = |key| s.non_empty(key).map(|path| home.join(text::path_in(home, &path, user.as_deref())));
+    let file = |key| s.non_empty(key).map(|path| home.join(text::path(&path)));
     let identity = file(table::RAFT_RECORD_CERT).zip(file(table::RAFT_RECORD_KEY));
     record::Settings {
         location: location(s).unwrap_or_default(),

@@ -6,9 +6,9 @@ use std::time::Duration;
 use baton_actors::availability::da_submitter::batching::{Batching, Strategy};
 use baton_actors::execution::engine::kv::Roots;
 use baton_messages::relay::Acknowledge;
+use baton_transport::cluster::security::{SecurityError, TlsSettings};
 use zeroize::Zeroizing;
 
-use crate::cluster::security::{SecurityError, TlsSettings};
 use crate::config::cluster::{self, advertised};
 use crate::config::key::{Treatment, TypedKey};
 use crate::config::recommended::is_development;
@@ -37,7 +37,6 @@ pub const TX_FRAME: usize = 16;
 pub(crate) const BLOB_OVERHEAD: usize = 64 << 10;
 
 /// Validates the settings and returns the typed configuration with any warnings.
-#[doc(hidden)]
 pub fn build(home: &Path, settings: Settings) -> Result<(Config, Vec<Warning>), ConfigError> {
     let mut warnings = treat(&settings)?;
     warnings.extend(super::signer::check(&settings, home)?);
@@ -303,8 +302,7 @@ fn raft(s: &Settings, home: &Path) -> Raft {
 }
 
 fn tls(s: &Settings, home: &Path) -> TlsSettings {
-    let user = std::env::home_dir();
-    let path = |text: String| home.join(text::path_in(home, &text, user.as_deref()));
+    let path = |text: String| home.join(text::path(&text));
     let file = |key: TypedKey<String>| s.non_empty(key).map(path);
     TlsSettings {
         ca: file(table::RAFT_TLS_CA),

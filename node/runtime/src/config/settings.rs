@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use baton_base::home::Home;
+use baton_base::logging::Log;
 use baton_ports::address::Address;
 
 use crate::config::key::{Key, TypedKey};
 use crate::config::table::{self, KEYS, find, is_section};
 use crate::config::value::{FromValue, Rule, Value};
-use crate::config::{ConfigError, Log, SettingOrigin, Warning, text};
-use crate::home::Home;
+use crate::config::{ConfigError, SettingOrigin, Warning, text};
 
 /// Values from command-line flags, by key name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -89,7 +90,6 @@ impl Setting {
     }
 
     /// Returns the error for a value that violates `rule`.
-    #[doc(hidden)]
     pub fn bad_value(&self, rule: &str) -> ConfigError {
         ConfigError::BadValue {
             key: self.key.name.to_owned(),
@@ -143,7 +143,6 @@ impl Settings {
     /// # Errors
     ///
     /// Returns an error if the file cannot be read, an unknown key has another value, or a value is invalid.
-    #[doc(hidden)]
     pub fn gather_from_evnode(file: &Path, flags: &Flags, env: &Env) -> Result<Self, ConfigError> {
         Self { is_from_evnode: true, ..Self::defaults() }.merge(Some(file), flags, env)
     }
@@ -168,7 +167,6 @@ impl Settings {
         Ok(settings)
     }
 
-    #[doc(hidden)]
     pub fn defaults() -> Self {
         let default =
             |key: &'static Key| Setting { key, value: key.default_value(), source: Source::Default };
@@ -185,12 +183,10 @@ impl Settings {
     }
 
     /// Replaces the value and the source of one key.
-    #[doc(hidden)]
     pub fn put(&mut self, setting: Setting) {
         self.values.insert(setting.key.name, setting);
     }
 
-    #[doc(hidden)]
     pub fn set(&mut self, key: &'static Key, text: &str, source: Source) -> Result<(), ConfigError> {
         let cleaned = self.clean_name(key, text, &source);
         let value = cleaned.and_then(|text| key.read(text)).map_err(|rule| ConfigError::BadValue {
@@ -276,7 +272,6 @@ impl Settings {
     }
 
     /// Returns the warnings about texts that YAML has read as other numbers. A new chain must have none.
-    #[doc(hidden)]
     #[must_use]
     pub fn misread(&self) -> &[Warning] {
         &self.misread
@@ -301,8 +296,7 @@ impl Settings {
     /// Returns the paths of the files in `home`.
     #[must_use]
     pub fn files(&self, home: &Path) -> Home {
-        let user = std::env::home_dir();
-        let path = |key: TypedKey<String>| text::path_in(home, &self.value(key), user.as_deref());
+        let path = |key: TypedKey<String>| text::path(&self.value(key));
         Home::new(home)
             .with_signer_path(path(table::SIGNER_SIGNER_PATH))
             .with_db_path(path(table::DB_PATH))

@@ -148,7 +148,7 @@ impl Values<'_> {
 
     fn path(&self, key: TypedKey<String>) -> Option<PathBuf> {
         let written = self.settings.non_empty(key)?;
-        Some(self.home.join(text::path_in(self.home, &written, std::env::home_dir().as_deref())))
+        Some(self.home.join(text::path(&written)))
     }
 
     fn count(&self, key: TypedKey<u64>) -> u32 {
@@ -270,7 +270,6 @@ impl Settings {
     /// # Errors
     ///
     /// Returns an error if the value has another form.
-    #[doc(hidden)]
     pub fn trusted_block(&self) -> Result<Option<(Height, Hash)>, ConfigError> {
         let key = table::NODE_TRUSTED_BLOCK;
         let parse = |text: String| {

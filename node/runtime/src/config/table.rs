@@ -24,9 +24,7 @@ const OWN_KEYRING: &str =
 const NO_PRUNING: &str = "use `node.keep_blocks`";
 
 /// The treatment of a backup's setting in a restored home.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Restore {
     /// The value refers to the old cluster, or to files that may be the old node's. It returns to the default.
     Reset,
@@ -69,7 +67,6 @@ macro_rules! settings {
         pub(super) const RECOMMENDED: &[Recommendation] = &[$($(Recommendation::new($name, $($recommended)*),)?)*];
 
         /// The keys that a restored home does not simply take from its backup.
-        #[doc(hidden)]
         pub const RESTORE: &[(&str, Restore)] = &[$($(($name, Restore::$restore),)?)*];
 
         $(

@@ -21,7 +21,6 @@ pub fn template(settings: &Settings) -> String {
 }
 
 /// Renders a configuration file with only the selected settings.
-#[doc(hidden)]
 pub fn partial_template(settings: &Settings, is_selected: impl Fn(&Setting) -> bool) -> String {
     let mut text = HEAD.to_owned();
     let mut open: Vec<&str> = vec![];
@@ -61,7 +60,6 @@ fn is_written(settings: &Settings, setting: &Setting) -> bool {
 }
 
 /// Formats a value as YAML.
-#[doc(hidden)]
 pub fn yaml(value: &Value) -> String {
     let value = match value {
         Value::Bool(value) => Yaml::from(*value),

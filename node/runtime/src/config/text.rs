@@ -1,6 +1,6 @@
 //! Cleans up typed or pasted input, which may contain stray spaces, quotes and invisible characters.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// Maximum length of another program's text in a message, in characters.
 const MAX_QUOTED: usize = 300;
@@ -67,38 +67,18 @@ pub fn name(letter: char) -> String {
     format!("U+{:04X}{words}", u32::from(letter))
 }
 
-/// Resolves a user-supplied path.
+/// Resolves a user-supplied path: strips quotes, and expands `~` to the user's home directory.
 ///
-/// A path that exists is used literally. Otherwise quotes are stripped and `~` expands to the user's home
-/// directory. The expansion is needed because a shell expands `~` in `--home ~/x`, but not in `--home=~/x`.
+/// A shell expands `~` in `--home ~/x`, but not in `--home=~/x`.
 #[must_use]
 pub fn path(written: &str) -> PathBuf {
-    path_in(Path::new(""), written, std::env::home_dir().as_deref())
-}
-
-/// Resolves a path like `path` does, but looks for the literal path below `directory`. The result does not
-/// include `directory`.
-pub(super) fn path_in(directory: &Path, written: &str, home: Option<&Path>) -> PathBuf {
-    // An empty path is kept as it is.
-    if written.is_empty() || directory.join(written).exists() {
-        return written.into();
-    }
-    let tidy = tidy(written);
-    let below_home = match tidy.strip_prefix('~') {
-        Some("") => Some(""),
-        Some(rest) => rest.strip_prefix('/'),
-        None => None,
-    };
-    match (below_home, home) {
-        (Some(rest), Some(home)) => home.join(rest),
-        _ => tidy.into(),
-    }
+    let home = || std::env::home_dir()?.into_os_string().into_string().ok();
+    shellexpand::tilde_with_context(tidy(written), home).into_owned().into()
 }
 
 /// Returns the address to bind for a listen setting.
 ///
 /// A port alone, such as `:7331`, is `0.0.0.0:7331`. So is `[::]:7331` on a machine without IPv6.
-#[doc(hidden)]
 pub fn bindable(address: String) -> String {
     match address.parse::<std::net::SocketAddr>() {
         Ok(socket) if socket.ip().is_unspecified() => baton_ports::listen::supported(socket).to_string(),
@@ -116,6 +96,8 @@ pub(super) fn bindable_multiaddrs(list: &str, has_ipv6: impl FnOnce() -> bool) -
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
 
     #[test]
@@ -154,19 +136,13 @@ mod tests {
     }
 
     #[test]
-    fn a_configured_path_is_expanded_unless_the_literal_one_exists() {
-        let directory = tempfile::tempdir().unwrap();
-        let (here, user) = (directory.path(), Path::new("/users/me"));
-        let meant = |written| path_in(here, written, Some(user));
-        assert_eq!(meant("~/x"), Path::new("/users/me/x"));
-        assert_eq!(meant("~"), user);
-        assert_eq!(meant("\"/run/p\"\r"), Path::new("/run/p"));
-        assert_eq!(meant("data"), Path::new("data"));
-        assert_eq!(meant("~you/x"), Path::new("~you/x"));
-        // An earlier version of Baton may have put the node's data in a directory literally named `~`. If
-        // that directory exists, the path must not be expanded.
-        std::fs::create_dir_all(here.join("~/x")).unwrap();
-        assert_eq!(meant("~/x"), Path::new("~/x"));
-        assert_eq!(path_in(here, "~/y", None), Path::new("~/y"));
+    fn a_path_loses_its_quotes_and_its_tilde() {
+        let user = std::env::home_dir().unwrap();
+        assert_eq!(path("~/x"), user.join("x"));
+        assert_eq!(path("~"), user);
+        assert_eq!(path("\"/run/p\"\r"), Path::new("/run/p"));
+        for literal in ["", "data", "~you/x", "./~/x", "$HOME/x"] {
+            assert_eq!(path(literal), Path::new(literal));
+        }
     }
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use baton_base::logging::evnode_level;
 use baton_ports::listen::has_ipv6_loopback;
 use jiff::SignedDuration;
 use libp2p::Multiaddr;
@@ -10,7 +11,6 @@ use libp2p::multiaddr::Protocol;
 use tracing_subscriber::EnvFilter;
 
 use crate::config::text::tidy;
-use crate::logging::evnode_level;
 
 /// Maximum duration in a setting: one year. Longer durations can overflow clock arithmetic.
 const MAX_DURATION: Duration = Duration::from_secs(365 * 24 * 3600);

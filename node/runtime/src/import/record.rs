@@ -7,11 +7,11 @@
 use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::files::{self, FileError, Overwrite};
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
 use baton_messages::types::{Hash, Height};
 use serde::{Deserialize, Serialize};
 
-use crate::exit::ExitError;
-use crate::home::Home;
 use crate::keys::KeysError;
 
 /// Maximum size of the record file, in bytes.
@@ -156,13 +156,11 @@ pub fn parse_hash_flag(text: Option<&str>) -> Result<Option<Hash>, ExitError> {
     text.map(parse).transpose()
 }
 
-#[doc(hidden)]
-pub use self::parse_hash_flag as said_hash;
-
 #[cfg(test)]
 mod tests {
+    use baton_base::exit::ExitCode;
+
     use super::*;
-    use crate::exit::ExitCode;
 
     fn record(finished: Option<Finished>) -> Record {
         Record {

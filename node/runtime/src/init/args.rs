@@ -9,7 +9,6 @@ use super::ethereum::EthereumArgs;
 use crate::place::NodeArgs;
 
 /// The default number of DA blocks per forced-inclusion epoch.
-#[doc(hidden)]
 pub const FORCED_INCLUSION_EPOCH: u64 = 120;
 
 /// Arguments of `init`.

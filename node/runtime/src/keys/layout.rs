@@ -15,14 +15,15 @@ use std::path::{Path, PathBuf};
 use baton_actors::signing::key_tracker::StoredKeys;
 use baton_actors::signing::signer::files::{self, FileError, Overwrite};
 use baton_actors::signing::signer::key_file;
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
+use baton_messages::text::decode;
 use baton_messages::types::Hash;
 use serde::{Deserialize, Serialize};
 
 use super::{KeysError, is_external, parse_address};
 use crate::config::template::yaml;
 use crate::config::{Settings, signer};
-use crate::exit::ExitError;
-use crate::home::Home;
 use crate::place::put_file;
 
 pub const KEY_FILE: &str = "signer.json";
@@ -62,11 +63,13 @@ impl PublicRecord {
         let path = directory.join(PUBLIC_FILE);
         let bytes = match files::read_public(&path, MAX_BYTES) {
             Err(FileError::Missing { .. }) => return Ok(None),
-            bytes => files::utf8(bytes.map_err(KeysError::from)?.into()),
+            bytes => bytes.map_err(KeysError::from)?,
         };
-        serde_json::from_slice(&bytes).map(Some).map_err(|error| {
-            ExitError::config(format!("{} is damaged ({error}): copy it from another member", path.display()))
-        })
+        let damaged = |why: &dyn std::fmt::Display| {
+            ExitError::config(format!("{} is damaged ({why}): copy it from another member", path.display()))
+        };
+        let text = decode(&bytes).map_err(|error| damaged(&error))?;
+        serde_json::from_str(&text).map(Some).map_err(|error| damaged(&error))
     }
 
     pub fn write(&self, directory: &Path) -> Result<(), ExitError> {

@@ -8,6 +8,9 @@ use std::time::Duration;
 
 use baton_actors::signing::signer::key::{Key, PROBE, chain_probe};
 use baton_actors::signing::signer::key_file::{self, Passphrase};
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_base::home::Home;
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
@@ -19,9 +22,6 @@ use tokio::time::Instant;
 use super::layout::{self, KEY_FILE, PUBLIC_FILE, PublicRecord, SETTINGS_FILE};
 use super::{KeysError, Source, parse_address, read_passphrase};
 use crate::config::{Env, Flags, Settings, signer, table};
-use crate::exit::ExitError;
-use crate::genesis;
-use crate::home::Home;
 
 /// Upper bound for the metadata of a block's data, in bytes, without the chain id.
 const METADATA_BYTES: u64 = 128;
@@ -34,7 +34,6 @@ pub struct Entry {
     pub source: Source,
     /// Whether `baton keys add` registered the key.
     pub is_added: bool,
-    #[doc(hidden)]
     pub directory: PathBuf,
 }
 
@@ -55,7 +54,6 @@ impl Entry {
     }
 
     /// Like [`Self::open`], for a key that signs on several threads at once.
-    #[doc(hidden)]
     pub fn open_shared(&self, passphrase: Option<&Passphrase>) -> Result<Box<dyn Key + Sync>, ExitError> {
         match (&self.source, passphrase) {
             (Source::Service(service), _) => {
@@ -71,7 +69,6 @@ impl Entry {
     }
 
     /// Returns the key's settings, if it is in Vault.
-    #[doc(hidden)]
     pub fn vault(&self) -> Option<&Vault> {
         let Source::Service(service) = &self.source else { return None };
         let Provider::Vault(vault) = &service.provider else { return None };
@@ -79,7 +76,6 @@ impl Entry {
     }
 
     /// Returns a warning if every user can read the key's token file.
-    #[doc(hidden)]
     pub fn exposed_token(&self) -> Option<String> {
         let file = self.vault()?.token_file.as_ref()?;
         (file.metadata().ok()?.mode() & 0o004 != 0)
@@ -87,7 +83,6 @@ impl Entry {
     }
 
     /// Returns the key's message limit, if the data of a block can exceed it.
-    #[doc(hidden)]
     pub fn exceeded_limit(&self, settings: &Settings, chain_id: &str) -> Option<usize> {
         let Source::Service(service) = &self.source else { return None };
         let largest = match settings.non_empty(table::DA_FORCED_INCLUSION_NAMESPACE) {
@@ -99,7 +94,6 @@ impl Entry {
     }
 
     /// Requires the data key if this key cannot sign every block's data.
-    #[doc(hidden)]
     pub fn check_data_key(&self, settings: &Settings, chain_id: &str) -> Result<(), ExitError> {
         match self.exceeded_limit(settings, chain_id) {
             Some(limit) if signer::data_key_from(settings).is_none() => Err(ExitError::config(format!(
@@ -127,7 +121,6 @@ pub struct Keyring {
     settings: Settings,
     entries: Vec<Entry>,
     /// The address of the configured key, unless it is retired.
-    #[doc(hidden)]
     pub configured: Option<Hash>,
     /// The service's reply, if the home does not store it yet.
     fetched: Option<PublicRecord>,
@@ -198,7 +191,6 @@ impl Keyring {
     }
 
     /// Applies the flags for credentials, endpoints and limits to the added external keys. Returns their settings.
-    #[doc(hidden)]
     pub fn apply_flags(&mut self) -> Result<Vec<(Hash, Settings)>, ExitError> {
         let mut locations = vec![];
         for entry in &mut self.entries {
@@ -290,23 +282,26 @@ impl Keyring {
         self.entries.iter().any(|entry| entry.source == Source::File)
     }
 
+    /// Reads the passphrase from the file that the settings name, if a key needs it.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be read.
+    pub fn read_passphrase(&self) -> Result<Option<Passphrase>, ExitError> {
+        let file = self.settings.passphrase_file().filter(|_| self.needs_passphrase());
+        Ok(file.as_deref().map(read_passphrase).transpose()?)
+    }
+
     /// Opens all keys, in the order of [`Self::entries`].
     ///
     /// # Errors
     ///
-    /// Returns an error if a needed passphrase cannot be read, or if [`Entry::open`] fails.
-    pub fn open(&self) -> Result<Vec<Box<dyn Key>>, ExitError> {
-        let file = self.settings.passphrase_file().filter(|_| self.needs_passphrase());
-        self.open_with(file.as_deref().map(read_passphrase).transpose()?.as_ref())
-    }
-
-    #[doc(hidden)]
-    pub fn open_with(&self, passphrase: Option<&Passphrase>) -> Result<Vec<Box<dyn Key>>, ExitError> {
+    /// Returns the errors of [`Entry::open`].
+    pub fn open(&self, passphrase: Option<&Passphrase>) -> Result<Vec<Box<dyn Key>>, ExitError> {
         self.entries.iter().map(|entry| entry.open(passphrase)).collect()
     }
 
     /// Returns the external keys.
-    #[doc(hidden)]
     pub fn external(&self) -> impl Iterator<Item = &Entry> {
         self.entries.iter().filter(|entry| entry.source != Source::File)
     }
@@ -354,7 +349,6 @@ fn read_added(home: &Home, settings: &Settings, address: Hash) -> Result<Entry, 
     }
 }
 
-#[doc(hidden)]
 pub fn service_error(error: baton_signers::Error) -> ExitError {
     if error.is_transient() { ExitError::retry_later(error) } else { ExitError::config(error) }
 }
@@ -371,7 +365,6 @@ pub fn probe(key: &dyn Key) -> Result<Duration, ExitError> {
 }
 
 /// Like [`probe`], with a message that the signer service of another chain refuses.
-#[doc(hidden)]
 pub fn probe_for(key: &dyn Key, chain_id: &str) -> Result<Duration, ExitError> {
     let began = Instant::now();
     // The chain's height is unknown here, and this one passes every guard.
@@ -380,7 +373,6 @@ pub fn probe_for(key: &dyn Key, chain_id: &str) -> Result<Duration, ExitError> {
 }
 
 /// Signs a message, and verifies the signature.
-#[doc(hidden)]
 pub fn sign_verified(key: &dyn Key, message: &[u8]) -> Result<Bytes, ExitError> {
     let address = Hash::of(&key.public());
     let signature = key

@@ -12,15 +12,14 @@ use std::time::Duration;
 use baton_actors::availability::da::DaLayer;
 use baton_actors::signing::signer::files::{Overwrite, read_public, write_private};
 use baton_actors::support::log_throttle::LogThrottle;
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
 use baton_messages::chain::DaHeaderEnvelope;
 use baton_messages::command::Lane;
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::types::Height;
 use baton_storage::Store;
 use tracing::{info, warn};
-
-use crate::exit::ExitError;
-use crate::home::Home;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);

@@ -4,12 +4,12 @@
 
 use std::path::Path;
 
+use baton_base::genesis;
+use baton_base::home::Home;
 use baton_messages::genesis::Genesis;
 use baton_storage::Store;
 
 use crate::config::{Settings, table};
-use crate::genesis;
-use crate::home::Home;
 
 /// Returns the genesis with which the store in `store` is opened: its own if the changes in `file` are harmless.
 /// Otherwise returns `file`, which the store refuses with the fields that differ.

@@ -4,12 +4,16 @@ use std::fmt;
 use std::sync::Arc;
 
 use baton_actors::retention::archive::Archive;
-use baton_actors::world::World;
+use baton_base::exit::ExitError;
+use baton_base::failpoints;
 use baton_messages::chain::SignedHeader;
 use baton_messages::da_network::MAX_NETWORK_ID_BYTES;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
+use baton_ports::world::World;
+use baton_transport::cluster::inquiry::Inquirer;
 use baton_transport::inquiry::{InquiryError, MAX_REPLY_BYTES};
+use baton_transport::{cluster, p2p};
 use bytes::Bytes;
 use serde::Deserialize;
 
@@ -18,11 +22,8 @@ use super::{
     FileDigest, History, MAX_FILE_BYTES, Profile, Reply, Request, Standing, archived, chain_end, provider,
 };
 use crate::clock::SystemClock;
-use crate::cluster::inquiry::Inquirer;
 use crate::config::text::quoted;
 use crate::config::{BootstrapMode, Config, table, text};
-use crate::exit::ExitError;
-use crate::{cluster, failpoints, p2p};
 
 /// Maximum length of a setting's value, in bytes.
 const MAX_VALUE_BYTES: usize = 1024;

@@ -5,10 +5,12 @@ mod copy;
 use std::sync::{Arc, OnceLock};
 
 use baton_actors::signing::signer::files::read_public;
+use baton_base::exit::ExitError;
 use baton_messages::genesis::Genesis;
 use baton_messages::settings::Rules;
 use baton_storage::{Snapshots, Store};
 use baton_transport::inquiry::{MAX_REPLY_BYTES, Responder};
+use baton_web::rpc::ProfileSource;
 use bytes::Bytes;
 
 use self::copy::FileCopy;
@@ -18,8 +20,6 @@ use super::{
     chain_end, chain_file, provider,
 };
 use crate::config::{Config, table};
-use crate::exit::ExitError;
-use crate::rpc::ProfileSource;
 
 /// The source of a node's profile.
 pub(crate) struct Publisher {

@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use baton_actors::signing::signer::files::{FileError, read_public, utf8};
+use baton_actors::signing::signer::files::{FileError, read_public};
+use baton_messages::text::{NotText, decode};
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -20,6 +21,9 @@ pub enum CredentialsError {
     /// A file cannot be read.
     #[error(transparent)]
     File(#[from] FileError),
+    /// A file has malformed bytes.
+    #[error("{origin} is {source}")]
+    NotText { origin: String, source: NotText },
     /// A file or a field does not contain what it should.
     #[error("{origin} contains no valid {what}")]
     Content { origin: String, what: &'static str },
@@ -47,8 +51,12 @@ baton_ports::debug_with!(Material { origin });
 impl Material {
     /// Reads a file. Its mode is not checked, because Kubernetes mounts tokens and secrets world-readable.
     pub(super) fn read(path: &Path) -> Result<Self, CredentialsError> {
-        let bytes = utf8(Zeroizing::new(read_public(path, MAX_FILE_BYTES)?));
-        Ok(Self { origin: path.display().to_string(), bytes })
+        let origin = path.display().to_string();
+        let bytes = Zeroizing::new(read_public(path, MAX_FILE_BYTES)?);
+        match decode(&bytes) {
+            Ok(text) => Ok(Self { origin, bytes: Zeroizing::new(text.into_owned().into_bytes()) }),
+            Err(source) => Err(CredentialsError::NotText { origin, source }),
+        }
     }
 
     /// Returns the error for contents that are not a valid `what`.

@@ -8,13 +8,13 @@ mod wire;
 
 use std::sync::Arc;
 
-use baton_actors::vote_store::{Reply, Stored, VoteStore, VoteStoreError};
-pub(super) use endpoints::inspect;
-use endpoints::{Endpoints, Repeat};
-use wire::{
+use baton_ports::vote_store::{Reply, Stored, VoteStore, VoteStoreError};
+
+pub(super) use self::endpoints::inspect;
+use self::endpoints::{Endpoints, Repeat};
+use self::wire::{
     Compare, PutRequest, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
 };
-
 use super::{EtcdKey, EtcdTls};
 
 /// A client for one key. Clones share their connection.

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::io;
 
-use baton_actors::vote_store::VoteStoreError;
+use baton_ports::vote_store::VoteStoreError;
 use tokio_rustls::rustls::{self, AlertDescription as Alert};
 
 use super::{CALL_TIMEOUT, CredentialsError};

@@ -1,7 +1,7 @@
 //! Runs the clients of both stores through the replies of a gateway.
 
 use axum::Router;
-use baton_actors::vote_store::Stored;
+use baton_ports::vote_store::Stored;
 use baton_transport::cluster::issuing::{Validity, make_authority};
 use gateway::{Gateway, table};
 use tempfile::TempDir;

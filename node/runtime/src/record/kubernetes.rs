@@ -10,17 +10,16 @@ mod kubeconfig;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::sync::{Mutex, MutexGuard};
-
-pub(super) use access::{Access, Source};
-use api::Api;
-use baton_actors::vote_store::{Reply, Stored, VoteStore, VoteStoreError};
-pub use kubeconfig::KubeconfigError;
+use baton_ports::vote_store::{Reply, Stored, VoteStore, VoteStoreError};
 use reqwest::Method;
 use serde_json::{Value, json};
 
+pub(super) use self::access::{Access, Source};
+use self::api::Api;
+pub use self::kubeconfig::KubeconfigError;
 use super::LeaseName;
 
 /// The annotation that holds the record.
@@ -93,7 +92,7 @@ impl Lease {
     }
 
     fn last(&self) -> MutexGuard<'_, Option<Object>> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last.lock()
     }
 
     /// Sends a request, and returns the Lease in the reply, or `None` if the Lease does not exist.

@@ -1,14 +1,14 @@
 //! Connects the admin socket's commands to the queue and the store.
 
 use baton_storage::Store;
+use baton_web::admin::checkpoint::Checkpoints;
+use baton_web::admin::keys::Keys;
+use baton_web::admin::queue::Queue;
+use baton_wiring::wiring::Node;
 
-use crate::admin::checkpoint::Checkpoints;
-use crate::admin::keys::Keys;
-use crate::admin::queue::Queue;
 use crate::app::Admit;
 use crate::config::template::template;
 use crate::config::{Config, table};
-use crate::wiring::Node;
 
 pub(super) fn queue(config: &Config, store: &Store, node: &Node, admit: Option<Admit>) -> Queue {
     Queue {

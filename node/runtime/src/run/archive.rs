@@ -6,15 +6,15 @@ use std::time::Duration;
 use baton_actors::following::archive_source::Purpose;
 use baton_actors::retention::archiver::{Metrics, Retention, Setup};
 use baton_actors::retention::history::replay::Scratch;
+use baton_base::exit::ExitError;
 use baton_storage::Store;
+use baton_wiring::following::ReadArchive;
 use tokio::time::timeout;
 
 use super::resources::Resources;
 use super::restoring::{ScratchStore, can_rebuild_history};
 use crate::archive;
 use crate::config::{Config, table};
-use crate::exit::ExitError;
-use crate::following::ReadArchive;
 use crate::namespaces::signpost;
 use crate::start::Mode;
 

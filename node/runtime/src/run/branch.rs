@@ -9,6 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use baton_actors::availability::da::{DaLayer, Proof};
 use baton_actors::availability::da_reader::DaReader;
+use baton_base::exit::ExitError;
 use baton_messages::chain::{DaHeaderEnvelope, Header};
 use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash, Height};
@@ -16,8 +17,6 @@ use baton_ports::da::signer::TxTracker;
 use baton_storage::Reader;
 use futures::StreamExt;
 use tracing::info;
-
-use crate::exit::ExitError;
 
 /// Number of DA heights that are read concurrently, and the number between two lines in the log.
 const IN_FLIGHT: usize = 8;

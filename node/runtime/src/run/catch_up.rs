@@ -7,20 +7,20 @@ use std::time::Duration;
 
 use baton_actors::availability::da_submitter::batching::Strategy;
 use baton_actors::signing::signer::FileGuard;
-use baton_actors::world::World;
+use baton_base::exit::ExitError;
 use baton_messages::command::ForcedPosition;
 use baton_messages::follow::ProductionWaits;
 use baton_messages::types::Height;
+use baton_ports::world::World;
 use baton_storage::Store;
+use baton_wiring::catch_up::plan::Plan;
+use baton_wiring::catch_up::{CatchUp, Links};
+use baton_wiring::following::FullNode;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::takeover;
-use crate::catch_up::plan::Plan;
-use crate::catch_up::{CatchUp, Links};
 use crate::config::Config;
-use crate::exit::ExitError;
-use crate::following::FullNode;
 use crate::import::record::{Finished, Record};
 
 /// Number of block times without a new block after which the chain counts as idle. The wait is at least
@@ -100,7 +100,7 @@ pub(super) fn begin(
         let obstacle = || {
             super::restoring::skipped_window(&config, &store).unwrap_or_else(|error| Some(error.to_string()))
         };
-        let (height, hash) = catch_up.done_unless(move |address| held.contains(address), obstacle).await;
+        let (height, hash) = catch_up.done(move |address| held.contains(address), obstacle).await;
         let reason = "looking for the forced transactions that the chain has included";
         waits.do_send(ProductionWaits {
             reasons: config.da.forced_namespace.iter().map(|_| reason.to_owned()).collect(),

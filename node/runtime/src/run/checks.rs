@@ -15,12 +15,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix_rt::Arbiter;
-use baton_actors::world::World;
+use baton_base::failpoints;
 use baton_messages::reason;
 use baton_messages::settings::Rules;
+use baton_ports::world::World;
 use baton_storage::Backend;
 use baton_web::deadlines::{Deadline, Kind, Metrics, UNUSABLE_FILES};
 use baton_web::rpc::ForwardTrouble;
+use baton_wiring::disk::{GrowthMetrics, free_bytes};
 use futures::future::{OptionFuture, join_all};
 use tokio::time::sleep;
 use tracing::{debug, warn};
@@ -29,9 +31,7 @@ pub(super) use self::takeover::Member;
 use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::deadlines::{Source, other_volumes, sources};
-use crate::disk::{GrowthMetrics, free_bytes};
 use crate::expiry::{Trend, forecast};
-use crate::failpoints;
 
 const TICK: Duration = Duration::from_secs(1);
 /// Number of readings per lifetime, so that a renewal is seen before the old deadline is near.

@@ -46,7 +46,7 @@ fn bounded(value: String) -> String {
     if value.len() <= MAX_SETTING_BYTES { value } else { Hash::of(value.as_bytes()).to_string() }
 }
 
-/// Returns the hash that members report to each other. It must equal that of earlier versions.
+/// Returns the hash that members report to each other. It must not change between releases.
 fn hash(config: &Config, agreement: &str) -> Hash {
     let lines = table::SHARED.iter().filter_map(|key| {
         let (value, default) = (value(config, key.name), config.settings.get(key.name).key.default);

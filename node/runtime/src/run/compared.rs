@@ -1,13 +1,13 @@
-//! The settings that members exchange, so that `baton cluster status` can compare them.
+//! The settings that members exchange, so that `baton cluster status` can compare them, and Raft can check the release.
 
-use baton_messages::cluster::MemberSettings;
+use baton_messages::cluster::{MemberSettings, VERSION_KEY};
 
 use crate::config::scope::{Binding, Role};
 use crate::config::{Settings, table};
 
 /// Returns this node's values of the shared settings, whether it has an archive, and its version.
 ///
-/// Members of earlier versions omit some of them, which does not count as a difference.
+/// A member of another release may omit some of them, which does not count as a difference.
 pub(super) fn settings(settings: &Settings, witness: bool) -> MemberSettings {
     let role = if witness { Role::Witness } else { Role::Member };
     let engine = settings.value(table::ENGINE_KIND);
@@ -20,7 +20,7 @@ pub(super) fn settings(settings: &Settings, witness: bool) -> MemberSettings {
     // A new member inherits the retention, but not the archive. Members may reach one archive by different URLs.
     let has_archive = if settings.value(table::ARCHIVE_URL).is_empty() { "unset" } else { "set" };
     let archive = (!witness).then(|| (table::ARCHIVE_URL.name.to_owned(), has_archive.to_owned()));
-    shown.chain(archive).chain([(baton_web::versions::KEY.to_owned(), crate::version())]).collect()
+    shown.chain(archive).chain([(VERSION_KEY.to_owned(), crate::version())]).collect()
 }
 
 #[cfg(test)]

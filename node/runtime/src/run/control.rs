@@ -4,21 +4,21 @@ use std::sync::Arc;
 
 use actix::Recipient;
 use baton_actors::support::journal::Now;
+use baton_base::exit::ExitError;
 use baton_messages::cluster::HandshakeRefused;
 use baton_transport::control::ServerTls;
+use baton_web::admin::answer::AdminService;
 use baton_web::control::{self, Metrics};
+use baton_web::metrics;
+use baton_web::rpc::handshake::{Handshake, Stream};
+use baton_web::rpc::serve::Listener;
 use tokio::runtime::Handle;
 use tracing::{debug, info, warn};
 
 use super::ports::{Servers, bind_on_own_threads, cores, member_threads};
-use crate::admin::answer::AdminService;
 use crate::backup::ServedHome;
 use crate::config::control::Control;
 use crate::config::{Config, table};
-use crate::exit::ExitError;
-use crate::metrics;
-use crate::rpc::handshake::{Handshake, Stream};
-use crate::rpc::serve::Listener;
 
 /// The bound listener of the control API.
 pub(super) struct ControlPort {
@@ -72,15 +72,8 @@ impl ControlPort {
         let listener =
             listener.closing_revoked(move |it| admin.revokes(&it.name, &it.fingerprint.to_string()));
         info!(address = %listener.local_addr(), "serving the control API");
-        let router = control::router_with_backups(
-            config,
-            service,
-            now,
-            metrics,
-            servers.rpc_routes.clone(),
-            Some(home),
-            is_strict,
-        );
+        let router =
+            control::router(config, service, now, metrics, servers.rpc_routes.clone(), home, is_strict);
         let _on_its_threads = threads.enter();
         servers.add(|closed| listener.serve(router, closed));
     }

@@ -2,14 +2,14 @@
 
 use baton_actors::execution::engine::Execution;
 use baton_actors::execution::engine::kv::{self, Kv, View};
-use baton_actors::world::World;
+use baton_base::exit::ExitError;
 use baton_messages::genesis::Genesis;
+use baton_ports::world::World;
 use baton_storage::Store;
+use baton_wiring::wiring::Make;
 
 use crate::app::{self, Opened, ServerStop, Site};
 use crate::config::{Config, table};
-use crate::exit::ExitError;
-use crate::wiring::Make;
 
 /// An opened engine and the related parts of its app.
 #[derive(Default)]
@@ -45,15 +45,18 @@ impl Engine {
             return Ok(Self { execution: Some(execution), view, ..Self::default() });
         };
         let queued = store.queue().load()?.into_iter().map(|(_, tx)| tx).collect();
+        let server_stop = ServerStop::default();
         let site = Site {
             files: &config.files,
             settings: &config.settings,
             genesis,
             store: store.backend(),
             queued,
+            reader: Some(store.reader()),
+            world: world.clone(),
+            stop: server_stop.clone(),
         };
-        let server_stop = ServerStop::default();
-        let mut app = app.open_with_stop(&site, Some(store.reader()), world.clone(), server_stop.clone())?;
+        let mut app = app.open(&site)?;
         let taken: Make<Box<dyn Execution>> = Box::new(|| unreachable!("the engine is made once"));
         let execution = Some(std::mem::replace(&mut app.engine, taken));
         Ok(Self { execution, view: None, app: Some(app), server_stop })

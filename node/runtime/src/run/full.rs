@@ -9,9 +9,16 @@ use baton_actors::execution::engine;
 use baton_actors::execution::syncer::follow::forced;
 use baton_actors::execution::syncer::{self, follow};
 use baton_actors::following::{da_retriever, peer_sync};
+use baton_actors::retention::keeping::{BackfillConfig, HoldSources};
+use baton_base::exit::ExitError;
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::DaHeight;
+use baton_web::admin;
+use baton_web::rpc::{self, Limits};
+use baton_web::status::following as board;
+use baton_wiring::following::{self, Following, NoIntake};
+use baton_wiring::wiring::Threads;
 use tokio::sync::Notify;
 use tracing::info;
 
@@ -23,14 +30,8 @@ use super::resources::{Resources, Running};
 use super::settings::largest_forced;
 use super::shutdown::{Alarm, Signals, close, stop};
 use super::{bind_admin, catch_up};
-use crate::admin;
 use crate::app::Intake;
 use crate::config::{Config, table};
-use crate::exit::ExitError;
-use crate::following::{self, Following, NoIntake};
-use crate::rpc::{self, Limits};
-use crate::status::following as board;
-use crate::wiring::Threads;
 
 /// Follows the chain until the node stops.
 ///
@@ -61,6 +62,11 @@ pub(super) async fn serve(
     };
     let (mut outside, for_actors) = Resources::open(home, limits).await?;
     let (alarm, alarmed) = Alarm::new();
+    let on_omission = match config.settings.value(table::DA_FORCED_OMISSION).as_str() {
+        "wait" => following::OnOmission::Wait,
+        _ => following::OnOmission::Stop,
+    };
+    let wanted = outside.retention.wanted.clone();
     let following = Following {
         settings: following::Settings { p2p: for_actors.network_config, ..settings(&config, &genesis) },
         metrics: following::Metrics::default(),
@@ -75,6 +81,11 @@ pub(super) async fn serve(
             threads: Threads::Dedicated,
         },
         pool: outside.app.as_mut().and_then(|app| app.pool.take()),
+        archive,
+        restore,
+        retention: HoldSources { is_restoring: catches_up, ..outside.retention.clone() },
+        on_omission,
+        prunes_headers: config.settings.value(table::NODE_PRUNE_HEADERS),
         applied: vec![outside.journal.clone().recipient()],
         forks: vec![outside.journal.clone().recipient()],
         integrity_stop: alarm.start().recipient(),
@@ -86,18 +97,7 @@ pub(super) async fn serve(
         .then(|| bind_admin(&config, admin::Metrics::default(), &mut outside.registry))
         .transpose()?;
     let ports = outside.bind().await?;
-    let on_omission = match config.settings.value(table::DA_FORCED_OMISSION).as_str() {
-        "wait" => following::OnOmission::Wait,
-        _ => following::OnOmission::Stop,
-    };
-    let prunes_headers = config.settings.value(table::NODE_PRUNE_HEADERS);
-    let mut retention = outside.retention.clone();
-    retention.is_restoring = catches_up;
-    let wanted = retention.wanted.clone();
-    let node = following
-        .start_retaining(on_omission, archive, prunes_headers, retention, restore)
-        .await
-        .map_err(cannot_follow)?;
+    let node = following.start().await.map_err(cannot_follow)?;
 
     let board = board::Config {
         reply_within: Duration::from_millis(500),
@@ -198,7 +198,7 @@ fn settings(config: &Config, genesis: &Genesis) -> following::Settings {
             reply_within,
             retry_after: Duration::from_millis(250),
             log_every: 1_000,
-            backfill: syncer::backfill::Config::default(),
+            backfill: BackfillConfig::default(),
             executes: !config.node.light,
         },
         follow: follow::Config {

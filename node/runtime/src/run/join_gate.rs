@@ -4,11 +4,12 @@
 //! cluster, each call to or from another node therefore waits for a comparison with that node.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_actors::consensus::raft::transport::silence::Silence;
 use baton_actors::consensus::raft::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
+use baton_base::exit::ExitError;
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::Member;
 use bytes::Bytes;
@@ -18,7 +19,6 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::newcomer::{Comparison, Verdict, late};
-use crate::exit::ExitError;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum State {
@@ -63,7 +63,7 @@ struct Gate {
 
 impl Gate {
     fn running(&self) -> MutexGuard<'_, Running> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        self.running.lock()
     }
 
     fn is_open(&self) -> bool {

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use baton_base::exit::ExitError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
 use baton_storage::Store;
@@ -11,7 +12,6 @@ use futures::future::join_all;
 use tokio::time::timeout;
 
 use crate::config::Config;
-use crate::exit::ExitError;
 use crate::profile::fetch::Route;
 
 /// Time for which the peers may delay a start.

@@ -1,7 +1,7 @@
 //! Builds the transport to the other members from the settings.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
@@ -10,12 +10,14 @@ use baton_actors::consensus::raft::transport::{
     CallError, Caller, Class, Gone, Names, NoTransport, Serve, Transport,
 };
 use baton_actors::consensus::raft::{self, Bootstrap};
-use baton_actors::world::World;
+use baton_base::exit::ExitError;
 use baton_messages::cluster::HandshakeRefused;
 use baton_messages::genesis::Genesis;
 use baton_messages::sync::Mutex;
 use baton_messages::types::{Member, MemberId};
+use baton_ports::world::World;
 use baton_storage::Store;
+use baton_transport::cluster::{self, Audit, FileBootStore, Refused};
 use baton_transport::inquiry::Responder;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -23,9 +25,7 @@ use tokio::runtime::{Builder, Handle};
 use tracing::{info, warn};
 use uuid::Uuid;
 
-use crate::cluster::{self, Audit, FileBootStore, Refused};
 use crate::config::{BootstrapMode, Config, table};
-use crate::exit::ExitError;
 
 /// Returns this node's entry for the Raft membership.
 pub(super) fn own(config: &Config, store: &Store) -> Member {
@@ -166,7 +166,7 @@ struct AddressPreferences(Arc<Mutex<BTreeMap<String, AddressPreference>>>);
 
 impl AddressPreferences {
     fn with<T>(&self, name: &str, update: impl FnOnce(&mut AddressPreference) -> T) -> T {
-        let mut preferences = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut preferences = self.0.lock();
         update(preferences.entry(name.to_owned()).or_default())
     }
 

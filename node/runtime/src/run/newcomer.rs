@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use baton_actors::signing::signer::files::read_public;
+use baton_base::exit::{ExitCode, ExitError};
 use baton_messages::genesis::Genesis;
 use baton_storage::{Reader, Store};
 use baton_transport::inquiry::InquiryError;
@@ -16,7 +17,6 @@ use futures::stream::FuturesUnordered;
 use tracing::{debug, info, warn};
 
 use crate::config::Config;
-use crate::exit::{ExitCode, ExitError};
 use crate::profile::fetch::{self, Fetched, Route, Session, Source};
 use crate::profile::judge::{self, Needs};
 use crate::profile::{FileDigest, MAX_FILE_BYTES, Standing, chain_file};

@@ -10,12 +10,18 @@ use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::execution::engine::SnapshotPlan;
 use baton_actors::signing::signer::files::read_public;
 use baton_actors::signing::signer::key::Key;
-use baton_actors::world::World;
+use baton_base::exit::ExitError;
+use baton_base::failpoints;
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
+use baton_ports::world::World;
 use baton_storage::memory::Disk;
 use baton_storage::{FollowError, Store};
+use baton_transport::cluster::boots::BootStore;
+use baton_transport::cluster::{FileBootStore, ListenError};
+use baton_transport::p2p;
+use baton_wiring::following::ReadArchive;
 use tracing::info;
 use uuid::Uuid;
 
@@ -23,16 +29,12 @@ use super::execution::Engine;
 use super::newcomer::Newcomer;
 use super::{archive, blob_limit, catch_up, cluster_settings, signing, snapshots, takeover};
 use crate::clock::SystemClock;
-use crate::cluster::boots::BootStore;
-use crate::cluster::{FileBootStore, ListenError};
 use crate::config::rules::TX_FRAME;
 use crate::config::{Config, table};
-use crate::exit::ExitError;
-use crate::following::ReadArchive;
 use crate::place::open_options;
 use crate::profile::publish::Publisher;
 use crate::start::{self, Mode, Start, assumed};
-use crate::{app, failpoints, import, keys, namespaces, p2p};
+use crate::{app, import, keys, namespaces};
 
 /// The opened parts that every kind of node has.
 pub(super) struct OpenHome {
@@ -277,6 +279,6 @@ mod tests {
         assert!(check_queue(&store, 1000 + TX_FRAME).is_ok());
         let refused = check_queue(&store, 999 + TX_FRAME).unwrap_err();
         assert!(refused.to_string().contains("1016"), "{refused}");
-        assert_eq!(refused.code, crate::exit::ExitCode::Config);
+        assert_eq!(refused.code, baton_base::exit::ExitCode::Config);
     }
 }

@@ -4,11 +4,17 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use baton_base::exit::ExitError;
 use baton_ports::files::ClientFiles;
 use baton_web::admin::retention::RetentionFeed;
 use baton_web::da_limit::Meter;
 use baton_web::deadlines::Deadlines;
-use baton_web::rpc::ForwardTrouble;
+use baton_web::explorer::Queue;
+use baton_web::explorer::kv::Keys;
+use baton_web::kv_http::KvHttp;
+use baton_web::metrics;
+use baton_web::rpc::serve::{BindError, Listener};
+use baton_web::rpc::{self, ForwardTrouble, Limits};
 use baton_web::versions::Survey;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
@@ -17,13 +23,6 @@ use tracing::{info, warn};
 
 use crate::app::{Intake, Opened};
 use crate::config::{Config, table};
-use crate::exit::ExitError;
-use crate::explorer::Queue;
-use crate::explorer::kv::Keys;
-use crate::kv_http::KvHttp;
-use crate::metrics;
-use crate::rpc::serve::{BindError, Listener};
-use crate::rpc::{self, Limits};
 
 /// The sources of the parts of `/status` that the status board does not collect.
 type Extensions = (Deadlines, Meter, Survey, RetentionFeed, ForwardTrouble);
@@ -147,8 +146,7 @@ impl Ports {
             info!(address = %listener.local_addr(), "serving the key-value app");
             let routes = routes.map(|routes| routes(intake)).unwrap_or_default();
             let _on_its_threads = threads.enter();
-            servers
-                .add(|closed| listener.with_half_close().serve(kv.router_with(meter).merge(routes), closed));
+            servers.add(|closed| listener.with_half_close().serve(kv.router(meter).merge(routes), closed));
         }
         if let (Some((listener, threads)), Some((_, serve))) = (self.app, own) {
             info!(address = %listener.local_addr(), "serving the app");
@@ -166,7 +164,6 @@ impl Ports {
 
 /// Returns whether a node starts even if `kv.listen` is taken: it is an Ethereum node, and has the default, which is
 /// also Prometheus' port.
-#[doc(hidden)]
 #[must_use]
 pub fn is_intake_optional(config: &Config) -> bool {
     let settings = &config.settings;

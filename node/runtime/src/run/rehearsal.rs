@@ -3,6 +3,7 @@
 use std::fs::File;
 
 use baton_actors::signing::signer::guard::Progress;
+use baton_base::exit::ExitError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
 use baton_storage::Store;
@@ -10,7 +11,6 @@ use baton_storage::rocks::retry_while_changing;
 
 use super::opening::{self, OpenHome, Role, cannot_follow};
 use crate::config::Config;
-use crate::exit::ExitError;
 use crate::start::{self, Mode, Start};
 
 /// The usual stack of a main thread, on which a start opens the app.
@@ -18,7 +18,6 @@ const STACK_BYTES: usize = 8 << 20;
 
 /// The findings of a rehearsal that has passed.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Rehearsed {
     pub genesis: Genesis,
     /// The state that the signer compares its guard with. `last_block` is unlimited if the node can fetch blocks.

@@ -9,9 +9,10 @@ use std::time::Duration;
 use actix::{Addr, Recipient};
 use baton_actors::execution::engine::kv::View;
 use baton_actors::execution::engine::{self, Execution, SnapshotPlan};
-use baton_actors::execution::syncer::retention;
+use baton_actors::retention::keeping::HoldSources;
 use baton_actors::support::journal::{self, Journal};
 use baton_actors::support::record_file::Rotation;
+use baton_base::exit::ExitError;
 use baton_messages::chain::Signer;
 use baton_messages::cluster::GetCluster;
 use baton_messages::da::Namespace;
@@ -21,9 +22,15 @@ use baton_messages::p2p::GetNetInfo;
 use baton_messages::supervisor::DiskHealthChanged;
 use baton_storage::{Reader, Snapshots, Store};
 use baton_transport::inquiry::Responder;
+use baton_transport::p2p;
 use baton_web::da_limit::Meter;
-use baton_web::deadlines;
+use baton_web::kv_http::{self, KvHttp, PostBatcher};
+use baton_web::reports::Reports;
+use baton_web::rpc::{self, Limits};
 use baton_web::versions::Survey;
+use baton_web::{deadlines, metrics};
+use baton_wiring::disk::{self, DiskWatch};
+use baton_wiring::wiring::Make;
 use tracing::info;
 
 use super::execution::Engine;
@@ -32,14 +39,8 @@ use super::ports::{Ports, Servers};
 use super::{checks, snapshots};
 use crate::app::{Intake, Opened};
 use crate::config::{Config, table};
-use crate::disk::{self, DiskWatch};
-use crate::exit::ExitError;
-use crate::kv_http::{self, KvHttp, PostBatcher};
+use crate::keys;
 use crate::profile::publish::Publisher;
-use crate::reports::Reports;
-use crate::rpc::{self, Limits};
-use crate::wiring::Make;
-use crate::{keys, metrics, p2p};
 
 /// Size of the reserve file, in bytes. The file is deleted when the disk is nearly full.
 const RESERVE_BYTES: u64 = 32 << 20;
@@ -68,7 +69,7 @@ pub(super) struct Resources {
     pub(super) meter: Meter,
     pub(super) versions: Survey,
     /// The keeper's report on pruning and snapshots.
-    pub(super) retention: retention::Setup,
+    pub(super) retention: HoldSources,
     view: Option<View>,
     snapshot_files: Option<Snapshots>,
     limits: Limits,
@@ -130,7 +131,7 @@ impl Resources {
         disk_metrics.register(registry.registry());
         let disk_growth = disk::GrowthMetrics::default();
         disk_growth.register(registry.registry());
-        let mut retention = retention::Setup::default();
+        let mut retention = HoldSources::default();
         let (free, min_free) = (disk_metrics.free.clone(), config.min_free_disk);
         // Zero is the value before the first measurement.
         retention.free_bytes = Some(Arc::new(move || {
@@ -271,7 +272,7 @@ impl Resources {
             reserve: RESERVE_BYTES,
             interval: Duration::from_secs(1),
         };
-        DiskWatch::start_with_growth(watch, disk, self.disk_metrics, self.disk_growth);
+        DiskWatch::start(watch, disk, self.disk_metrics, self.disk_growth);
         Reports::begin(&config.raft.node_id, &condition, engine_metrics)
     }
 }
@@ -299,7 +300,7 @@ async fn open_network(
     let network = p2p::Config { headers_only: config.node.light, ..network };
     let key = keys::node_key(&config.files).map_err(ExitError::config)?;
     let announced = config.announced().map_err(ExitError::config)?;
-    let parts = p2p::open_announcing(&network, &key, &genesis.chain_id, metrics, Some(responder), announced);
+    let parts = p2p::open(&network, &key, &genesis.chain_id, metrics, Some(responder), announced);
     let parts = parts.await.map_err(ExitError::retry_later)?;
     Ok((Some(parts), Some(network.for_actor(&key, signer.clone()))))
 }

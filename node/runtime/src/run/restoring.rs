@@ -9,6 +9,7 @@ use baton_actors::execution::engine::Execution;
 use baton_actors::execution::syncer::Restore;
 use baton_actors::retention::history::replay::Scratch;
 use baton_actors::support::planner::{self, Offers};
+use baton_base::exit::ExitError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
 use baton_storage::{OpenError, OpenOptions, Store};
@@ -16,7 +17,6 @@ use uuid::Uuid;
 
 use crate::backup::SNAPSHOT_PIN;
 use crate::config::{Config, Settings, table};
-use crate::exit::ExitError;
 use crate::place::open_options;
 use crate::{app, keys};
 

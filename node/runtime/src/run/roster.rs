@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::control::Principal;
+use baton_web::admin::answer::AdminService;
+use baton_web::admin::protocol::Kind;
 use baton_web::admin::roster::Request;
 use baton_web::control::access_file::AccessList;
 use tracing::warn;
 
-use crate::admin::answer::AdminService;
-use crate::admin::protocol::Kind;
 use crate::config::Config;
 use crate::config::control::Control;
 
@@ -30,7 +30,8 @@ pub(super) fn publish(config: &Config, admin: Arc<AdminService>) {
             let path = access.clone();
             #[allow(clippy::disallowed_methods, reason = "files are no part of a simulation")]
             let listed =
-                tokio::task::spawn_blocking(move || Some(AccessList::load(&path?).ok()?.revoked())).await;
+                tokio::task::spawn_blocking(move || Some(AccessList::load(&path?, false).ok()?.revoked()))
+                    .await;
             let listed = listed.ok().flatten().unwrap_or_default();
             // One edit per fingerprint, so that a refused one does not hold up the others.
             let edits = match admin.roster() {

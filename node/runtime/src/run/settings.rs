@@ -5,16 +5,16 @@ use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::DaHeight;
 use baton_storage::Store;
+use baton_web::kv_http;
 pub(super) use baton_wiring::options::largest_forced;
 use baton_wiring::options::{Identity, Options};
+use baton_wiring::wiring::Settings;
 
 use super::{cluster_settings, compared, members, snapshots};
 use crate::app::Opened;
 use crate::config::celestia::celestia_config;
 use crate::config::signer::{data_key_from, max_unsigned};
 use crate::config::{Config, table};
-use crate::kv_http;
-use crate::wiring::Settings;
 
 /// Returns the gas price from `da.submit_options`, or an empty string if the DA node chooses the price.
 fn gas_price(config: &Config) -> String {
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn the_largest_forced_transaction_fits_into_member_messages() {
-        let limits = crate::cluster::Limits::default();
+        let limits = baton_transport::cluster::Limits::default();
         for max_blob_bytes in [131_072, 5 << 20, 32 << 20, 1 << 30, usize::MAX] {
             let largest = largest_forced(max_blob_bytes, "chain");
             let room = limits.append.bytes.min(limits.bulk.bytes);

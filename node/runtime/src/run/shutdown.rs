@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Recipient};
+use baton_base::exit::ExitError;
+use baton_base::failpoints;
 use baton_messages::supervisor::{IntegrityStop, Shutdown};
 use baton_storage::Store;
 use tokio::signal::unix::{SignalKind, signal};
@@ -10,8 +12,6 @@ use tokio::sync::{Notify, oneshot};
 use tracing::{error, info, warn};
 
 use crate::app::ServerStop;
-use crate::exit::ExitError;
-use crate::failpoints;
 
 /// Timeout for stopping the actors, including the hand-off.
 ///
@@ -133,8 +133,9 @@ pub(super) async fn close(store: &Store) {
 
 #[cfg(test)]
 mod tests {
+    use baton_base::exit::EXIT_TIMEOUT;
+
     use super::*;
-    use crate::exit::EXIT_TIMEOUT;
     use crate::run::ports::END_WITHIN;
 
     #[tokio::test(start_paused = true)]

@@ -7,6 +7,7 @@ use baton_actors::signing::signer::audit::{FileAudit, RunAudit};
 use baton_actors::signing::signer::key::Key;
 use baton_actors::signing::signer::{self, FileGuard};
 use baton_actors::support::journal;
+use baton_base::exit::ExitError;
 use baton_messages::chain::Signer;
 use baton_storage::Store;
 use tracing::warn;
@@ -14,7 +15,6 @@ use tracing::warn;
 use super::resources::rotation;
 use crate::config::Config;
 use crate::config::signer::data_key_from;
-use crate::exit::ExitError;
 use crate::keys::layout::HomeKeys;
 
 /// Stores the public keys, and moves the key of the last block's proposer to the front. Returns the first key's

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use baton_actors::execution::engine::SnapshotPlan;
 use baton_actors::execution::syncer::snapshots;
+use baton_base::exit::ExitError;
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
 use baton_storage::snapshots::Directory;
 use baton_storage::{Snapshots, Store};
+use baton_wiring::disk::FreeSpaceHook;
 
 use crate::config::Config;
-use crate::disk::FreeSpaceHook;
-use crate::exit::ExitError;
 
 /// Opens the snapshot directory and returns the snapshot schedule.
 ///

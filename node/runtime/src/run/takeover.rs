@@ -6,16 +6,16 @@ pub mod network;
 mod proposers;
 
 use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_base::exit::ExitError;
 use baton_messages::command::ForcedPosition;
 use baton_messages::types::Member;
-use baton_storage::{Continuation, Store, TakeOverError, marked_cluster_id};
+use baton_storage::{Continuation, Store, TakeOverError};
+use baton_web::admin::queue::export;
 use uuid::Uuid;
 
 pub use self::forced::forced_position;
 pub(super) use self::forced::search as search_forced;
-use crate::admin::queue::export;
 use crate::config::Config;
-use crate::exit::ExitError;
 use crate::import;
 use crate::import::record::Finished;
 
@@ -62,7 +62,7 @@ pub async fn take_over(
         Member { name: config.raft.node_id.clone(), storage: store.identity().storage, ..Member::default() };
     let writer = store.writer(Box::new(|_| {}));
     writer
-        .take_over_with(last.height, last.hash, member, marked_cluster_id(Uuid::new_v4()), term, continuation)
+        .take_over(last.height, last.hash, member, Uuid::new_v4(), term, continuation)
         .await
         .map_err(refused)?;
     Ok(pause.into_iter().chain(queue).chain(revocations).collect())

@@ -1,12 +1,12 @@
 //! Completes a full node that is set up like ev-node's: a bare `init`, a copied genesis, and flags at every start.
 
+use baton_base::exit::ExitError;
+use baton_base::genesis;
 use baton_messages::genesis::Genesis;
 use baton_storage::rocks::Rocks;
 use tracing::warn;
 
 use crate::config::Config;
-use crate::exit::ExitError;
-use crate::genesis;
 use crate::place::republished;
 
 /// Returns whether the next start creates the store. A sequencer's never does, because it could begin a second chain.

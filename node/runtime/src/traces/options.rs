@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use baton_actors::signing::signer::files::utf8;
+use baton_messages::text::decode_lossy;
 use baton_ports::http::{self, Proxy};
 use percent_encoding::percent_decode_str;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
@@ -120,8 +120,10 @@ impl Variables<'_> {
 
     fn file(&self, option: &str) -> Result<Option<Zeroizing<Vec<u8>>>, String> {
         let name = self.name(option);
-        let read = self.get(&name).map(|path| std::fs::read(path).map(Zeroizing::new).map(utf8));
-        read.transpose().map_err(|error| format!("cannot read the file in {name}: {error}"))
+        let Some(path) = self.get(&name) else { return Ok(None) };
+        let pem = std::fs::read(path).map_err(|error| format!("cannot read the file in {name}: {error}"))?;
+        let pem = Zeroizing::new(pem);
+        Ok(Some(Zeroizing::new(decode_lossy(&pem).into_owned().into_bytes())))
     }
 
     fn resource(&mut self, settings: &Settings, node: &str) -> BTreeMap<String, String> {

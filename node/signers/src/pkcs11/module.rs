@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
-use baton_messages::sync::{Mutex, MutexGuard};
+use baton_messages::sync::Mutex;
 use baton_messages::types::Hash;
 use cryptoki::context::{CInitializeArgs, CInitializeFlags, Pkcs11 as Library};
 use cryptoki::error::{Error as LibraryError, RvError};
@@ -50,7 +50,7 @@ impl Login {
             )
         };
         // Held until the login ends, so that concurrent requests send a wrong PIN only once.
-        let mut rejected = lock(&module.rejected);
+        let mut rejected = module.rejected.lock();
         let attempt = (settings.token_label.clone(), Hash::of(pin.as_bytes()));
         if rejected.contains(&attempt) {
             return Err(wrong_pin());
@@ -84,7 +84,7 @@ impl Module {
         let invalid =
             |cause: String| Error::Settings(format!("`module`: cannot load {}: {cause}", path.display()));
         let path = path.canonicalize().map_err(|error| invalid(error.to_string()))?;
-        let mut modules = lock(&MODULES);
+        let mut modules = MODULES.lock();
         if let Some(module) = modules.get(&path) {
             return Ok(module.clone());
         }
@@ -115,7 +115,7 @@ impl Module {
 
 impl Lease {
     fn take(module: &Arc<Module>) -> Result<Self, Error> {
-        let mut leases = lock(&module.leases);
+        let mut leases = module.leases.lock();
         if *leases == 0 {
             match module.library.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)) {
                 Ok(()) | Err(LibraryError::Pkcs11(RvError::CryptokiAlreadyInitialized, _)) => {}
@@ -129,7 +129,7 @@ impl Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        let mut leases = lock(&self.0.leases);
+        let mut leases = self.0.leases.lock();
         *leases -= 1;
         if *leases == 0
             && let Err(error) = self.0.library.clone().finalize()
@@ -153,8 +153,4 @@ pub(super) fn failure(error: LibraryError) -> Error {
         _ => return Error::Unavailable(format!("{cause}; check the device and the module's configuration")),
     };
     Error::Refused(format!("{cause}; {remedy}"))
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

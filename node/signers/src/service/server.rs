@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{ConnectInfo, Request, State};
@@ -179,7 +179,7 @@ impl Api {
     }
 
     fn may_log(&self, subject: &str) -> bool {
-        self.log_limit.lock().unwrap_or_else(PoisonError::into_inner).take(subject, Instant::now()).is_ok()
+        self.log_limit.lock().take(subject, Instant::now()).is_ok()
     }
 }
 

@@ -253,7 +253,7 @@ impl Key for SlowKey {
     fn sign(&self, message: &[u8]) -> Result<Bytes, KeyFailure> {
         if message.len() > MAX_BLOCK_BYTES {
             self.entered.notify_one();
-            self.released.lock().unwrap().recv().unwrap();
+            self.released.lock().recv().unwrap();
         }
         key().sign(&message.len().to_be_bytes())
     }

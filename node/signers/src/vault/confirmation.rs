@@ -2,7 +2,6 @@
 //!
 //! An outage shows as quickly as with probes. A revoked token or key shows at the next signature.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -59,7 +58,7 @@ impl Confirmation {
     }
 
     fn times(&self) -> MutexGuard<'_, Option<Times>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,7 +1,7 @@
 //! The connections to Vault. They use renewed certificate files without a restart.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use baton_messages::sync::Mutex;
@@ -47,7 +47,7 @@ impl Server {
 
     pub(super) fn endpoint(&self) -> Arc<Endpoint> {
         let stamps = self.files.stamps();
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         if std::mem::replace(&mut current.0, stamps) != stamps {
             match self.files.load(&self.url) {
                 Ok(endpoint) => current.1 = Arc::new(endpoint),

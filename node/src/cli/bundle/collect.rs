@@ -5,8 +5,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use baton_base::exit::ExitError;
 use baton_base::secrets::Secrets;
 use baton_ports::http::{self, Proxy};
+use baton_runtime::config::table;
+use baton_runtime::config::value::reachable;
+use baton_web::admin::protocol::{Answer, Command};
 use futures::future::join_all;
 use reqwest::{Client, Url};
 use serde_json::{Value, json};
@@ -15,12 +19,7 @@ use tokio::time::timeout;
 use super::home::Stored;
 use super::node::{Collection, Node};
 use super::now;
-use crate::admin::diagnostics;
-use crate::admin::protocol::{Answer, Command};
 use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
-use crate::config::table;
-use crate::config::value::reachable;
-use crate::exit::ExitError;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_REPLY_BYTES: usize = 4 << 20;
@@ -157,15 +156,14 @@ impl<'a> Collector<'a> {
 
     /// Adds the replies of the admin socket or the control API. Fails if the node's view is not among them.
     async fn add_private(&self, node: &mut Node, args: &RunningNodeArgs) -> Result<(), String> {
-        let request = json!(diagnostics::Request::Diagnostics(()));
         let (view, shared, report) = futures::join!(
             within(ask(args, Command::Status)),
             within(ask(args, Command::Settings)),
-            within(args.post(diagnostics::PATH, &request, REQUEST_TIMEOUT)),
+            within(ask(args, Command::Diagnostics)),
         );
-        let report = report.and_then(|bytes| match serde_json::from_slice::<diagnostics::Reply>(&bytes) {
-            Ok(reply) => reply.map_err(|refusal| refusal.message),
-            Err(_) => Err("the node does not know the request".to_owned()),
+        let report = report.and_then(|answer| match answer {
+            Answer::Diagnostics(report) => Ok(report),
+            other => Err(unexpected_reply(&other).message),
         });
         match report {
             Ok(report) => {
@@ -176,8 +174,7 @@ impl<'a> Collector<'a> {
                     .insert("warnings.log", node.warnings.iter().map(|line| format!("{line}\n")).collect());
             }
             Err(error) => {
-                let part =
-                    "warnings and running settings (they need the role operator, and a release after 0.4.0)";
+                let part = "warnings and running settings (they need the role operator)";
                 node.add_gap(part, error, self.secrets);
             }
         }

@@ -5,15 +5,15 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use baton_actors::support::record_file::numbered;
+use baton_base::exit::ExitError;
 use baton_base::secrets::Secrets;
+use baton_runtime::config::{Config, Env, Flags, Settings, config_file};
 use baton_runtime::diagnostics;
+use baton_runtime::keys;
 use serde_json::Value;
 
 use super::node::{Log, Node, remove_secrets};
 use super::tar::MAX_FILE_BYTES;
-use crate::config::{Config, Env, Flags, Settings, config_file};
-use crate::exit::ExitError;
-use crate::keys;
 
 /// The length that is searched at the end of a file of events. Most of its lines are blocks.
 const EVENTS_SEARCH_BYTES: u64 = 32 << 20;

@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use baton_base::secrets::{MARK, Secrets, is_secret_name};
 use baton_messages::cluster::MemberSettings;
+use baton_web::admin::status::Status;
 use serde_json::Value;
-
-use crate::admin::status::Status;
 
 /// The result of a collection.
 #[derive(Debug, Default)]
@@ -33,7 +32,7 @@ pub(super) struct Node {
     /// The URL or home from which it was collected.
     pub(super) source: String,
     pub(super) version: Option<String>,
-    /// The reply of `/status`, or `Null`. It stays untyped, because its fields differ between releases.
+    /// The reply of `/status`, or `Null`. It stays untyped, because its fields differ between roles and releases.
     pub(super) status: Value,
     /// The time that `/status` took to arrive.
     pub(super) reply_time: Option<Duration>,

@@ -3,15 +3,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use baton_messages::reason;
 use baton_web::admin::problems::{self, Problem};
 use baton_web::admin::runbooks;
+use baton_web::admin::status::Line;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::node::Node;
-use crate::admin::status::Line;
 
-/// The age of a report at which a member counts as silent, for a node that does not list its problems itself.
+/// The age of a report at which a member counts as silent.
 const SILENT_AFTER_MS: u64 = 5000;
 /// A reply is slow if it takes this long, and [`SLOW_FACTOR`] times as long as the fastest node's.
 const SLOW_REPLY: Duration = Duration::from_secs(1);
@@ -77,7 +78,7 @@ fn last_reasons(nodes: &[Node]) -> BTreeSet<String> {
         members.filter(|line| line.told_ms_ago.is_some_and(|ms| ms > SILENT_AFTER_MS)).filter(is_gone);
     silent
         .filter(|line| !line.witness && !line.reasons.is_empty())
-        .map(|line| format!("{} last reported: {}", line.name, line.reasons.join("; ")))
+        .map(|line| format!("{} last reported: {}", line.name, reason::describe(&line.reasons)))
         .collect()
 }
 
@@ -113,10 +114,10 @@ fn link_problem(node: &Node, nodes: &[Node]) -> Option<[String; 2]> {
 
 #[cfg(test)]
 mod tests {
+    use baton_web::admin::status::Status;
     use serde_json::json;
 
     use super::*;
-    use crate::admin::status::Status;
 
     #[test]
     fn a_running_member_is_told_from_a_dead_one() {
@@ -142,7 +143,7 @@ mod tests {
         }
         assert_eq!(lines(&[node("a", 10, 60_000)]), [""; 0], "b was not collected");
         let mut survivor = node("a", 10, 60_000);
-        survivor.view.as_mut().unwrap().members[0].reasons = vec!["disk: full".to_owned()];
+        survivor.view.as_mut().unwrap().members[0].reasons = vec![reason::Kind::Disk.because("full")];
         assert_eq!(lines(&[survivor]), ["b last reported: disk: full"]);
     }
 

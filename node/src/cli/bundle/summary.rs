@@ -6,13 +6,13 @@ use std::fmt::Write;
 use baton_messages::holds::RetentionView;
 use baton_messages::types::Role;
 use baton_web::admin::show;
+use baton_web::admin::status::{Status, differences};
 use baton_web::{units, versions};
 use serde::Deserialize;
 
 use super::node::{Collection, Node};
 use super::problems;
 use super::timeline::{self, Entry, one_line};
-use crate::admin::status::{Status, differences};
 
 const MAX_SECTION_LINES: usize = 60;
 const LATEST_EVENTS: usize = 12;
@@ -149,8 +149,9 @@ fn latest_warnings(entries: &[Entry], now: u64) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use baton_web::admin::status::{Leader, Line};
+
     use super::*;
-    use crate::admin::status::{Leader, Line};
 
     #[test]
     fn the_verdict_follows_the_best_view() {
@@ -170,7 +171,10 @@ mod tests {
             (without_da, "NO FINALITY"),
             (good.clone(), "a leads in term 2"),
             (Status { spare_voters: None, ..good.clone() }, "NO QUORUM"),
-            (Status { paused: Some("upgrade".into()), ..good.clone() }, "PAUSED by an operator (upgrade)"),
+            (
+                Status { paused: Some("upgrade".to_owned().into()), ..good.clone() },
+                "PAUSED by an operator (upgrade)",
+            ),
             (Status { pause: Some("DA".into()), ..good.clone() }, "NO BLOCKS: a leads, but waits: DA"),
             (Status { members: vec![], ..good }, "NO BLOCKS: a leads, but does not"),
             (Status::default(), "NO LEADER"),

@@ -1,5 +1,7 @@
 //! Writes text files as a POSIX tar archive of bounded size. Such an archive is itself text.
 
+use tar::{Builder, EntryType, Header};
+
 /// Maximum length of a file. A longer one loses its end.
 pub(super) const MAX_FILE_BYTES: usize = 2 << 20;
 /// Maximum length of the archive. Files that do not fit are listed in `omitted.txt`.
@@ -19,10 +21,10 @@ pub(super) fn safe_name(name: &str) -> String {
 
 /// Packs the files into `directory`, in their order. `time` is in seconds since the Unix epoch.
 pub(super) fn pack(directory: &str, time: u64, files: &[(String, String)]) -> String {
-    let (mut archive, mut omitted) = (String::new(), String::new());
+    let (mut archive, mut omitted) = (Builder::new(Vec::new()), String::new());
     for (path, text) in files {
         let text = cut(text);
-        if archive.len() + text.len() + 2 * BLOCK_BYTES > MAX_BYTES - RESERVE_BYTES {
+        if archive.get_ref().len() + text.len() + 2 * BLOCK_BYTES > MAX_BYTES - RESERVE_BYTES {
             omitted.push_str(path);
             omitted.push('\n');
         } else {
@@ -32,36 +34,29 @@ pub(super) fn pack(directory: &str, time: u64, files: &[(String, String)]) -> St
     if !omitted.is_empty() {
         append(&mut archive, &format!("{directory}/omitted.txt"), time, &omitted);
     }
-    archive.push_str(&"\0".repeat(2 * BLOCK_BYTES));
-    archive
+    let bytes = archive.into_inner().expect("a vector accepts every write");
+    String::from_utf8(bytes).expect("the files are text, and the headers are ASCII")
 }
 
 fn cut(text: &str) -> String {
     if text.len() <= MAX_FILE_BYTES {
         return text.to_owned();
     }
-    let end = (0..=MAX_FILE_BYTES - CUT.len()).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0);
+    let end = text.floor_char_boundary(MAX_FILE_BYTES - CUT.len());
     format!("{}{CUT}", &text[..end])
 }
 
-fn append(archive: &mut String, path: &str, time: u64, text: &str) {
-    // Name, mode, user, group, size, time, checksum, type, link, and the format's mark.
-    let header = |checksum: &str| {
-        let (name, size) = (padded(path, 100), text.len());
-        let numbers = format!("{:07o}\0{:07o}\0{:07o}\0{size:011o}\0{time:011o}\0", 0o600, 0, 0);
-        padded(
-            &[name.as_str(), &numbers, checksum, "0", &"\0".repeat(100), "ustar\0", "00"].concat(),
-            BLOCK_BYTES,
-        )
-    };
-    let sum: u32 = header(&" ".repeat(8)).bytes().map(u32::from).sum();
-    archive.push_str(&header(&format!("{sum:06o}\0 ")));
-    archive.push_str(&padded(text, BLOCK_BYTES));
-}
-
-/// Appends zeros up to a multiple of `unit`.
-fn padded(text: &str, unit: usize) -> String {
-    format!("{text}{}", "\0".repeat(text.len().next_multiple_of(unit) - text.len()))
+fn append(archive: &mut Builder<Vec<u8>>, path: &str, time: u64, text: &str) {
+    let mut header = Header::new_ustar();
+    header.set_entry_type(EntryType::Regular);
+    header.set_mode(0o600);
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_mtime(time);
+    header.set_size(text.len() as u64);
+    archive
+        .append_data(&mut header, path, text.as_bytes())
+        .expect("the path is relative, and made of safe names");
 }
 
 #[cfg(test)]

@@ -1,13 +1,12 @@
 //! `baton force --listen` posts the transactions of wallets to DA.
 
-use clap::{Args, Command};
+use baton_base::exit::ExitError;
+use baton_runtime::place::NodeArgs;
+use clap::Args;
 
-use crate::cli::place::NodeArgs;
-use crate::exit::ExitError;
-
-/// The flags of the port. The released type of the command's arguments cannot get another field.
-#[derive(Clone, Args)]
-pub(in crate::cli) struct PortArgs {
+/// The flags of the port.
+#[derive(Clone, Debug, Default, Args)]
+pub struct PortArgs {
     /// Serve Ethereum's JSON-RPC here, such as 127.0.0.1:8547, and post each transaction that a wallet sends.
     #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["txs", "file"])]
     pub listen: Option<String>,
@@ -31,12 +30,6 @@ fn amount(text: &str) -> Result<f64, &'static str> {
     amount.ok_or("write a positive number, such as 0.5")
 }
 
-/// Adds the flags to `baton force`.
-pub(in crate::cli) fn add_to(force: Command) -> Command {
-    let about = force.get_about().cloned().unwrap_or_default();
-    PortArgs::augment_args(force).about(about).mut_arg("txs", |txs| txs.required_unless_present("listen"))
-}
-
 /// Serves wallets until SIGTERM or SIGINT.
 #[cfg(feature = "evm")]
 pub(in crate::cli) fn run(args: PortArgs, node: &NodeArgs) -> Result<(), ExitError> {
@@ -44,8 +37,8 @@ pub(in crate::cli) fn run(args: PortArgs, node: &NodeArgs) -> Result<(), ExitErr
     use baton_ports::address::Address;
     use baton_runtime::app::forced::{Flags, serve};
 
-    use crate::cli::place::StoppedNode;
     use crate::cli::{ignore_hangup, run_client, stop_signal};
+    use baton_runtime::place::StoppedNode;
 
     let flags = Flags {
         listen: args.listen.unwrap_or_default(),
@@ -56,7 +49,7 @@ pub(in crate::cli) fn run(args: PortArgs, node: &NodeArgs) -> Result<(), ExitErr
     let place = StoppedNode::of(node)?;
     let namespace = super::namespace(&place.settings)?;
     ignore_hangup()?;
-    crate::logging::start(&place.settings.log())?;
+    baton_base::logging::start(&place.settings.log(), None)?;
     run_client(async {
         let layer = super::connect(&place)?;
         layer.head().await.map_err(|error| ExitError::retry_later(format!("{error}; check da.address")))?;

@@ -11,11 +11,10 @@
 use std::io::Read;
 use std::path::Path;
 
-use baton_actors::signing::signer::files;
-
-use crate::admin::queue::{Hex, MAX_TXS_LINE_BYTES, PAGE_BYTES, export};
-use crate::config::text;
-use crate::exit::ExitError;
+use baton_base::exit::ExitError;
+use baton_messages::text::decode_lossy;
+use baton_runtime::config::text;
+use baton_web::admin::queue::{Hex, MAX_TXS_LINE_BYTES, PAGE_BYTES, export};
 
 /// Maximum size of a file, in bytes.
 const MAX_FILE_BYTES: u64 = 2 << 30;
@@ -56,11 +55,10 @@ impl Saved {
     }
 
     fn parse(bytes: Vec<u8>) -> Result<Self, String> {
-        let bytes = files::utf8(bytes.into());
         let mut saved = Self::default();
-        for (number, line) in (1..).zip(String::from_utf8_lossy(&bytes).lines()) {
+        for (number, line) in (1..).zip(decode_lossy(&bytes).lines()) {
             // Concatenated files have a byte-order mark and comments in the middle.
-            let line = text::tidy(line.trim_start_matches('\u{feff}').trim().trim_end_matches(','));
+            let line = text::tidy(line.trim().trim_end_matches(','));
             if let Some(chain_id) = line.strip_prefix("# chain:").map(str::trim) {
                 if saved.chain_id.get_or_insert_with(|| chain_id.to_owned()) != chain_id {
                     return Err(format!("line {number} names a second chain"));

@@ -1,19 +1,20 @@
 //! Reads the queue page by page, from a running node or from the files of a stopped one.
 
-use baton_core::place::open_options;
+use baton_base::exit::ExitError;
+use baton_base::logging::note;
+use baton_messages::control::Options;
+use baton_runtime::config::table;
+use baton_runtime::place::open_options;
+use baton_runtime::place::{NodeArgs, StoppedNode};
 use baton_storage::Store;
+use baton_web::admin::client;
+use baton_web::admin::protocol::{Answer, Command};
+use baton_web::admin::queue::{Hex, Page, Position};
 
 use super::page_len;
-use crate::admin::client;
-use crate::admin::protocol::{Answer, Command};
-use crate::admin::queue::{Hex, Page, Position};
 use crate::cli::members;
-use crate::cli::place::{NodeArgs, StoppedNode};
 use crate::cli::remote::RemoteArgs;
 use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
-use crate::config::table;
-use crate::exit::ExitError;
-use crate::logging::note;
 
 /// A node's queue.
 pub(super) enum Source {
@@ -30,7 +31,8 @@ impl Source {
         }
         let place = StoppedNode::of(args)?;
         let probe = Command::QueueList { from: Position(u64::MAX), limit: 1 };
-        let answer = client::ask(place.files.root(), &place.files.admin_socket(), probe).await;
+        let answer =
+            client::ask(place.files.root(), &place.files.admin_socket(), probe, Options::default()).await;
         if !matches!(answer, Err(client::Error::NotRunning { .. })) {
             return Ok(Self::Running(running));
         }

@@ -1,12 +1,12 @@
 //! Runs the commands that query a node over HTTP through the replies of a gateway.
 
+use baton_runtime::config::Flags;
+use baton_runtime::place::NodeArgs;
 use gateway::{Gateway, table};
 
 use super::*;
 use crate::cli::net_info::{self, NetInfoArgs, Output};
-use crate::cli::place::NodeArgs;
 use crate::cli::profile::{self, ProfileArgs};
-use crate::config::Flags;
 
 #[tokio::test]
 async fn no_gateway_reply_decides_a_remote_command() {

@@ -6,18 +6,17 @@
 use std::path::Path;
 use std::time::Duration;
 
-use baton_messages::key_proof::{KeyProof, ProveKey};
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
+use baton_messages::key_proof::KeyProof;
 use baton_messages::types::Hash;
-use baton_web::admin::key_proof::{PATH, Reply, Request, SIGN_WITHIN};
+use baton_tools::chain_tool::proposer::{AdminKey, Precompile};
+use baton_web::admin::keys::SignedBlock;
+use baton_web::admin::protocol::{Answer, Command};
 use tokio::time::{sleep, timeout};
 
 use super::{RotateArgs, check_members, survey};
-use crate::admin::keys::SignedBlock;
-use crate::admin::protocol::{Answer, Command};
-use crate::chain_tool::proposer::{AdminKey, Precompile};
-use crate::cli::running::{RunningNodeArgs, ask, refused};
-use crate::exit::ExitError;
-use crate::logging::{note, print};
+use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
 
 /// The pause between two requests for the last signed block.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -53,7 +52,7 @@ pub(super) async fn rotate(node: &RunningNodeArgs, args: &RotateArgs) -> Result<
     let signed =
         signed.ok_or_else(|| ExitError::retry_later("the member has no signed block yet: try again"))?;
     let mut precompile = Precompile::read(args.rpc_url.as_deref(), node.home.as_deref(), signed).await?;
-    let prove = async |challenge| request_proof(node, ProveKey { address: new, challenge }).await;
+    let prove = async |challenge| request_proof(node, new, challenge).await;
     let stage = match precompile.pending_proposer {
         // That key could take over at any time, so even the current proposer needs a call.
         Some(pending) if pending != new => {
@@ -118,16 +117,18 @@ pub(super) async fn warn_of_pending(home: Option<&Path>, signed: &SignedBlock) {
 }
 
 /// Lets a member sign the challenge. The command itself needs no access to the key.
-async fn request_proof(node: &RunningNodeArgs, prove: ProveKey) -> Result<KeyProof, ExitError> {
-    let proof = async {
-        let reply = node.post(PATH, &serde_json::json!(Request { prove }), SIGN_WITHIN * 2).await?;
-        serde_json::from_slice::<Reply>(&reply)
-            .map_err(ExitError::other)?
-            .map_err(|refusal| refused(&refusal))
+async fn request_proof(
+    node: &RunningNodeArgs,
+    address: Hash,
+    challenge: Hash,
+) -> Result<KeyProof, ExitError> {
+    let proof = match ask(node, Command::ProveKey { address, challenge }).await {
+        Ok(Answer::KeyProof(proof)) => Ok(proof),
+        Ok(other) => Err(unexpected_reply(&other)),
+        Err(error) => Err(error),
     };
-    proof.await.map_err(|error| {
-        let remedy = "the rotation needs a signature of the new key: use a member that can sign with it, and \
-                      upgrade the signer service, if there is one";
+    proof.map_err(|error| {
+        let remedy = "the rotation needs a signature of the new key: use a member that can sign with it";
         ExitError::new(error.code, format!("{}; {remedy}", error.message))
     })
 }

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use baton_messages::timing::{MemberTiming, Outcome, Probe};
+use baton_runtime::config::table;
+use baton_runtime::config::text::quoted;
 use serde_json::json;
 
 use super::proposal::{Proposal, measurement};
-use crate::config::table;
-use crate::config::text::quoted;
 
 /// The syntax of the proposed settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,8 +123,6 @@ fn notes(members: &[MemberTiming], proposal: &Proposal) -> Vec<String> {
                 }
                 continue;
             }
-            Outcome::EarlierVersion => "it runs an earlier version",
-            Outcome::AwaitsUpgrade => "other members measure once every voter is upgraded",
             Outcome::Record => "it is a vote record, which has no disk and receives no heartbeats",
             Outcome::Failed(error) => error,
         };
@@ -165,10 +163,11 @@ fn summary(members: &[MemberTiming], proposal: &Proposal) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use baton_runtime::config::{Config, Env, Flags};
+
     use super::super::proposal::BlockSettings;
     use super::super::proposal::tests::{measured, voters};
     use super::*;
-    use crate::config::{Config, Env, Flags};
 
     fn page(members: &[MemberTiming], syntax: Syntax) -> String {
         let configured = BlockSettings { block_time: Some(Duration::from_millis(50)), lazy_interval: None };
@@ -205,13 +204,13 @@ mod tests {
         let Probe::Measured(sync) = &mut measured(&mut members[1]).sync else { panic!("it was measured") };
         sync.failures = 2;
         members[2].outcome = Outcome::Failed("unreachable".to_owned());
-        members[3].outcome = Outcome::EarlierVersion;
+        members[3].outcome = Outcome::Failed("refused".to_owned());
         members[4].outcome = Outcome::Record;
         let expected = [
             "a: the round trip to b failed: timed out",
             "b: the sync failed 2 of 3 times",
             "c was not measured: unreachable",
-            "d was not measured: it runs an earlier version",
+            "d was not measured: refused",
             "e was not measured: it is a vote record, which has no disk and receives no heartbeats",
         ];
         assert_eq!(notes(&members, &Proposal::of(&members, BlockSettings::default())), expected);

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use baton_messages::timing::{Latency, Measurement, MemberTiming, Outcome};
-
-use crate::config::table;
+use baton_runtime::config::table;
 
 /// The heartbeat interval is a multiple of this step, so that repeated measurements give the same proposal.
 const HEARTBEAT_STEP: Duration = Duration::from_millis(50);
@@ -130,7 +129,7 @@ impl Proposal {
 pub(super) const fn measurement(member: &MemberTiming) -> Option<&Measurement> {
     match &member.outcome {
         Outcome::Measured(measurement) => Some(measurement),
-        Outcome::EarlierVersion | Outcome::AwaitsUpgrade | Outcome::Record | Outcome::Failed(_) => None,
+        Outcome::Record | Outcome::Failed(_) => None,
     }
 }
 
@@ -230,13 +229,9 @@ pub(super) mod tests {
     #[test]
     fn only_a_gap_between_voters_makes_it_incomplete() {
         let failed = || Outcome::Failed("unreachable".to_owned());
-        for (outcome, voter, complete) in [
-            (Outcome::Record, true, true),
-            (failed(), false, true),
-            (failed(), true, false),
-            (Outcome::EarlierVersion, true, false),
-            (Outcome::AwaitsUpgrade, true, false),
-        ] {
+        for (outcome, voter, complete) in
+            [(Outcome::Record, true, true), (failed(), false, true), (failed(), true, false)]
+        {
             let mut members = voters(&[1, 1], 3);
             members.push(MemberTiming { name: "c".to_owned(), voter, outcome });
             assert_eq!(propose(&members).complete, complete, "{:?}", members[2]);

@@ -3,13 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::files;
+use baton_base::exit::ExitError;
+use baton_base::logging::note;
 use baton_runtime::backup::DA_ACCOUNT;
+use baton_runtime::config::{Settings, table};
 use baton_runtime::da_account;
-
-use crate::config::{Settings, table};
-use crate::exit::ExitError;
-use crate::keys::layout;
-use crate::logging::note;
+use baton_runtime::keys::layout;
 
 /// Describes the part of the account that a sequencer's backup lacks.
 pub(super) fn omission(backup: &Path, settings: &Settings) -> Option<String> {

@@ -9,26 +9,29 @@ use std::time::Duration;
 use baton_actors::retention::archive::{self, Archive, HEAD, HEAD_COPY, Head, Listed, PROFILE};
 use baton_actors::signing::signer::files;
 use baton_actors::support::planner::{self, History, Missing, Node, Offers, Role, Snapshot, Way};
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_base::home::Home;
+use baton_base::logging::{note, print};
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
 use baton_runtime::archive::{failed, open};
 use baton_runtime::backup::SNAPSHOT_PIN;
+use baton_runtime::config::archive_url::ArchiveUrl;
+use baton_runtime::config::settings::Source;
+use baton_runtime::config::{Env, Flags, Settings, config_file, table};
+use baton_runtime::init::args::{FORCED_INCLUSION_EPOCH, InitArgs};
+use baton_runtime::keys;
+use baton_runtime::keys::layout;
+use baton_runtime::place::{NodeArgs, home_to_write};
+use baton_runtime::profile::fetch::{Fetched, Session};
+use baton_runtime::profile::keys::KEYS;
 use baton_runtime::run::restoring::can_rebuild_history;
+use baton_runtime::this_thread;
 
 use super::RestoreArgs;
 use super::settings::CATCHUP_TIMEOUT;
-use crate::config::archive_url::ArchiveUrl;
-use crate::config::settings::Source;
-use crate::config::{Env, Flags, Settings, config_file, table};
-use crate::exit::ExitError;
-use crate::home::Home;
-use crate::init::args::{FORCED_INCLUSION_EPOCH, InitArgs};
-use crate::keys::layout;
-use crate::logging::{note, print};
-use crate::place::{NodeArgs, home_to_write};
-use crate::profile::fetch::{Fetched, Session};
-use crate::profile::keys::KEYS;
-use crate::{genesis, init, keys, this_thread};
+use crate::init;
 
 const GENESIS: &str = "genesis.json";
 /// Number of blocks between two lines of progress.
@@ -329,7 +332,7 @@ fn choose_snapshot<'a>(
     if let Some(name) = profile.settings.get(kind.key.name).filter(|_| !kind.is_set()) {
         engine.set(kind.key, name, kind.source.clone())?;
     }
-    let has_snapshots = crate::app::keeps_state_in_store(&engine.value(table::ENGINE_KIND));
+    let has_snapshots = baton_runtime::app::keeps_state_in_store(&engine.value(table::ENGINE_KIND));
     let node = Node {
         role: Role::Restore { executes_from: (!can_rebuild_history(&engine)).then_some(kept) },
         executed: initial.previous(),
@@ -528,7 +531,7 @@ mod tests {
             settings: [("node.keep_blocks".to_owned(), "1".to_owned())].into(),
             ignored: vec![],
             file: None,
-            standing: crate::profile::Standing::Established,
+            standing: baton_runtime::profile::Standing::Established,
             history: Default::default(),
             proposer: None,
         }

@@ -8,23 +8,23 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_base::exit::{ExitCode, ExitError};
+use baton_base::home::Home;
+use baton_base::logging::{note, print};
+use baton_messages::control::Options;
 use baton_runtime::backup::{CheckpointLock, sources};
+use baton_runtime::config::template::template;
+use baton_runtime::config::{Env, Flags, Settings, table};
+use baton_runtime::keys::layout;
+use baton_runtime::place::{StoppedNode, home_to_write};
+use baton_runtime::this_thread;
 use baton_storage::{OpenError, Store};
+use baton_web::admin::client;
+use baton_web::admin::protocol::{Answer, Command, Kind};
 
-use super::CreateArgs;
 use super::manifest::{CONFIG, FORMAT, Listed, MANIFEST, Manifest, SETTINGS};
 use super::verify::Contents;
-use super::{rehearsal, transfer};
-use crate::admin::client;
-use crate::admin::protocol::{Answer, Command, Kind};
-use crate::config::template::template;
-use crate::config::{Env, Flags, Settings, table};
-use crate::exit::{ExitCode, ExitError};
-use crate::home::Home;
-use crate::keys::layout;
-use crate::logging::{note, print};
-use crate::place::{StoppedNode, home_to_write};
-use crate::this_thread;
+use super::{CreateArgs, rehearsal, transfer};
 
 pub(super) fn run(args: &CreateArgs) -> Result<(), ExitError> {
     let place = StoppedNode::of(&args.node)?;
@@ -117,8 +117,13 @@ fn complete(
         files.iter().flat_map(|file| Path::new(&file.path).ancestors().skip(1)).collect();
     directories.into_iter().try_for_each(|directory| transfer::sync_directory(&to.join(directory)))?;
     let contents = Contents::open(to)?;
-    let manifest =
-        Manifest { format: FORMAT, created, baton: crate::version(), summary: contents.check_tip()?, files };
+    let manifest = Manifest {
+        format: FORMAT,
+        created,
+        baton: baton_runtime::version(),
+        summary: contents.check_tip()?,
+        files,
+    };
     let omissions = rehearsal::omissions(&contents)?;
     // A restore can correct the settings with flags, so the backup is worth keeping.
     let warning = match rehearsal::check_start(&contents) {
@@ -133,15 +138,17 @@ fn complete(
 /// Writes a checkpoint of the store, and returns the node's settings as a configuration file.
 fn checkpoint(place: &StoppedNode) -> Result<String, ExitError> {
     let files = &place.files;
-    match this_thread()?.block_on(client::ask(files.root(), &files.admin_socket(), Command::Checkpoint)) {
+    match this_thread()?.block_on(client::ask(
+        files.root(),
+        &files.admin_socket(),
+        Command::Checkpoint,
+        Options::default(),
+    )) {
         Ok(Answer::Checkpoint { settings }) if files.checkpoint().exists() => Ok(settings),
         Ok(Answer::Checkpoint { .. }) => Err(ExitError::usage(format!(
             "the node wrote its checkpoint outside {}: set --db_path as for `baton start`",
             files.data().display()
         ))),
-        Ok(Answer::Refused(refusal)) if refusal.kind == Kind::BadRequest => Err(ExitError::usage(
-            "the node runs an earlier version without backups: upgrade it, or stop it first",
-        )),
         Ok(Answer::Refused(refusal)) if matches!(refusal.kind, Kind::Refused | Kind::Forbidden) => {
             Err(ExitError::usage(refusal.message))
         }

@@ -3,13 +3,13 @@
 use std::io::Write;
 use std::path::Path;
 
+use baton_base::exit::ExitError;
 use baton_web::control::download::{Listing, PART_BYTES, Request};
 
 use super::CreateArgs;
 use super::create::{Copied, assemble, write_settings};
 use super::manifest::{Listed, is_path};
 use super::transfer::{self, failed};
-use crate::exit::ExitError;
 
 /// Sends a request to the member, and returns the body of its reply.
 type Call<'a> = &'a dyn Fn(Request) -> Result<Vec<u8>, ExitError>;

@@ -13,9 +13,19 @@ use std::time::Duration;
 
 use baton_actors::signing::signer::files;
 use baton_actors::support::progress::Progress;
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
+use baton_base::logging::{note, print};
 use baton_messages::holds::{ImportView, ImportWatch};
 use baton_messages::types::{Hash, Height};
 use baton_runtime::backup::{DRILL_MARK, failed};
+use baton_runtime::config::template::template;
+use baton_runtime::config::value::reachable;
+use baton_runtime::config::{Env, Flags, Settings, table};
+use baton_runtime::keys::layout::write;
+use baton_runtime::place::{NodeArgs, StoppedNode};
+use baton_runtime::profile::keys::KEYS;
+use baton_runtime::{app, this_thread};
 use clap::Args;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -24,16 +34,6 @@ use serde_with::{DisplayFromStr, serde_as};
 use tokio::time::{Instant, sleep};
 
 use super::{archived, transfer, trial};
-use crate::config::template::template;
-use crate::config::value::reachable;
-use crate::config::{Env, Flags, Settings, table};
-use crate::exit::ExitError;
-use crate::home::Home;
-use crate::keys::layout::write;
-use crate::logging::{note, print};
-use crate::place::{NodeArgs, StoppedNode};
-use crate::profile::keys::KEYS;
-use crate::{app, this_thread};
 
 /// The file with the seconds that the drill has run. It also marks the directory as a drill's.
 const SECONDS: &str = "drill.seconds";
@@ -48,7 +48,7 @@ const MAX_LAG: Duration = Duration::from_secs(600);
 /// The drill leaves this multiple of `disk.min_free` to the live node.
 const ROOM_FACTOR: u64 = 8;
 
-/// Rehearse a restore from the archive beside a running node, and compare the state root. Signs and posts nothing.
+/// Arguments of `backup drill`.
 #[derive(Clone, Debug, Args)]
 pub struct DrillArgs {
     /// A new directory for the restored chain. It is removed afterwards.
@@ -56,7 +56,7 @@ pub struct DrillArgs {
     scratch: PathBuf,
 
     /// Fail after this time without a new block, or without progress in the import of a snapshot.
-    #[arg(long, value_name = "D", default_value = "10m", value_parser = crate::config::value::parse_duration)]
+    #[arg(long, value_name = "D", default_value = "10m", value_parser = baton_runtime::config::value::parse_duration)]
     timeout: Duration,
 
     /// Take the settings and genesis files from this home of a plan. For `drill.sh`.
@@ -94,7 +94,7 @@ struct Header {
 /// # Errors
 ///
 /// Returns an error with exit code 70 if the archive does not give the live chain.
-pub fn run(args: DrillArgs, home: Option<PathBuf>) -> Result<(), ExitError> {
+pub(super) fn run(args: DrillArgs, home: Option<PathBuf>) -> Result<(), ExitError> {
     if let Some((url, planned)) = args.restore.as_ref().zip(args.planned.as_ref()) {
         return trial::restore(url, planned, &args.scratch, &args.node.flags);
     }

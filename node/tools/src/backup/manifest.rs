@@ -4,10 +4,10 @@ use std::fmt;
 use std::path::Path;
 
 use baton_actors::signing::signer::files::{self, FileError, Overwrite};
+use baton_base::exit::ExitError;
+use baton_messages::text::decode;
 pub(super) use baton_runtime::backup::{CONFIG, GENESIS, GUARD, SETTINGS, SIGNER, STORE};
 use serde::{Deserialize, Serialize};
-
-use crate::exit::ExitError;
 
 /// The format version of backups that this program writes and reads.
 pub(super) const FORMAT: u32 = 1;
@@ -78,7 +78,7 @@ impl Listed {
 }
 
 fn is_key(path: &str) -> bool {
-    path.strip_prefix("config/").is_some_and(crate::keys::layout::is_name)
+    path.strip_prefix("config/").is_some_and(baton_runtime::keys::layout::is_name)
 }
 
 fn name_in<'a>(path: &'a str, directory: &str) -> Option<&'a str> {
@@ -110,7 +110,7 @@ impl Manifest {
             }
             error => ExitError::config(error),
         })?;
-        Self::parse(&files::utf8(bytes.into()))
+        Self::parse(&bytes)
             .map_err(|error| ExitError::new(error.code, format!("{}: {}", path.display(), error.message)))
     }
 
@@ -121,14 +121,15 @@ impl Manifest {
         }
         let damaged =
             |why: &dyn fmt::Display| ExitError::integrity(format!("the manifest is damaged: {why}"));
+        let text = decode(bytes).map_err(|error| damaged(&error))?;
         // Read the version first, because another format may have other fields.
-        let Versioned { format } = serde_json::from_slice(bytes).map_err(|error| damaged(&error))?;
+        let Versioned { format } = serde_json::from_str(&text).map_err(|error| damaged(&error))?;
         if format != FORMAT {
             return Err(ExitError::config(format!(
                 "the backup has format {format}, but this program reads format {FORMAT}: use the version of baton that wrote it"
             )));
         }
-        let manifest: Self = serde_json::from_slice(bytes).map_err(|error| damaged(&error))?;
+        let manifest: Self = serde_json::from_str(&text).map_err(|error| damaged(&error))?;
         if let Some(file) = manifest.files.iter().find(|file| !is_path(&file.path)) {
             return Err(damaged(&format!("{:?} is not a path in a backup", file.path)));
         }
@@ -141,8 +142,9 @@ impl Manifest {
 
 #[cfg(test)]
 mod tests {
+    use baton_base::exit::ExitCode;
+
     use super::*;
-    use crate::exit::ExitCode;
 
     const GOLDEN: &str = concat!(
         r#"{"format":1,"created":"2025-01-02T03:04:05Z","baton":"0.1.0","#,

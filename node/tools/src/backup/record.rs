@@ -1,13 +1,12 @@
 //! The vote record in a restore. One old machine and the record are a majority, so the record must not vote again.
 
 use baton_actors::consensus::members::fence::Inspection;
-use baton_actors::vote_store::{VoteStoreError, VoteStores};
+use baton_base::exit::ExitError;
+use baton_base::logging::note;
+use baton_ports::vote_store::{VoteStoreError, VoteStores};
+use baton_runtime::config::Config;
+use baton_runtime::this_thread;
 use baton_storage::Store;
-
-use crate::config::Config;
-use crate::exit::ExitError;
-use crate::logging::note;
-use crate::this_thread;
 
 /// Erases the record of the backup's cluster. Only warns if its store fails, which may be lost with the machines.
 pub(super) fn erase(config: &Config, store: &Store) -> Result<(), ExitError> {

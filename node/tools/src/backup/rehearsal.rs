@@ -5,7 +5,12 @@
 use std::collections::BTreeSet;
 
 use baton_actors::signing::signer::guard::Guard;
+use baton_base::exit::{ExitCode, ExitError};
 use baton_messages::types::Height;
+use baton_runtime::config::{Env, Flags, Settings, table};
+use baton_runtime::keys;
+use baton_runtime::keys::layout;
+use baton_runtime::place::open_options;
 use baton_runtime::run::rehearsal::of_restore;
 use baton_storage::{OpenOptions, Store};
 use futures::executor::block_on;
@@ -13,11 +18,6 @@ use futures::executor::block_on;
 use super::manifest::STORE;
 use super::settings::configure;
 use super::verify::Contents;
-use crate::config::{Env, Flags, Settings, table};
-use crate::exit::{ExitCode, ExitError};
-use crate::keys;
-use crate::keys::layout;
-use crate::place::open_options;
 
 /// Checks that a restored home would start from the backup. Returns notes on the settings that it would lack.
 pub(super) fn check_start(contents: &Contents) -> Result<Vec<String>, ExitError> {

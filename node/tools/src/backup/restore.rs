@@ -9,33 +9,33 @@ use std::path::{Path, PathBuf};
 use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_actors::signing::signer::guard::Guard;
 use baton_actors::signing::signer::key::Key;
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
+use baton_base::logging::{note, print};
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height, Member};
 use baton_runtime::backup::{DA_ACCOUNT, MOVED};
+use baton_runtime::config::template::template;
+use baton_runtime::config::{Config, Env, Flags, Settings, signer};
 use baton_runtime::import::read_guard;
+use baton_runtime::keys;
+use baton_runtime::keys::{Keyring, layout};
+use baton_runtime::namespaces::signpost;
+use baton_runtime::place::{absolute_paths, home_to_write, open_options};
+use baton_runtime::profile::chain_file;
 use baton_runtime::run::rehearsal;
 use baton_runtime::run::takeover::QUEUE_FILE;
+use baton_runtime::this_thread;
 use baton_storage::{OpenOptions, Store};
 use uuid::Uuid;
 
-use super::RestoreArgs;
 use super::manifest::{CONFIG, GUARD, Listed, Manifest, SETTINGS, SIGNER, STORE};
 use super::settings::configure;
-use super::transfer;
 use super::verify::{Contents, difference, verify};
-use crate::config::template::template;
-use crate::config::{Config, Env, Flags, Settings, signer};
-use crate::exit::ExitError;
-use crate::home::Home;
+use super::{RestoreArgs, transfer};
 use crate::init::member::mark;
-use crate::keys::{Keyring, layout};
-use crate::logging::{note, print};
-use crate::namespaces::signpost;
-use crate::place::{absolute_paths, home_to_write, open_options};
-use crate::profile::chain_file;
 use crate::recover::first_reachable;
-use crate::{keys, this_thread};
 
 /// The name of the file that marks a home as being restored. It has the paths that the restore writes to.
 const UNFINISHED: &str = "restore-unfinished";
@@ -158,7 +158,8 @@ fn signing(args: &RestoreArgs, config: &Config, contents: &Contents) -> Result<S
     let mut ring = Keyring::of(&key_at, &config.settings)?;
     let locations = ring.apply_flags()?;
     ring.check(&contents.genesis)?;
-    let keys = ring.open().map_err(|mut error| {
+    let keys = ring.read_passphrase().and_then(|passphrase| ring.open(passphrase.as_ref()));
+    let keys = keys.map_err(|mut error| {
         if ring.external().next().is_some() {
             error.message += "; a backup has no credentials: keep them outside the new home, and name them with --signer.* flags";
         }
@@ -287,7 +288,7 @@ fn write_store(
             this_thread()?.block_on(store.remember_signers(own.collect()))?;
             let address = reader.tip_proposer()?;
             let signer = reader.signer_of(&address).unwrap_or(Signer { address, ..Signer::default() });
-            (signer, keys::sign_tail(files, keys, &reader)?)
+            (signer, crate::keys::sign_tail(files, keys, &reader)?)
         }
         None => (Signer::default(), vec![]),
     };

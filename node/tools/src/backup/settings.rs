@@ -3,12 +3,13 @@
 
 use std::path::{Path, PathBuf};
 
+use baton_base::exit::ExitError;
+use baton_runtime::config::settings::{Setting, Source};
+use baton_runtime::config::table::Restore;
+use baton_runtime::config::{Config, Env, Flags, Settings, table};
+use baton_runtime::start;
+
 use super::verify::Contents;
-use crate::config::settings::{Setting, Source};
-use crate::config::table::Restore;
-use crate::config::{Config, Env, Flags, Settings, table};
-use crate::exit::ExitError;
-use crate::start;
 
 /// The `node.catchup_timeout` of a restored sequencer, unless it is set.
 pub(super) const CATCHUP_TIMEOUT: &str = "2m";

@@ -6,11 +6,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use baton_actors::signing::signer::files::create_directory;
+use baton_base::exit::ExitError;
 pub(super) use baton_runtime::backup::{failed, names, remove};
 use sha2::{Digest as _, Sha256};
 
 use super::manifest::Digest;
-use crate::exit::ExitError;
 
 /// Size of one read, in bytes.
 const BUFFER_BYTES: usize = 256 << 10;

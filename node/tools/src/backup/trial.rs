@@ -5,15 +5,17 @@ use std::time::Duration;
 
 use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_runtime::config::celestia::celestia_config;
+use baton_runtime::config::{Config, Env, Flags, table};
+use baton_runtime::place::NodeArgs;
 use baton_runtime::run::takeover;
+use baton_runtime::this_thread;
 
 use super::archived::{self, Purpose};
 use super::{RestoreArgs, transfer};
-use crate::config::celestia::celestia_config;
-use crate::config::{Config, Env, Flags, table};
-use crate::exit::ExitError;
-use crate::place::NodeArgs;
-use crate::{check, da_probe, genesis, this_thread};
+use crate::{check, da_probe};
 
 const DA_TIMEOUT: Duration = Duration::from_secs(30);
 

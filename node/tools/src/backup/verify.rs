@@ -6,10 +6,19 @@ use std::path::Path;
 
 use baton_actors::signing::signer::guard::Guard;
 use baton_actors::support::planner::{self, History, Node, Offers, Role};
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_base::home::Home;
+use baton_base::logging::{note, print};
 use baton_messages::engine::EngineError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
+use baton_runtime::app::StoppedEngine;
+use baton_runtime::config::{Env, Flags, Settings, table};
 use baton_runtime::import::read_guard;
+use baton_runtime::keys;
+use baton_runtime::place::{open_options, republished};
+use baton_runtime::{app, this_thread};
 use baton_storage::verdict::agrees_with_itself;
 use baton_storage::{OpenOptions, Reader, Store};
 use bytes::Bytes;
@@ -17,14 +26,7 @@ use futures::executor::block_on;
 
 use super::manifest::{CONFIG, Digest, Listed, Manifest, SETTINGS, STORE, Summary};
 use super::{rehearsal, transfer};
-use crate::app::StoppedEngine;
-use crate::config::{Env, Flags, Settings, table};
-use crate::exit::ExitError;
-use crate::home::Home;
 use crate::import::proposers::after_tip;
-use crate::logging::{note, print};
-use crate::place::{open_options, republished};
-use crate::{app, genesis, keys, this_thread};
 
 pub(super) fn run(backup: &Path) -> Result<(), ExitError> {
     let (manifest, contents) = verify(backup)?;

@@ -6,30 +6,31 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_evm_engine::rules::amendment::{self, Amended};
 use baton_evm_engine::rules::state_change::{self, StateChange};
 use baton_evm_engine::state::records;
+use baton_messages::text::decode;
+use baton_runtime::app;
 use baton_runtime::backup::failed;
+use baton_runtime::config::{Flags, table};
+use baton_runtime::place::{NodeArgs, StoppedNode, open_options};
+use baton_runtime::profile::MAX_FILE_BYTES;
 use baton_storage::Store;
 use baton_storage::rocks::{Rocks, retry_while_changing};
 
-use super::added::AcceptArgs;
-use crate::app;
-use crate::config::{Flags, table};
-use crate::exit::ExitError;
-use crate::logging::{note, print};
-use crate::place::{NodeArgs, StoppedNode, open_options};
+use super::{AcceptArgs, ChainArgs};
 use crate::plan::PlanArgs;
 use crate::plan::amendment::PlannedChain;
-use crate::profile::MAX_FILE_BYTES;
 
 /// Adds a change to the genesis of a home or a plan.
 ///
 /// # Errors
 ///
 /// Returns an error if the change is invalid, or too late. No file has changed then.
-pub fn run(args: &AcceptArgs) -> Result<(), ExitError> {
-    if args.rpc_url.is_some() || (args.plan.is_some() && args.home.is_some()) {
+pub(super) fn run(chain: &ChainArgs, args: &AcceptArgs) -> Result<(), ExitError> {
+    if chain.rpc_url.is_some() || (args.plan.is_some() && chain.home.is_some()) {
         return Err(ExitError::usage("`chain accept` changes a file: name either --home or --plan"));
     }
     let change = read_change(&args.file, args.stdin)?;
@@ -43,7 +44,7 @@ pub fn run(args: &AcceptArgs) -> Result<(), ExitError> {
             plan.next_steps(change.height(), amended.text.is_some())
         });
     }
-    let node = StoppedNode::to_write(&NodeArgs { home: args.home.clone(), flags: Flags::default() })?;
+    let node = StoppedNode::to_write(&NodeArgs { home: chain.home.clone(), flags: Flags::default() })?;
     let kind = node.settings.value(table::ENGINE_KIND);
     let Some(genesis) = app::find(&kind).and_then(|app| app.chain_file()).filter(|_| kind == "evm") else {
         let home = node.files.root().display();
@@ -72,9 +73,8 @@ fn read_change(file: &Path, is_stdin: bool) -> Result<StateChange, ExitError> {
     } else {
         bytes = files::read_public(file, limit).map_err(ExitError::usage)?;
     }
-    let bytes = files::utf8(bytes.into());
-    let text = std::str::from_utf8(&bytes).map_err(|error| refuse(&error))?;
-    StateChange::read(text).map_err(|error| refuse(&error))
+    let text = decode(&bytes).map_err(|error| refuse(&error))?;
+    StateChange::read(&text).map_err(|error| refuse(&error))
 }
 
 /// `judge` refuses the change, or returns the operator's next steps.
@@ -91,8 +91,7 @@ fn accept(
     lock.try_lock()
         .map_err(|_| ExitError::retry_later(format!("another command is writing {}", directory.display())))?;
     let bytes = files::read_public(&path, MAX_FILE_BYTES).map_err(ExitError::config)?;
-    let text = String::from_utf8(bytes)
-        .map_err(|error| ExitError::config(format!("{}: {error}", path.display())))?;
+    let text = decode(&bytes).map_err(|error| ExitError::config(format!("{}: {error}", path.display())))?;
     let amended = amendment::amend(&text, change).map_err(|error| match error {
         amendment::Error::Genesis(_) => ExitError::config(format!("{}: {error}", path.display())),
         _ => ExitError::usage(format!("{}: {error}", args.file.display())),

@@ -1,14 +1,14 @@
 //! Prints an admin's calls as a file of Safe's Transaction Builder, whose `transactions` also suit Safe's SDK.
 
 use alloy_primitives::{Address, Bytes, U64, U128};
-use baton_actors::world::Clock;
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_evm_engine::remote::client::{CallError, Client};
+use baton_ports::world::Clock;
+use baton_runtime::clock::SystemClock;
 use serde_json::json;
 
 use super::show::{failed, is_temporary};
-use crate::clock::SystemClock;
-use crate::exit::ExitError;
-use crate::logging::{note, print};
 
 /// Calls of one precompile by its admin.
 pub(super) struct Calls<'a> {

@@ -4,11 +4,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, Bytes, U64};
+use baton_base::exit::ExitError;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::remote::client::{CallError, Client};
 use baton_evm_engine::rules::proposer::{self, PRECOMPILE};
 use baton_messages::key_proof::{self, KeyProof};
 use baton_messages::types::Hash;
+use baton_runtime::keys::ring::sign_verified;
+use baton_runtime::place::{NodeArgs, StoppedNode};
+use baton_runtime::this_thread;
+use baton_web::admin::keys::SignedBlock;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -16,11 +21,6 @@ use super::multisig::Calls;
 use super::send::{self, Target};
 use super::set;
 use super::show::{self, failed, is_temporary};
-use crate::admin::keys::SignedBlock;
-use crate::exit::ExitError;
-use crate::keys::ring::sign_verified;
-use crate::place::{NodeArgs, StoppedNode};
-use crate::this_thread;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -74,9 +74,9 @@ pub fn print_call(proposer: Hash) -> Result<(), ExitError> {
 /// # Errors
 ///
 /// Returns an error if the home cannot sign with the key, or if the chain's precompile cannot be read.
-#[doc(hidden)]
 pub fn prove(address: Hash, rpc_url: Option<&str>, home: &NodeArgs) -> Result<(), ExitError> {
-    let keys = StoppedNode::of(home)?.keyring()?.open()?;
+    let ring = StoppedNode::of(home)?.keyring()?;
+    let keys = ring.open(ring.read_passphrase()?.as_ref())?;
     let key = keys.iter().find(|key| Hash::of(&key.public()) == address);
     let key = key.ok_or_else(|| {
         ExitError::usage(format!("the home lacks the key {address}: see `baton keys list`"))
@@ -131,7 +131,6 @@ impl Precompile {
     /// # Errors
     ///
     /// Returns the error of `prove`.
-    #[doc(hidden)]
     pub async fn add_proof(
         &mut self,
         prove: impl AsyncFnOnce(Hash) -> Result<KeyProof, ExitError>,
@@ -147,7 +146,6 @@ impl Precompile {
     /// # Errors
     ///
     /// Returns an error if a required proof is missing, or if stdout is not writable.
-    #[doc(hidden)]
     pub fn print_call(&self, proposer: Hash) -> Result<(), ExitError> {
         set::print_call(PRECOMPILE, &self.call(proposer)?)
     }
@@ -157,7 +155,6 @@ impl Precompile {
     /// # Errors
     ///
     /// Returns an error if the admin is not a contract, or if the call would fail.
-    #[doc(hidden)]
     pub async fn print_for_safe(&self, proposer: Hash) -> Result<(), ExitError> {
         let purpose = format!("sequencer key: {proposer}");
         let calls =

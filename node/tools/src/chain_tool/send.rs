@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, Bytes, U64, U128, U256, keccak256};
+use baton_base::exit::ExitError;
+use baton_base::logging::note;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::remote::client::{CallError, Client};
 use baton_evm_engine::rules::fees::abi;
@@ -11,8 +13,6 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use super::show::{failed, is_temporary};
-use crate::exit::ExitError;
-use crate::logging::note;
 
 /// The pause between two requests for the transaction's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

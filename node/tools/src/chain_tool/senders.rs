@@ -1,17 +1,16 @@
 //! `baton chain senders`: reads and changes the list of senders through its precompile.
 
 use alloy_primitives::{Address, B256, Bytes};
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_evm_engine::remote::client::Client;
 use baton_evm_engine::rules::fees::units::parse_address;
 use baton_evm_engine::rules::sender_list::{self, PRECOMPILE};
 use serde_json::json;
 
-use super::added::{EditArgs, SendersArgs, SendersCommand};
 use super::multisig::Calls;
 use super::show::{self, Parameters, failed};
-use super::{send, set};
-use crate::exit::ExitError;
-use crate::logging::{note, print};
+use super::{ChainArgs, EditArgs, SendersCommand, send, set};
 
 /// Maximum number of accounts in one command.
 const MAX_ACCOUNTS: usize = 256;
@@ -29,8 +28,8 @@ struct List {
 /// # Errors
 ///
 /// Returns an error if an argument is invalid, the chain has no list, or it refuses a change.
-pub async fn run(args: &SendersArgs) -> Result<(), ExitError> {
-    match &args.command {
+pub(super) async fn run(args: &ChainArgs, command: &SendersCommand) -> Result<(), ExitError> {
+    match command {
         SendersCommand::Add(edit) => change(args, edit, true).await,
         SendersCommand::Remove(edit) => change(args, edit, false).await,
         SendersCommand::Show { accounts } => {
@@ -49,7 +48,7 @@ fn parse_accounts(texts: &[String]) -> Result<Vec<Address>, ExitError> {
     texts.iter().map(|text| parse_address(text).map_err(ExitError::usage)).collect()
 }
 
-async fn change(args: &SendersArgs, edit: &EditArgs, is_listed: bool) -> Result<(), ExitError> {
+async fn change(args: &ChainArgs, edit: &EditArgs, is_listed: bool) -> Result<(), ExitError> {
     let accounts = parse_accounts(&edit.accounts)?;
     let key = edit.key_file.as_deref().map(set::read_key).transpose()?;
     let list = List::read(args).await?;
@@ -93,8 +92,8 @@ async fn change(args: &SendersArgs, edit: &EditArgs, is_listed: bool) -> Result<
 }
 
 impl List {
-    async fn read(args: &SendersArgs) -> Result<Self, ExitError> {
-        let node = show::client_at(args.rpc_url.as_deref(), args.home.as_deref())?;
+    async fn read(args: &ChainArgs) -> Result<Self, ExitError> {
+        let node = show::client(args)?;
         let parameters = show::parameters(&node).await?;
         // Without the precompile, a call would succeed and change nothing.
         let (Some(mode), Some(&admin)) =

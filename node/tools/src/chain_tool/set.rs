@@ -3,16 +3,17 @@
 use std::path::Path;
 
 use alloy_primitives::{Address, B256, Bytes};
-use baton_actors::signing::signer::files::utf8;
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::rules::fees::units::{parse_address, parse_fee};
 use baton_evm_engine::rules::fees::{Change, PRECOMPILE, Report, abi};
+use baton_messages::text::decode;
+use baton_runtime::keys;
+use zeroize::Zeroizing;
 
 use super::multisig::Calls;
 use super::{ChainArgs, SetArgs, send, show};
-use crate::exit::ExitError;
-use crate::keys;
-use crate::logging::{note, print};
 
 /// The call that the flags describe.
 #[derive(Debug, PartialEq, Eq)]
@@ -124,9 +125,9 @@ pub(super) fn read_key(file: &Path) -> Result<Key, ExitError> {
             "--key-file names no file: give a path, or - for stdin, not the key itself",
         ));
     }
-    let bytes = utf8(keys::read_private_hex(file)?);
-    let key =
-        std::str::from_utf8(&bytes).ok().and_then(|text| text.trim().parse::<B256>().ok()).and_then(Key::new);
+    let bytes = keys::read_private_hex(file)?;
+    let text = decode(&bytes).ok().map(|text| Zeroizing::new(text.into_owned()));
+    let key = text.and_then(|text| text.trim().parse::<B256>().ok()).and_then(Key::new);
     key.ok_or_else(|| {
         ExitError::usage(format!("--key-file {}: expected a private key of 64 hex digits", file.display()))
     })
@@ -168,13 +169,13 @@ mod tests {
         let both = parsed("--calldata --min-base-fee 0.5gwei --gas-per-byte 0");
         assert_eq!(both, Ok(Wanted::Several(Change { gas_per_byte: Some(0), ..fee })));
         assert_eq!(parsed("--key-file - --accept-admin"), Ok(Wanted::Call(abi::accept_admin())));
+        assert_eq!(parsed("--accept-admin"), Ok(Wanted::Call(abi::accept_admin())), "a Safe has no key");
     }
 
     #[test]
     fn invalid_flags_are_refused_before_any_request() {
         for (flags, reason) in [
             ("--calldata", "--gas-limit"),
-            ("--gas-limit 9000000", "--key-file"),
             ("--gas-limit 9000000 --calldata --key-file x", "cannot be used with"),
             ("--gas-limit 9000000 --calldata --accept-admin", "cannot be used with"),
             ("--gas-limit 21000 --calldata", "the gas limit must be from 5000000"),

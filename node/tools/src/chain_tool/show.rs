@@ -5,17 +5,17 @@ use std::path::Path;
 use std::time::Duration;
 
 use alloy_primitives::Address;
+use baton_base::exit::ExitError;
+use baton_base::logging::print;
 use baton_evm_engine::remote::client::{CallError, Client, code};
 use baton_evm_engine::rules::fees::Report;
 use baton_evm_engine::rules::fees::units::format_fee;
+use baton_runtime::config::value::reachable;
+use baton_runtime::config::{Flags, table};
+use baton_runtime::place::{NodeArgs, StoppedNode};
 use serde::{Deserialize, Serialize};
 
 use super::ChainArgs;
-use crate::config::value::reachable;
-use crate::config::{Flags, table};
-use crate::exit::ExitError;
-use crate::logging::print;
-use crate::place::{NodeArgs, StoppedNode};
 
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

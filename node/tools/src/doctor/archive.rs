@@ -5,11 +5,11 @@ use std::io::{self, ErrorKind};
 
 use baton_actors::retention::archive::{Archive, Error, HEAD, Head, MAX_TEXT_BYTES, PROBE, in_time};
 use baton_messages::genesis::Genesis;
+use baton_runtime::config::{Settings, table};
 use futures::{TryFutureExt, TryStreamExt};
 
 use super::finding::Finding;
 use crate::advice::Edition;
-use crate::config::{Settings, table};
 
 const CHECK: &str = "archive";
 const REMEDY: &str = "check archive.url and the credentials; a member must read, write, list and delete";
@@ -100,10 +100,10 @@ async fn probe(
 
 #[cfg(test)]
 mod tests {
+    use baton_runtime::config::{Env, Flags};
     use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
     use super::*;
-    use crate::config::{Env, Flags};
     use crate::doctor::finding::Level;
 
     async fn level(url: &str, uploads: bool, keep: u64) -> Level {

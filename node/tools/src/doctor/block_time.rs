@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use baton_evm_engine::dev::slowest::Slowest;
 use baton_messages::genesis::Genesis;
+use baton_runtime::app;
+use baton_runtime::config::{Config, table};
+use baton_runtime::profile::Role;
 
 use super::clock;
 use super::finding::Finding;
 use crate::advice::Edition;
-use crate::app;
-use crate::config::{Config, table};
-use crate::profile::Role;
 
 const CHECK: &str = "worst block";
 

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::world::World;
+use baton_base::failpoints;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Timestamp;
+use baton_ports::world::World;
+use baton_runtime::clock::SystemClock;
 
 use super::finding::Finding;
-use crate::clock::SystemClock;
-use crate::failpoints;
 
 const CHECK: &str = "clock";
 const USE_NTP: &str = "synchronise the clock, for example with `timedatectl set-ntp true`";

@@ -1,18 +1,18 @@
 //! Checks that the system contracts of an Ethereum chain's current and scheduled forks have code.
 
+use baton_base::exit::ExitError;
 use baton_messages::genesis::Genesis;
+use baton_runtime::app;
+use baton_runtime::app::system_contracts::{self, Missing, REMEDY};
+use baton_runtime::config::{Config, table};
+use baton_runtime::place::open_options;
+use baton_runtime::profile::Role;
 use baton_storage::Store;
 use baton_storage::rocks::{Rocks, retry_while_changing};
 
 use super::clock;
 use super::finding::Finding;
 use crate::advice::Edition;
-use crate::app;
-use crate::app::system_contracts::{self, Missing, REMEDY};
-use crate::config::{Config, table};
-use crate::exit::ExitError;
-use crate::place::open_options;
-use crate::profile::Role;
 
 const CHECK: &str = "contracts";
 

@@ -6,12 +6,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use baton_messages::timing::Latency;
+use baton_runtime::config::Config;
+use baton_wiring::disk::free_bytes;
 use rustix::fs::{Mode, OFlags};
 use tokio::time::Instant;
 
 use super::finding::Finding;
-use crate::config::Config;
-use crate::disk::free_bytes;
 
 /// Maximum number of syncs to measure.
 const MAX_SYNCS: usize = 100;

@@ -3,13 +3,13 @@
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use baton_runtime::config::{Config, table};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
 use super::finding::Finding;
 use super::ports;
 use crate::advice::Edition;
-use crate::config::{Config, table};
 
 const CHECK: &str = "address family";
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);

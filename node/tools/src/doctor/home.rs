@@ -6,19 +6,20 @@ use baton_actors::signing::signer::FileGuard;
 use baton_actors::signing::signer::files::read_private;
 use baton_actors::signing::signer::guard::{Guard, Progress};
 use baton_actors::signing::signer::slot::{ChainId, Slots};
+use baton_base::exit::ExitError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
+use baton_runtime::config::{Config, recommended};
+use baton_runtime::keys;
+use baton_runtime::profile::Role;
 use baton_runtime::run::rehearsal::Rehearsed;
+use baton_transport::cluster::tls::{self, Files};
 use baton_transport::validity;
 
 use super::finding::{Finding, Level};
 use super::{clock, signers};
 use crate::advice::Edition;
-use crate::cluster::tls::{self, Files};
-use crate::config::{Config, recommended};
-use crate::exit::ExitError;
-use crate::profile::Role;
-use crate::{check, keys};
+use crate::check;
 
 /// Remaining validity of a certificate, in days, below which the check warns.
 const RENEW_DAYS: i64 = 30;

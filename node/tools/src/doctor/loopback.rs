@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use baton_ports::dial::look_up;
 use baton_ports::listen::{LOOPBACK_REMEDY, hidden_loopback};
+use baton_runtime::config::{BootstrapMode, Config, table};
 use tokio::time::timeout;
 
 use super::finding::Finding;
 use super::ports;
 use crate::advice::Edition;
-use crate::config::{BootstrapMode, Config, table};
 
 const CHECK: &str = "loopback";
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);

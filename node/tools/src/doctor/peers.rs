@@ -3,15 +3,15 @@
 //! An inquiry presents no storage identity, so members neither record nor refuse this machine's later start.
 
 use baton_messages::genesis::Genesis;
+use baton_runtime::config::text::quoted;
+use baton_runtime::config::{Config, table};
+use baton_runtime::keys::layout;
+use baton_runtime::profile::fetch::{self, Fetched, Route, Session, Source};
+use baton_runtime::profile::{Role, Standing, judge};
 use baton_transport::inquiry::InquiryError;
 use futures::future::join_all;
 
 use super::finding::Finding;
-use crate::config::text::quoted;
-use crate::config::{Config, table};
-use crate::keys::layout;
-use crate::profile::fetch::{self, Fetched, Route, Session, Source};
-use crate::profile::{Role, Standing, judge};
 
 const CHECK: &str = "peer";
 

@@ -5,16 +5,16 @@ use std::fs::File;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
+use baton_runtime::app;
+use baton_runtime::config::text::bindable;
+use baton_runtime::config::{Config, table};
+use baton_runtime::profile::Role;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use rustix::process::{FlockType, fcntl_getlk};
 use tokio::net::TcpListener;
 
 use super::finding::Finding;
-use crate::app;
-use crate::config::text::bindable;
-use crate::config::{Config, table};
-use crate::profile::Role;
 
 const CHECK: &str = "port";
 

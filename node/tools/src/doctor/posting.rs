@@ -2,13 +2,13 @@
 
 use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::{BalanceError, Celestia};
-use baton_messages::da::DaError;
+use baton_messages::da::{DaError, DaRefusal};
 use baton_ports::da::funds::Balance;
 use baton_ports::da::json::SubmitOptions;
 use baton_ports::da_cost::{DEFAULT_GAS_PRICE, Pricing};
+use baton_runtime::config::text::quoted;
 
 use super::finding::{Finding, Level};
-use crate::config::text::quoted;
 
 pub(super) const CHECK: &str = "posting";
 
@@ -43,7 +43,7 @@ fn judge(
             "check the addresses in da.signing_addresses and da.submit_options",
         ),
     }];
-    if refusal.is_some_and(|error| error.reason() == "unauthorized") {
+    if refusal.is_some_and(|error| error.refusal() == Some(DaRefusal::Unauthorized)) {
         findings.push(Finding::failure(
             CHECK,
             "the DA token may not post",

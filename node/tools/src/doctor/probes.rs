@@ -4,18 +4,18 @@ use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::{self, Celestia};
 use baton_celestia::endpoint::Endpoint;
 use baton_celestia::probe::{self, Obstacle};
-use baton_messages::da::{Blob, DaError, Namespace};
+use baton_messages::da::{Blob, DaError, DaRefusal, Namespace};
 use baton_ports::da::json::SubmitOptions;
 use baton_ports::da_cost::MAX_CELESTIA_BLOB_BYTES;
+use baton_runtime::config::Config;
+use baton_runtime::config::celestia::celestia_config;
+use baton_runtime::config::text::quoted;
 use baton_runtime::keys::system_random;
 use tokio::time::timeout;
 
 use super::finding::{Finding, Level};
 use super::posting::CHECK;
 use crate::advice::Edition;
-use crate::config::Config;
-use crate::config::celestia::celestia_config;
-use crate::config::text::quoted;
 
 /// Room for a block's framing and signature.
 const BLOB_OVERHEAD: usize = 64 << 10;
@@ -73,7 +73,8 @@ async fn price_obstacle(settings: &celestia::Config) -> Option<Obstacle> {
         data: vec![byte; PRICE_PROBE_BLOB_BYTES].into(),
     });
     let error = submit(settings, options, &blobs).await?;
-    (error.reason() == "insufficient_fee").then(|| Obstacle::Price { price, text: error.to_string() })
+    (error.refusal() == Some(DaRefusal::InsufficientFee))
+        .then(|| Obstacle::Price { price, text: error.to_string() })
 }
 
 /// Submits no blobs, in a request of the size that a blob has in base64.

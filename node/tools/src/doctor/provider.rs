@@ -1,12 +1,12 @@
 //! Warns if all members read DA from one provider. They would all miss the final blocks that it withholds (P13).
 
+use baton_runtime::config::Config;
+use baton_runtime::profile::fetch::Route;
+use baton_runtime::profile::{Role, provider};
 use futures::future::join_all;
 
 use super::finding::Finding;
 use crate::advice::Edition;
-use crate::config::Config;
-use crate::profile::fetch::Route;
-use crate::profile::{Role, provider};
 
 const CHECK: &str = "da provider";
 
@@ -38,7 +38,7 @@ pub(super) async fn check(config: &Config) -> Option<Finding> {
     ))
 }
 
-/// Returns `None` for a witness, and for a member that is down or runs an earlier version.
+/// Returns `None` for a witness, and for a member that is down.
 async fn inquire(route: &Route, address: &str) -> Option<String> {
     route.connect(address).await.ok()?.da_provider().await.ok()
 }

@@ -1,14 +1,13 @@
 //! Recommends named admission. Open admission is a valid choice, so the finding does not fail `--strict`.
 
+use baton_messages::control::Options;
 use baton_messages::roster::Roster;
-use baton_web::admin::roster::{Reply, Request};
-use tokio::time::timeout;
+use baton_runtime::config::Config;
+use baton_runtime::config::cluster::first_roster;
+use baton_web::admin::client;
+use baton_web::admin::protocol::{Answer, Command};
 
 use super::finding::Finding;
-use crate::admin::client;
-use crate::admin::protocol::{Answer, Command};
-use crate::config::Config;
-use crate::config::cluster::first_roster;
 
 const CHECK: &str = "roster";
 const ADVICE: &str = "recommended: run `baton cluster roster admission named`, and admit each new member by name \
@@ -30,11 +29,12 @@ pub(super) async fn check(config: &Config) -> Option<Finding> {
 
 /// Requests the roster from the running node. A node that has yet to join knows none.
 async fn in_force(config: &Config) -> Option<Roster> {
-    let request = serde_json::to_value(Request { roster: vec![], reason: String::new() }).ok()?;
     let socket = config.files.admin_socket();
-    let status = client::ask(config.files.root(), &socket, Command::Status).await;
-    matches!(status, Ok(Answer::Status(status)) if status.cluster.is_some()).then_some(())?;
-    let reply = client::ask_line(config.files.root(), &socket, &request);
-    let line = timeout(client::reply_timeout(&Command::Status), reply).await.ok()?.ok()?;
-    serde_json::from_slice::<Reply>(&line).ok()?.ok()
+    let ask = |command| client::ask(config.files.root(), &socket, command, Options::default());
+    matches!(ask(Command::Status).await, Ok(Answer::Status(status)) if status.cluster.is_some())
+        .then_some(())?;
+    match ask(Command::Roster { statements: vec![], reason: String::new() }).await {
+        Ok(Answer::Roster(report)) => Some(report.roster),
+        _ => None,
+    }
 }

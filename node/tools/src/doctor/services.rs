@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
+use baton_runtime::app;
+use baton_runtime::config::celestia::celestia_config;
+use baton_runtime::config::text::quoted;
+use baton_runtime::config::{Config, table};
+use baton_runtime::profile::Role;
 use tokio::time::timeout;
 
 use super::finding::Finding;
 use super::{clock, posting};
-use crate::app;
-use crate::config::celestia::celestia_config;
-use crate::config::text::quoted;
-use crate::config::{Config, table};
 use crate::da_probe::read_blobs;
-use crate::profile::Role;
 
 /// Timeout of one check.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use baton_actors::signing::signer::key::Key;
 use baton_actors::signing::signer::key_file::Passphrase;
-use baton_runtime::da_account;
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_messages::control::Options;
+use baton_runtime::config::{Config, Source, table};
+use baton_runtime::keys::{self, Entry, Keyring};
+use baton_runtime::{da_account, this_thread};
+use baton_web::admin::client;
+use baton_web::admin::protocol::{Answer, Command};
 
 use super::finding::Finding;
-use crate::admin::client;
-use crate::admin::protocol::{Answer, Command};
-use crate::config::{Config, Source, table};
-use crate::exit::ExitError;
-use crate::keys::{self, Entry, Keyring};
-use crate::{genesis, this_thread};
 
 const CHECK: &str = "signer";
 /// Number of timed signatures per key.
@@ -48,7 +49,8 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
 /// Reports a home that lacks the key of the last block. This needs a running node.
 fn missing_proposer(config: &Config, ring: &Keyring) -> Option<Finding> {
     let (files, runtime) = (&config.files, this_thread().ok()?);
-    let answer = runtime.block_on(client::ask(files.root(), &files.admin_socket(), Command::Keys));
+    let answer =
+        runtime.block_on(client::ask(files.root(), &files.admin_socket(), Command::Keys, Options::default()));
     let Ok(Answer::Keys(status)) = answer else { return None };
     let proposer = &status.signing.proposer.0;
     ring.entries().iter().all(|entry| *proposer != entry.address().0).then(|| {

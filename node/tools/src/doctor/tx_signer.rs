@@ -6,13 +6,13 @@ use baton_celestia::funds::{self, Limits};
 use baton_celestia::{fee, poster};
 use baton_messages::da::{Blob, DaError, Namespace};
 use baton_messages::types::DaHeight;
+use baton_runtime::config::Config;
 use baton_runtime::config::tx_signer::poster_config;
 use baton_runtime::da_account;
 use futures::future::join_all;
 
 use super::finding::{Finding, Level};
 use super::posting::{self, CHECK};
-use crate::config::Config;
 
 /// `network` and `head` are those of the DA node.
 pub(super) async fn check(config: &Config, network: &str, head: DaHeight) -> Vec<Finding> {

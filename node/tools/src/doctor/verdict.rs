@@ -3,20 +3,21 @@
 //!
 //! These findings are only warnings, because `install.sh` must be able to install the repair.
 
-use baton_messages::reason::{Kind, Reason, Scope};
+use baton_messages::control::Options;
+use baton_messages::reason::{Kind, Scope};
+use baton_runtime::config::{Config, table};
 use baton_runtime::deadlines::sources;
+use baton_web::admin::client;
+use baton_web::admin::protocol::{Answer, Command};
+use baton_web::admin::status::{Behind, Status, behind};
 use baton_web::deadlines::Deadlines;
 use futures::future::join_all;
 use serde_json::Value;
 
 use super::finding::Finding;
 use super::{clock, ports};
-use crate::admin::client;
-use crate::admin::protocol::{Answer, Command};
-use crate::admin::status::{Status, behind};
 use crate::advice::Edition;
 use crate::backup::drill;
-use crate::config::{Config, table};
 
 const DEADLINE: &str = "deadline";
 const REASONS: &str = "see docs/reference/reasons.md";
@@ -39,10 +40,12 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
         }
     }
     let mut near = Deadlines::default().update(all, now);
-    let answer = client::ask(config.files.root(), &config.files.admin_socket(), Command::Status).await;
+    let answer =
+        client::ask(config.files.root(), &config.files.admin_socket(), Command::Status, Options::default())
+            .await;
     if let Ok(Answer::Status(status)) = answer {
         findings.push(match takeover_obstacle(&status) {
-            Some(reason) if Kind::of(&reason) == Kind::Inbound => {
+            Some(reason) if matches!(behind(&status), Some(Behind::Unreachable(_))) => {
                 Finding::warning("takeover", reason, CUT_LINK)
             }
             Some(reason) => Finding::warning("takeover", reason, "see `baton cluster status`"),
@@ -51,11 +54,11 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
         let mut running = vec![];
         for line in &status.members {
             let is_own = Some(&line.id) == status.member_id.as_ref();
-            for note in line.notes.iter().map(|note| Reason::decode(note)) {
+            for note in &line.notes {
                 match note.kind {
                     kind if !is_own && kind.row().scope == Scope::Own => {}
                     // Only a running node has forecasts, and knows the credentials that it has loaded.
-                    Kind::Deadline | Kind::Files => running.push(note.text),
+                    Kind::Deadline | Kind::Files => running.push(note.text.clone()),
                     Kind::Link | Kind::LeaderLink => {
                         findings.push(Finding::warning("reason", format!("{}: {note}", line.name), CUT_LINK));
                     }
@@ -88,7 +91,7 @@ fn readiness(status: &Value) -> Finding {
     }
     let reasons: Vec<&str> =
         status["reasons"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-    // A healthy node is not ready while it catches up, which earlier releases accepted.
+    // A healthy node is not ready while it catches up.
     let found = format!("the running node is not ready: {}", reasons.join("; "));
     Finding::advice(Edition::Fourth, CHECK, found, "see docs/operate/full-node.md")
 }
@@ -104,8 +107,9 @@ fn takeover_obstacle(status: &Status) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use baton_web::admin::status::{Leader, Line};
+
     use super::*;
-    use crate::admin::status::{Leader, Line};
 
     #[test]
     fn a_leader_without_a_quorum_is_not_ready() {

@@ -13,18 +13,18 @@ use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_reader::DaReader;
 use baton_actors::following::da_retriever::decode::{Decoder, Found};
+use baton_base::exit::ExitError;
 use baton_messages::da::{Blob, DaError, Namespace};
 use baton_messages::follow::Piece;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Hash, Height};
 use baton_ports::http;
+use baton_runtime::config::Config;
 use futures::stream::{Stream, StreamExt};
 use rustix::fs::FlockOperation;
 
 use super::judge::Seen;
 use super::proposers::Proposers;
-use crate::config::Config;
-use crate::exit::ExitError;
 
 /// Timeout of a request.
 const REQUEST_WITHIN: Duration = Duration::from_secs(3);

@@ -15,32 +15,32 @@ use std::path::{Path, PathBuf};
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network;
 use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_base::home::Home;
+use baton_base::logging::{note, print};
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
+use baton_runtime::config::celestia::celestia_config;
+use baton_runtime::config::cluster::is_loopback;
+use baton_runtime::config::template::template;
+use baton_runtime::config::value::reachable;
+use baton_runtime::config::{Config, Env, Flags, Settings, config_file, table};
 use baton_runtime::import::check_guard;
+use baton_runtime::import::record::{Finished, Record, parse_hash_flag};
+use baton_runtime::keys::{self, KeysError};
+use baton_runtime::place::open_options;
 use baton_runtime::run::takeover;
+use baton_runtime::{app, this_thread};
 use baton_storage::{Reader, Store};
 
 use super::facts::{self, Old};
 use super::judge::{Facts, Refusal, Seen, Waived, judge};
 use super::old_members;
 use super::proposers::Proposers;
-use super::record::{Finished, Record, parse_hash_flag};
 use super::sources::highest_headers;
-use crate::config::celestia::celestia_config;
-use crate::config::cluster::is_loopback;
-use crate::config::template::template;
-use crate::config::value::reachable;
-use crate::config::{Config, Env, Flags, Settings, config_file, table};
-use crate::exit::ExitError;
-use crate::genesis;
-use crate::home::Home;
 use crate::import::ImportArgs;
-use crate::keys::{self, KeysError};
-use crate::logging::{note, print};
-use crate::place::open_options;
-use crate::{app, this_thread};
 
 /// Takes over the chain at height `at`.
 pub(super) fn run(root: &Path, at: u64, args: &ImportArgs) -> Result<(), ExitError> {

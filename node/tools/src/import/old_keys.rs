@@ -1,12 +1,13 @@
 //! Verifies the old sequencer's key, which is a key file or a key in an external service.
 
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_base::logging::note;
+use baton_runtime::config::{Config, table};
+use baton_runtime::keys::{self, Keyring};
+
 use super::proposers::can_rotate;
 use super::{ImportArgs, OldHome, configure};
-use crate::config::{Config, table};
-use crate::exit::ExitError;
-use crate::genesis;
-use crate::keys::{self, Keyring};
-use crate::logging::note;
 
 /// Makes a test signature with each key, and writes nothing. Returns the configuration, with
 /// `signer.rotated_address` if the key is not that of the genesis.
@@ -28,7 +29,7 @@ pub(super) fn verify(mut config: Config, old: &OldHome, args: &ImportArgs) -> Re
         }
     }
     ring.check(&old.genesis)?;
-    for key in ring.open()? {
+    for key in ring.open(ring.read_passphrase()?.as_ref())? {
         keys::probe(key.as_ref())?;
     }
     Ok(config)

@@ -3,12 +3,12 @@
 //! An imported home keeps their addresses in `raft.peers`, where they have no effect without `raft.enable`.
 //! `--finish` requires that all of them have stopped, and then removes the list.
 
+use baton_base::exit::ExitError;
+use baton_runtime::config::{Settings, table};
 use futures::future::join_all;
 
 use super::facts::{self, Old};
 use super::judge::Seen;
-use crate::config::{Settings, table};
-use crate::exit::ExitError;
 
 /// Returns the old cluster's members, as `id@host:port`.
 pub(super) fn listed(settings: &Settings) -> Vec<String> {

@@ -7,15 +7,14 @@ use std::time::Duration;
 
 use baton_actors::execution::engine::Execution;
 use baton_actors::signing::signer::key::data_key;
+use baton_base::exit::ExitError;
 use baton_messages::chain::Header;
 use baton_messages::types::{Hash, Height};
-pub use baton_runtime::keys::held;
+use baton_runtime::config::{Config, Settings, table};
+use baton_runtime::keys::held;
+use baton_runtime::{app, this_thread};
 use baton_storage::{Reader, Store};
 use bytes::Bytes;
-
-use crate::config::{Config, Settings, table};
-use crate::exit::ExitError;
-use crate::{app, this_thread};
 
 /// Timeout for the replies of an external engine.
 const ENGINE_REPLIES_WITHIN: Duration = Duration::from_secs(10);

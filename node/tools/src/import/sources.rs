@@ -6,17 +6,17 @@
 use std::time::Duration;
 
 use baton_actors::leadership::tip_verifier::Source;
+use baton_base::logging::note;
 use baton_messages::chain::SignedHeader;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
 use baton_runtime::archive;
+use baton_runtime::config::Config;
+use baton_runtime::profile::fetch::{self, Route};
 use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::proposers::Proposers;
-use crate::config::Config;
-use crate::logging::note;
-use crate::profile::fetch::{self, Route};
 
 const PEER_REPLIES_WITHIN: Duration = Duration::from_secs(10);
 

@@ -5,22 +5,21 @@
 
 use std::path::Path;
 
+use baton_base::exit::{ExitCode, ExitError};
+use baton_base::logging::note;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Hash;
+use baton_runtime::config::recommended::is_plain_default;
+use baton_runtime::config::text::quoted;
+use baton_runtime::config::{Config, Env, Flags, Settings, table};
+use baton_runtime::init::args::InitArgs;
+use baton_runtime::place::put_file;
+use baton_runtime::profile::fetch::{self, Fetched, Route, Session};
+use baton_runtime::profile::judge::{self, Needs};
+use baton_runtime::profile::keys::{self, Binding, KEYS};
+use baton_runtime::profile::{FileDigest, Role, Standing, chain_file};
+use baton_runtime::this_thread;
 use baton_transport::inquiry::InquiryError;
-
-use crate::config::recommended::is_plain_default;
-use crate::config::text::quoted;
-use crate::config::{Config, Env, Flags, Settings, table};
-use crate::exit::{ExitCode, ExitError};
-use crate::init::args::InitArgs;
-use crate::logging::note;
-use crate::place::put_file;
-use crate::profile::fetch::{self, Fetched, Route, Session};
-use crate::profile::judge::{self, Needs};
-use crate::profile::keys::{self, Binding, KEYS};
-use crate::profile::{FileDigest, Role, Standing, chain_file};
-use crate::this_thread;
 
 /// The settings with which `init` was called.
 #[derive(Clone, Copy, Debug)]

@@ -3,13 +3,14 @@
 use std::path::Path;
 
 use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
+use baton_runtime::config::{Config, Env, Flags, Settings, config_file, table};
+use baton_runtime::init::args::InitArgs;
+use baton_runtime::keys;
 
-use super::{InitArgs, add_inferred_engine, member, recommended, refuse_complete};
+use super::{add_inferred_engine, member, recommended, refuse_complete};
 use crate::advice::Edition;
-use crate::config::{Config, Env, Flags, Settings, config_file, table};
-use crate::exit::ExitError;
-use crate::keys;
-use crate::logging::{note, print};
 
 /// Returns whether no flag, variable or file indicates the node's role.
 pub(super) fn applies(root: &Path, args: &InitArgs) -> Result<bool, ExitError> {

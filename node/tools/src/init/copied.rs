@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::config::{Env, Flags, Settings, signer, table};
-use crate::exit::ExitError;
-use crate::init::args::InitArgs;
-use crate::keys::layout;
-use crate::logging::note;
-use crate::profile::keys::{Binding, KEYS};
+use baton_base::exit::ExitError;
+use baton_base::logging::note;
+use baton_runtime::config::{Env, Flags, Settings, signer, table};
+use baton_runtime::init::args::InitArgs;
+use baton_runtime::keys::layout;
+use baton_runtime::profile::keys::{Binding, KEYS};
 
 /// Adds the engine settings and `signer.data_key_from`, unless they are given, from the files beside the genesis.
 pub(super) fn add_engine(
@@ -51,10 +51,7 @@ pub(super) fn chain_engine(args: &InitArgs) -> Option<String> {
     if let Some((engine, _)) = chain.recorded_engine(&path) {
         return Some(engine);
     }
-    // Version 0.2.0 wrote `kv` also for a node that gets its engine from a flag.
-    let is_named =
-        chain.setting(table::ENGINE_KIND).is_set() && !path.with_file_name("eth-genesis.json").exists();
-    is_named.then(|| chain.value(table::ENGINE_KIND))
+    chain.setting(table::ENGINE_KIND).is_set().then(|| chain.value(table::ENGINE_KIND))
 }
 
 /// Adds the signer settings that are not given, from the files beside the key of `--signer-from`.

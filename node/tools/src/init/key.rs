@@ -3,17 +3,19 @@
 use std::path::Path;
 
 use baton_actors::signing::signer::key_file::Kdf;
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_base::home::Home;
+use baton_base::logging::note;
 use baton_messages::types::Height;
+use baton_runtime::config::{Config, signer};
+use baton_runtime::init::args::InitArgs;
+use baton_runtime::keys;
+use baton_runtime::keys::{Entry, Keyring, layout};
+use baton_runtime::profile::Role;
 
 use super::adopt::Adopted;
-use super::{CHAIN_ID, InitArgs, member};
-use crate::config::{Config, signer};
-use crate::exit::ExitError;
-use crate::home::Home;
-use crate::keys::{Entry, Keyring, layout};
-use crate::logging::note;
-use crate::profile::Role;
-use crate::{genesis, keys};
+use super::{CHAIN_ID, member};
 
 /// Returns the new home, with its keys at the place that they are taken from.
 pub(super) fn origin(config: &Config, args: &InitArgs) -> Result<Home, ExitError> {
@@ -88,7 +90,7 @@ pub(crate) fn provide_key(config: &Config, insecure_fast_kdf: bool) -> Result<Ke
     let ring = Keyring::of(files, &config.settings)?;
     if let Some(file) = config.passphrase_file.as_deref().filter(|_| !creates && ring.needs_passphrase()) {
         // Detects a wrong passphrase now instead of at the first start.
-        ring.open_with(Some(&keys::read_passphrase(file)?))?;
+        ring.open(Some(&keys::read_passphrase(file)?))?;
     }
     match test_external(&ring) {
         // A prepared home, such as a pod's, can be completed while its signer is down.

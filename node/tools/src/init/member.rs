@@ -9,19 +9,20 @@ use baton_actors::signing::signer::FileGuard;
 use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_actors::signing::signer::guard::{Guard, Refusal};
 use baton_actors::signing::signer::slot::ChainId;
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_base::home::Home;
+use baton_base::logging::note;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
+use baton_runtime::config::Config;
+use baton_runtime::import::record::Record;
+use baton_runtime::init::args::InitArgs;
+use baton_runtime::keys;
+use baton_runtime::keys::Keyring;
+use baton_runtime::place::put_file;
 
-use crate::config::Config;
-use crate::exit::ExitError;
-use crate::home::Home;
-use crate::import::record::Record;
 use crate::init::adopt::Adopted;
-use crate::init::args::InitArgs;
-use crate::keys::Keyring;
-use crate::logging::note;
-use crate::place::put_file;
-use crate::{genesis, keys};
 
 /// Maximum size of a guard file, in bytes.
 const LIMIT: u64 = 64 << 10;

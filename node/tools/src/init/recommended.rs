@@ -3,11 +3,12 @@
 //! A new chain gets all recommended values. A node of an existing chain gets the recommended limits, but copies the
 //! order, the minimum tip and the DA batching from the home that provides its genesis or key.
 
-use crate::config::recommended::{self, Recommendation, Scope};
-use crate::config::{Config, Flags, table};
-use crate::init::args::InitArgs;
+use baton_base::logging::note;
+use baton_runtime::config::recommended::{self, Recommendation, Scope};
+use baton_runtime::config::{Config, Flags, table};
+use baton_runtime::init::args::InitArgs;
+
 use crate::init::copied::chain_settings;
-use crate::logging::note;
 
 /// Returns whether the home is for a chain that exists.
 pub(super) const fn has_chain(config: &Config, args: &InitArgs) -> bool {

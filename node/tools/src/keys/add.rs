@@ -7,18 +7,17 @@ use baton_actors::signing::signer::audit::Event;
 use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_actors::signing::signer::key::{FileKey, Key};
 use baton_actors::signing::signer::key_file::{self, Kdf};
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
+use baton_base::logging::{note, print};
 use baton_messages::types::Hash;
+use baton_runtime::config::{Settings, signer, table};
+use baton_runtime::keys::layout::{self, KEY_FILE, PublicRecord, SETTINGS_FILE};
+use baton_runtime::keys::ring::{probe_for, service_error};
+use baton_runtime::keys::{Entry, Keyring, KeysError, Source, probe, read_passphrase, record, system_random};
+use baton_runtime::place::{NodeArgs, StoppedNode, absolute_paths};
 use clap::Args;
 use serde_json::json;
-
-use super::layout::{self, KEY_FILE, PublicRecord, SETTINGS_FILE};
-use super::ring::{probe_for, service_error};
-use super::{Entry, Keyring, KeysError, Source, probe, read_passphrase, record, system_random};
-use crate::config::{Settings, signer, table};
-use crate::exit::ExitError;
-use crate::home::Home;
-use crate::logging::{note, print};
-use crate::place::{NodeArgs, StoppedNode, absolute_paths};
 
 /// Maximum number of keys in a home.
 const MAX_KEYS: usize = 8;
@@ -146,7 +145,7 @@ fn add_file(args: &AddArgs, place: &StoppedNode, ring: &Keyring) -> Result<Entry
     let from =
         args.signer_from.as_deref().map(|directory| layout::with_keys_of(home, directory)).transpose()?;
     let key = match &from {
-        Some(from) => super::open(from, &passphrase)?,
+        Some(from) => baton_runtime::keys::open(from, &passphrase)?,
         None => FileKey::generate(&mut system_random()),
     };
     probe(&key)?;

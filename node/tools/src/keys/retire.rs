@@ -3,20 +3,20 @@
 //! The node starts after a crash at any step, and repeating the command completes it.
 
 use baton_actors::signing::signer::audit::Event;
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_messages::chain::Signer;
+use baton_messages::control::Options;
 use baton_messages::types::{Hash, Height};
+use baton_runtime::config::signer;
+use baton_runtime::keys::layout::{self, KEY_FILE, PublicRecord, SETTINGS_FILE};
+use baton_runtime::keys::{Entry, Keyring, Source, record};
+use baton_runtime::place::{NodeArgs, StoppedNode};
+use baton_runtime::{app, this_thread};
 use baton_storage::Store;
-
-use super::layout::{self, KEY_FILE, PublicRecord, SETTINGS_FILE};
-use super::{Entry, Keyring, Source, record};
-use crate::admin::client;
-use crate::admin::keys::KeysStatus;
-use crate::admin::protocol::{Answer, Command};
-use crate::config::signer;
-use crate::exit::ExitError;
-use crate::logging::{note, print};
-use crate::place::{NodeArgs, StoppedNode};
-use crate::{app, this_thread};
+use baton_web::admin::client;
+use baton_web::admin::keys::KeysStatus;
+use baton_web::admin::protocol::{Answer, Command};
 
 /// The reason why a key must stay.
 #[derive(Debug, thiserror::Error)]
@@ -83,7 +83,12 @@ pub fn retire(address: Hash, node: &NodeArgs) -> Result<(), ExitError> {
 
 fn need(place: &StoppedNode, ring: &Keyring, address: Hash) -> Result<Option<Need>, ExitError> {
     let (files, runtime) = (&place.files, this_thread()?);
-    match runtime.block_on(client::ask(files.root(), &files.admin_socket(), Command::Keys)) {
+    match runtime.block_on(client::ask(
+        files.root(),
+        &files.admin_socket(),
+        Command::Keys,
+        Options::default(),
+    )) {
         Ok(Answer::Keys(status)) => need_of_cluster(&status, address),
         Ok(answer) => {
             Err(ExitError::retry_later(format!("the node does not report its keys: {}", answer.words())))

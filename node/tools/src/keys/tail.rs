@@ -3,14 +3,13 @@
 
 use baton_actors::signing::signer::audit::Event;
 use baton_actors::signing::signer::key::Key;
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
 use baton_messages::command::HeaderSignature;
 use baton_messages::types::{Hash, Height};
+use baton_runtime::keys::ring::sign_verified;
+use baton_runtime::keys::{Committed, committed, guard_from_committed, record, show_guard};
 use baton_storage::Reader;
-
-use super::ring::sign_verified;
-use super::{Committed, committed, guard_from_committed, record, show_guard};
-use crate::exit::ExitError;
-use crate::home::Home;
 
 /// Raises the guard to the tip, and returns the signatures of the blocks after the last signed one.
 ///

@@ -7,18 +7,18 @@ use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::files;
 use baton_actors::signing::signer::key_file::{Kdf, Passphrase};
+use baton_base::exit::ExitError;
 use baton_runtime::backup::failed;
+use baton_runtime::config::table;
 use baton_runtime::config::tx_signer::poster_config;
 use baton_runtime::da_account;
+use baton_runtime::keys::{self, layout};
+use baton_runtime::profile::provider;
 
 use super::file::Role;
 use super::nodes::Node;
 use super::secrets::{self, PASSPHRASE};
 use super::{Change, names_in, update};
-use crate::config::table;
-use crate::exit::ExitError;
-use crate::keys::{self, layout};
-use crate::profile::provider;
 
 const DIRECTORY: &str = "keys";
 

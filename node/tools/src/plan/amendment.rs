@@ -3,12 +3,13 @@
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
+use baton_base::exit::ExitError;
+use baton_base::logging::note;
+use baton_runtime::config::table;
+use baton_web::admin::status::Status;
+
 use super::file::{Plan, Role};
 use super::{PlanArgs, chain, draft, script};
-use crate::admin::status::Status;
-use crate::config::table;
-use crate::exit::ExitError;
-use crate::logging::note;
 
 /// A plan whose chain has been created.
 pub(crate) struct PlannedChain {

@@ -6,8 +6,10 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::files;
+use baton_base::exit::ExitError;
 use baton_messages::types::Hash;
 use baton_runtime::deadlines::OPERATORS_FILE;
+use baton_transport::cluster::issuing::{Pair, Validity, make_authority, make_client, make_node};
 use x509_parser::pem::Pem;
 use x509_parser::prelude::GeneralName;
 
@@ -15,8 +17,7 @@ use super::file::Role;
 use super::nodes::Node;
 use super::operators::Operators;
 use super::{Change, chain, secrets, update};
-use crate::exit::ExitError;
-use crate::tls_tool::{self, Pair, TlsToolError, Validity, make_authority, make_client, make_node};
+use crate::tls_tool::{self, TlsToolError};
 
 /// The directory of a node's certificates, in its home.
 pub(super) const TLS_DIRECTORY: &str = "config/tls";

@@ -8,7 +8,22 @@ use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_actors::signing::signer::key_file::Kdf;
+use baton_base::exit::ExitError;
+use baton_base::genesis;
+use baton_base::home::Home;
+use baton_base::logging::note;
+use baton_runtime::app;
 use baton_runtime::backup::failed;
+use baton_runtime::config::recommended::RECOMMENDED;
+use baton_runtime::config::template::partial_template;
+use baton_runtime::config::{Config, Env, Flags, Settings, Source, rules, signer, table};
+use baton_runtime::init::args::FORCED_INCLUSION_EPOCH;
+use baton_runtime::init::args::InitArgs;
+use baton_runtime::keys;
+use baton_runtime::keys::{Keyring, layout};
+use baton_runtime::place::NodeArgs;
+use baton_runtime::profile::keys::{Binding, KEYS, Values, effective, values};
+use baton_runtime::profile::{self, MAX_FILE_BYTES, chain_file};
 use zeroize::Zeroizing;
 
 use super::file::{Plan, Role};
@@ -17,19 +32,7 @@ use super::nodes::Node;
 use super::secrets::{self, PASSPHRASE};
 use super::{Change, accounts, draft, names_in, update};
 use crate::advice::Edition;
-use crate::config::recommended::RECOMMENDED;
-use crate::config::template::partial_template;
-use crate::config::{Config, Env, Flags, Settings, Source, rules, signer, table};
-use crate::exit::ExitError;
-use crate::home::Home;
-use crate::init::args::FORCED_INCLUSION_EPOCH;
-use crate::init::{InitArgs, provide_genesis, provide_key};
-use crate::keys::{Keyring, layout};
-use crate::logging::note;
-use crate::place::NodeArgs;
-use crate::profile::keys::{Binding, KEYS, Values, effective, values};
-use crate::profile::{self, MAX_FILE_BYTES, chain_file};
-use crate::{app, genesis, keys};
+use crate::init::{provide_genesis, provide_key};
 
 const DIRECTORY: &str = "chain";
 const UNFINISHED: &str = "chain.unfinished";
@@ -298,12 +301,7 @@ fn create_engine_file(plan: &Plan, config: &Config, args: &InitArgs) -> Result<(
     if let Some(own) = &plan.chain.eth_genesis {
         update(&kind.path(home, settings), &read_checked(kind, own)?)?;
     }
-    let added = plan.chain.added_flags();
-    let created = if added.is_given() {
-        app.init_with(home, settings, args, &added)
-    } else {
-        app.init(home, settings, args)
-    };
+    let created = app.init(home, settings, args);
     created.map_err(|error| ExitError::config(plan.chain.with_keys(error.message)))
 }
 

@@ -5,11 +5,12 @@
 
 use std::path::Path;
 
+use baton_base::exit::ExitError;
+use baton_runtime::keys::layout;
+
 use super::certificates::{self, TLS_DIRECTORY};
 use super::nodes::Node;
 use super::{chain, hosts};
-use crate::exit::ExitError;
-use crate::keys::layout;
 
 /// The marker in the chain's directory. `host.sh` and `install.sh` remove it too. Earlier releases wrote none.
 pub(super) const MARKER: &str = "draft";

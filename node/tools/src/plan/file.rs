@@ -5,7 +5,12 @@ use std::fmt;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use baton_base::exit::ExitError;
 use baton_messages::roster::Roster;
+use baton_runtime::config::cluster::{is_dialled, is_loopback, is_name};
+use baton_runtime::config::file::{File, read_yaml};
+use baton_runtime::config::{ConfigError, Settings, Source, Warning, similar, table};
+use baton_runtime::profile::keys::{Binding, KEYS};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_yaml_ng::{Mapping, Value as Yaml};
@@ -14,11 +19,6 @@ use super::genesis::Chain;
 use super::operators::Operators;
 use super::services::SshName;
 use super::{spelling, stored};
-use crate::config::cluster::{is_dialled, is_loopback, is_name};
-use crate::config::file::{File, read_yaml};
-use crate::config::{ConfigError, Settings, Source, Warning, similar, table};
-use crate::exit::ExitError;
-use crate::profile::keys::{Binding, KEYS};
 use crate::tls_tool::is_host_name;
 
 /// Maximum number of hosts.
@@ -73,8 +73,10 @@ pub(super) struct Plan {
     pub(super) ssh_by: SshBy,
     /// The path of the included file.
     pub(super) include: Option<PathBuf>,
-    /// The roster's statements for `repair_after` and `prefer_after`, as far as the plan has these keys.
-    times: Vec<String>,
+    /// The roster's statement for `repair_after`, if the plan has that key.
+    repair_after: Option<String>,
+    /// The roster's statement for `prefer_after`, if the plan has that key.
+    prefer_after: Option<String>,
     /// The texts that YAML has read as other numbers.
     pub(super) misread: Vec<Warning>,
     pub(super) warnings: Vec<String>,
@@ -187,21 +189,21 @@ impl Plan {
         let (operators, revoked) = (take("operators"), take("revoked"));
         let ssh_user = take("ssh_user").map(|yaml| typed(file, "ssh_user", yaml)).transpose()?;
         let ssh_by = take("ssh_by").map(|yaml| typed(file, "ssh_by", yaml)).transpose()?.unwrap_or_default();
-        let mut times = vec![];
-        for key in ["repair_after", "prefer_after"] {
-            let Some(time) = take(key) else { continue };
-            times.push(format!(
-                "{} {}",
-                key.replace('_', "-"),
-                spelling::roster_time(typed(file, key, time)?)
-            ));
-            Roster::default().edited(&times).map_err(|rule| refused(&file.source(key), key, &rule))?;
-        }
+        let mut statement = |key: &'static str| -> Result<Option<String>, ExitError> {
+            let Some(time) = take(key) else { return Ok(None) };
+            let statement =
+                format!("{} {}", key.replace('_', "-"), spelling::roster_time(typed(file, key, time)?));
+            Roster::default().edited(&[&statement]).map_err(|rule| refused(&file.source(key), key, &rule))?;
+            Ok(Some(statement))
+        };
+        let (repair_after, prefer_after) = (statement("repair_after")?, statement("prefer_after")?);
         if let Some(engine) = top.get_mut("engine").filter(|engine| engine.is_string()) {
             let is_meant =
                 |name: &&str| engine.as_str().is_some_and(|given| given.eq_ignore_ascii_case(name));
-            let kind =
-                crate::engines::names().into_iter().find(is_meant).map_or_else(|| engine.clone(), Yaml::from);
+            let kind = baton_runtime::engines::names()
+                .into_iter()
+                .find(is_meant)
+                .map_or_else(|| engine.clone(), Yaml::from);
             *engine = Yaml::Mapping([("kind".into(), kind)].into_iter().collect());
         }
         // Unknown keys come first, because a misspelt `hosts` would otherwise be reported as missing.
@@ -252,7 +254,8 @@ impl Plan {
             ssh_user,
             ssh_by,
             include,
-            times,
+            repair_after,
+            prefer_after,
             misread,
             warnings,
             seats,
@@ -291,19 +294,12 @@ impl Plan {
     pub(super) fn roster(&self) -> Vec<String> {
         let members = self.hosts.iter().filter(|host| host.role != Role::Full);
         let members: Vec<_> = members.map(|host| format!("{}={}", host.name, host.priority)).collect();
-        let time = |verb: &str, default: &str| {
-            self.times
-                .iter()
-                .find(|it| it.starts_with(verb))
-                .cloned()
-                .unwrap_or_else(|| format!("{verb} {default}"))
-        };
-        let prefer_after = format!("{}s", Roster::default().prefer_after.as_secs());
+        let default_seconds = Roster::default().prefer_after.as_secs();
         vec![
             "admission named".to_owned(),
             format!("members {}", members.join(" ")),
-            time("repair-after", "off"),
-            time("prefer-after", &prefer_after),
+            self.repair_after.clone().unwrap_or_else(|| "repair-after off".to_owned()),
+            self.prefer_after.clone().unwrap_or_else(|| format!("prefer-after {default_seconds}s")),
         ]
     }
 
@@ -314,7 +310,10 @@ impl Plan {
 
     /// Returns whether the plan asks for self-repair or a preferred leader.
     pub(super) fn needs_roster(&self) -> bool {
-        !self.times.is_empty() || !self.stolen.is_empty() || self.hosts.iter().any(|host| host.priority > 0)
+        self.repair_after.is_some()
+            || self.prefer_after.is_some()
+            || !self.stolen.is_empty()
+            || self.hosts.iter().any(|host| host.priority > 0)
     }
 
     /// Returns whether the nodes serve Ethereum's JSON-RPC.
@@ -343,7 +342,10 @@ impl Plan {
     fn check_chain(&self, file: File<'_>) -> Result<(), ExitError> {
         let refuse = |key: &str, rule: &str| Err(refused(&file.source(key), key, rule));
         let Chain { id, eth_chain_id, fund, eth_genesis, .. } = &self.chain;
-        if id.is_empty() || id != crate::config::text::tidy(id) || crate::config::text::hidden(id).is_some() {
+        if id.is_empty()
+            || id != baton_runtime::config::text::tidy(id)
+            || baton_runtime::config::text::hidden(id).is_some()
+        {
             return refuse("chain.id", "must be a name without invisible characters, like my-chain");
         }
         let ethereum = [
@@ -356,7 +358,7 @@ impl Plan {
             ethereum.into_iter().chain(options).filter_map(|(key, is_set)| is_set.then_some(key)).collect();
         let kind = self.settings.value(table::ENGINE_KIND);
         // An unknown engine comes first, because the rules below would blame the chain's keys for it.
-        let engines = crate::engines::names();
+        let engines = baton_runtime::engines::names();
         if !engines.contains(&kind.as_str()) {
             let rule = format!("is {kind:?}, but engine.kind must be one of {}", engines.join(", "));
             return match &self.settings.setting(table::ENGINE_KIND).source {
@@ -396,9 +398,7 @@ impl Plan {
 
     fn check_hosts(&self, file: File<'_>) -> Result<(), ExitError> {
         for (index, host) in self.hosts.iter().enumerate() {
-            if host.is_spare
-                && (host.role == Role::Full || !self.times.iter().any(|it| it.starts_with("repair")))
-            {
+            if host.is_spare && (host.role == Role::Full || self.repair_after.is_none()) {
                 return Err(host.refused(
                     "is a spare: that needs a member or a witness, and a time like `repair_after: 10m`",
                 ));

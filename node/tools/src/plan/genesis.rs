@@ -3,10 +3,8 @@
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 
+use baton_runtime::init::ethereum::EthereumArgs;
 use serde::Deserialize;
-
-use crate::init::AddedArgs;
-use crate::init::ethereum::EthereumArgs;
 
 /// The values from which the genesis files are created. Most have the name of their flag.
 #[derive(Debug, Deserialize)]
@@ -71,12 +69,6 @@ impl Chain {
             base_fee_elasticity_multiplier: self.base_fee_elasticity_multiplier,
             contract_size_limit: self.contract_size_limit.map(Into::into),
             evolve: self.batch_transactions,
-            ..EthereumArgs::default()
-        }
-    }
-
-    pub(super) fn added_flags(&self) -> AddedArgs {
-        AddedArgs {
             amsterdam: self.amsterdam,
             preinstall: self.preinstall.clone(),
             safe_owners: self.safe_owners.clone(),
@@ -84,6 +76,7 @@ impl Chain {
             sender_list: self.sender_list.clone(),
             sender_list_admin: self.sender_list_admin.clone(),
             listed_senders: self.listed_senders.clone(),
+            ..EthereumArgs::default()
         }
     }
 

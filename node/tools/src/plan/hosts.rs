@@ -2,17 +2,18 @@
 
 use std::path::Path;
 
+use baton_base::exit::ExitError;
+use baton_runtime::config::archive_url::ArchiveUrl;
+use baton_runtime::config::recommended::RECOMMENDED;
+use baton_runtime::config::{Env, Flags, Settings, table};
+use baton_runtime::keys::layout;
+use baton_runtime::profile::chain_file;
+
 use super::chain::{ChainFiles, KeyFiles};
 use super::file::Role;
 use super::nodes::Node;
 use super::{Change, names_in, update};
 use crate::advice::Edition;
-use crate::config::archive_url::ArchiveUrl;
-use crate::config::recommended::RECOMMENDED;
-use crate::config::{Env, Flags, Settings, table};
-use crate::exit::ExitError;
-use crate::keys::layout;
-use crate::profile::chain_file;
 
 const UNIT: &str = include_str!("../../../../contrib/baton.service");
 const INSTALL: &str = include_str!("../../../../contrib/install.sh");

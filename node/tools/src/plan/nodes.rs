@@ -7,17 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
 use baton_messages::types::Hash;
+use baton_runtime::config::cluster::{is_dialled, is_loopback};
+use baton_runtime::config::key::TypedKey;
+use baton_runtime::config::{Config, ConfigError, Settings, Source, Warning, recommended, rules, table};
+use baton_runtime::keys::{layout, parse_address};
 
 use super::certificates::TLS_DIRECTORY;
 use super::file::{Host, Plan, Role};
 use super::listen::{Listen, multiaddr};
-use crate::config::cluster::{is_dialled, is_loopback};
-use crate::config::key::TypedKey;
-use crate::config::{Config, ConfigError, Settings, Source, Warning, recommended, rules, table};
-use crate::exit::ExitError;
-use crate::home::Home;
-use crate::keys::{layout, parse_address};
 
 const RAFT_PORT: u16 = 5001;
 const RPC_PORT: u16 = 7331;
@@ -119,7 +119,7 @@ fn select_branch(all: &mut [Draft<'_>], chain: &Path) -> Result<(), ExitError> {
 fn trust_proposer(all: &mut [Draft<'_>], chain: &Path) -> Result<(), ExitError> {
     let home = Home::new(chain);
     // A new plan has no chain yet, and a damaged one is reported when its files are read.
-    let Ok(genesis) = crate::genesis::load(&home.genesis()) else { return Ok(()) };
+    let Ok(genesis) = baton_base::genesis::load(&home.genesis()) else { return Ok(()) };
     let mut held: BTreeSet<Hash> = layout::added(&home)?.into_iter().collect();
     let members = all.iter().filter(|draft| draft.host.role == Role::Member);
     held.extend(
@@ -230,7 +230,7 @@ impl<'a> Draft<'a> {
         // Only the operator knows whether an external engine keeps its state.
         if advice.contains(&table::NODE_PRUNE_HEADERS.name)
             && draft.settings.value(table::NODE_KEEP_BLOCKS) > 0
-            && crate::app::keeps_state_in_store(&plan.settings.value(table::ENGINE_KIND))
+            && baton_runtime::app::keeps_state_in_store(&plan.settings.value(table::ENGINE_KIND))
         {
             draft.or_set(table::NODE_PRUNE_HEADERS, "true")?;
         }

@@ -21,8 +21,12 @@ use std::fs::File;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_messages::types::Hash;
 use baton_runtime::backup::failed;
+use baton_runtime::config::{Env, Flags, Settings, config_file, table};
+use baton_web::admin::status::Status;
 
 pub use self::args::Operation;
 use self::journal::Journal;
@@ -31,10 +35,6 @@ use self::scratch::Scratch;
 use super::file::{Plan, Role};
 use super::nodes::{self, Node, PeerIds};
 use super::{PlanArgs, accounts, chain, draft, hosts, revisions, starter};
-use crate::admin::status::Status;
-use crate::config::{Env, Flags, Settings, config_file, table};
-use crate::exit::ExitError;
-use crate::logging::{note, print};
 
 const HOST_SCRIPT: &str = include_str!("../../../../contrib/host.sh");
 

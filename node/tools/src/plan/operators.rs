@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
+use baton_base::exit::ExitError;
 use baton_messages::control::AccessRole;
+use baton_runtime::config::cluster::is_name;
+use baton_runtime::config::table;
 
 use super::file::Role;
 use super::hosts::GENERATED;
 use super::nodes::Node;
 use super::update;
-use crate::config::cluster::is_name;
-use crate::config::table;
-use crate::exit::ExitError;
 
 /// Maximum number of operators, and of revoked certificates. The access file then stays below its limit.
 const MAX_ENTRIES: usize = 1000;

@@ -9,11 +9,11 @@
 use std::path::Path;
 
 use baton_actors::signing::signer::files::{self, FileError};
+use baton_base::exit::ExitError;
 use baton_messages::types::Hash;
 
 use super::nodes::Node;
 use super::{names_in, update};
-use crate::exit::ExitError;
 
 const FILE: &str = "revisions";
 /// The first line of a history that may lack earlier revisions. `install.sh` has the same word.

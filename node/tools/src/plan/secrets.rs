@@ -5,16 +5,16 @@ use std::path::Path;
 
 use baton_actors::signing::signer::files::{self, FileError, Overwrite};
 use baton_actors::signing::signer::key_file::{self, Kdf};
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
 use baton_messages::types::Hash;
 use baton_runtime::backup::failed;
+use baton_runtime::config::Settings;
+use baton_runtime::keys::{self, Keyring, KeysError, Source, layout};
 use rand::RngExt;
 use zeroize::Zeroizing;
 
 use super::update;
-use crate::config::Settings;
-use crate::exit::ExitError;
-use crate::home::Home;
-use crate::keys::{self, Keyring, KeysError, Source, layout};
 
 pub(super) const PASSPHRASE: &str = "passphrase";
 /// The new passphrase, while some key files may still have the old one.

@@ -2,13 +2,13 @@
 
 use std::fmt::Write;
 
+use baton_runtime::config::table;
 use serde::Deserialize;
 
 use super::file::{Host, Plan, Role, SshBy};
 use super::hosts::GENERATED;
 use super::listen::IPV6;
 use super::nodes::{ETH_PORT, Node};
-use crate::config::table;
 
 const HAPROXY: &str = include_str!("../../../../contrib/haproxy.cfg");
 const RENEW: &str = include_str!("../../../../contrib/renew.sh");

@@ -1,8 +1,7 @@
 //! Accepts the ways in which people and templates write YAML: merge keys, quoted numbers, `yes`, and `1.5h`.
 
+use baton_runtime::config::value::parse_duration;
 use serde_yaml_ng::{Mapping, Value as Yaml};
-
-use crate::config::value::parse_duration;
 
 /// The keys of `chain` and of a host that take a boolean.
 const SWITCHES: [&str; 2] = ["spare", "batch_transactions"];
@@ -53,7 +52,7 @@ pub(super) fn unquote(mut yaml: Yaml) -> Yaml {
     yaml
 }
 
-/// Converts a duration to a whole number with one unit, which the roster of every release can read.
+/// Converts a duration to a whole number with one unit, which the roster can read.
 pub(super) fn roster_time(text: String) -> String {
     let is_plain = text.strip_suffix(['s', 'm', 'h']).is_some_and(|count| count.parse::<u32>().is_ok());
     match parse_duration(&text) {

@@ -5,18 +5,18 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs, UdpSocket};
 use std::path::PathBuf;
 
 use baton_actors::signing::signer::files::{self, Overwrite};
+use baton_base::exit::ExitError;
+use baton_base::logging::note;
 use clap::Args;
 use rand::RngExt;
 
 use super::file::Plan;
-use crate::exit::ExitError;
-use crate::logging::note;
 use crate::tls_tool::is_host_name;
 
 /// The port of a Celestia node, and of `baton da` in the guides.
 const DA_PORT: u16 = 26658;
 
-/// Write the plan of a new Ethereum chain: a commented file from which `baton cluster plan` sets its machines up.
+/// Arguments of `cluster new`.
 #[derive(Clone, Debug, Args)]
 pub struct StarterArgs {
     /// The IP addresses or host names of three to seven Linux machines with systemd, which you reach over SSH.

@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use baton_base::exit::ExitError;
 use baton_runtime::backup::failed;
 
 use super::file::Plan;
 use super::update;
-use crate::exit::ExitError;
 
 /// The copy of the plan. A file that it refers to has the same name, with the key in front of the extension.
 pub(super) const PLAN: &str = "stored-plan.yaml";
@@ -30,7 +30,7 @@ pub(super) fn write(plan: &Plan, path: &Path, out: &Path) -> Result<(), ExitErro
         if let Some(source) = source {
             update(&out.join(name), &std::fs::read(source).map_err(failed("read", source))?)?;
         } else {
-            crate::keys::layout::remove(&out.join(name))?;
+            baton_runtime::keys::layout::remove(&out.join(name))?;
         }
     }
     Ok(())

@@ -3,13 +3,12 @@
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
+use baton_base::exit::ExitError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height, Tx};
+use baton_runtime::config::{Env, Flags, Settings, config_file};
+use baton_runtime::place::open_options;
 use baton_storage::{Accepted, FIRST_SHARED, OpenOptions, Store, StoreError};
-
-use crate::config::{Env, Flags, Settings, config_file};
-use crate::exit::ExitError;
-use crate::place::open_options;
 
 /// The findings on another member's disk.
 #[derive(Clone, Debug)]

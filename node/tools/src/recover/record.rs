@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use baton_actors::consensus::members::fence::{Evidence, Inspection};
-use baton_actors::vote_store::{VoteStore, VoteStoreError, VoteStores};
+use baton_base::exit::ExitError;
+use baton_base::logging::note;
+use baton_ports::vote_store::{VoteStore, VoteStoreError, VoteStores};
+use baton_runtime::config::Config;
 use baton_storage::{LogIdRecord, Store, SurvivorState};
 use uuid::Uuid;
-
-use crate::config::Config;
-use crate::exit::ExitError;
-use crate::logging::note;
 
 /// A record that does not contradict the recovery.
 pub(super) struct CheckedRecord {

@@ -2,14 +2,13 @@
 
 use baton_actors::retention::archive::Head;
 use baton_actors::support::planner::{self, Missing, Node, Offers, Role, Snapshot, Source};
+use baton_base::exit::ExitError;
+use baton_base::logging::note;
 use baton_messages::types::Height;
+use baton_runtime::config::{Config, table};
+use baton_runtime::{app, this_thread};
 use baton_storage::snapshots::Directory;
 use baton_storage::{RecoverError, Snapshots, Store};
-
-use crate::config::{Config, table};
-use crate::exit::ExitError;
-use crate::logging::note;
-use crate::{app, this_thread};
 
 /// Refuses a member that would wait for blocks or a state for ever. Must be called outside a runtime.
 pub(super) fn check(config: &Config, store: &Store) -> Result<(), ExitError> {

@@ -3,10 +3,9 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use baton_runtime::place::NodeArgs;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Arg, Args, Subcommand};
-
-use crate::place::NodeArgs;
 
 /// Arguments of `signer`.
 #[derive(Clone, Debug, Args)]
@@ -126,7 +125,7 @@ pub(super) fn is_used(setting: &str) -> bool {
 
 fn hide_unused(arg: Arg) -> Arg {
     let name = arg.get_id().as_str();
-    if crate::config::table::find(name).is_some() && !is_used(name) { arg.hide(true) } else { arg }
+    if baton_runtime::config::table::find(name).is_some() && !is_used(name) { arg.hide(true) } else { arg }
 }
 
 fn client(name: &str) -> Result<String, &'static str> {

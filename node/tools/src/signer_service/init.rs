@@ -8,16 +8,16 @@ use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_actors::signing::signer::key::Key;
 use baton_actors::signing::signer::key_file::{self, Kdf};
 use baton_actors::signing::signer::slot::{self, Verdict};
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
 use baton_messages::types::{Hash, Height};
+use baton_runtime::config::template::partial_template;
+use baton_runtime::keys::{self, KeysError, Source};
+use baton_runtime::place::{StoppedNode, absolute_paths, put_file};
 use baton_signers::service::guard::{Defect, GuardError, History};
 
 use super::args::{InitArgs, is_used};
 use super::{Identity, MAX_FILE_BYTES, guard_failure};
-use crate::config::template::partial_template;
-use crate::exit::ExitError;
-use crate::keys::{self, KeysError, Source};
-use crate::logging::{note, print};
-use crate::place::{StoppedNode, absolute_paths, put_file};
 
 pub(super) fn run(args: &InitArgs) -> Result<(), ExitError> {
     let mut node = args.node.clone();

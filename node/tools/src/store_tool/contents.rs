@@ -1,15 +1,15 @@
 //! Chooses the transactions of generated blocks, and checks their times.
 
-use baton_actors::world::Clock;
+use baton_base::exit::ExitError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Height, Tx};
+use baton_ports::world::Clock;
+use baton_runtime::app;
+use baton_runtime::clock::SystemClock;
+use baton_runtime::config::table;
+use baton_runtime::place::StoppedNode;
 
 use super::{GenerateArgs, tx_file};
-use crate::app;
-use crate::clock::SystemClock;
-use crate::config::table;
-use crate::exit::ExitError;
-use crate::place::StoppedNode;
 
 /// A source of each block's transactions. It takes the block's number, counted from 1, and its height.
 pub(super) type BlockTxs = Box<dyn FnMut(u64, Height) -> Vec<Tx>>;

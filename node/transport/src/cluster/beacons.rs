@@ -3,7 +3,7 @@
 //! Each receiver has its own connection for them, so a lost packet of another connection does not delay them. A beacon
 //! is an urgent call that no handler sees and that gets no reply. Its timeout is the sender's silence limit.
 
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use baton_messages::sync::Mutex;
@@ -20,7 +20,7 @@ use crate::cluster::frame::BEACON;
 use crate::cluster::link::Link;
 use crate::cluster::net::Net;
 
-/// Pause after a denial. A release without beacons denies each one as a malformed call.
+/// Pause after a denial, so that a member that takes no beacons is not flooded.
 const DENIAL_PAUSE: Duration = Duration::from_secs(10);
 
 /// The task that sends beacons to one member. Its connection closes with it.
@@ -47,7 +47,7 @@ impl Beacons {
         limit: Duration,
     ) {
         let runtime = self.runtime.get().unwrap_or(&shared.runtime);
-        let mut senders = self.senders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut senders = self.senders.lock();
         senders.retain(|sender| sender.limit == limit && members.contains(&sender.to));
         for to in members {
             if senders.iter().all(|sender| sender.to != to) {

@@ -14,7 +14,6 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::PoisonError;
 
 use baton_messages::sync::Mutex;
 use futures::future::BoxFuture;
@@ -38,14 +37,8 @@ pub struct Boot {
     pub run: Uuid,
 }
 
-#[doc(hidden)]
-pub use self::Boot as Life;
-
 /// The latest boot of each storage, by storage UUID.
 pub type BootRecords = BTreeMap<Uuid, Boot>;
-
-#[doc(hidden)]
-pub use self::BootRecords as Seen;
 
 /// A store that keeps the boot records across restarts.
 pub trait BootStore: Send + Sync + 'static {
@@ -59,9 +52,6 @@ pub trait BootStore: Send + Sync + 'static {
     /// Saves the records durably and atomically.
     fn save(&self, seen: BootRecords) -> BoxFuture<'static, io::Result<()>>;
 }
-
-#[doc(hidden)]
-pub use self::BootStore as Lives;
 
 /// Checks a peer's boot against the records. Returns `true` if the boot is new and should be recorded.
 ///
@@ -105,16 +95,13 @@ pub fn judge(seen: &BootRecords, peer: &Hello) -> Result<bool, Refusal> {
 #[derive(Debug, Default)]
 pub struct MemoryBootStore(Mutex<BootRecords>);
 
-#[doc(hidden)]
-pub use self::MemoryBootStore as MemoryLives;
-
 impl BootStore for MemoryBootStore {
     fn load(&self) -> io::Result<BootRecords> {
-        Ok(self.0.lock().unwrap_or_else(PoisonError::into_inner).clone())
+        Ok(self.0.lock().clone())
     }
 
     fn save(&self, seen: BootRecords) -> BoxFuture<'static, io::Result<()>> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = seen;
+        *self.0.lock() = seen;
         Box::pin(std::future::ready(Ok(())))
     }
 }
@@ -124,9 +111,6 @@ impl BootStore for MemoryBootStore {
 pub struct FileBootStore {
     path: PathBuf,
 }
-
-#[doc(hidden)]
-pub use self::FileBootStore as FileLives;
 
 impl FileBootStore {
     /// Creates a store at `path`. The file does not need to exist yet.

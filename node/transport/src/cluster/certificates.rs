@@ -5,7 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_ports::signer::files::{read_private, read_public, utf8};
+use baton_messages::text::decode_lossy;
+use baton_ports::signer::files::{read_private, read_public};
 use baton_ports::world::World;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
@@ -37,9 +38,6 @@ pub struct CertificateInfo {
     pub ends: i64,
 }
 
-#[doc(hidden)]
-pub use self::CertificateInfo as Said;
-
 pub fn read_certificate(certificate: &[u8]) -> Result<CertificateInfo, String> {
     use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
     let (_, parsed) = X509Certificate::from_der(certificate).map_err(|error| error.to_string())?;
@@ -50,16 +48,6 @@ pub fn read_certificate(certificate: &[u8]) -> Result<CertificateInfo, String> {
         _ => None,
     });
     Ok(CertificateInfo { names: names.collect(), ends: parsed.validity().not_after.timestamp() })
-}
-
-/// Reads all certificates in a PEM file.
-///
-/// # Errors
-///
-/// Returns an error if the file is unreadable, or has no certificate or an invalid one.
-pub fn read_certificates(path: &Path) -> Result<Vec<CertificateInfo>, TlsError> {
-    let invalid = |reason| TlsError::Content { path: path.to_owned(), what: "certificate", reason };
-    read_chain(path)?.iter().map(|certificate| read_certificate(certificate).map_err(invalid)).collect()
 }
 
 /// Provides the node's clock to rustls for certificate validation.
@@ -237,7 +225,7 @@ pub(crate) fn read_roots(path: &Path) -> Result<RootCertStore, TlsError> {
 
 /// Trims whitespace around each line, such as the indentation of a PEM block copied from a YAML file.
 fn tidy(pem: Zeroizing<Vec<u8>>) -> Zeroizing<Vec<u8>> {
-    let pem = utf8(pem);
+    let pem = Zeroizing::new(decode_lossy(&pem).into_owned().into_bytes());
     let mut tidy = Zeroizing::new(Vec::with_capacity(pem.len() + 1));
     for line in pem.split(|byte| *byte == b'\n') {
         tidy.extend_from_slice(line.trim_ascii());

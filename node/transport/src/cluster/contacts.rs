@@ -2,7 +2,6 @@
 //! connection.
 
 use std::collections::BTreeMap;
-use std::sync::PoisonError;
 
 use baton_messages::sync::Mutex;
 use tracing::{debug, info};
@@ -56,7 +55,7 @@ impl Contacts {
     /// Updates a member's entry and returns whether to log the change. An empty `name` is ignored: it stands
     /// for a node that was dialled by address only and is not a member yet.
     fn change(&self, name: &str, change: impl FnOnce(&mut Contact) -> bool) -> bool {
-        let mut contacts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut contacts = self.0.lock();
         !name.is_empty() && change(contacts.entry(name.to_owned()).or_default())
     }
 }
@@ -67,7 +66,7 @@ mod tests {
     use crate::cluster::breakage::CLOSED;
 
     fn reached(contacts: &Contacts) -> Option<bool> {
-        contacts.0.lock().unwrap()["n2"].reached
+        contacts.0.lock()["n2"].reached
     }
 
     #[test]

@@ -7,7 +7,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -172,7 +172,7 @@ impl Gate {
     }
 
     fn peer_table(&self) -> MutexGuard<'_, PeerTable> {
-        self.peer_table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.peer_table.lock()
     }
 
     /// Returns this node's hello for `class`, with the current cluster id.
@@ -194,13 +194,13 @@ impl Gate {
 
     /// Sets the lookup that is used to check peers' names against the membership.
     pub(super) fn know(&self, names: Option<Names>) {
-        *self.names.lock().unwrap_or_else(PoisonError::into_inner) = names;
+        *self.names.lock() = names;
     }
 
     /// Sets the callback that runs when a peer closes its last connection. Such a close suggests that the
     /// peer's process has exited.
     pub(super) fn watch(&self, gone: Option<Gone>) {
-        *self.gone.lock().unwrap_or_else(PoisonError::into_inner) = gone;
+        *self.gone.lock() = gone;
     }
 
     /// Returns the refusal for a certificate with these names and fingerprint, if it is revoked.
@@ -241,7 +241,7 @@ impl Gate {
     }
 
     fn notify_gone(&self, storage: Uuid) {
-        let gone = self.gone.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let gone = self.gone.lock().clone();
         if let Some(gone) = gone.filter(|_| !self.closing.is_cancelled()) {
             gone(storage);
         }
@@ -257,7 +257,7 @@ impl Gate {
     /// Makes room for a new storage if the boot records are full. Keeps only the records of members and of
     /// connected peers. Does nothing while the membership is unknown.
     fn make_room(&self, storage: Uuid) {
-        let Some(names) = self.names.lock().unwrap_or_else(PoisonError::into_inner).clone() else { return };
+        let Some(names) = self.names.lock().clone() else { return };
         if names(self.own.storage).is_none() {
             return;
         }
@@ -274,7 +274,7 @@ impl Gate {
     /// Such a peer may be running on a copy of the member's disk. Its boot must not be recorded as a restart
     /// of the real member.
     fn compare_name(&self, peer: &Hello) -> Result<(), Refusal> {
-        let names = self.names.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let names = self.names.lock().clone();
         match names.and_then(|names| names(peer.storage)) {
             Some(known) if !known.eq_ignore_ascii_case(&peer.name) => {
                 let reason = format!(

@@ -180,12 +180,6 @@ impl Cause {
     pub const fn is_reportable(self) -> bool {
         !matches!(self, Self::Malformed | Self::Slow | Self::Closed)
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn is_telling(self) -> bool {
-        self.is_reportable()
-    }
 }
 
 /// The cause and explanation of a refused connection.
@@ -217,12 +211,6 @@ impl Refusal {
             Some(Self::new(cause, reason))
         });
         known.unwrap_or_else(|| Self::new(Cause::Other, text))
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn told(text: &str) -> Self {
-        Self::parse(text)
     }
 }
 

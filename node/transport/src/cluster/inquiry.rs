@@ -7,8 +7,7 @@
 //!                             ◀───── answer | denied
 //! ```
 //!
-//! Both nodes need a certificate of the cluster's authority. Earlier versions refuse the class as malformed, and
-//! neither log nor audit that refusal.
+//! Both nodes need a certificate of the cluster's authority.
 
 use std::io;
 use std::net::SocketAddr;

@@ -2,8 +2,8 @@
 //! of concurrent calls and passes them to a `Dialler` task, which connects on demand.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -58,7 +58,7 @@ pub(super) struct Pending(Arc<Mutex<BTreeMap<u64, PendingCall>>>);
 
 impl Pending {
     pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, PendingCall>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn take(&self, id: u64) -> Option<PendingCall> {

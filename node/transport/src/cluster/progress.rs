@@ -4,7 +4,7 @@
 //! reads the replies itself. For a request, the accepting node sends *receipts*.
 
 use std::future::poll_fn;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::sync::Mutex;
 use baton_ports::transport::progress::PROGRESS_INTERVAL;
@@ -26,11 +26,11 @@ pub(super) struct Progress(Arc<Mutex<Option<Instant>>>);
 
 impl Progress {
     pub(super) fn record(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.0.lock() = Some(Instant::now());
     }
 
     pub(super) fn last(&self) -> Option<Instant> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock()
     }
 }
 

@@ -2,7 +2,7 @@
 //! minute.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::sync::Mutex;
@@ -81,7 +81,7 @@ impl Refusals {
             Some(name) => format!("{} {} {host} {name}", by.name(), cause.name()),
             None => format!("{} {}", by.name(), cause.name()),
         };
-        let noted = self.limiter.lock().unwrap_or_else(PoisonError::into_inner).note(Instant::now(), key);
+        let noted = self.limiter.lock().note(Instant::now(), key);
         let Some(repeated) = noted else {
             debug!(by = by.name(), cause = cause.name(), reason = %refusal.reason, address = %peer_info.address, name,
                 "cluster handshake refused again");
@@ -156,7 +156,7 @@ mod tests {
     async fn unnamed_strangers_get_one_audit_line_per_minute() {
         let lines: Arc<Mutex<Vec<Refused>>> = Arc::default();
         let record = lines.clone();
-        let audit: Audit = Arc::new(move |refused| record.lock().unwrap().push(refused));
+        let audit: Audit = Arc::new(move |refused| record.lock().push(refused));
         let refusals = Refusals::new(Some(audit), Metrics::default());
         let refusal = Refusal::new(Cause::Certificate, "its certificate is not accepted");
         let note = |address: String, name: Option<&str>| {
@@ -166,10 +166,10 @@ mod tests {
         for host in 0..=255 {
             note(format!("10.0.0.{host}:7"), None);
         }
-        assert_eq!(lines.lock().unwrap().len(), 1);
+        assert_eq!(lines.lock().len(), 1);
         note("10.0.0.1:7".to_owned(), Some("n1"));
         note("10.0.0.2:7".to_owned(), Some("n2"));
-        assert_eq!(lines.lock().unwrap().len(), 3, "members are told apart");
+        assert_eq!(lines.lock().len(), 3, "members are told apart");
     }
 
     #[tokio::test(start_paused = true)]

@@ -3,8 +3,9 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use baton_base::exit::ExitError;
+
 use crate::cluster::tls::Files;
-use crate::exit::ExitError;
 
 /// How connections are protected.
 #[derive(Clone, Debug, PartialEq, Eq)]

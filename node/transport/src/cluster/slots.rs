@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::sync::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
@@ -67,7 +67,7 @@ impl InboundSlots {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Allocates a slot for a new connection, evicting an older pending handshake if necessary.

@@ -88,7 +88,7 @@ impl Spec {
         let told: Arc<Mutex<Vec<Refused>>> = Arc::default();
         let audit: Audit = {
             let told = told.clone();
-            Arc::new(move |refused| told.lock().unwrap().push(refused))
+            Arc::new(move |refused| told.lock().push(refused))
         };
         let metrics = Metrics::default();
         let parts = Parts {
@@ -163,7 +163,7 @@ impl<N: Net> Node<N> {
     }
 
     fn audited_refusals(&self) -> Vec<(metrics::By, Cause)> {
-        self.told.lock().unwrap().iter().map(|refused| (refused.by, refused.cause)).collect()
+        self.told.lock().iter().map(|refused| (refused.by, refused.cause)).collect()
     }
 
     fn refusals(&self, by: metrics::By, cause: Cause) -> u64 {

@@ -8,23 +8,21 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::PoisonError;
 use std::time::Duration;
 
+use baton_base::exit::{ExitCode, ExitError};
 use baton_messages::sync::Mutex;
 use baton_messages::types::Hash;
 use baton_ports::signer::files::FileError;
 use baton_ports::world::World;
 use tokio::time::Instant;
-use tokio_rustls::rustls;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::{TlsAcceptor, TlsConnector, rustls};
 use tracing::{error, info, warn};
 
 use crate::cluster::certificates::{Loaded, Stamps, load, read_certificate, stamps};
 use crate::cluster::hello::{Cause, Refusal};
 use crate::cluster::metrics::{By, Metrics, ReloadLabels};
-use crate::exit::{ExitCode, ExitError};
 
 /// Interval between retries after the files failed to load. If the files change, they are reloaded without
 /// this delay.
@@ -163,7 +161,7 @@ impl Tls {
     }
 
     fn lock(&self) -> baton_messages::sync::MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Reloads the files if they have changed, and updates the expiry metric.
@@ -254,8 +252,7 @@ pub(super) fn server_name(member: &str) -> ServerName<'static> {
 
 /// Converts a TLS error to a refusal and the side that refused. Returns `None` for other I/O errors.
 pub(super) fn as_refusal(error: &io::Error) -> Option<(By, Refusal)> {
-    use rustls::AlertDescription as Alert;
-    use rustls::Error as Tls;
+    use rustls::{AlertDescription as Alert, Error as Tls};
     let tls = error.get_ref()?.downcast_ref::<Tls>()?;
     Some(match tls {
         Tls::InvalidCertificate(_) | Tls::NoCertificatesPresented => {

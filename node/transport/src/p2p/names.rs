@@ -6,7 +6,7 @@
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -120,7 +120,7 @@ fn candidates(address: &Multiaddr, found: &[IpAddr]) -> Vec<Multiaddr> {
 }
 
 fn lock<C>(inner: &Mutex<Boxed<C>>) -> MutexGuard<'_, Boxed<C>> {
-    inner.lock().unwrap_or_else(PoisonError::into_inner)
+    inner.lock()
 }
 
 #[cfg(test)]

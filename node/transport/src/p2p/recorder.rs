@@ -92,7 +92,7 @@ struct GossipRecorder(Arc<Mutex<Vec<PubsubMessage>>>);
 impl DataTransform for GossipRecorder {
     fn inbound_transform(&self, raw: RawMessage) -> io::Result<gossipsub::Message> {
         let RawMessage { source, data, sequence_number, topic, signature, key, .. } = raw;
-        self.0.lock().unwrap().push(PubsubMessage {
+        self.0.lock().push(PubsubMessage {
             from: source.map(|source| source.to_bytes()),
             data: Some(data.clone()),
             seqno: sequence_number.map(|number| number.to_be_bytes().to_vec()),
@@ -165,7 +165,7 @@ async fn a_running_node_is_recorded() {
     let mut open = vec![];
     let (mut answers, mut asked) = (vec![], false);
     let recording = async {
-        while answers.len() < 2 * requests.len() || keep.0.lock().unwrap().len() < 2 * MESSAGES_PER_SERVICE {
+        while answers.len() < 2 * requests.len() || keep.0.lock().len() < 2 * MESSAGES_PER_SERVICE {
             let event = swarm.select_next_some().await;
             let SwarmEvent::Behaviour(event) = event else { continue };
             match event {
@@ -191,7 +191,7 @@ async fn a_running_node_is_recorded() {
         }
     };
     timeout(Duration::from_secs(120), recording).await.expect("a node that runs says something");
-    let kept = keep.0.lock().unwrap();
+    let kept = keep.0.lock();
     for message in kept.iter() {
         println!("RECORDED gossip {}", hex::encode(message.encode_to_vec()));
     }

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 use super::behaviour::{Behaviour, BehaviourEvent, topic};
 use super::host::Host;
-use super::{Announced, Config, Error, Metrics, open, open_announcing, peer_id};
+use super::{Announced, Config, Error, Metrics, open, peer_id};
 
 /// A running swarm, with the test in the role of the actor.
 struct Swarm {
@@ -47,7 +47,7 @@ impl Swarm {
 
     async fn with(config: Config, chain_id: &str, seed: u8, metrics: Metrics) -> Self {
         let key = FileKey::from_seed(&[seed; 32]);
-        let parts = open(&config, &key, chain_id, metrics).await.unwrap();
+        let parts = open(&config, &key, chain_id, metrics, None, Announced::default()).await.unwrap();
         let (network, events) = (parts.network, parts.events);
         let mut swarm = Self { id: peer_id(&key), address: String::new(), network, events };
         swarm.address = swarm
@@ -424,10 +424,16 @@ async fn a_used_or_unsupported_listen_address_is_an_error() {
     let taken = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let listen = format!("/ip4/127.0.0.1/tcp/{}", taken.local_addr().unwrap().port());
     let config = Config { listen: listen.parse().unwrap(), ..config() };
-    let error = open(&config, &FileKey::from_seed(&[1; 32]), "c", Metrics::default()).await.unwrap_err();
+    let error =
+        open(&config, &FileKey::from_seed(&[1; 32]), "c", Metrics::default(), None, Announced::default())
+            .await
+            .unwrap_err();
     assert!(matches!(error, Error::Listen { .. }) && error.to_string().contains(&listen), "{error}");
     let udp = Config { listen: "/ip4/127.0.0.1/udp/0/quic-v1".parse().unwrap(), ..config };
-    let error = open(&udp, &FileKey::from_seed(&[1; 32]), "c", Metrics::default()).await.unwrap_err();
+    let error =
+        open(&udp, &FileKey::from_seed(&[1; 32]), "c", Metrics::default(), None, Announced::default())
+            .await
+            .unwrap_err();
     assert!(matches!(error, Error::Listen { .. }), "{error}");
 }
 
@@ -435,8 +441,16 @@ async fn a_used_or_unsupported_listen_address_is_an_error() {
 async fn nodes_of_a_chain_discover_each_other_through_a_common_peer() {
     async fn discovering(seed: u8) -> Swarm {
         let key = FileKey::from_seed(&[seed; 32]);
-        let parts =
-            open(&Config { discovers: true, ..config() }, &key, "c", Metrics::default()).await.unwrap();
+        let parts = open(
+            &Config { discovers: true, ..config() },
+            &key,
+            "c",
+            Metrics::default(),
+            None,
+            Announced::default(),
+        )
+        .await
+        .unwrap();
         let mut swarm =
             Swarm { id: peer_id(&key), address: String::new(), network: parts.network, events: parts.events };
         swarm.address = swarm
@@ -480,7 +494,7 @@ async fn peers_learn_only_the_announced_address() {
     let public = "/ip4/127.0.0.2/tcp/7676";
     let announced = Announced::parse(&[public.to_owned()]).unwrap();
     let key = FileKey::from_seed(&[1; 32]);
-    let parts = open_announcing(&config(), &key, "c", Metrics::default(), None, announced).await.unwrap();
+    let parts = open(&config(), &key, "c", Metrics::default(), None, announced).await.unwrap();
     let mut hidden =
         Swarm { id: peer_id(&key), address: String::new(), network: parts.network, events: parts.events };
     hidden.address = hidden

@@ -40,6 +40,13 @@ mod tests {
         Command::Change { change: Change::Remove { name: "b".to_owned() }, version: None, force, dry_run }
     }
 
+    fn roster(statements: &[&str]) -> Command {
+        Command::Roster {
+            statements: statements.iter().map(ToString::to_string).collect(),
+            reason: String::new(),
+        }
+    }
+
     #[test]
     fn each_command_requires_its_role() {
         use AccessRole::{Admin, BreakGlass, Operator, Viewer};
@@ -50,6 +57,10 @@ mod tests {
             (Command::LogLevel { to: None }, Viewer),
             (Command::LogLevel { to: Some("debug".to_owned()) }, Operator),
             (Command::PrepareHandOff { to: None }, Operator),
+            (Command::Retention, Viewer),
+            (roster(&[]), Viewer),
+            (roster(&["revoke a"]), Admin),
+            (Command::Diagnostics, Operator),
             (Command::Resume, Operator),
             (Command::QueueList { from: Default::default(), limit: 1 }, Operator),
             (Command::Checkpoint, Admin),

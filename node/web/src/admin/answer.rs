@@ -4,11 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Message, Recipient};
+use baton_base::logging;
 use baton_messages::cluster::{
     ChangeError, ChangeMembers, CommandAudited, CompareSettings, HandOff, Pause, PlanChange, PrepareStop,
     Repost, Resume,
 };
+use baton_messages::control::Principal;
 use baton_messages::history::CompareHistory;
+use baton_messages::key_proof::ProveKey;
 use baton_messages::reason;
 use baton_messages::settings::AdoptSettings;
 use baton_messages::snapshot::TakeSnapshot;
@@ -25,7 +28,7 @@ use crate::admin::protocol::{Answer, Change, Command, Kind, Refusal};
 use crate::admin::queue::Queue;
 use crate::admin::routing::Control;
 use crate::admin::status::{Status, status};
-use crate::logging;
+use crate::admin::{diagnostics, roster};
 use crate::pool::PoolGauges;
 use crate::spending::SpendingFeed;
 
@@ -95,24 +98,6 @@ pub struct Timeouts {
     pub change: Duration,
 }
 
-#[doc(hidden)]
-pub use self::Timeouts as Patience;
-
-/// The process at the other end of the admin socket.
-#[deprecated(note = "use `Principal::Local`")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Peer {
-    pub uid: u32,
-    pub pid: Option<i32>,
-}
-
-#[allow(deprecated, reason = "the conversion to its replacement")]
-impl From<Peer> for baton_messages::control::Principal {
-    fn from(Peer { uid, pid }: Peer) -> Self {
-        Self::Local { uid, pid }
-    }
-}
-
 impl Default for Timeouts {
     fn default() -> Self {
         Self { look: Duration::from_secs(3), change: Duration::from_secs(60) }
@@ -133,12 +118,9 @@ pub struct AdminService {
     pub spending: Option<SpendingFeed>,
 }
 
-#[doc(hidden)]
-pub use self::AdminService as Desk;
-
 impl AdminService {
     /// Executes an authorised command on this member.
-    pub(super) async fn execute(&self, command: Command) -> Result<Answer, Refusal> {
+    pub(super) async fn execute(&self, command: Command, principal: &Principal) -> Result<Answer, Refusal> {
         let Links {
             node_status, settings, plan, hand_off, pause, resume, prepare_stop, change, repost, ..
         } = &self.links;
@@ -156,8 +138,7 @@ impl AdminService {
                 let mut status =
                     Status { maintenance, pool, spending, signing, ..status(&self.node, &found) };
                 for line in status.members.iter_mut().filter(|line| roster.revokes(&line.name)) {
-                    line.reasons
-                        .push(reason::Kind::Connections.because("the roster revokes its name").to_string());
+                    line.reasons.push(reason::Kind::Connections.because("the roster revokes its name"));
                     line.eligible = Some(false);
                 }
                 Ok(Answer::Status(Box::new(status)))
@@ -256,6 +237,20 @@ impl AdminService {
                 let version = ask("raft", change, message, long).await??.0;
                 Ok(Answer::Changed { version })
             }
+            Command::Roster { statements, reason } => {
+                let roster = if statements.is_empty() {
+                    self.roster().unwrap_or_default()
+                } else {
+                    self.publish_roster(roster::Request { roster: statements, reason }, principal.clone())
+                        .await?
+                };
+                Ok(Answer::Roster(Box::new(roster::Report { roster, operators: None })))
+            }
+            Command::ProveKey { address, challenge } => {
+                Ok(Answer::KeyProof(self.prove_key(ProveKey { address, challenge }).await?))
+            }
+            Command::Retention => Ok(Answer::Retention(Box::new(self.retention()?))),
+            Command::Diagnostics => Ok(Answer::Diagnostics(diagnostics::report().await?)),
         }
     }
 
@@ -263,9 +258,9 @@ impl AdminService {
     async fn check_restart(&self) -> Result<(), Refusal> {
         let found =
             ask("the status board", &self.links.node_status, GetNodeStatus, self.patience.look).await?;
-        let mut reasons = found.supervisor.iter().flat_map(|view| &view.eligibility.reasons);
-        let unusable = reasons.find(|it| reason::Kind::of(it) == reason::Kind::Files);
-        unusable.map_or(Ok(()), |reason| Err(Refusal::new(Kind::Refused, reason.clone())))
+        let unusable =
+            found.supervisor.as_ref().and_then(|view| view.eligibility.reason(reason::Kind::Files));
+        unusable.map_or(Ok(()), |reason| Err(Refusal::new(Kind::Refused, reason.to_string())))
     }
 
     /// Refuses to give a vote to a learner that could not take over. Raft checks its lag.

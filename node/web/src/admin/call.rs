@@ -6,13 +6,12 @@ use baton_messages::status::NodeChanged;
 use serde::{Deserialize, Serialize};
 use tracing::{debug, info, warn};
 
-use crate::admin::action::{self, Action, Outcome};
+use crate::admin::access::authorise;
 use crate::admin::answer::{AdminService, MAX_TEXT_BYTES, OUTCOME_REQUESTED, check_limits};
-use crate::admin::diagnostics;
 use crate::admin::protocol::{Answer, Command, Kind, Refusal};
 
-/// Maximum length of a command in the audit log, in characters. It fits the ids of the largest drop.
-pub(super) const MAX_AUDITED_CHARS: usize = 8 << 10;
+/// Maximum length of a command in the audit log, in bytes. It fits the ids of the largest drop.
+const MAX_AUDITED_BYTES: usize = 8 << 10;
 
 /// A command with its options and its sender.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,10 +34,10 @@ impl Call {
             words = format!("{words}: {reason}");
         }
         CommandAudited {
-            command: words.chars().take(MAX_AUDITED_CHARS).collect(),
+            command: words[..words.floor_char_boundary(MAX_AUDITED_BYTES)].to_owned(),
             principal: self.principal.clone(),
             via: self.via.clone(),
-            requester: requester.chars().take(MAX_TEXT_BYTES).collect(),
+            requester: requester[..requester.floor_char_boundary(MAX_TEXT_BYTES)].to_owned(),
             outcome: outcome.to_owned(),
         }
     }
@@ -61,60 +60,42 @@ impl AdminService {
     /// during execution. The second event records the outcome. If the first event cannot be written, a remote
     /// command is refused, but a local one runs: a full disk must not block a hand-off.
     pub async fn answer(&self, call: Call) -> Answer {
-        let principal = call.principal.clone();
-        action::released(self.perform(Action::Command(Box::new(call)), &principal).await)
-    }
-
-    /// Authorises, audits and runs any action, as [`Self::answer`] describes.
-    pub(crate) async fn perform(&self, action: Action, principal: &Principal) -> Result<Outcome, Refusal> {
-        if let Err(refusal) = self.check_revocation(principal).and(action.authorise(principal)) {
-            let result = Err(refusal);
-            self.audit(action.event(principal, &action::words(&result))).await;
-            return result;
+        let Call { command, options, principal, via } = &call;
+        if let Err(refusal) = self.check_revocation(principal).and(authorise(principal, command, options)) {
+            let answer = Answer::Refused(refusal);
+            self.audit(call.event(&answer.words())).await;
+            return answer;
         }
-        if !action.is_mutating() {
-            return self.run(action, principal).await;
+        if !command.is_mutating() {
+            return self.run(call).await;
         }
-        let event = action.event(principal, OUTCOME_REQUESTED);
+        let event = call.event(OUTCOME_REQUESTED);
         if !self.audit(event.clone()).await && principal.is_remote() {
             let message = format!(
                 "{} cannot write its audit events: use another member, or the admin socket",
                 self.node
             );
-            return Err(Refusal::new(Kind::Unrecorded, message));
+            return Answer::Refused(Refusal::new(Kind::Unrecorded, message));
         }
-        let is_forced = action.is_forced();
+        // A forwarded command was counted by the member that received it.
+        let is_forced = via.is_none() && (command.is_forced() || options.force);
         if is_forced {
             self.count_forced(&event);
         }
-        let result = self.run(action, principal).await;
+        let answer = self.run(call).await;
         // Invalidate the cached status before replying, so that the client's next query sees the change.
         self.links.changed.do_send(NodeChanged);
-        self.audit(CommandAudited { outcome: action::words(&result), ..event.clone() }).await;
-        if is_forced && matches!(result, Ok(Outcome::Answer(Answer::Stopping))) {
+        self.audit(CommandAudited { outcome: answer.words(), ..event.clone() }).await;
+        if is_forced && answer == Answer::Stopping {
             self.announce_forced_stop(event).await;
         }
-        result
+        answer
     }
 
-    async fn run(&self, action: Action, principal: &Principal) -> Result<Outcome, Refusal> {
-        match action {
-            Action::Command(call) => {
-                call.check_limits()?;
-                match self.route(*call).await? {
-                    Answer::Refused(refusal) => Err(refusal),
-                    answer => Ok(Outcome::Answer(answer)),
-                }
-            }
-            Action::Roster(request) if request.roster.is_empty() => {
-                Ok(Outcome::Roster(self.roster().unwrap_or_default()))
-            }
-            Action::Roster(request) => {
-                self.publish_roster(request, principal.clone()).await.map(Outcome::Roster)
-            }
-            Action::ProveKey(request) => self.prove_key(request).await.map(Outcome::Proof),
-            Action::Retention => self.retention().map(Outcome::Retention),
-            Action::Diagnostics => diagnostics::report().await.map(Outcome::Diagnostics),
+    async fn run(&self, call: Call) -> Answer {
+        match call.check_limits() {
+            Ok(()) => self.route(call).await.unwrap_or_else(Answer::Refused),
+            Err(refusal) => Answer::Refused(refusal),
         }
     }
 

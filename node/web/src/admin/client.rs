@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use crate::admin::protocol::{Answer, Command, MAX_LINE_BYTES, Request, Response, VERSION};
 use crate::admin::queue::MAX_TXS_LINE_BYTES;
 use crate::admin::socket::ShortPath;
+use crate::admin::{key_proof, plain};
 
 /// Default response timeout. It exceeds all of the node's internal timeouts.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(90);
@@ -65,16 +66,7 @@ pub enum Error {
 ///
 /// Returns an error if the node is unreachable, does not respond in time, or uses a different protocol
 /// version.
-pub async fn ask(home: &Path, path: &Path, command: Command) -> Result<Answer, Error> {
-    ask_with(home, path, command, Options::default()).await
-}
-
-/// Like [`ask`], with options.
-///
-/// # Errors
-///
-/// Returns the same errors as [`ask`].
-pub async fn ask_with(home: &Path, path: &Path, command: Command, options: Options) -> Result<Answer, Error> {
+pub async fn ask(home: &Path, path: &Path, command: Command, options: Options) -> Result<Answer, Error> {
     let short = ShortPath::to(path).map_err(|error| unreachable(home, path, error))?;
     let stream = UnixStream::connect(short.path()).await.map_err(|error| unreachable(home, path, error))?;
     let within = reply_timeout(&command);
@@ -86,32 +78,18 @@ pub async fn ask_with(home: &Path, path: &Path, command: Command, options: Optio
     }
 }
 
-/// Sends one line of JSON, and returns the response line.
-///
-/// # Errors
-///
-/// Returns an error if the node is unreachable or does not respond in time.
-#[doc(hidden)]
-pub async fn ask_line(home: &Path, path: &Path, request: &serde_json::Value) -> Result<Vec<u8>, Error> {
-    let short = ShortPath::to(path).map_err(|error| unreachable(home, path, error))?;
-    let mut stream =
-        UnixStream::connect(short.path()).await.map_err(|error| unreachable(home, path, error))?;
-    let mut line = vec![];
-    let exchange = async {
-        stream.write_all(format!("{request}\n").as_bytes()).await?;
-        BufReader::new(stream.take(MAX_RESPONSE_BYTES)).read_until(b'\n', &mut line).await
-    };
-    match timeout(COMMAND_TIMEOUT, exchange).await.map_err(|_| Error::TimedOut(COMMAND_TIMEOUT))? {
-        Ok(0) => Err(Error::Broken(io::ErrorKind::UnexpectedEof.into())),
-        read => read.map(|_| line).map_err(Error::Broken),
-    }
-}
-
 /// Returns how long a client waits for the response to a command.
 #[must_use]
 pub const fn reply_timeout(command: &Command) -> Duration {
     match command {
-        Command::Status | Command::Settings | Command::Keys | Command::CanStop => QUERY_TIMEOUT,
+        Command::Status
+        | Command::Settings
+        | Command::Keys
+        | Command::CanStop
+        | Command::Retention
+        | Command::Diagnostics => QUERY_TIMEOUT,
+        Command::Roster { statements, .. } if statements.is_empty() => QUERY_TIMEOUT,
+        Command::ProveKey { .. } => key_proof::SIGN_WITHIN.saturating_mul(2),
         _ => COMMAND_TIMEOUT,
     }
 }
@@ -128,7 +106,11 @@ async fn exchange(mut stream: UnixStream, command: Command, options: Options) ->
         Command::QueueList { .. } => MAX_TXS_LINE_BYTES as u64,
         _ => MAX_RESPONSE_BYTES,
     };
-    let mut line = serde_json::to_vec(&Request { v: VERSION, command, options })?;
+    let plain_request = plain::request(&command);
+    let mut line = match &plain_request {
+        Some((_, request)) => serde_json::to_vec(request)?,
+        None => serde_json::to_vec(&Request { v: VERSION, command: command.clone(), options })?,
+    };
     line.push(b'\n');
     stream.write_all(&line).await?;
     let mut answer = vec![];
@@ -136,6 +118,9 @@ async fn exchange(mut stream: UnixStream, command: Command, options: Options) ->
     from.read_until(b'\n', &mut answer).await?;
     if answer.is_empty() {
         return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    if plain_request.is_some() {
+        return Ok(Response { v: VERSION, answer: plain::parse_reply(&command, &answer)? });
     }
     let response: Response = serde_json::from_slice(&answer)?;
     if response.answer == Answer::Stopping {

@@ -92,6 +92,17 @@ commands! {
     QueueDrop { ids, reason }            => Admin,      Leader,        Mutation,   [reason], ("queue drop {}{}", in_hex(ids), suffix(reason));
     AdoptSettings { name, force: false } => Admin,      Leader,        Mutation,   [name],   ("adopt the settings of {name}");
     AdoptSettings { name, force: true }  => BreakGlass, Leader,        Mutation,   [name],   ("adopt the settings of {name} by force");
+    Retention                            => Viewer,     Local,         Query,      [],       ("retention");
+    // Warnings name clients and their addresses, which the status hides from viewers.
+    Diagnostics                          => Operator,   Local,         Query,      [],       ("diagnostics");
+    // A proof has no effect without the admin's transaction.
+    ProveKey { .. }                      => Viewer,     Local,         Query,      [],       ("prove a key");
+    Roster { statements, reason } =>
+        if statements.is_empty() { Viewer } else { Admin },
+        AnyMember,
+        if statements.is_empty() { Query } else { Repeatable },
+        [],
+        ("roster {}{}", statements.join("; "), suffix(reason));
     // Even a dry run can make the leader dial an address of the caller's choice.
     Change { change, version, force, dry_run } =>
         if *force { BreakGlass } else { Admin },
@@ -129,7 +140,7 @@ impl Command {
     /// Returns whether the command has its own field for a reason.
     #[must_use]
     pub const fn has_reason(&self) -> bool {
-        matches!(self, Self::Pause { .. } | Self::QueueDrop { .. })
+        matches!(self, Self::Pause { .. } | Self::QueueDrop { .. } | Self::Roster { .. })
     }
 }
 

@@ -12,13 +12,6 @@ use crate::admin::protocol::{Kind, Refusal};
 /// The route on the control API. It requires the role `operator`.
 pub const PATH: &str = "/diagnostics";
 
-/// The request on the admin socket: `{"diagnostics": null}`.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Request {
-    Diagnostics(()),
-}
-
 /// A process's report, without secrets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
@@ -29,8 +22,6 @@ pub struct Report {
     /// The latest warnings and errors as log lines, the oldest first.
     pub warnings: Vec<String>,
 }
-
-pub type Reply = Result<Report, Refusal>;
 
 /// Builds the report. It may block on a disk.
 pub type Source = Arc<dyn Fn() -> Report + Send + Sync>;
@@ -45,7 +36,7 @@ pub fn offer(source: Source) {
     SOURCE.get_or_init(|| source);
 }
 
-pub(super) async fn report() -> Reply {
+pub(super) async fn report() -> Result<Report, Refusal> {
     let source = SOURCE.get().cloned();
     let source = source.ok_or_else(|| Refusal::new(Kind::Unavailable, "this process has no diagnostics"))?;
     let slot =
@@ -56,19 +47,4 @@ pub(super) async fn report() -> Reply {
         source()
     });
     task.await.map_err(|error| Refusal::new(Kind::Unavailable, error))
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn request_and_reply_are_stable() {
-        assert_eq!(json!(Request::Diagnostics(())), json!({ "diagnostics": null }));
-        let reply: Reply =
-            Ok(Report { version: "v".into(), settings: "s".into(), warnings: vec!["w".into()] });
-        assert_eq!(json!(reply), json!({ "Ok": { "version": "v", "settings": "s", "warnings": ["w"] } }));
-    }
 }

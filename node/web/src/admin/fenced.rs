@@ -3,8 +3,6 @@
 //! The supervisor and Raft compare the term again when they act, so a change of leader between the check and the
 //! action cannot carry a hand-off or a pause into another term.
 
-use std::sync::PoisonError;
-
 use baton_messages::cluster::HandOff;
 use baton_messages::control::{HandOffInTerm, PauseInTerm, PlanHandOff};
 use baton_messages::sync::MutexGuard;
@@ -21,7 +19,7 @@ use crate::admin::tickets::{Ticket, Tickets};
 
 impl Control {
     pub(super) fn tickets(&self) -> MutexGuard<'_, Tickets> {
-        self.tickets.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tickets.lock()
     }
 }
 
@@ -39,7 +37,7 @@ impl AdminService {
             Command::Pause { reason } => self.pause_in(term, Some(or_default_reason(reason))).await,
             Command::Resume => self.pause_in(term, None).await,
             Command::Start { on } => self.start_in(term, on).await,
-            command => self.execute(command).await,
+            command => self.execute(command, &call.principal).await,
         }
     }
 

@@ -5,10 +5,8 @@
 //! A key that is claimed but not settled belongs to an interrupted command. Its claim records the intent, from
 //! which a repetition works out whether the command took effect.
 
-use std::sync::PoisonError;
-
 use baton_messages::control::{KeyEntry, Principal};
-use baton_messages::tips::awaits_da;
+use baton_messages::pause::PauseKind;
 use baton_messages::types::{Hash, Term};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -94,7 +92,7 @@ struct Running<'a>(&'a Control, Hash);
 
 impl<'a> Running<'a> {
     fn begin(control: &'a Control, key: Hash) -> Result<Self, Refusal> {
-        if control.running.lock().unwrap_or_else(PoisonError::into_inner).insert(key) {
+        if control.running.lock().insert(key) {
             Ok(Self(control, key))
         } else {
             Err(Refusal::new(Kind::InProgress, "the command with this idempotency key is still running"))
@@ -104,7 +102,7 @@ impl<'a> Running<'a> {
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        self.0.running.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.1);
+        self.0.running.lock().remove(&self.1);
     }
 }
 
@@ -176,7 +174,8 @@ impl AdminService {
     async fn resolve(&self, call: &Call, intent: &Intent, term: Term) -> Result<Option<Answer>, Refusal> {
         let is_changed = match call.command.clone() {
             Command::Change { change, force, .. } => {
-                match self.execute(Command::Change { change, version: None, force, dry_run: true }).await {
+                let dry_run = Command::Change { change, version: None, force, dry_run: true };
+                match self.execute(dry_run, &call.principal).await {
                     Ok(Answer::WouldChange(planned)) => planned.before == planned.after,
                     Ok(_) | Err(Refusal { kind: Kind::Refused, .. }) => false,
                     Err(refusal) => return Err(refusal),
@@ -186,7 +185,7 @@ impl AdminService {
         };
         // A claim from this term proves that the store has applied all entries of earlier leaders.
         let control = self.control()?;
-        let is_paused = control.reader.pause().is_some_and(|pause| !awaits_da(&pause));
+        let is_paused = control.reader.pause().is_some_and(|pause| pause.kind() != PauseKind::AwaitsDa);
         let version = version(control);
         match fate(intent, Observed { leader: &self.node, term: term.0, is_paused, version, is_changed }) {
             Fate::TookEffect(answer) => Ok(Some(answer)),

@@ -14,13 +14,12 @@ use crate::admin::status::{Line, Status};
 
 /// One entry of `problems` in `/status`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Problem {
     pub severity: Severity,
     /// The id of the member that has the problem. `None` for a problem of the cluster.
     pub member: Option<String>,
-    /// The member's reason, as `name: text`. `None` for a silent member, and for a problem of the cluster.
-    pub reason: Option<String>,
+    /// The member's reason. `None` for a silent member, and for a problem of the cluster.
+    pub reason: Option<Reason>,
     /// The sentence for an operator.
     pub text: String,
     /// The section of the manual that has the remedy, as in an alert's annotation.
@@ -70,12 +69,12 @@ pub fn all(status: &Status, silent_after_ms: u64) -> Vec<Problem> {
 /// Returns one problem for each reason that a healthy member lacks.
 pub(super) fn of_member(line: &Line) -> Vec<Problem> {
     let name = &line.name;
-    let problem = |reason: &String| {
-        let Reason { kind, text, .. } = Reason::decode(reason);
+    let problem = |reason: &Reason| {
+        let kind = reason.kind;
         let text = if line.witness && kind.is_normal_for_witness() {
             return None;
         } else if kind == Kind::HeldBack {
-            format!("{name} produces no blocks: {text}")
+            format!("{name} produces no blocks: {}", reason.text)
         } else if kind.is_warning() || (line.witness && !kind.has(Effect::Votes)) {
             format!("{name}: {reason}")
         } else if kind.is_obstacle() {
@@ -123,7 +122,7 @@ mod tests {
         let members = &mut node.cluster.as_mut().unwrap().members;
         members.remove(0);
         members[0].condition.as_mut().unwrap().reasons =
-            reasons.iter().map(|reason| (*reason).to_owned()).collect();
+            reasons.iter().map(|reason| Reason::decode(reason)).collect();
         node
     }
 
@@ -139,8 +138,8 @@ mod tests {
     fn every_reason_is_a_problem_and_a_line_of_the_status() {
         assert_eq!(texts(&node_with(&[])), [""; 0]);
         for kind in Kind::ALL {
-            let reason = kind.because("the cause").to_string();
-            let node = node_with(&[&reason]);
+            let reason = kind.because("the cause");
+            let node = node_with(&[&reason.to_string()]);
             let problems = of_members(&node);
             let [problem] = &problems[..] else { panic!("{kind:?}: {problems:?}") };
             assert_eq!((problem.severity, problem.reason.as_ref()), (kind.severity(), Some(&reason)));
@@ -200,15 +199,13 @@ mod tests {
         let (mut node, mut archive) = (node_with(&[]), ArchiveView::default());
         archive.trouble = Some("the bucket is away".to_owned());
         node.archive = Some(archive);
-        // A node of an earlier release reports the outage only in its view of the archive.
-        for reasons in [vec![], vec!["archive: the bucket is away".to_owned()]] {
-            node.supervisor.as_mut().unwrap().eligibility.reasons = reasons;
-            let problems = all(&status("n1", &node), SILENT_MS);
-            assert_eq!(
-                problems.iter().filter(|problem| problem.text.contains("bucket")).count(),
-                1,
-                "{problems:?}"
-            );
-        }
+        node.supervisor.as_mut().unwrap().eligibility.reasons =
+            vec![Kind::Archive.because("the bucket is away")];
+        let problems = all(&status("n1", &node), SILENT_MS);
+        assert_eq!(
+            problems.iter().filter(|problem| problem.text.contains("bucket")).count(),
+            1,
+            "{problems:?}"
+        );
     }
 }

@@ -6,14 +6,16 @@ use baton_messages::cluster::{
     ChangeError, HandOffError, LeaderHint, MemberChange, MemberSettings, PlannedChange, StopRefused,
 };
 use baton_messages::control::Options;
+use baton_messages::key_proof::KeyProof;
 use baton_messages::timing::{MemberTiming, TimingError};
-use baton_messages::types::Tip;
+use baton_messages::types::{Hash, Tip};
 use serde::{Deserialize, Serialize};
 
 use crate::admin::history::Histories;
 use crate::admin::keys::KeysStatus;
 use crate::admin::queue::{Hex, Outcome, Page, Position};
 use crate::admin::status::Status;
+use crate::admin::{diagnostics, retention, roster};
 
 /// The protocol version. The node rejects a request with a different version, and states its own version in
 /// the error.
@@ -22,9 +24,6 @@ pub const VERSION: u32 = 1;
 /// Maximum length of a request line, in bytes.
 pub const MAX_LINE_BYTES: usize = 64 << 10;
 
-#[doc(hidden)]
-pub use self::MAX_LINE_BYTES as LONGEST;
-
 /// A request from the CLI.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -32,12 +31,11 @@ pub struct Request {
     /// The protocol version.
     pub v: u32,
     pub command: Command,
-    /// Omitted if empty, because earlier versions refuse the field.
     #[serde(default, skip_serializing_if = "Options::is_empty")]
     pub options: Options,
 }
 
-/// An operator command.
+/// An operator command. The variants that serde skips have a [plain form](super::plain) instead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Command {
@@ -144,6 +142,18 @@ pub enum Command {
         #[serde(default)]
         force: bool,
     },
+    /// Edit the roster. Without statements, return this member's roster.
+    #[serde(skip)]
+    Roster { statements: Vec<String>, reason: String },
+    /// Sign the challenge of a rotation with the key that has this address.
+    #[serde(skip)]
+    ProveKey { address: Hash, challenge: Hash },
+    /// Return this member's floor, newest snapshot and limiting hold.
+    #[serde(skip)]
+    Retention,
+    /// Return this process's build, settings and latest warnings.
+    #[serde(skip)]
+    Diagnostics,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde hands over a reference")]
@@ -192,7 +202,7 @@ pub struct Response {
     pub answer: Answer,
 }
 
-/// The result of a command.
+/// The result of a command. The variants that serde skips have a [plain form](super::plain) instead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
@@ -262,6 +272,18 @@ pub enum Answer {
     },
     /// The command was rejected or failed.
     Refused(Refusal),
+    /// The roster after the command.
+    #[serde(skip)]
+    Roster(Box<roster::Report>),
+    /// A key's signature of the challenge.
+    #[serde(skip)]
+    KeyProof(KeyProof),
+    /// The state of pruning and snapshots.
+    #[serde(skip)]
+    Retention(Box<retention::Report>),
+    /// The process's build, settings and latest warnings.
+    #[serde(skip)]
+    Diagnostics(diagnostics::Report),
 }
 
 impl Answer {
@@ -269,9 +291,15 @@ impl Answer {
     #[must_use]
     pub fn words(&self) -> String {
         match self {
-            Self::Status(_) | Self::Settings(_) | Self::History(_) | Self::Keys(_) | Self::Timing(_) => {
-                "answered".to_owned()
-            }
+            Self::Status(_)
+            | Self::Settings(_)
+            | Self::History(_)
+            | Self::Keys(_)
+            | Self::Timing(_)
+            | Self::KeyProof(_)
+            | Self::Retention(_)
+            | Self::Diagnostics(_) => "answered".to_owned(),
+            Self::Roster(report) => format!("in force: revision {}", report.roster.revision),
             Self::CanStop => "it can stop".to_owned(),
             Self::LogLevel { now } => format!("logs {now}"),
             Self::WouldChange(_) | Self::HandOffPrepared(_) => "not refused".to_owned(),
@@ -368,6 +396,11 @@ impl Refusal {
     /// Creates a refusal without a leader hint.
     pub fn new(kind: Kind, message: impl ToString) -> Self {
         Self { kind, message: message.to_string(), leader: None }
+    }
+
+    /// Refuses a request that cannot be parsed.
+    pub(crate) fn invalid(error: impl std::fmt::Display) -> Self {
+        Self::new(Kind::BadRequest, format!("invalid request: {error}"))
     }
 }
 
@@ -470,6 +503,7 @@ mod tests {
     fn a_request_with_an_unknown_command_or_field_is_refused() {
         for line in [
             r#"{"v":1,"command":"reboot"}"#,
+            r#"{"v":1,"command":"diagnostics"}"#,
             r#"{"v":1,"command":"status","more":1}"#,
             r#"{"v":1,"command":{"pause":{"reason":"x","for":"1h"}}}"#,
             r#"{"command":"status"}"#,

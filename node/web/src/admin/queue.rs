@@ -315,7 +315,6 @@ impl Queue {
 }
 
 /// Returns the text of a file for `baton queue import`. No block up to `since` contains one of the transactions.
-#[doc(hidden)]
 pub fn export<'a>(chain_id: Option<&str>, since: Option<u64>, txs: impl Iterator<Item = &'a [u8]>) -> String {
     let chain = chain_id.map(|chain_id| format!("# chain: {chain_id}\n"));
     let comments = chain.into_iter().chain(since.map(|since| format!("# since: {since}\n")));

@@ -13,13 +13,6 @@ pub const PATH: &str = "/retention";
 /// The syncer's latest report.
 pub type RetentionFeed = watch::Receiver<RetentionView>;
 
-/// The request on the admin socket: `{"retention": null}`.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Request {
-    Retention(()),
-}
-
 /// One member's report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
@@ -28,10 +21,8 @@ pub struct Report {
     pub retention: RetentionView,
 }
 
-pub type Reply = Result<Report, Refusal>;
-
 impl AdminService {
-    pub(super) fn retention(&self) -> Reply {
+    pub(super) fn retention(&self) -> Result<Report, Refusal> {
         let feed = self.links.control.as_ref().and_then(|control| control.retention.as_ref());
         let feed = feed.ok_or_else(|| Refusal::new(Kind::Unavailable, "this node reports no holds"))?;
         let retention = feed.borrow().clone();
@@ -63,11 +54,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::admin::plain;
+    use crate::admin::protocol::{Answer, Command};
 
     #[test]
-    fn request_and_reply_are_stable() {
-        assert_eq!(json!(Request::Retention(())), json!({ "retention": null }));
-        assert!(serde_json::from_value::<Request>(json!({ "v": 1, "command": "status" })).is_err());
+    fn the_reply_is_stable() {
         let retention = json!({
             "floor": 480,
             "first_block": 500,
@@ -79,10 +70,11 @@ mod tests {
             "snapshots_stalled_seconds": 0,
         });
         let golden = json!({ "Ok": { "node": "n1", "retention": retention } });
-        let reply: Reply = serde_json::from_value(golden.clone()).unwrap();
-        assert_eq!(json!(reply), golden);
+        let answer = plain::parse_reply(&Command::Retention, golden.to_string().as_bytes()).unwrap();
+        assert_eq!(plain::reply(&answer), golden);
+        let Answer::Retention(report) = answer else { panic!("{answer:?}") };
         assert_eq!(
-            lines(&reply.unwrap().retention),
+            lines(&report.retention),
             "blocks   from 500, floor 480, 301 more held by archive\nsnapshot block 950, 1 h 2 min old\n"
         );
     }

@@ -1,14 +1,13 @@
 //! Shows and edits the roster: forward to the leader, compare-and-set. A repeat changes nothing, so a request needs no
 //! idempotency key.
 
-use baton_messages::cluster::CommandAudited;
-use baton_messages::control::{KeyEntry, Principal};
+use baton_messages::control::{KeyEntry, Options, Principal};
 use baton_messages::roster::Roster;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::action::Action;
 use crate::admin::answer::AdminService;
-use crate::admin::protocol::{Kind, Refusal};
+use crate::admin::call::Call;
+use crate::admin::protocol::{Command, Kind, Refusal};
 
 /// The route on the control API.
 pub const PATH: &str = "/roster";
@@ -26,7 +25,24 @@ pub struct Request {
     pub reason: String,
 }
 
-/// The roster after the request.
+impl From<Request> for Command {
+    fn from(Request { roster, reason }: Request) -> Self {
+        Self::Roster { statements: roster, reason }
+    }
+}
+
+/// The reply to a [`Request`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    #[serde(flatten)]
+    pub roster: Roster,
+    /// The names in the access file, with which a client can warn of a mistyped revocation. Only the control API
+    /// lists them, from the role `admin` upwards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operators: Option<Vec<String>>,
+}
+
+/// The roster after an edit.
 pub type Reply = Result<Roster, Refusal>;
 
 /// An edit on its way to the leader.
@@ -93,8 +109,13 @@ impl AdminService {
             if self.write_key_here(KeyEntry::next_roster(roster.clone())).await?.is_none() {
                 roster.revision += 1;
                 let outcome = format!("recorded: revision {}", roster.revision);
-                let event = Action::Roster(edit.request.clone()).event(&edit.principal, &outcome);
-                self.audit(CommandAudited { via: Some(edit.via.clone()), ..event }).await;
+                let call = Call {
+                    command: edit.request.clone().into(),
+                    options: Options::default(),
+                    principal: edit.principal.clone(),
+                    via: Some(edit.via.clone()),
+                };
+                self.audit(call.event(&outcome)).await;
                 return Ok(roster);
             }
         }

@@ -74,14 +74,12 @@ impl Control {
     }
 
     /// Connects the signer, for the proofs of rotations.
-    #[doc(hidden)]
     #[must_use]
     pub fn proving_keys(self, prove_key: Option<Recipient<ProveKey>>) -> Self {
         Self { prove_key, ..self }
     }
 
     /// Connects the keeper's report on pruning and snapshots.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_retention(self, feed: RetentionFeed) -> Self {
         Self { retention: Some(feed), ..self }
@@ -148,7 +146,7 @@ impl AdminService {
         let is_guarded = call.options.term.is_some() || !call.options.idempotency_key.is_empty();
         let is_forwarded = call.options.forward && call.command.is_cluster_wide();
         if !needs_leader_check && !is_guarded && !is_forwarded {
-            return self.execute(call.command).await;
+            return self.execute(call.command, &call.principal).await;
         }
         let wants_leader = is_forwarded || call.command.route() == Route::Relayed;
         if wants_leader && call.via.is_none() {

@@ -2,10 +2,9 @@
 
 use std::fmt::Write;
 
-use baton_messages::archive::ArchiveView;
 use baton_messages::holds::RetentionView;
-use baton_messages::reason::Kind;
-use baton_messages::tips::PauseKind;
+use baton_messages::pause::PauseKind;
+use baton_messages::reason::{Kind, Reason};
 use baton_messages::types::Role;
 
 use crate::admin::status::{Da, Difference, Line, SILENT_MS, Status};
@@ -27,7 +26,6 @@ pub fn page(status: &Status) -> String {
 }
 
 /// Like [`page`], with a line for the members' versions if any is known, and the asked member's holds.
-#[doc(hidden)]
 #[must_use]
 pub fn page_with(status: &Status, versions: &Versions, retention: Option<&RetentionView>) -> String {
     let mut page = head(status, retention);
@@ -203,11 +201,10 @@ fn notes(status: &Status) -> Vec<Note> {
 pub(super) fn production_notes(status: &Status) -> Vec<Note> {
     let (mut notes, node) = (vec![], || status.node.clone());
     notes.extend(status.waits_for.iter().map(|what| Note::Waits { node: node(), what: what.clone() }));
-    if let Some(reason) = &status.paused {
-        notes.push(if PauseKind::of(reason) == PauseKind::Ordinary {
-            Note::Paused(reason.clone())
-        } else {
-            Note::ResumeHeld(reason.clone())
+    if let Some(pause) = &status.paused {
+        notes.push(match pause.kind() {
+            PauseKind::Ordinary => Note::Paused(pause.to_string()),
+            PauseKind::AwaitsDa | PauseKind::Refuted => Note::ResumeHeld(pause.to_string()),
         });
     } else if let Some(pause) = status.pause.as_ref().filter(|_| status.role == Some(Role::Leader)) {
         notes.push(Note::Idle { node: node(), reason: pause.clone() });
@@ -219,14 +216,14 @@ pub(super) fn production_notes(status: &Status) -> Vec<Note> {
 pub(super) fn cluster_notes(status: &Status) -> Vec<Note> {
     let (mut notes, node) = (vec![], || status.node.clone());
     if status.members.is_empty() {
-        let alone = |reason: &String| Note::Alone { node: node(), reason: reason.clone() };
+        let alone = |reason: &Reason| Note::Alone { node: node(), reason: reason.to_string() };
         notes.extend(status.reasons.iter().map(alone));
     }
     let voters = status.members.iter().filter(|line| line.voter).count();
     match status.spare_voters {
         // A member that was removed from the cluster receives no heartbeats, so it sees no quorum. Omit the
         // quorum warning, because `status.reasons` already reports the removal.
-        None if Kind::all_of(&status.reasons).any(|kind| kind == Kind::Vote) => {}
+        None if status.reasons.iter().any(|reason| reason.kind == Kind::Vote) => {}
         None if voters > 0 => notes.push(Note::NoQuorum(voters)),
         Some(0) if voters == 2 => notes.push(Note::TwoVoters),
         Some(0) if voters > 2 => notes.push(Note::BareQuorum(voters)),
@@ -247,12 +244,6 @@ pub(super) fn cluster_notes(status: &Status) -> Vec<Note> {
     let warnings = status.pool.iter().flat_map(|pool| &pool.warnings);
     let warnings = warnings.chain(status.spending.iter().flat_map(|spending| &spending.warning));
     notes.extend(warnings.map(|warning| Note::Warning { node: node(), warning: warning.clone() }));
-    // A node of an earlier release has no reason for its archive.
-    let own = status.members.iter().find(|line| Some(&line.id) == status.member_id.as_ref());
-    if !own.is_some_and(|line| Kind::all_of(&line.notes).any(|kind| kind == Kind::Archive)) {
-        let warnings = status.archive.iter().flat_map(ArchiveView::problems);
-        notes.extend(warnings.map(|warning| Note::Warning { node: node(), warning }));
-    }
     if !status.differences.is_empty() {
         notes.extend(status.differences.iter().map(difference));
         return notes;
@@ -279,6 +270,8 @@ fn or_dash(text: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
+    use baton_messages::pause::Pause;
+
     use super::*;
     use crate::admin::status::{status, tests::node_status};
 
@@ -332,7 +325,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
         let mut status = status("n1", &node_status());
         status.spare_voters = None;
         assert_eq!(notes(&status), [Note::NoQuorum(2)]);
-        status.reasons = vec!["vote: removed, says n2".to_owned()];
+        status.reasons = vec![Kind::Vote.because("removed, says n2")];
         assert_eq!(notes(&status), []);
     }
 
@@ -342,7 +335,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
         status.pause = Some("engine: hangs".to_owned());
         status.spare_voters = None;
         status.members[1].eligible = Some(false);
-        status.members[1].reasons = vec!["engine: hangs".to_owned(), "disk: full".to_owned()];
+        status.members[1].reasons = vec![Kind::Engine.because("hangs"), Kind::Disk.because("full")];
         status.members[1].config = Some("other".to_owned());
         assert_eq!(
             notes(&status),
@@ -391,7 +384,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
     #[test]
     fn a_pause_and_a_lack_of_spare_voters_get_warnings() {
         let mut status = status("n1", &node_status());
-        status.paused = Some("a look".to_owned());
+        status.paused = Some(Pause::new(PauseKind::Ordinary, "a look"));
         status.members[2].voter = true;
         status.spare_voters = Some(0);
         assert_eq!(notes(&status), [Note::Paused("a look".to_owned()), Note::BareQuorum(3)]);
@@ -401,7 +394,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
     fn only_an_ordinary_pause_recommends_a_resume() {
         let mut status = status("n1", &node_status());
         for kind in [PauseKind::Ordinary, PauseKind::AwaitsDa, PauseKind::Refuted] {
-            status.paused = Some(kind.encode("the chain stays paused for an hour"));
+            status.paused = Some(Pause::new(kind, "the chain stays paused for an hour"));
             assert_eq!(page(&status).contains("`baton resume`"), kind == PauseKind::Ordinary, "{kind:?}");
         }
     }

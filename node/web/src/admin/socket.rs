@@ -9,22 +9,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_messages::control::Principal;
+use baton_messages::control::{Options, Principal};
 use baton_messages::status::GetNodeStatus;
 use prometheus_client::metrics::counter::Counter;
 use rustix::fs::{Mode, OFlags};
+use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use crate::admin::action::{self, Action, Outcome};
 use crate::admin::answer::AdminService;
-use crate::admin::diagnostics;
-use crate::admin::protocol::{Answer, Kind, MAX_LINE_BYTES, Refusal, Response, VERSION};
+use crate::admin::call::Call;
+use crate::admin::protocol::{Answer, Command, Kind, MAX_LINE_BYTES, Refusal, Request, Response, VERSION};
 use crate::admin::queue::MAX_TXS_LINE_BYTES;
-use crate::admin::restoring;
+use crate::admin::{diagnostics, plain, restoring};
 
 /// Maximum length of a Unix socket path, slightly below the operating system's limit.
 const MAX_PATH_BYTES: usize = 100;
@@ -81,6 +81,18 @@ pub struct BindError {
 enum Service {
     Member(Arc<AdminService>),
     Restoring(Recipient<GetNodeStatus>),
+}
+
+impl Service {
+    async fn answer(&self, call: Call) -> Answer {
+        match self {
+            Self::Member(desk) => desk.answer(call).await,
+            Self::Restoring(_) if call.command == Command::Diagnostics => {
+                diagnostics::report().await.map_or_else(Answer::Refused, Answer::Diagnostics)
+            }
+            Self::Restoring(board) => Answer::Refused(restoring::refusal(board).await),
+        }
+    }
 }
 
 /// A bound admin socket that is not serving requests yet.
@@ -187,27 +199,28 @@ async fn handle_connection(
             }
             Ok(Err(error)) => return Err(error),
         };
-        let action = Action::parse(&line, &principal);
-        let is_released = matches!(action, Ok(Action::Command(_)) | Err(_));
-        let is_mutating = action.as_ref().is_ok_and(Action::is_mutating);
-        let result = match (action, service) {
-            (Ok(action), Service::Member(desk)) => desk.perform(action, &principal).await,
-            (Ok(Action::Diagnostics), Service::Restoring(_)) => {
-                diagnostics::report().await.map(Outcome::Diagnostics)
+        let (form, command, options) = match parse(&line) {
+            Ok(request) => request,
+            Err(refusal) => {
+                metrics.refused.inc();
+                write(&mut writing, Answer::Refused(refusal), config.line_within).await?;
+                continue;
             }
-            (Ok(_), Service::Restoring(board)) => Err(restoring::refusal(board).await),
-            (Err(refusal), _) => Err(refusal),
         };
-        match &result {
-            Err(_) => metrics.refused.inc(),
-            Ok(Outcome::Answer(Answer::LogLevel { .. })) => 0,
-            Ok(_) => metrics.done.inc_by(u64::from(is_mutating)),
+        let is_mutating = command.is_mutating();
+        let answer = service.answer(Call { command, options, principal: principal.clone(), via: None }).await;
+        match &answer {
+            Answer::Refused(_) => metrics.refused.inc(),
+            Answer::LogLevel { .. } => 0,
+            _ => metrics.done.inc_by(u64::from(is_mutating)),
         };
-        let stops = matches!(result, Ok(Outcome::Answer(Answer::Stopping)));
-        let written = if is_released {
-            write(&mut writing, action::released(result), config.line_within).await
-        } else {
-            write_line(&mut writing, serde_json::to_vec(&result)?, config.line_within).await
+        let stops = answer == Answer::Stopping;
+        let written = match form {
+            Form::Versioned => write(&mut writing, answer, config.line_within).await,
+            Form::Plain => {
+                write_line(&mut writing, serde_json::to_vec(&plain::reply(&answer))?, config.line_within)
+                    .await
+            }
         };
         if stops && let Service::Member(desk) = service {
             desk.links.stop.notify_one();
@@ -215,6 +228,33 @@ async fn handle_connection(
             std::future::pending::<()>().await;
         }
         written?;
+    }
+}
+
+/// The JSON form of a request, and so of its response.
+#[derive(Clone, Copy, Debug)]
+enum Form {
+    Versioned,
+    Plain,
+}
+
+/// Parses a request line.
+fn parse(line: &[u8]) -> Result<(Form, Command, Options), Refusal> {
+    let value: Value = serde_json::from_slice(line).map_err(Refusal::invalid)?;
+    // The version comes first, because other versions may have different commands.
+    match value.get("v").and_then(Value::as_u64) {
+        Some(version) if version == u64::from(VERSION) => {
+            let Request { command, options, .. } = serde_json::from_value(value).map_err(Refusal::invalid)?;
+            Ok((Form::Versioned, command, options))
+        }
+        Some(version) => Err(Refusal::new(
+            Kind::BadRequest,
+            format!("version {version} of the admin protocol is not supported, this node uses {VERSION}"),
+        )),
+        None => match plain::parse(value) {
+            Some(command) => Ok((Form::Plain, command.map_err(Refusal::invalid)?, Options::default())),
+            None => Err(Refusal::new(Kind::BadRequest, "the request has no protocol version \"v\"")),
+        },
     }
 }
 

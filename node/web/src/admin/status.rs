@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use baton_messages::archive::ArchiveView;
 use baton_messages::cluster::{ClusterView, Condition, LeaderHint, MemberSettings, MemberView};
 use baton_messages::history::HistoryView;
+use baton_messages::pause::Pause;
 use baton_messages::reads::ReadMode;
-use baton_messages::reason::{Effect, Ends, Kind, count_connected};
-use baton_messages::relay::Acknowledging;
+use baton_messages::reason::{self, Effect, Ends, Kind, Reason, count_connected};
+use baton_messages::relay::Acknowledge;
 use baton_messages::status::NodeStatus;
 use baton_messages::types::{MemberId, Role};
-use baton_ports::health::{MIN_SILENCE, is_advisory};
+use baton_ports::health::MIN_SILENCE;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::history::Histories;
@@ -40,19 +41,19 @@ pub struct Status {
     pub leader: Option<Leader>,
     /// The active command version.
     pub command_version: u8,
-    /// The guarantee of this node's reads. Earlier versions omit it.
+    /// The guarantee of this node's reads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads: Option<ReadMode>,
-    /// The durability of this node's acknowledgements. Earlier versions omit it.
+    /// The durability of this node's acknowledgements.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub acknowledge: Option<Acknowledging>,
+    pub acknowledge: Option<Acknowledge>,
     /// The condition that this node is waiting for, if it has not joined a cluster yet.
     pub waits_for: Option<String>,
     /// The reason why this node produces no blocks although it is the leader.
     pub pause: Option<String>,
     /// The operator's reason for pausing production. The pause applies to every leader.
     #[serde(default)]
-    pub paused: Option<String>,
+    pub paused: Option<Pause>,
     /// Whether the roster suspends repairs. Filled in by the admin socket.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub maintenance: bool,
@@ -66,7 +67,7 @@ pub struct Status {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub record_asked: bool,
     /// The reasons why this node is not eligible.
-    pub reasons: Vec<String>,
+    pub reasons: Vec<Reason>,
     /// Progress of DA inclusion.
     #[serde(default)]
     pub da: Da,
@@ -178,10 +179,10 @@ pub struct Line {
     /// Whether the member is eligible. `None` if it has not reported yet.
     pub eligible: Option<bool>,
     /// The reasons why the member is not eligible.
-    pub reasons: Vec<String>,
+    pub reasons: Vec<Reason>,
     /// Advisory notes that do not affect eligibility.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub notes: Vec<String>,
+    pub notes: Vec<Reason>,
     /// Height of the last applied block.
     pub height: Option<u64>,
     /// Height of the last executed block.
@@ -321,6 +322,9 @@ pub enum Behind {
         /// Height of the last applied block.
         height: u64,
     },
+    /// The other members cannot call the node.
+    #[error("{0}")]
+    Unreachable(Reason),
     /// The node is not eligible.
     #[error("{0}")]
     Ineligible(String),
@@ -336,8 +340,8 @@ pub fn behind(status: &Status) -> Option<Behind> {
         return Some(Behind::Waits(waits_for.clone()));
     }
     // A closed port is also the cause of a missing leader.
-    if let Some(cut) = status.reasons.iter().find(|reason| Kind::of(reason) == Kind::Inbound) {
-        return Some(Behind::Ineligible(cut.clone()));
+    if let Some(cut) = status.reasons.iter().find(|reason| reason.kind == Kind::Inbound) {
+        return Some(Behind::Unreachable(cut.clone()));
     }
     let Some(leader) = &status.leader else { return Some(Behind::NoLeader) };
     let Some(own) = status.members.iter().find(|line| Some(&line.id) == status.member_id.as_ref()) else {
@@ -354,8 +358,8 @@ pub fn behind(status: &Status) -> Option<Behind> {
     if !own.witness && executed + MAX_CAUGHT_UP_LAG < height {
         return Some(Behind::Execution { executed, height });
     }
-    let is_moved = Kind::all_of(&own.notes).any(|kind| kind == Kind::DaMove);
-    if is_moved && Kind::all_of(&own.reasons).all(Kind::is_normal_in_da_move) {
+    let is_moved = own.notes.iter().any(|note| note.kind == Kind::DaMove);
+    if is_moved && own.reasons.iter().all(|reason| reason.kind.is_normal_in_da_move()) {
         return None;
     }
     own.obstacles().map(Behind::Ineligible)
@@ -384,20 +388,20 @@ impl Line {
     #[must_use]
     pub fn obstacles(&self) -> Option<String> {
         if self.witness {
-            self.defect().cloned()
+            self.defect().map(Reason::to_string)
         } else {
-            (!self.reasons.is_empty()).then(|| self.reasons.join("; "))
+            (!self.reasons.is_empty()).then(|| reason::describe(&self.reasons))
         }
     }
 
     /// Returns whether an election could use the member's vote. A voter can send reports although its disk
     /// hangs, or a new leader could not connect to it.
     fn has_reliable_vote(&self) -> bool {
-        !Kind::all_of(&self.reasons).any(|kind| kind.has(Effect::Votes))
+        !self.reasons.iter().any(|reason| reason.kind.has(Effect::Votes))
     }
 
     /// Returns a reason why the member cannot take over until something is repaired.
-    pub(super) fn defect(&self) -> Option<&String> {
+    pub(super) fn defect(&self) -> Option<&Reason> {
         let is_defect = |kind: Kind| {
             if self.witness {
                 kind.has(Effect::Votes)
@@ -405,7 +409,7 @@ impl Line {
                 matches!(kind.row().ends, Ends::OnRepair | Ends::OnRecovery)
             }
         };
-        self.reasons.iter().find(|reason| is_defect(Kind::of(reason)))
+        self.reasons.iter().find(|reason| is_defect(reason.kind))
     }
 }
 
@@ -478,15 +482,14 @@ fn line(view: &MemberView, leader: Option<MemberId>, paused: bool) -> Line {
 }
 
 /// Splits reasons into those that make a member ineligible and those that are only advisory.
-fn split(reasons: &[String]) -> (Vec<String>, Vec<String>) {
-    let (notes, reasons) = reasons.iter().cloned().partition(|reason| is_advisory(reason));
-    (reasons, notes)
+fn split(reasons: &[Reason]) -> (Vec<Reason>, Vec<Reason>) {
+    reasons.iter().cloned().partition(|reason| reason.kind.is_obstacle())
 }
 
-fn reasons(condition: &Condition) -> Vec<String> {
+fn reasons(condition: &Condition) -> Vec<Reason> {
     let (mut reasons, _) = split(&condition.reasons);
     if condition.closing {
-        reasons.push(SHUTTING_DOWN.to_owned());
+        reasons.push(Kind::Unknown.because(SHUTTING_DOWN));
     }
     reasons
 }
@@ -587,7 +590,7 @@ pub(crate) mod tests {
         (raft.role, raft.leader) = (Role::Follower, Some((MemberId(2), member(2))));
         let leader = node.cluster.as_mut().unwrap().members[1].condition.as_mut().unwrap();
         leader.producing = true;
-        leader.reasons = vec!["held_back: forced inclusion: unread".to_owned()];
+        leader.reasons = vec![Reason::decode("held_back: forced inclusion: unread")];
         let status = status("n1", &node);
         assert_eq!((status.members[1].producing, status.members[1].eligible), (false, Some(true)));
         let page = crate::admin::show::page(&status);
@@ -654,7 +657,7 @@ pub(crate) mod tests {
         for (callee, spare) in [("n3", 0), ("a-learner", 1)] {
             let mut members = vec![view(1, true, 9), view(2, true, 9), view(3, true, 9)];
             members[1].condition.as_mut().unwrap().reasons =
-                vec![format!("link: cannot call {callee} at x: y")];
+                vec![Reason::decode(&format!("link: cannot call {callee} at x: y"))];
             let mut node = node_status();
             node.cluster.as_mut().unwrap().members = members;
             assert_eq!(status("n1", &node).spare_voters, Some(spare), "{callee}");
@@ -663,9 +666,9 @@ pub(crate) mod tests {
 
     #[test]
     fn a_member_without_a_leader_names_its_closed_port() {
-        let cut = "inbound: n2 cannot call n1 at x".to_owned();
+        let cut = Reason::decode("inbound: n2 cannot call n1 at x");
         let status = Status { leader: None, reasons: vec![cut.clone()], ..status("n1", &node_status()) };
-        assert_eq!(behind(&status), Some(Behind::Ineligible(cut)));
+        assert_eq!(behind(&status), Some(Behind::Unreachable(cut)));
     }
 
     #[test]
@@ -685,11 +688,11 @@ pub(crate) mod tests {
     #[test]
     fn differing_settings_are_a_note_and_do_not_prevent_eligibility() {
         let mut node = node_status();
-        let differs = "settings: other settings than the leader's".to_owned();
+        let differs = Reason::decode("settings: other settings than the leader's");
         let view = node.cluster.as_mut().unwrap();
         view.members[1].condition.as_mut().unwrap().reasons = vec![differs.clone()];
         node.supervisor.as_mut().unwrap().eligibility.reasons =
-            vec![differs.clone(), "disk: full".to_owned()];
+            vec![differs.clone(), Reason::decode("disk: full")];
         let status = status("n1", &node);
         let line = &status.members[1];
         assert_eq!(
@@ -700,15 +703,16 @@ pub(crate) mod tests {
         assert_eq!((own.eligible, &own.notes), (Some(false), &vec![differs]));
         assert_eq!(
             (&own.reasons, &status.reasons),
-            (&vec!["disk: full".to_owned()], &vec!["disk: full".to_owned()])
+            (&vec![Reason::decode("disk: full")], &vec![Reason::decode("disk: full")])
         );
     }
 
     #[test]
     fn a_fork_is_a_warning_and_leaves_the_member_eligible() {
         let (mut node, fork) = (node_status(), "fork: the key signed two blocks of height 5");
-        node.cluster.as_mut().unwrap().members[1].condition.as_mut().unwrap().reasons = vec![fork.to_owned()];
-        node.supervisor.as_mut().unwrap().eligibility.reasons = vec![fork.to_owned()];
+        node.cluster.as_mut().unwrap().members[1].condition.as_mut().unwrap().reasons =
+            vec![Reason::decode(fork)];
+        node.supervisor.as_mut().unwrap().eligibility.reasons = vec![Reason::decode(fork)];
         let status = status("n1", &node);
         let page = crate::admin::show::page(&status);
         for line in &status.members[..2] {
@@ -747,7 +751,10 @@ pub(crate) mod tests {
         let cases: [(Change, Behind); 6] = [
             (|status| status.members[1].lag = Some(3), Behind::Blocks(3)),
             (|status| status.members[1].executed = Some(2), Behind::Execution { executed: 2, height: 7 }),
-            (|status| status.members[1].reasons = vec!["disk: full".to_owned()], Behind::Ineligible(full())),
+            (
+                |status| status.members[1].reasons = vec![Reason::decode("disk: full")],
+                Behind::Ineligible(full()),
+            ),
             (|status| status.members[0].told_ms_ago = Some(5_000), Behind::LeaderSilent("n1".to_owned())),
             (|status| status.leader = None, Behind::NoLeader),
             (|status| status.members.clear(), Behind::NoMember),
@@ -768,11 +775,11 @@ pub(crate) mod tests {
     #[test]
     fn a_moved_member_is_caught_up_before_the_chain_moves() {
         let mut status = status("n1", &node_status());
-        status.members[0].reasons = vec!["da_network: another".to_owned()];
+        status.members[0].reasons = vec![Reason::decode("da_network: another")];
         assert!(behind(&status).is_some());
-        status.members[0].notes = vec!["da_move: waiting".to_owned()];
+        status.members[0].notes = vec![Reason::decode("da_move: waiting")];
         assert_eq!(behind(&status), None);
-        status.members[0].reasons.push("disk: full".to_owned());
+        status.members[0].reasons.push(Reason::decode("disk: full"));
         assert!(behind(&status).is_some());
     }
 }

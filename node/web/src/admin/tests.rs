@@ -44,7 +44,7 @@ struct FakeActors {
 
 impl FakeActors {
     fn log_message(&self, words: String) {
-        self.received.lock().unwrap().push(words);
+        self.received.lock().push(words);
     }
 }
 
@@ -226,7 +226,7 @@ impl TestSocket {
     }
 
     async fn ask(&self, command: Command) -> Answer {
-        client::ask(self.directory.path(), &self.path, command).await.unwrap()
+        client::ask(self.directory.path(), &self.path, command, Options::default()).await.unwrap()
     }
 
     async fn refusal(&self, command: Command) -> Refusal {
@@ -247,7 +247,7 @@ impl TestSocket {
 
     /// Returns the messages received since the previous call.
     fn received(&self) -> Vec<String> {
-        std::mem::take(&mut *self.received.lock().unwrap())
+        std::mem::take(&mut *self.received.lock())
     }
 }
 
@@ -386,7 +386,9 @@ fn the_socket_is_owner_only_and_is_removed_at_shutdown() {
         socket.close.take().unwrap().send(()).unwrap();
         socket.served.await.unwrap();
         assert!(!socket.path.exists());
-        let error = client::ask(socket.directory.path(), &socket.path, Command::Status).await.unwrap_err();
+        let error = client::ask(socket.directory.path(), &socket.path, Command::Status, Options::default())
+            .await
+            .unwrap_err();
         assert!(matches!(error, client::Error::NotRunning { .. }), "{error}");
     });
 }
@@ -415,9 +417,21 @@ fn a_home_with_a_long_path_has_a_socket_too() {
         std::fs::create_dir(&deep).unwrap();
         let path = deep.join("admin.sock");
         let socket = TestSocket::of(parts(), |config| config.path = path.clone());
-        let answer = client::ask(&deep, &path, Command::Status).await.unwrap();
+        let answer = client::ask(&deep, &path, Command::Status, Options::default()).await.unwrap();
         assert!(matches!(answer, Answer::Status(_)));
         drop(socket);
+    });
+}
+
+#[test]
+fn a_plain_request_gets_a_plain_reply() {
+    run(|| async {
+        let socket = TestSocket::of(parts(), |_| {});
+        let answer = socket.ask(Command::Roster { statements: vec![], reason: String::new() }).await;
+        assert!(matches!(answer, Answer::Roster(_)), "{answer:?}");
+        assert_eq!(socket.refusal(Command::Retention).await.kind, Kind::Unavailable);
+        let reply = socket.raw(b"{\"retention\":null}\n").await;
+        assert!(reply.starts_with(r#"{"Err":{"#), "{reply}");
     });
 }
 
@@ -471,7 +485,7 @@ async fn an_unrecorded_command_runs_only_on_the_socket() {
             |command| Call { command, options: Options::default(), principal: principal.clone(), via: None };
         let answer = socket.desk.answer(remote(Command::HandOff { to: None })).await;
         assert!(matches!(answer, Answer::Refused(Refusal { kind: Kind::Unrecorded, .. })), "{answer:?}");
-        assert!(socket.received.lock().unwrap().is_empty());
+        assert!(socket.received.lock().is_empty());
         assert!(matches!(socket.desk.answer(remote(Command::Status)).await, Answer::Status(_)));
         assert!(matches!(socket.ask(Command::HandOff { to: None }).await, Answer::HandedOff { .. }));
     };

@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use baton_messages::control::{AccessRole, ClientCertificate};
-use baton_ports::signer::files::{FileError, read_public, utf8};
+use baton_messages::text::decode_lossy;
+use baton_ports::signer::files::{FileError, read_public};
 
 /// Maximum size of the file, in bytes.
 const MAX_FILE_BYTES: u64 = 256 << 10;
@@ -50,29 +51,19 @@ impl AccessList {
     ///
     /// # Errors
     ///
-    /// Returns an error if the file cannot be read, or has an invalid line.
-    pub fn load(path: &Path) -> Result<Self, AccessFileError> {
-        let bytes = utf8(read_public(path, MAX_FILE_BYTES)?.into());
-        Self::parse(&String::from_utf8_lossy(&bytes)).map_err(|(line, reason)| AccessFileError::Line {
+    /// Returns an error if the file cannot be read, or has an invalid line. With `is_strict`, a name that looks like
+    /// the start of a comment is invalid too.
+    pub fn load(path: &Path, is_strict: bool) -> Result<Self, AccessFileError> {
+        let bytes = read_public(path, MAX_FILE_BYTES)?;
+        let list = Self::parse(&decode_lossy(&bytes)).map_err(|(line, reason)| AccessFileError::Line {
             path: path.to_owned(),
             line,
             reason,
-        })
-    }
-
-    /// Like [`Self::load`].
-    ///
-    /// # Errors
-    ///
-    /// With `is_strict`, also returns an error for a name that looks like the start of a comment.
-    #[doc(hidden)]
-    pub fn load_as(path: &Path, is_strict: bool) -> Result<Self, AccessFileError> {
-        let list = Self::load(path)?;
+        })?;
         list.doubt(path).filter(|_| is_strict).map_or(Ok(list), Err)
     }
 
     /// Describes the first name that looks like the start of a comment.
-    #[doc(hidden)]
     #[must_use]
     pub fn doubt(&self, path: &Path) -> Option<AccessFileError> {
         let (line, word) = self.doubtful.clone()?;
@@ -81,14 +72,12 @@ impl AccessList {
     }
 
     /// Returns the revoked fingerprints, in hex.
-    #[doc(hidden)]
     #[must_use]
     pub fn revoked(&self) -> Vec<String> {
         self.revoked.iter().map(hex::encode).collect()
     }
 
     /// Returns the names with a role, in lower case.
-    #[doc(hidden)]
     #[must_use]
     pub fn names(&self) -> Vec<String> {
         self.roles.keys().cloned().collect()
@@ -96,7 +85,7 @@ impl AccessList {
 
     fn parse(text: &str) -> Result<Self, (usize, String)> {
         let mut list = Self::default();
-        for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
+        for (number, line) in (1..).zip(text.lines()) {
             let mut words = line.split('#').next().unwrap_or_default().split_whitespace();
             let Some(first) = words.next() else { continue };
             let role = AccessRole::ALL.into_iter().find(|role| role.name() == first);
@@ -164,7 +153,9 @@ mod tests {
         let revoked = ["AB"; 32].join(":");
         let text =
             format!("\u{feff}admin Alice n1 # on call\r\n\r\nviewer alice bob\r\nrevoked {revoked}\r\n");
-        let list = AccessList::parse(&text).unwrap();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        let list = AccessList::load(file.path()).unwrap(, false);
         let of = |name: &str| ClientCertificate {
             name: name.to_owned(),
             fingerprint: Hash([1; 32]),

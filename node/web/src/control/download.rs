@@ -5,7 +5,7 @@
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Extension;
@@ -39,7 +39,6 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// A step of a download.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-#[non_exhaustive]
 pub enum Request {
     /// Writes a checkpoint. The reply is a [`Listing`].
     Begin,
@@ -51,7 +50,6 @@ pub enum Request {
 
 /// The contents of a download.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Listing {
     pub id: Uuid,
     /// The node's settings as a configuration file.
@@ -146,7 +144,7 @@ impl Downloads {
     }
 
     fn current(&self) -> MutexGuard<'_, Option<Download>> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+        self.current.lock()
     }
 
     fn expiry(&self, id: Uuid) -> Option<Instant> {

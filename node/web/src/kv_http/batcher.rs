@@ -2,7 +2,7 @@
 //!
 //! Batching saves time, because waking the sequencer's thread costs more than processing a transaction.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{MailboxError, Recipient};
@@ -30,7 +30,7 @@ impl PostBatcher {
     }
 
     fn waiting(&self) -> MutexGuard<'_, Vec<(PostTxs, oneshot::Sender<Reply>)>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 
     /// Adds a post to the current batch and waits for its result, like `Recipient::send` with a timeout.

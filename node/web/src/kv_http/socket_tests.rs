@@ -18,6 +18,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::LocalSet;
 
 use super::{Config, KvHttp, Metrics, PostBatcher};
+use crate::da_limit::Meter;
 use crate::rpc::serve::{self, Limits, Listener};
 
 /// A fake sequencer that records all transactions. It replies with `QueueFull` if a transaction's content is
@@ -89,7 +90,7 @@ impl Port {
         let listener = Listener::bind("127.0.0.1:0", limits, serve::Metrics::default()).await.unwrap();
         let address = listener.local_addr();
         let (stop, stopped) = oneshot::channel::<()>();
-        tokio::spawn(listener.with_half_close().serve(api.router(), stopped.map(drop)));
+        tokio::spawn(listener.with_half_close().serve(api.router(Meter::default()), stopped.map(drop)));
         Self { address, sequencer, stop: Some(stop) }
     }
 

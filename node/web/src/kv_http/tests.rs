@@ -153,7 +153,7 @@ impl Fixture {
             },
             metrics: Metrics::default(),
         };
-        Self { router: api.router(), received, since, leader }
+        Self { router: api.router(Meter::default()), received, since, leader }
     }
 
     async fn usual() -> Self {

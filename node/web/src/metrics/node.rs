@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::sync::Mutex;
@@ -19,11 +19,11 @@ pub(super) struct Snapshot(Arc<Mutex<Option<Report>>>);
 
 impl Snapshot {
     pub(super) fn set(&self, report: Option<Report>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = report;
+        *self.0.lock() = report;
     }
 
     fn get(&self) -> Option<Report> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 }
 

@@ -1,8 +1,8 @@
 //! Process metrics from the kernel, with the standard Prometheus names.
 
 use std::fmt;
-use std::fs;
 
+use procfs::process::{self, LimitValue};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
@@ -19,13 +19,18 @@ impl Collector for Process {
             }
             None => Ok(()),
         };
-        let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-        gauge("process_resident_memory_bytes", "Resident memory", kilobytes(&status, "VmRSS"))?;
-        gauge("process_virtual_memory_bytes", "Virtual memory", kilobytes(&status, "VmSize"))?;
-        gauge("process_threads", "Threads", field(&status, "Threads"))?;
-        gauge("process_open_fds", "Open file descriptors", open_files())?;
-        let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
-        gauge("process_max_fds", "Maximum open file descriptors", max_files(&limits))?;
+        let process = process::Process::myself().ok();
+        let stat = process.as_ref().and_then(|process| process.stat().ok());
+        let stat = stat.as_ref();
+        gauge(
+            "process_resident_memory_bytes",
+            "Resident memory",
+            stat.map(|stat| stat.rss * procfs::page_size()),
+        )?;
+        gauge("process_virtual_memory_bytes", "Virtual memory", stat.map(|stat| stat.vsize))?;
+        gauge("process_threads", "Threads", stat.and_then(|stat| stat.num_threads.try_into().ok()))?;
+        gauge("process_open_fds", "Open file descriptors", process.as_ref().and_then(open_files))?;
+        gauge("process_max_fds", "Maximum open file descriptors", process.as_ref().and_then(max_files))?;
         encoder
             .encode_descriptor(
                 "process_log_lines_dropped",
@@ -33,10 +38,9 @@ impl Collector for Process {
                 None,
                 MetricType::Counter,
             )?
-            .encode_counter::<NoLabelSet, _, u64>(&crate::logging::dropped_lines(), None)?;
-        let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-        if let Some(ticks) = cpu_ticks(&stat) {
-            let seconds = ticks as f64 / rustix::param::clock_ticks_per_second() as f64;
+            .encode_counter::<NoLabelSet, _, u64>(&baton_base::logging::dropped_lines(), None)?;
+        if let Some(stat) = stat {
+            let seconds = (stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64;
             encoder
                 .encode_descriptor("process_cpu_seconds", "User and system time", None, MetricType::Counter)?
                 .encode_counter::<NoLabelSet, _, u64>(&seconds, None)?;
@@ -45,62 +49,37 @@ impl Collector for Process {
     }
 }
 
-fn field(status: &str, name: &str) -> Option<u64> {
-    let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
-    line.split_whitespace().next()?.parse().ok()
+fn open_files(process: &process::Process) -> Option<u64> {
+    process.fd_count().ok()?.try_into().ok()
 }
 
-fn kilobytes(status: &str, name: &str) -> Option<u64> {
-    Some(field(status, name)? * 1024)
-}
-
-fn open_files() -> Option<u64> {
-    u64::try_from(fs::read_dir("/proc/self/fd").ok()?.count()).ok()
-}
-
-fn max_files(limits: &str) -> Option<u64> {
-    let line = limits.lines().find_map(|line| line.strip_prefix("Max open files"))?;
-    line.split_whitespace().next()?.parse().ok()
-}
-
-/// Parses the sum of user and system time from `/proc/self/stat`.
-///
-/// The process name is in parentheses and may contain any character, so parsing starts after the last closing
-/// parenthesis.
-fn cpu_ticks(stat: &str) -> Option<u64> {
-    let mut fields = stat.rsplit_once(") ")?.1.split(' ').skip(11);
-    let user: u64 = fields.next()?.parse().ok()?;
-    let system: u64 = fields.next()?.parse().ok()?;
-    Some(user + system)
+fn max_files(process: &process::Process) -> Option<u64> {
+    match process.limits().ok()?.max_open_files.soft_limit {
+        LimitValue::Value(limit) => Some(limit),
+        LimitValue::Unlimited => None,
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use prometheus_client::encoding::text::encode;
+    use prometheus_client::registry::Registry;
+
     use super::*;
 
     #[test]
-    fn a_process_name_does_not_shift_the_fields() {
-        let stat = "7 (a) b (c) S 1 7 7 0 -1 4194304 98 0 0 0 25 17 0 0 20 0 1 0 5 6 7";
-        assert_eq!(cpu_ticks(stat), Some(42));
-    }
-
-    #[test]
-    fn memory_is_in_bytes() {
-        let status = "Name:\tbaton\nVmSize:\t    2048 kB\nVmRSS:\t    1024 kB\nThreads:\t9\n";
-        assert_eq!(kilobytes(status, "VmRSS"), Some(1 << 20));
-        assert_eq!(field(status, "Threads"), Some(9));
-        assert_eq!(field(status, "VmSwap"), None);
-    }
-
-    #[test]
-    fn a_limit_without_a_number_is_left_out() {
-        assert_eq!(
-            max_files("Max open files            1024                 4096                 files\n"),
-            Some(1024)
-        );
-        assert_eq!(
-            max_files("Max open files            unlimited            unlimited            files\n"),
-            None
-        );
+    fn a_scrape_has_the_values_of_this_process() {
+        let mut registry = Registry::default();
+        registry.register_collector(Box::new(Process));
+        let mut text = String::new();
+        encode(&mut text, &registry).unwrap();
+        let value = |name: &str| -> f64 {
+            text.lines().find_map(|line| line.strip_prefix(name)).expect(name).trim().parse().unwrap()
+        };
+        assert!(value("process_resident_memory_bytes") > 1e6, "{text}");
+        assert!(value("process_virtual_memory_bytes") >= value("process_resident_memory_bytes"), "{text}");
+        assert!(value("process_threads") >= 1.0, "{text}");
+        assert!((1.0..=value("process_max_fds")).contains(&value("process_open_fds")), "{text}");
+        assert!(value("process_cpu_seconds_total") >= 0.0, "{text}");
     }
 }

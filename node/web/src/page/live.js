@@ -244,9 +244,9 @@ function own({ reasons, reads, queue, pool, signer, deadlines = [], disk }) {
   });
   const acks = queue?.acknowledge;
   $('node-acks').parentElement.hidden = !acks;
-  put($('node-acks'), acks === 'awaiting_version' ? 'local, quorum once every voter is upgraded' : acks);
+  put($('node-acks'), acks);
   $('node-reads').parentElement.hidden = !reads;
-  put($('node-reads'), reads === 'awaiting_version' ? 'local, consistent once every voter is upgraded' : reads);
+  put($('node-reads'), reads);
   $('node-pool').parentElement.hidden = !pool;
   if (pool) {
     const oldest = pool.ready_txs ? ` (oldest ${span(pool.oldest_ready_seconds * 1000)})` : '';

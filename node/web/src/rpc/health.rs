@@ -11,11 +11,10 @@ use std::time::Duration;
 use actix::Recipient;
 use baton_messages::cluster::LeaderHint;
 use baton_messages::raft::RaftView;
-use baton_messages::reason::{Effect, Kind};
+use baton_messages::reason::{Effect, Kind, Reason};
 use baton_messages::status::{GetNodeStatus, NodeStatus};
 use baton_messages::supervisor::SupervisorView;
 use baton_messages::types::{Member, MemberId, Role, Timestamp};
-use baton_ports::health::is_advisory;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tracing::debug;
@@ -99,10 +98,7 @@ impl Condition {
 fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -> Vec<Unready> {
     // A removed node has no leader and no quorum, but the cluster has no outage.
     if let Some(removal) = status.removal() {
-        return vec![Unready::Ineligible(format!(
-            "{}: {removal}",
-            baton_messages::reason::Kind::Vote.name()
-        ))];
+        return vec![Unready::Ineligible(Kind::Vote.because(removal))];
     }
     let mut reasons = Vec::new();
     if let Some(trouble) = &status.store_trouble {
@@ -133,9 +129,9 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
     };
     let unfit = &supervisor.eligibility.reasons;
     // A witness has no engine or key by design, so their absence does not affect its readiness.
-    let is_witness = Kind::all_of(unfit).any(|kind| kind == Kind::Witness);
+    let is_witness = supervisor.eligibility.reason(Kind::Witness).is_some();
     let lacks_leader = status.raft.as_ref().is_some_and(|raft| raft.leader.is_none());
-    let counts = |reason: &&String| match Kind::of(reason) {
+    let counts = |reason: &&Reason| match reason.kind {
         Kind::Inbound => lacks_leader,
         kind => kind.has(Effect::Serves) && !(is_witness && kind.is_normal_for_witness()),
     };
@@ -198,7 +194,7 @@ fn behind_store(status: &NodeStatus, supervisor: &SupervisorView) -> Option<Unre
     if executed.0 + MAX_CAUGHT_UP_LAG >= tip.0 {
         return None;
     }
-    Some(Unready::Ineligible(Kind::Execution.because(format!("executed {executed} of {tip}")).to_string()))
+    Some(Unready::Ineligible(Kind::Execution.because(format!("executed {executed} of {tip}"))))
 }
 
 fn stale(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -> Option<Unready> {
@@ -226,7 +222,7 @@ impl<'a> From<&'a (MemberId, Member)> for Node<'a> {
 /// Returns whether this node could take over now.
 #[must_use]
 pub fn is_eligible(supervisor: &SupervisorView) -> bool {
-    supervisor.eligibility.reasons.iter().all(|reason| is_advisory(reason))
+    !supervisor.eligibility.reasons.iter().any(|reason| reason.kind.is_obstacle())
 }
 
 fn nodes(members: &[(MemberId, Member)]) -> Vec<Node<'_>> {
@@ -244,8 +240,9 @@ pub fn raft_node(node: &str, status: &NodeStatus, reasons: &[String]) -> Value {
     // A member that cannot post or sign is still ready, so readiness alone does not explain `eligible`.
     let mut reasons = reasons.to_vec();
     for reason in supervisor.iter().flat_map(|supervisor| &supervisor.eligibility.reasons) {
-        if !is_advisory(reason) && !reasons.contains(reason) {
-            reasons.push(reason.clone());
+        let text = reason.to_string();
+        if reason.kind.is_obstacle() && !reasons.contains(&text) {
+            reasons.push(text);
         }
     }
     let mut body = json!({
@@ -463,7 +460,7 @@ mod tests {
 
     #[test]
     fn engine_and_disk_problems_are_both_reported() {
-        let why = ["engine: hangs".to_owned(), "disk: full".to_owned()];
+        let why = [Reason::decode("engine: hangs"), Reason::decode("disk: full")];
         let status = supervised(|view| view.eligibility = Eligibility { reasons: why.to_vec() });
         assert_eq!(reasons(&status), why.map(Unready::Ineligible));
     }
@@ -471,7 +468,7 @@ mod tests {
     #[test]
     fn a_member_with_newer_settings_stays_ready_during_a_rollout() {
         let mut status = follower();
-        let reason = "settings: other settings than the leader's".to_owned();
+        let reason = Reason::decode("settings: other settings than the leader's");
         status.supervisor.as_mut().unwrap().eligibility.reasons = vec![reason.clone()];
         assert_eq!(reasons(&status), []);
         assert_eq!(raft_node("n2", &status, &[])["eligible"], json!(true));
@@ -482,7 +479,7 @@ mod tests {
     #[test]
     fn a_member_without_its_signer_is_ready_but_not_eligible() {
         let mut status = follower();
-        status.supervisor.as_mut().unwrap().eligibility.reasons = vec!["key: sealed".to_owned()];
+        status.supervisor.as_mut().unwrap().eligibility.reasons = vec![Reason::decode("key: sealed")];
         assert_eq!(reasons(&status), []);
         assert_eq!(raft_node("n2", &status, &[])["eligible"], json!(false));
         for unready in [vec![], vec!["key: sealed".to_owned()]] {
@@ -552,8 +549,12 @@ mod tests {
         status.tip.height = Height(9);
         assert_eq!(reasons(&status), []);
         status.tip.height = Height(10);
-        assert_eq!(reasons(&status), [Unready::Ineligible("execution: executed 7 of 10".to_owned())], "P14");
-        status.supervisor.as_mut().unwrap().eligibility.reasons = vec!["witness: no engine".to_owned()];
+        assert_eq!(
+            reasons(&status),
+            [Unready::Ineligible(Reason::decode("execution: executed 7 of 10"))],
+            "P14"
+        );
+        status.supervisor.as_mut().unwrap().eligibility.reasons = vec![Reason::decode("witness: no engine")];
         assert_eq!(reasons(&status), []);
     }
 
@@ -562,10 +563,10 @@ mod tests {
         let why = ["witness: no engine", "execution: unknown"];
         let mut status = follower();
         let supervisor = status.supervisor.as_mut().unwrap();
-        supervisor.eligibility.reasons = why.map(str::to_owned).to_vec();
+        supervisor.eligibility.reasons = why.map(Reason::decode).to_vec();
         assert_eq!(reasons(&status), []);
-        status.supervisor.as_mut().unwrap().eligibility.reasons.push("disk: full".to_owned());
-        assert_eq!(reasons(&status), [Unready::Ineligible("disk: full".to_owned())]);
+        status.supervisor.as_mut().unwrap().eligibility.reasons.push(Reason::decode("disk: full"));
+        assert_eq!(reasons(&status), [Unready::Ineligible(Reason::decode("disk: full"))]);
     }
 
     #[test]

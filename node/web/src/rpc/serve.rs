@@ -17,6 +17,7 @@ use axum::body::Body;
 use axum::extract::ConnectInfo;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
+use baton_base::body::{Budget, Unsent};
 use baton_ports::files::{ClientFiles, HEALTH_CHECKS_PER_PORT, Share, Split};
 use futures::FutureExt;
 use hyper::service::service_fn;
@@ -36,7 +37,6 @@ use super::counted::Counted;
 use super::handshake::{Handshake, IsRevoked, Stream, revoked};
 use super::overflow::Overflow;
 use super::slots::Slots;
-use crate::body::{Budget, Unsent};
 
 /// Resource limits and timeouts of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -216,7 +216,6 @@ impl Listener {
     /// Counts each connection against the clients' budget until it closes, also after an upgrade.
     ///
     /// This may lower the connection limit, so call it before [`Self::with_fair_shares`].
-    #[doc(hidden)]
     #[must_use]
     pub fn with_budget(mut self, files: &'static ClientFiles) -> Self {
         self.limits.connections = self.limits.connections.min(files.split().per_port);
@@ -225,7 +224,6 @@ impl Listener {
     }
 
     /// Answers HTTP/1 requests for `/health/…` even while other connections are refused.
-    #[doc(hidden)]
     #[must_use]
     pub const fn with_health_checks(mut self) -> Self {
         self.health_checks = HEALTH_CHECKS_PER_PORT;
@@ -250,7 +248,6 @@ impl Listener {
     }
 
     /// Closes a connection once its certificate is revoked.
-    #[doc(hidden)]
     #[must_use]
     pub fn closing_revoked(
         mut self,

@@ -13,7 +13,7 @@
 //! yet, because a block's signature reaches the Raft log later than the block. The signature arrives with the
 //! next block or, after a short delay, in a separate log entry.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Message, Recipient};
@@ -135,7 +135,7 @@ impl Service {
     fn height_of(&self, view: &View, hash: &[u8]) -> Result<Height, ConnectError> {
         let bytes =
             hash.try_into().map_err(|_| retrieve(format!("a hash has 32 bytes, not {}", hash.len())))?;
-        let mut index = self.index.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut index = self.index.lock();
         let found = view.height_of(Hash(bytes), &mut index)?;
         found.ok_or_else(|| {
             let unknown = format!("no block with hash {}", hex::encode(hash));

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::sync::{Mutex, MutexGuard};
 use prometheus_client::metrics::gauge::Gauge;
@@ -40,7 +40,7 @@ impl Slots {
     }
 
     fn open(&self) -> MutexGuard<'_, Open> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock()
     }
 
     /// Takes a slot, if one is free for `peer`. All IPv6 addresses of a /64 prefix count as one peer.

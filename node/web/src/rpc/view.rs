@@ -108,7 +108,9 @@ impl View {
 /// Converts a store error. I/O errors and a full disk map to `unavailable`, because a retry may succeed.
 fn failed(error: StoreError) -> ConnectError {
     match error {
-        StoreError::Io(_) | StoreError::Full(_) => ConnectError::unavailable(error.to_string()),
+        StoreError::Io(_) | StoreError::Down(_) | StoreError::Full(_) => {
+            ConnectError::unavailable(error.to_string())
+        }
         StoreError::Corrupt(_) | StoreError::Newer(_) => retrieve(error),
     }
 }

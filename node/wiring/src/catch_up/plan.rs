@@ -40,9 +40,6 @@ pub struct Observation {
     pub guarded: Result<Option<Guarded>, String>,
 }
 
-#[doc(hidden)]
-pub use self::Observation as Seen;
-
 /// The double-sign guard, compared with the chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Guarded {
@@ -62,9 +59,6 @@ pub enum Decision {
     /// The node must keep waiting, for all of these reasons.
     Waits(Vec<Wait>),
 }
-
-#[doc(hidden)]
-pub use self::Decision as Look;
 
 /// A reason why a restored sequencer does not produce yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

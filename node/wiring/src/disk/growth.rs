@@ -20,7 +20,7 @@ const MAX_DAYS: f64 = 3_650.0;
 
 const DAY_SECONDS: f64 = 86_400.0;
 
-baton_actors::metrics! {
+baton_ports::metrics! {
     /// Metrics of the disk's growth.
     pub struct GrowthMetrics {
         prefix "disk" {

@@ -1,7 +1,6 @@
 //! The messages that each long-lived core actor receives, and addresses that hide the actor's type.
 //!
 //! The wiring links other actors to such an address, so it connects a replacement exactly like the built-in actor.
-//! Replacements implement the public traits, so a released list cannot grow (ADR 86).
 
 use std::rc::Rc;
 
@@ -39,7 +38,6 @@ use baton_messages::supervisor::{DiskHealthChanged, GetSupervisorView, Integrity
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 use baton_messages::timing::MeasureTiming;
 use baton_messages::tips::{CollectFreshEvidence, FinishResume, SupportWitnesses, SurveyTips, TipDoubted};
-use baton_ports::health::Checked;
 
 use super::ports::HasPort;
 
@@ -76,7 +74,7 @@ receives! {
 receives! {
     /// An actor that can replace the supervisor.
     SupervisorActor, HasSupervisorPorts, SupervisorAddress {
-        Applied, BlockExecuted, Checked, ClockHealthChanged, ConditionReceived, DaStateChanged,
+        Applied, BlockExecuted, ClockHealthChanged, ConditionReceived, DaStateChanged,
         DiskHealthChanged, EngineHealthChanged, EngineWorked, ExecutionFollowed, ExecutionTrouble,
         GetStepTimes, GetSupervisorView, HandOff, HandOffInTerm, IntegrityStop, LeadershipChanged,
         LeaseChanged, MembersChanged, MembershipDenialChanged, MempoolWaitChanged, PlanHandOff, PrepareStop,

@@ -2,12 +2,12 @@
 
 use std::mem;
 
-use actix::{Addr, AsyncContext, Recipient};
+use actix::{Actor, Addr, AsyncContext, Recipient};
 use baton_actors::availability::da::Da;
 use baton_actors::availability::da_network::Gate;
 use baton_actors::execution::engine;
 use baton_actors::execution::syncer::follow::forced;
-use baton_actors::execution::syncer::{self, Syncer, follow, retention};
+use baton_actors::execution::syncer::{self, Syncer, follow};
 use baton_actors::following::archive_source::{ArchiveSource, Peers, Purpose};
 use baton_actors::following::da_retriever::{self, DaRetriever};
 use baton_actors::following::header_verifier::HeaderVerifier;
@@ -18,10 +18,11 @@ use baton_actors::retention::history::{self, History};
 use baton_messages::chain::Signer;
 use baton_messages::follow::DaHint;
 use baton_messages::p2p::FetchHead;
+use baton_messages::settings::Rules;
 use baton_messages::types::{DaHeight, Height};
 use baton_storage::{FollowError, Reader, StoreError};
 
-use super::start::{Builder, StartedEngine, context, start_blocking, start_da};
+use super::start::{Builder, StartedEngine, context, start_blocking};
 use super::{EnginePorts, PeerPorts, port};
 use crate::following::{Following, FullNode, OnOmission, ReadArchive};
 
@@ -49,50 +50,7 @@ impl Following {
     /// # Errors
     ///
     /// Returns an error if the store fails or belongs to a different kind of node.
-    pub async fn start(self) -> Result<FullNode, FollowError> {
-        self.start_with(OnOmission::Stop).await
-    }
-
-    /// Like [`Self::start`], with a reaction to omitted forced transactions.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the store fails or belongs to a different kind of node.
-    pub async fn start_with(self, on_omission: OnOmission) -> Result<FullNode, FollowError> {
-        self.start_reading(on_omission, None).await
-    }
-
-    /// Like [`Self::start_with`], with an archive as a further source.
-    #[doc(hidden)]
-    pub async fn start_reading(
-        self,
-        on_omission: OnOmission,
-        archive: Option<ReadArchive>,
-    ) -> Result<FullNode, FollowError> {
-        self.start_pruning(on_omission, archive, false).await
-    }
-
-    /// Like [`Self::start_reading`], with the value of `node.prune_headers`.
-    #[doc(hidden)]
-    pub async fn start_pruning(
-        self,
-        on_omission: OnOmission,
-        archive: Option<ReadArchive>,
-        prunes_headers: bool,
-    ) -> Result<FullNode, FollowError> {
-        self.start_retaining(on_omission, archive, prunes_headers, retention::Setup::default(), None).await
-    }
-
-    /// Like [`Self::start_pruning`], and reports the holds on old data. `restore` is set on a restored sequencer.
-    #[doc(hidden)]
-    pub async fn start_retaining(
-        mut self,
-        on_omission: OnOmission,
-        archive: Option<ReadArchive>,
-        prunes_headers: bool,
-        retention: retention::Setup,
-        restore: Option<syncer::Restore>,
-    ) -> Result<FullNode, FollowError> {
+    pub async fn start(mut self) -> Result<FullNode, FollowError> {
         let history_ctx = context::<History>();
         let builder = Builder {
             world: self.parts.world.clone(),
@@ -103,7 +61,7 @@ impl Following {
             worked: None,
             timed: None,
             forks: None,
-            is_restore: restore.is_some(),
+            is_restore: self.restore.is_some(),
         };
         let observer_ctx = context::<HealthObserver>();
         let syncer_ctx = context::<Syncer>();
@@ -114,15 +72,16 @@ impl Following {
         let peers = self.parts.peers.take().or_else(|| p2p.as_ref().map(PeerPorts::of));
         let source =
             |read: &ReadArchive, purpose| self.start_source(read, purpose, peers.clone(), p2p.as_ref());
-        let heads = match archive.as_ref().filter(|read| read.purpose != Purpose::Follow) {
+        let heads = match self.archive.as_ref().filter(|read| read.purpose != Purpose::Follow) {
             Some(read) => Some(port(&source(read, Purpose::Confirm { needs_peer: read.needs_peer }))),
             None => peers.as_ref().map(|peers| peers.head.clone()),
         };
-        let archive = archive.map(|read| source(&read, read.purpose));
+        let archive = self.archive.as_ref().map(|read| source(read, read.purpose));
         let peers = archive.as_ref().map(PeerPorts::of).or(peers);
         let headers = self.settings.retriever.header_namespace;
         let da = self.parts.da.take().map(|layer| Gate::around(layer, builder.store.clone(), headers, None));
-        let da = da.map(|layer| start_da(layer, &self.settings.da, &self.metrics.da));
+        let da =
+            da.map(|layer| Da::new(layer, self.settings.da.clone(), self.metrics.da.clone(), None).start());
         let retriever_ctx = da.is_some().then(context::<DaRetriever>);
         let retriever = retriever_ctx.as_ref().map(AsyncContext::address);
         let hint = retriever.as_ref().map(port);
@@ -131,9 +90,9 @@ impl Following {
         let mut following = self.begin_following(&actors).await?;
         let (cursor, strict_from) = (following.cursor(), following.strict_from());
         let engine = self.start_engine(&builder, &actors);
-        following = following.with_next_proposer(engine.actor.as_ref().map(port));
-        following = following.with_runner(engine.start_runner().as_ref().map(port));
-        following = following.reporting_gaps(port(&actors.observer)).with_archive(actors.archive.is_some());
+        if let (Some(actor), Some(runner)) = (&engine.actor, engine.start_runner()) {
+            following.connect_engine(port(actor), port(&runner));
+        }
         let reader = builder.store.reader();
         let mut left_out = None;
         if let (Some(config), Some(da)) = (self.settings.forced, &actors.da) {
@@ -141,45 +100,42 @@ impl Following {
             following = following.checking(config, forced_links(&actors, da, &engine.ports))?;
             let retriever = &self.settings.retriever;
             following.find_later_blocks_in(retriever.header_namespace, retriever.data_namespace);
-            if on_omission == OnOmission::Wait {
+            if self.on_omission == OnOmission::Wait {
                 following.wait_for_late_forced(port(&actors.observer));
             }
         }
 
         observer_ctx.run(self.observer(left_out));
-        let mut syncer = self.syncer_setup(&builder, &actors, &engine);
-        if let Some(restore) = restore {
-            let trusted = actors.archive.iter().map(port).chain(actors.p2p.iter().map(port));
-            following = following.with_restore(trusted.collect());
+        let mut syncer = self.syncer_setup(&builder, &actors, &engine, following);
+        if let Some(restore) = self.restore {
             connect_restore(&mut syncer, restore, &actors, &engine);
-        }
-        syncer.follow = Some(following);
-        syncer.prunes_headers = prunes_headers;
-        syncer.retention = builder.retention(retention);
-        if builder.snapshots.is_none() {
-            syncer.retention.durable_height = engine.actor.as_ref().map(port);
         }
         syncer_ctx.run(Syncer::from_setup(syncer));
         if let (Some(ctx), Some(da)) = (retriever_ctx, &actors.da) {
-            ctx.run(self.retriever(&actors, da, cursor)?.strict_from(strict_from));
+            ctx.run(self.retriever(&actors, da, cursor, strict_from)?);
         }
         if let Some(peers) = &actors.peers {
             peer_sync_ctx.run(self.peer_sync(&actors, peers));
         }
-        let history = history_ctx.run(self.history(&actors, &engine).with_restore(builder.is_restore));
+        let history = history_ctx.run(self.history(&actors, &engine));
         Ok(full_node(actors, engine, &history, reader))
     }
 
     fn history(&self, actors: &Actors, engine: &StartedEngine) -> History {
-        let config = history::Config { keep_blocks: self.settings.keep_blocks, signer: Signer::default() };
+        let config = history::Config {
+            keep_blocks: self.settings.keep_blocks,
+            signer: Signer::default(),
+            is_restore: self.restore.is_some(),
+        };
         let links = history::Links {
             engine: engine.history_links(),
             fetch: actors.p2p.as_ref().map(port),
             report: actors.p2p.as_ref().map(port),
+            headers: actors.p2p.as_ref().map(port),
+            reserves: None,
             integrity_stop: self.integrity_stop.clone(),
         };
         History::new(config, links, self.metrics.history.clone(), &self.parts.store)
-            .with_headers(actors.p2p.as_ref().map(port))
     }
 
     fn start_p2p(
@@ -189,7 +145,12 @@ impl Following {
         peer_sync: &Addr<PeerSync>,
     ) -> Option<Addr<P2p>> {
         let (parts, config) = self.parts.p2p.take().zip(self.settings.p2p.clone())?;
-        let links = p2p::Links { gossiped: Some(port(syncer)), peers: vec![port(peer_sync)], members: None };
+        let links = p2p::Links {
+            gossiped: Some(port(syncer)),
+            peers: vec![port(peer_sync)],
+            members: None,
+            forks: None,
+        };
         Some(builder.start_p2p(parts, config, links, self.metrics.p2p.clone()))
     }
 
@@ -217,12 +178,16 @@ impl Following {
     async fn begin_following(&mut self, actors: &Actors) -> Result<follow::Following, FollowError> {
         let mut forks = mem::take(&mut self.forks);
         forks.push(port(&actors.observer));
+        let trusted = actors.archive.iter().map(port).chain(actors.p2p.iter().map(port));
         let links = follow::Links {
             applied: mem::take(&mut self.applied),
             forks,
             rotation: port(&actors.observer),
             hint: actors.hint.clone(),
             report: actors.peers.as_ref().map(|peers| peers.report.clone()),
+            gaps: port(&actors.observer),
+            has_archive: actors.archive.is_some(),
+            trusted: self.restore.is_some().then(|| trusted.collect()),
         };
         let (config, metrics) = (self.settings.follow.clone(), self.metrics.follow.clone());
         follow::Following::begin(config, links, metrics, self.parts.world.clone(), self.parts.store.clone())
@@ -237,6 +202,7 @@ impl Following {
             // A hint is a block that the leader's engine has just built. A full node receives each block long
             // after it was built, so it has no use for hints.
             hints: None,
+            timed: None,
         };
         let (config, metrics) = (self.settings.engine.clone(), self.metrics.engine.clone());
         builder.start_engine(self.parts.execution.take(), config, links, metrics)
@@ -260,7 +226,13 @@ impl Following {
         )
     }
 
-    fn syncer_setup(&self, builder: &Builder, actors: &Actors, engine: &StartedEngine) -> syncer::Setup {
+    fn syncer_setup(
+        &self,
+        builder: &Builder,
+        actors: &Actors,
+        engine: &StartedEngine,
+        following: follow::Following,
+    ) -> syncer::Setup {
         let Actors { observer, p2p, archive, .. } = actors;
         // With DA, the syncer decides when the check of forced inclusion allows a snapshot.
         let may_download = self.settings.forced.is_none() || actors.da.is_some() || archive.is_some();
@@ -277,39 +249,68 @@ impl Following {
             pruning: builder.pruning(self.settings.keep_blocks, engine, false),
             ..engine.syncer_links(followed, port(observer))
         };
-        let (config, metrics) = (self.settings.syncer.clone(), self.metrics.syncer.clone());
-        let mut setup = syncer::Setup::new(config, links, metrics, builder.store.reader());
-        setup.patience = engine.patience.clone();
-        setup.proofs = engine.actor.as_ref().and_then(|engine| match archive {
+        let proofs = engine.actor.as_ref().and_then(|engine| match archive {
             Some(archive) => Some(follow::Proofs::of(archive, engine)),
             None => p2p.as_ref().map(|p2p| follow::Proofs::of(p2p, engine)),
         });
-        setup
+        let mut retention = builder.retention(self.retention.clone());
+        if builder.snapshots.is_none() {
+            retention.durable_height = engine.actor.as_ref().map(port);
+        }
+        syncer::Setup {
+            config: self.settings.syncer.clone(),
+            links,
+            metrics: self.metrics.syncer.clone(),
+            reader: builder.store.reader(),
+            rules: Rules::default(),
+            patience: engine.patience.clone(),
+            floor: None,
+            has_archive: false,
+            prunes_headers: self.prunes_headers,
+            follow: Some(following),
+            proofs,
+            archived_blocks: None,
+            peers: None,
+            reserve: None,
+            restore: self.restore,
+            retention,
+        }
     }
 
     /// Creates the DA retriever, which resumes at the stored position `cursor`.
-    fn retriever(&self, actors: &Actors, da: &Addr<Da>, cursor: DaHeight) -> Result<DaRetriever, StoreError> {
+    fn retriever(
+        &self,
+        actors: &Actors,
+        da: &Addr<Da>,
+        cursor: DaHeight,
+        strict_from: Option<DaHeight>,
+    ) -> Result<DaRetriever, StoreError> {
         let first = self.settings.retriever.from.max(self.parts.store.reader().first_da_height()?);
         let held = newest_on_da(&self.parts.store.reader())?;
         let config = da_retriever::Config { from: first.max(cursor), ..self.settings.retriever.clone() };
         let links = da_retriever::Links {
             get: port(da),
             head: port(da),
+            header: port(da),
             announced: port(da),
             offer: port(&actors.syncer),
+            pruned: port(&actors.syncer),
             state: port(&actors.observer),
         };
-        let retriever = DaRetriever::new(config, links, self.metrics.retriever.clone());
         let reader = self.parts.store.reader();
         // A light node records no DA heights, so only its cursor shows how far it has read a restarted network.
         let resumed = if self.settings.follow.headers_only && cursor < first { cursor } else { DaHeight(0) };
-        let retriever =
-            retriever.with_restarted_network(reader.genesis(), self.settings.retriever.from.max(resumed));
+        let restart = da_retriever::Restart {
+            genesis_height: reader.genesis().da_start_height,
+            genesis_time: reader.genesis().start_time,
+            from: self.settings.retriever.from.max(resumed),
+        };
         let included = reader.da_progress().included;
         // The cursor stays at the start until the node has passed the blocks that may be missing.
         let is_new = included == Height(0) || Some(cursor) <= reader.da_arrival()?;
-        let retriever = retriever.with_former_network(is_new && reader.moved_after()? == Some(Height(0)));
-        Ok(retriever.held(first, held).skipping_pruned(port(da), port(&actors.syncer)))
+        let has_former_network = is_new && reader.moved_after()? == Some(Height(0));
+        let start = da_retriever::Start { first, held, strict_from, restart, has_former_network };
+        Ok(DaRetriever::new(config, links, self.metrics.retriever.clone(), start))
     }
 
     /// Starts the header checker, and creates the peer sync actor that uses it.
@@ -337,7 +338,6 @@ fn connect_restore(
     actors: &Actors,
     engine: &StartedEngine,
 ) {
-    setup.restore = Some(restore);
     match (&actors.archive, restore.trusts_peers) {
         (None, false) => setup.links.snapshots = None,
         (Some(_), true) => {

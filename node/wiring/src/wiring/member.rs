@@ -4,14 +4,14 @@ use std::mem;
 use std::sync::Arc;
 
 use actix::{Actor, Addr, AsyncContext, Recipient};
-use baton_actors::availability::da::Da;
+use baton_actors::availability::da::{self, Da};
 use baton_actors::availability::da_network::{self, Gate};
-use baton_actors::availability::da_submitter::{Tracking, fees};
+use baton_actors::availability::da_submitter::Tracking;
 use baton_actors::consensus::members::history::ServedHistory;
 use baton_actors::consensus::raft;
 use baton_actors::execution::barrier::{Barrier, Reads};
 use baton_actors::execution::engine;
-use baton_actors::execution::syncer::{self, backfill, floor, follow};
+use baton_actors::execution::syncer::{self, follow};
 use baton_actors::following::archive_source::{ArchiveSource, Purpose};
 use baton_actors::following::p2p::{self, P2p};
 use baton_actors::leadership::supervisor;
@@ -26,6 +26,7 @@ use baton_actors::retention::archive::Archive;
 use baton_actors::retention::archiver::{self, Archiver};
 use baton_actors::retention::history::replay::{Replay, Scratch};
 use baton_actors::retention::history::{self, History};
+use baton_actors::retention::keeping::{BackfillLinks, ExternalEngine, FloorLinks, HoldSources};
 use baton_actors::signing::key_tracker::{self, KeyTracker};
 use baton_actors::signing::signature_tracker::{self, SignatureTracker};
 use baton_actors::signing::signer::Signer;
@@ -34,9 +35,9 @@ use baton_messages::archive::GetArchiveView;
 use baton_messages::control::ControlPorts;
 use baton_messages::da::{HasMempool, SubmitUntil, TryPosting};
 use baton_messages::key_proof::ProveKey;
-use baton_messages::relay::Acknowledge;
+use baton_messages::relay::{Acknowledge, HoldQueue};
 use baton_messages::signer::GetSignerView;
-use baton_messages::types::{DaHeight, Hash, MemberId};
+use baton_messages::types::{Hash, MemberId};
 
 use super::addresses::{RaftAddress, SupervisorAddress, SyncerAddress};
 use super::factories::{Factories, ProducerFactories};
@@ -46,8 +47,8 @@ use super::reads::PlannedBarrier;
 use super::replacing::report_executions;
 use super::start::{Builder, StartedEngine, context, start_blocking};
 use super::{
-    Between, ClusterPorts, DaPorts, ExtraPorts, Extras, Links, Node, P2pPorts, RaftPorts, SequencerEvents,
-    SequencerPorts, SignerPorts, SupervisorPorts, SyncerPorts, Wiring, port,
+    Between, ClusterPorts, DaPorts, Links, Node, P2pPorts, RaftPorts, SequencerEvents, SequencerPorts,
+    SignerPorts, SupervisorPorts, SyncerPorts, Wiring, port,
 };
 use crate::witness::Absent;
 
@@ -69,6 +70,8 @@ struct Actors {
     keys: Recipient<GetSignerView>,
     key_limits: executor::KeyLimits,
     da: DaPorts,
+    /// Whether the node has a DA layer.
+    reads_da: bool,
     /// `None` if a test replaces the DA adapter.
     mempool: Option<Recipient<HasMempool>>,
     /// Set if the DA layer enforces timeout heights.
@@ -85,43 +88,18 @@ struct Actors {
 }
 
 impl Wiring {
-    /// Starts the actors of a node that trusts its disk. Must be called in a `LocalSet` or on an actix `System`'s thread.
+    /// Starts the actors. Must be called in a `LocalSet` or on an actix `System`'s thread.
     #[must_use]
-    pub fn start(self) -> Node {
-        self.start_with(None)
-    }
-
-    /// Like [`Self::start`]. With a tip verifier, the node produces only once its tip is confirmed (P13).
-    #[must_use]
-    pub fn start_with(self, verifier: Option<tip_verifier::Setup>) -> Node {
-        self.start_with_extras(Extras { lookout: verifier, ..Extras::default() }).0
-    }
-
-    /// Like [`Self::start`], with optional actors.
-    #[must_use]
-    pub fn start_with_extras(mut self, extras: Extras) -> (Node, ExtraPorts) {
-        let Extras {
-            lookout: verifier,
-            archiver,
-            scratch,
-            da_start,
-            da_fees,
-            detects_silence,
-            prunes_headers,
-            da_meter,
-            retention,
-            ends_archive,
-        } = extras;
-        let verifier = verifier.map(|setup| (setup, context::<TipVerifier>()));
+    pub fn start(mut self) -> Node {
+        let verifier = self.tip_verifier.take().map(|setup| (setup, context::<TipVerifier>()));
         let verifier_address = verifier.as_ref().map(|(_, ctx)| ctx.address());
         let history_ctx = context::<History>();
-        let (factories, connects) = self.take_hooks();
         let Factories {
             raft: raft_ctx,
             supervisor: supervisor_ctx,
             syncer: syncer_ctx,
             producers: make_producers,
-        } = factories;
+        } = mem::take(&mut self.factories);
         let builder = Builder {
             world: self.parts.world.clone(),
             store: self.parts.store.clone(),
@@ -135,36 +113,33 @@ impl Wiring {
         };
         let runs_sequencer = self.sequencer.is_none() || self.sequencer_events.is_none();
         let runs_syncer = self.syncer.is_none();
-        let reads_da = self.parts.da.is_some();
 
         let sequencer_ctx = context::<Sequencer>();
         let mut actors = self.start_dependencies(
             &builder,
-            (da_start, &da_fees),
             &sequencer_ctx.address(),
             raft_ctx.address(),
             &syncer_ctx.address(),
             &supervisor_ctx.address(),
         );
-        actors.meter = (!self.settings.supervisor.witness).then(|| {
-            self.start_meter(&actors, &sequencer_ctx.address(), &supervisor_ctx.address(), da_meter)
-        });
-        let producers = self.producers(&actors, &supervisor_ctx.address(), da_fees);
-        let mut supervisor = self.supervisor_setup(&actors, &producers, make_producers);
-        supervisor.repair_audit = verifier.as_ref().and_then(|(setup, _)| setup.audit.clone());
-        supervisor.verifies_tip = verifier.is_some() && reads_da;
-        supervisor.hold_queue = runs_sequencer.then(|| sequencer_ctx.address().recipient());
+        actors.meter = (!self.settings.supervisor.witness)
+            .then(|| self.start_meter(&actors, &sequencer_ctx.address(), &supervisor_ctx.address()));
+        let producers = self.producers(&actors, &supervisor_ctx.address());
+        let hold_queue = runs_sequencer.then(|| sequencer_ctx.address().recipient());
+        let verifier_setup = verifier.as_ref().map(|(setup, _)| setup);
+        let supervisor =
+            self.supervisor_setup(&actors, &producers, make_producers, verifier_setup, hold_queue);
         let supervisor = supervisor_ctx.run(supervisor);
+        let archiver = self.archiver.take();
         let objects = archiver.as_ref().map(|setup| setup.archive.clone());
         let archive =
             archiver.map(|setup| self.start_archiver(setup, &actors, &supervisor, &syncer_ctx.address()));
         if let Some((setup, ctx)) = verifier {
-            ctx.run(self.tip_verifier(
+            ctx.run(self.create_tip_verifier(
                 setup,
                 &actors,
                 &supervisor,
                 &sequencer_ctx.address(),
-                reads_da,
                 objects.clone().zip(archive.clone()),
             ));
         }
@@ -172,61 +147,25 @@ impl Wiring {
 
         let mut links = self.links(&builder, &actors, &producers);
         let floor = self.floor_links(&actors);
-        if prunes_headers && floor.external.is_some() {
+        if self.prunes_headers && floor.external.is_some() {
             links.syncer.pruning = builder.pruning(self.settings.keep_blocks, &actors.engine, false);
         }
-        for connect in connects {
+        for connect in mem::take(&mut self.connects) {
             connect(&links);
         }
         if runs_sequencer {
-            let proposed = actors.pool.as_ref().and_then(|pool| pool.proposed.clone());
-            sequencer_ctx.run(self.sequencer(links.sequencer).building_ahead(proposed));
+            sequencer_ctx.run(self.sequencer(links.sequencer));
         }
         if runs_syncer {
-            let (config, metrics) = (self.settings.syncer.clone(), self.metrics.syncer.clone());
-            let mut syncer = syncer::Setup::new(config, links.syncer, metrics, builder.store.reader());
-            syncer.rules = self.settings.supervisor.settings.rules.clone();
-            syncer.patience = actors.engine.patience.clone();
-            syncer.floor = Some(floor);
-            syncer.has_archive = archive.is_some();
-            syncer.prunes_headers = prunes_headers;
-            syncer.retention = builder.retention(retention);
-            syncer.retention.cluster = Some(port(&actors.raft));
-            syncer.retention.history = actors.engine.actor.as_ref().map(port);
-            let peers = actors.p2p.as_ref().zip(actors.engine.actor.as_ref());
-            syncer.peers = peers.map(|(p2p, engine)| follow::Proofs::of(p2p, engine));
-            if let Some(objects) = objects.clone() {
-                self.connect_archive(&mut syncer, objects, &actors);
-            }
-            syncer_ctx.run(syncer);
+            syncer_ctx.run(self.syncer_setup(&builder, &actors, links.syncer, floor, objects.clone()));
         }
-        let reserves =
-            objects.zip(scratch).map(|(objects, scratch)| self.start_replay(objects, scratch, &actors));
-        let history = history_ctx.run(self.history(&actors).with_reserves(reserves));
-        let node = self.node(&actors, &producers, &history);
-        let prove_key = actors.prove_key.clone();
-        let mut raft = self.into_raft_setup(actors, reads_da);
-        raft.detects_silence = detects_silence;
-        raft.history = Some(ServedHistory { read: port(&history), view: port(&history) });
-        raft.archive.clone_from(&archive);
-        raft.ends_archive = ends_archive;
-        raft.step_times = Some(port(&supervisor));
-        raft.timed = Some(port(&supervisor));
-        raft.reasons = Some(port(&supervisor));
-        raft.tip_verifier = verifier_address.as_ref().map(|verifier| {
-            raft::TipVerifierLinks::new(port(verifier), port(verifier), port(verifier), port(verifier))
-        });
-        raft_ctx.run(raft);
-        (
-            node,
-            ExtraPorts {
-                archive,
-                checked: port(&supervisor),
-                reasons: port(&supervisor),
-                da_limit: producers.da_limit,
-                prove_key,
-            },
-        )
+        let reserves = objects
+            .zip(self.scratch.take())
+            .map(|(objects, scratch)| self.start_replay(objects, scratch, &actors));
+        let history = history_ctx.run(self.history(&actors, reserves));
+        let node = self.node(&actors, &producers, &supervisor, &history, archive.clone());
+        raft_ctx.run(self.into_raft_setup(actors, &supervisor, &history, archive, verifier_address.as_ref()));
+        node
     }
 
     /// Starts the supporting actors, such as the engine and the signer. The sequencer, Raft, the syncer, the
@@ -234,7 +173,6 @@ impl Wiring {
     fn start_dependencies(
         &mut self,
         builder: &Builder,
-        (da_start, da_fees): (DaHeight, &fees::Metrics),
         sequencer: &Addr<Sequencer>,
         raft: RaftAddress,
         syncer: &SyncerAddress,
@@ -269,11 +207,14 @@ impl Wiring {
         let da = self.da.take().unwrap_or_else(|| match self.parts.da.take() {
             Some(layer) => {
                 let headers = self.settings.da_submitter.header_namespace;
-                let reasons = gate_links.reasons.clone();
+                let member = da::MemberParts {
+                    reasons: gate_links.reasons.clone(),
+                    fees: self.metrics.da_fees.paid.clone(),
+                    backlog: builder.store.reader(),
+                };
                 let layer = Gate::around(layer, builder.store.clone(), headers, Some(gate_links));
-                let da = Da::new(layer, self.settings.da.clone(), self.metrics.da.clone())
-                    .with_backlog(builder.store.reader());
-                DaPorts::of(da_actor.insert(da.with_reasons(reasons).with_fees(da_fees.paid.clone()).start()))
+                let da = Da::new(layer, self.settings.da.clone(), self.metrics.da.clone(), Some(member));
+                DaPorts::of(da_actor.insert(da.start()))
             }
             None => DaPorts::of(&Absent.start()),
         });
@@ -285,7 +226,7 @@ impl Wiring {
         );
         let timekeeper = context::<Timekeeper>().run(timekeeper);
         let p2p = self.start_p2p(builder, &raft);
-        let inbox = if reads_da { self.start_inbox(&da, da_start) } else { None };
+        let inbox = if reads_da { self.start_inbox(&da) } else { None };
         Actors {
             raft_ports: self.raft.take().unwrap_or_else(|| RaftPorts::at(&raft)),
             raft,
@@ -301,6 +242,7 @@ impl Wiring {
             keys,
             key_limits,
             da,
+            reads_da,
             mempool: da_actor.as_ref().map(port),
             submit_until: if enforces_timeout { da_actor.as_ref().map(port) } else { None },
             da_tracking: if tracks_txs {
@@ -375,6 +317,7 @@ impl Wiring {
             executed,
             health: supervisor.engine_health.clone(),
             hints: config.hints.then(|| port(raft)),
+            timed: builder.timed.clone(),
         };
         let mut started = builder.start_engine(self.parts.execution.take(), config, links, metrics);
         started.ports.pool = started.actor.as_ref().map(port);
@@ -433,29 +376,29 @@ impl Wiring {
         let config = p2p::Config { snapshots: p2p::snapshots::Config::of_member(), ..config };
         // A member receives blocks only through the Raft log, so it does not pass gossip to the syncer. The
         // p2p actor validates gossip against the store instead.
-        let links = p2p::Links { members: Some(port(raft)), ..p2p::Links::default() };
+        let links =
+            p2p::Links { members: Some(port(raft)), forks: builder.forks.clone(), ..p2p::Links::default() };
         Some(builder.start_p2p(parts, config, links, self.metrics.p2p.clone()))
     }
 
     /// Starts the inbox if the chain uses forced inclusion. Every member reads forced transactions from DA in
     /// advance. A member that becomes leader then already has the transactions that it must include next.
-    fn start_inbox(&self, da: &DaPorts, start: DaHeight) -> Option<executor::Inbox> {
+    fn start_inbox(&self, da: &DaPorts) -> Option<executor::Inbox> {
         let config = self.settings.inbox.clone()?;
         let every = config.da_block_time;
         let links = inbox::Links { get: da.get.clone(), head: da.head.clone() };
         let (world, reader) = (self.parts.world.clone(), self.parts.store.reader());
-        let inbox = Inbox::new(config, links, self.metrics.inbox.clone(), world, reader);
-        let inbox = context::<Inbox>().run(inbox.with_start(start));
+        let inbox = Inbox::new(config, links, self.metrics.inbox.clone(), world, reader, self.da_start);
+        let inbox = context::<Inbox>().run(inbox);
         Some(executor::Inbox { next: port(&inbox), read: port(&inbox), every })
     }
 
-    fn tip_verifier(
+    fn create_tip_verifier(
         &self,
         setup: tip_verifier::Setup,
         actors: &Actors,
         supervisor: &SupervisorAddress,
         sequencer: &Addr<Sequencer>,
-        reads_da: bool,
         archive: Option<(Archive, Recipient<GetArchiveView>)>,
     ) -> TipVerifier {
         let sources = tip_verifier::Sources {
@@ -480,7 +423,7 @@ impl Wiring {
             intake: port(sequencer),
             reads: actors.barrier.as_ref().map(port),
             integrity_stop: self.integrity_stop.clone(),
-            sources: reads_da.then_some(sources),
+            sources: actors.reads_da.then_some(sources),
             archive,
             expects_peers: self.settings.p2p.as_ref().is_some_and(|p2p| !p2p.seeds.is_empty()),
         };
@@ -498,20 +441,17 @@ impl Wiring {
             raft: actors.raft_ports.view.clone(),
             supervisor: actors.supervisor.view.clone(),
             pruning: port(syncer),
+            reasons: port(supervisor),
+            cluster: port(&actors.raft),
         };
         let (world, reader) = (self.parts.world.clone(), self.parts.store.reader());
-        let signer = self.settings.da_submitter.signer.clone();
-        let snapshots = self.parts.snapshots.as_ref().map(|plan| plan.snapshots.clone());
-        let keep_blocks = self.settings.keep_blocks;
-        let reasons = port(supervisor);
-        let own = MemberId::of(self.settings.raft.member.storage);
-        let cluster = port(&actors.raft);
-        port(&start_blocking(self.parts.threads, move || {
-            Archiver::new(setup, links, world, reader, signer, snapshots)
-                .keeping(keep_blocks)
-                .with_reasons(reasons)
-                .with_cluster(own, cluster)
-        }))
+        let host = archiver::Host {
+            id: MemberId::of(self.settings.raft.member.storage),
+            signer: self.settings.da_submitter.signer.clone(),
+            keep_blocks: self.settings.keep_blocks,
+            snapshots: self.parts.snapshots.as_ref().map(|plan| plan.snapshots.clone()),
+        };
+        port(&start_blocking(self.parts.threads, move || Archiver::new(setup, links, world, reader, host)))
     }
 
     fn start_meter(
@@ -519,7 +459,6 @@ impl Wiring {
         actors: &Actors,
         sequencer: &Addr<Sequencer>,
         supervisor: &SupervisorAddress,
-        metrics: da_meter::Metrics,
     ) -> Addr<DaMeter> {
         let (executor, reader) = (&self.settings.executor, self.parts.store.reader());
         let config = da_meter::Config {
@@ -534,11 +473,15 @@ impl Wiring {
             reply_within: executor.reply_within,
         };
         let changed = actors.pool.as_ref().and_then(|pool| pool.da_limit.clone());
-        let links =
-            da_meter::Links { reasons: port(supervisor), queue_view: actors.sequencer.view.clone(), changed };
-        let held =
+        let held_bytes =
             actors.pool.as_ref().and_then(|pool| pool.held_bytes.clone()).unwrap_or_else(|| port(sequencer));
-        context::<DaMeter>().run(DaMeter::new(config, links, metrics, reader).with_held_bytes(held))
+        let links = da_meter::Links {
+            reasons: port(supervisor),
+            queue_view: actors.sequencer.view.clone(),
+            held_bytes,
+            changed,
+        };
+        context::<DaMeter>().run(DaMeter::new(config, links, self.metrics.da_meter.clone(), reader))
     }
 
     fn start_signature_tracker(&self, actors: &Actors) {
@@ -556,15 +499,8 @@ impl Wiring {
         .start();
     }
 
-    fn producers(
-        &mut self,
-        actors: &Actors,
-        supervisor: &SupervisorAddress,
-        da_fees: fees::Metrics,
-    ) -> Producers {
+    fn producers(&mut self, actors: &Actors, supervisor: &SupervisorAddress) -> Producers {
         Producers {
-            // With a tracker, the DA actor counts the fees.
-            da_fees: if actors.da_tracking.is_some() { fees::Metrics::default() } else { da_fees },
             submit_until: actors.submit_until.clone(),
             da_tracking: actors.da_tracking.clone(),
             mempool_wait: port(supervisor),
@@ -598,6 +534,8 @@ impl Wiring {
         actors: &Actors,
         producers: &Producers,
         make: ProducerFactories,
+        verifier: Option<&tip_verifier::Setup>,
+        hold_queue: Option<Recipient<HoldQueue>>,
     ) -> supervisor::Setup {
         let replacements = [self.da_submitter.take(), self.executor.take(), self.reaper.take()];
         let stages = producers.stages(replacements, make, &self.settings, &self.metrics);
@@ -611,31 +549,35 @@ impl Wiring {
                 heartbeats: port(raft),
                 transfer: port(raft),
                 ask_da: port(raft),
+                collect_da_readings: port(raft),
+                collect_da_trials: port(raft),
+                survey_times: port(raft),
+                repair: port(raft),
             },
             signer_view: (!self.settings.supervisor.witness).then(|| actors.keys.clone()),
             audit: mem::take(&mut self.leadership_audit),
         };
-        let sources = supervisor::Sources::of(&self.parts.store, self.parts.world.clone());
-        let (config, metrics) = (self.settings.supervisor.clone(), self.metrics.supervisor.clone());
-        let mut setup = supervisor::Setup::new(config, links, metrics, sources, stages);
-        let (executor, store) = (&self.settings.executor, &self.parts.store);
-        setup.block_time = executor.block_time;
-        setup.lazy_interval = executor.lazy.then_some(executor.lazy_interval);
-        setup.repair = Some(port(raft));
-        setup.pace = Some((store.clone(), port(raft)));
-        setup.replay_window = Some((self.settings.sequencer.replay_window, store.queue()));
-        setup.collect_da_readings = Some(port(raft));
-        setup.collect_da_trials = Some(port(raft));
-        setup
+        let executor = &self.settings.executor;
+        supervisor::Setup {
+            config: self.settings.supervisor.clone(),
+            links,
+            metrics: self.metrics.supervisor.clone(),
+            sources: supervisor::Sources::of(&self.parts.store, self.parts.world.clone()),
+            producers: stages,
+            block_time: executor.block_time,
+            lazy_interval: executor.lazy.then_some(executor.lazy_interval),
+            repair_audit: verifier.and_then(|setup| setup.audit.clone()),
+            store: self.parts.store.clone(),
+            replay_window: self.settings.sequencer.replay_window,
+            hold_queue,
+            verifies_tip: verifier.is_some() && actors.reads_da,
+        }
     }
 
     fn sequencer(&self, links: sequencer::Links) -> Sequencer {
         let (config, metrics) = (self.settings.sequencer.clone(), self.metrics.sequencer.clone());
         let store = &self.parts.store;
         Sequencer::new(config, links, metrics, &self.parts.world, store.reader(), store.queue())
-            .on_witness(self.settings.supervisor.witness)
-            .with_block_time(self.settings.executor.block_time)
-            .with_block_bytes(self.settings.executor.max_bytes)
     }
 
     /// Returns the outgoing links of each actor that a test can replace.
@@ -649,6 +591,12 @@ impl Wiring {
                 // A witness has no pool, and would admit anything.
                 log: (!self.settings.supervisor.witness).then(|| port(&actors.raft)),
                 pool: actors.pool.as_ref().map(|pool| pool.changed.clone()),
+                proposed: actors.pool.as_ref().and_then(|pool| pool.proposed.clone()),
+                host: sequencer::Host {
+                    is_witness: self.settings.supervisor.witness,
+                    block_time: self.settings.executor.block_time,
+                    block_bytes: self.settings.executor.max_bytes,
+                },
             },
             syncer: self.syncer_links(builder, actors),
             engine_health: actors.supervisor.engine_health.clone(),
@@ -663,7 +611,7 @@ impl Wiring {
         let followed = followed.into_iter().chain(actors.p2p.as_ref().map(port));
         let followed = followed.chain(actors.barrier.as_ref().map(port)).collect();
         syncer::Links {
-            source: Some(backfill::Source {
+            source: Some(BackfillLinks {
                 fetch: port(raft),
                 filler: builder.store.filler(),
                 signer: self.settings.da_submitter.signer.clone(),
@@ -675,29 +623,59 @@ impl Wiring {
         }
     }
 
-    fn floor_links(&self, actors: &Actors) -> floor::Links {
+    fn floor_links(&self, actors: &Actors) -> FloorLinks {
         let external = match (&actors.engine.actor, &self.parts.snapshots) {
             (Some(engine), None) => {
-                Some(floor::ExternalEngine { durable_height: port(engine), resume_before: port(engine) })
+                Some(ExternalEngine { durable_height: port(engine), resume_before: port(engine) })
             }
             _ => None,
         };
         let store = &self.parts.store;
-        floor::Links { review: port(&actors.raft), filler: store.filler(), queue: store.queue(), external }
+        FloorLinks { review: port(&actors.raft), filler: store.filler(), queue: store.queue(), external }
     }
 
-    /// Lets the syncer read the blocks and snapshots that only the archive has.
-    fn connect_archive(&self, syncer: &mut syncer::Setup, archive: Archive, actors: &Actors) {
-        let reader = self.parts.store.reader();
-        let source = start_blocking(self.parts.threads, move || {
-            ArchiveSource::new(archive, Purpose::Follow, None, reader)
+    /// Returns the syncer's setup. With an `archive`, starts the reader of the blocks and snapshots that only it has.
+    fn syncer_setup(
+        &self,
+        builder: &Builder,
+        actors: &Actors,
+        links: syncer::Links,
+        floor: FloorLinks,
+        archive: Option<Archive>,
+    ) -> syncer::Setup {
+        let engine = actors.engine.actor.as_ref();
+        let source = archive.map(|archive| {
+            let reader = builder.store.reader();
+            start_blocking(builder.threads, move || {
+                ArchiveSource::new(archive, Purpose::Follow, None, reader)
+            })
         });
-        syncer.archived_blocks = Some(port(&source));
-        syncer.reserve = actors.engine.actor.as_ref().map(|engine| syncer::Reserve {
-            find: port(&source),
-            fetch: port(&source),
-            require_trial: port(engine),
-        });
+        syncer::Setup {
+            config: self.settings.syncer.clone(),
+            links,
+            metrics: self.metrics.syncer.clone(),
+            reader: builder.store.reader(),
+            rules: self.settings.supervisor.settings.rules.clone(),
+            patience: actors.engine.patience.clone(),
+            floor: Some(floor),
+            has_archive: source.is_some(),
+            prunes_headers: self.prunes_headers,
+            follow: None,
+            proofs: None,
+            archived_blocks: source.as_ref().map(port),
+            peers: actors.p2p.as_ref().zip(engine).map(|(p2p, engine)| follow::Proofs::of(p2p, engine)),
+            reserve: source.as_ref().zip(engine).map(|(source, engine)| syncer::Reserve {
+                find: port(source),
+                fetch: port(source),
+                require_trial: port(engine),
+            }),
+            restore: None,
+            retention: HoldSources {
+                cluster: Some(port(&actors.raft)),
+                history: engine.map(port),
+                ..builder.retention(self.retention.clone())
+            },
+        }
     }
 
     fn start_replay(
@@ -715,19 +693,28 @@ impl Wiring {
         }
     }
 
-    fn history(&self, actors: &Actors) -> History {
+    fn history(&self, actors: &Actors, reserves: Option<history::Reserves>) -> History {
         let signer = self.settings.da_submitter.signer.clone();
-        let config = history::Config { keep_blocks: self.settings.keep_blocks, signer };
+        let config = history::Config { keep_blocks: self.settings.keep_blocks, signer, is_restore: false };
         let links = history::Links {
             engine: actors.engine.history_links(),
             fetch: Some(port(&actors.raft)),
             report: None,
+            headers: None,
+            reserves,
             integrity_stop: self.integrity_stop.clone(),
         };
         History::new(config, links, self.metrics.history.clone(), &self.parts.store)
     }
 
-    fn node(&self, actors: &Actors, producers: &Producers, history: &Addr<History>) -> Node {
+    fn node(
+        &self,
+        actors: &Actors,
+        producers: &Producers,
+        supervisor_address: &SupervisorAddress,
+        history: &Addr<History>,
+        archive: Option<Recipient<GetArchiveView>>,
+    ) -> Node {
         let Actors { raft, supervisor, sequencer_events: sequencer, engine, .. } = actors;
         Node {
             raft: actors.raft_ports.clone(),
@@ -775,11 +762,22 @@ impl Wiring {
             disk: vec![sequencer.disk.clone(), supervisor.disk.clone(), port(&actors.relay), port(history)],
             reads: actors.reads.clone(),
             reads_view: actors.barrier.as_ref().map(port),
+            archive,
+            reasons: port(supervisor_address),
+            prove_key: actors.prove_key.clone(),
+            da_limit: producers.da_limit.clone(),
             reader: self.parts.store.reader(),
         }
     }
 
-    fn into_raft_setup(self, actors: Actors, reads_da: bool) -> raft::Setup {
+    fn into_raft_setup(
+        self,
+        actors: Actors,
+        supervisor_address: &SupervisorAddress,
+        history: &Addr<History>,
+        archive: Option<Recipient<GetArchiveView>>,
+        verifier: Option<&Addr<TipVerifier>>,
+    ) -> raft::Setup {
         let Actors { supervisor, sequencer_events: sequencer, syncer, .. } = actors;
         // A hint is a block that the leader's engine has built and shares with the other members. `hinted` is
         // the engine actor if it uses hints, and otherwise `None`.
@@ -805,7 +803,7 @@ impl Wiring {
             admit: port(&actors.relay),
             accepted: sequencer.count_accepted,
             standing: vec![sequencer.standing, supervisor.standing, port(&actors.relay)],
-            da_head: reads_da.then_some(actors.da.head),
+            da_head: actors.reads_da.then_some(actors.da.head),
             da_reports: self.da_reports,
             hints: hinted.map(port),
             snapshots: self.parts.snapshots.map(|plan| plan.snapshots),
@@ -815,22 +813,36 @@ impl Wiring {
         links.applied.extend(actors.meter.as_ref().map(port));
         links.applied.extend(actors.barrier.as_ref().map(port));
         let supervisor::Config { settings, witness, .. } = self.settings.supervisor;
-        let mut setup = raft::Setup::new(
-            self.settings.raft,
+        raft::Setup {
+            config: self.settings.raft,
             links,
-            self.metrics.raft,
-            self.parts.store,
-            self.parts.transport,
-        );
-        setup.settings = (!witness).then(|| Arc::new(settings));
-        setup.third_vote = self.third_vote;
-        setup.world = Some(self.parts.world);
-        setup.keys = Some(actors.keys);
-        let headers = self.settings.da_submitter.header_namespace;
-        setup.da_reads =
-            Some(raft::DaReads::new(actors.da.get, headers, actors.inbox.map(|inbox| inbox.next)));
-        setup.try_posting = actors.try_posting;
-        setup
+            metrics: self.metrics.raft,
+            store: self.parts.store,
+            transport: self.parts.transport,
+            settings: (!witness).then(|| Arc::new(settings)),
+            third_vote: self.third_vote,
+            detects_silence: self.detects_silence,
+            world: self.parts.world,
+            history: ServedHistory { read: port(history), view: port(history) },
+            archive,
+            keys: actors.keys,
+            step_times: port(supervisor_address),
+            timed: port(supervisor_address),
+            da_reads: raft::DaReads {
+                get: actors.da.get,
+                namespace: self.settings.da_submitter.header_namespace,
+                inbox: actors.inbox.map(|inbox| inbox.next),
+            },
+            try_posting: actors.try_posting,
+            tip_verifier: verifier.map(|verifier| raft::TipVerifierLinks {
+                member_tip: port(verifier),
+                evidence: port(verifier),
+                fresh_evidence: port(verifier),
+                check_resume: port(verifier),
+            }),
+            reasons: port(supervisor_address),
+            ends_archive: self.ends_archive,
+        }
     }
 }
 

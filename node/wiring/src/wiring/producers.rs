@@ -1,12 +1,11 @@
 //! Wires the producers: the DA submitter, the executor and the reaper. They are created anew for every grant.
 
 use actix::{Actor, Context, Recipient};
-use baton_actors::availability::da_submitter;
+use baton_actors::availability::da_submitter::{self, fees};
 use baton_actors::leadership::child;
 use baton_actors::leadership::supervisor::Producer;
 use baton_actors::production::{executor, reaper};
 use baton_actors::support::patience::Patience;
-use baton_actors::world::World;
 use baton_messages::clock::CheckClock;
 use baton_messages::da::{HasMempool, MempoolWaitChanged, SubmitUntil};
 use baton_messages::da_limit::GetDaLimit;
@@ -15,6 +14,7 @@ use baton_messages::report::DaReport;
 use baton_messages::sequencer::{CheckBacklog, HoldTxs};
 use baton_messages::supervisor::{CheckAgain, IntegrityStop, StartProducing, StopProducing};
 use baton_messages::types::Grant;
+use baton_ports::world::World;
 use baton_storage::Reader;
 
 use super::factories::ProducerFactories;
@@ -46,7 +46,6 @@ pub(super) struct Producers {
     pub(super) mempool_wait: Recipient<MempoolWaitChanged>,
     pub(super) submit_until: Option<Recipient<SubmitUntil>>,
     pub(super) da_tracking: Option<da_submitter::Tracking>,
-    pub(super) da_fees: da_submitter::fees::Metrics,
     pub(super) supervisor: SupervisorPorts,
     pub(super) p2p: Option<P2pPorts>,
     pub(super) inbox: Option<executor::Inbox>,
@@ -103,22 +102,21 @@ impl Producers {
     }
 
     fn executor_setup(&self, settings: &Settings, metrics: &Metrics) -> executor::Setup {
-        let mut setup = executor::Setup::new(
-            settings.executor.clone(),
-            self.executor_links(),
-            metrics.executor.clone(),
-            self.world.clone(),
-            self.reader.clone(),
-            settings.da_submitter.signer.clone(),
-        );
-        setup.check_clock = Some(self.check_clock.clone());
-        setup.check_backlog = self.check_backlog.clone();
-        setup.da_limit = self.da_limit.clone();
-        setup.info = self.info.clone();
-        setup.patience = self.patience.clone();
-        setup.key_limits = self.key_limits.clone();
-        setup.rules = settings.supervisor.settings.rules.clone().into();
-        setup
+        executor::Setup {
+            config: settings.executor.clone(),
+            links: self.executor_links(),
+            metrics: metrics.executor.clone(),
+            world: self.world.clone(),
+            reader: self.reader.clone(),
+            signer: settings.da_submitter.signer.clone(),
+            check_clock: self.check_clock.clone(),
+            check_backlog: self.check_backlog.clone(),
+            da_limit: self.da_limit.clone(),
+            info: self.info.clone(),
+            patience: self.patience.clone(),
+            key_limits: self.key_limits.clone(),
+            rules: settings.supervisor.settings.rules.clone().into(),
+        }
     }
 
     pub(super) fn reaper_links(&self) -> reaper::Links {
@@ -130,7 +128,7 @@ impl Producers {
 
     fn reaper_setup(&self, settings: &Settings, metrics: &Metrics) -> Option<reaper::Setup> {
         let config = settings.reaper.clone()?;
-        Some(reaper::Setup::new(config, self.reaper_links(), metrics.reaper.clone()))
+        Some(reaper::Setup { config, links: self.reaper_links(), metrics: metrics.reaper.clone() })
     }
 
     pub(super) fn da_submitter_links(&self) -> da_submitter::Links {
@@ -148,21 +146,25 @@ impl Producers {
     }
 
     fn da_submitter_setup(&self, settings: &Settings, metrics: &Metrics) -> da_submitter::Setup {
-        let mut setup = da_submitter::Setup::new(
-            settings.da_submitter.clone(),
-            self.da_submitter_links(),
-            metrics.da_submitter.clone(),
-            self.world.clone(),
-            self.reader.clone(),
-        );
-        setup.patience = self.patience.clone();
-        setup.mempool = self.mempool.clone();
-        setup.submit_until = self.submit_until.clone();
-        setup.tracking = self.da_tracking.clone();
-        setup.fee_metrics = self.da_fees.clone();
-        setup.wait_changed = Some(self.mempool_wait.clone());
-        setup.da_limit = self.da_limit.clone();
-        setup
+        da_submitter::Setup {
+            config: settings.da_submitter.clone(),
+            links: self.da_submitter_links(),
+            metrics: metrics.da_submitter.clone(),
+            world: self.world.clone(),
+            reader: self.reader.clone(),
+            patience: self.patience.clone(),
+            mempool: self.mempool.clone(),
+            submit_until: self.submit_until.clone(),
+            tracking: self.da_tracking.clone(),
+            // With a tracker, the DA actor counts the fees.
+            fee_metrics: if self.da_tracking.is_some() {
+                fees::Metrics::default()
+            } else {
+                metrics.da_fees.clone()
+            },
+            wait_changed: self.mempool_wait.clone(),
+            da_limit: self.da_limit.clone(),
+        }
     }
 }
 

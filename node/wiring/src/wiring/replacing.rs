@@ -4,8 +4,6 @@
 //! replacement receives messages through the ports that are set in [`Wiring`], and sends messages through the [`Links`]
 //! that [`Wiring::on_start`] provides.
 
-use std::{fmt, mem};
-
 use actix::{Actor, ActorFutureExt, Context, Handler, Recipient, ResponseActFuture, WrapFuture};
 use baton_actors::availability::da_submitter;
 use baton_actors::consensus::raft;
@@ -16,13 +14,12 @@ use baton_messages::engine::{BlockExecuted, EngineError, EngineHealthChanged, Ex
 use baton_messages::supervisor::{CheckAgain, Drain, FollowerLagged, HoldSubmissions, StopProducing};
 use baton_messages::types::{Grant, Hash};
 
-use super::factories::{self, Factories};
+use super::factories;
 use super::start::context;
 use super::{EnginePorts, Handles, P2pPorts, RaftActor, RaftPorts, SupervisorActor, SyncerActor, Wiring};
 
 /// The outgoing links of each replaceable actor. Those of a core actor are only a part of its setup.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Links {
     pub executor: executor::Links,
     pub da_submitter: da_submitter::Links,
@@ -39,30 +36,17 @@ pub struct Links {
 }
 
 /// A callback that runs when the node starts.
-pub struct OnStart(Hook);
-
-enum Hook {
-    Connect(Connect),
-    Replace(Box<dyn FnOnce(&mut Factories)>),
-}
-
-type Connect = Box<dyn FnOnce(&Links)>;
-
-impl fmt::Debug for OnStart {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("OnStart(..)")
-    }
-}
+pub(super) type Connect = Box<dyn FnOnce(&Links)>;
 
 impl Wiring {
     /// Calls `connect` when the node starts, before any producer is created.
     pub fn on_start(&mut self, connect: impl FnOnce(&Links) + 'static) {
-        self.on_start.push(OnStart(Hook::Connect(Box::new(connect))));
+        self.connects.push(Box::new(connect));
     }
 
     /// Runs the actor that `make` creates instead of the Raft actor.
     pub fn replace_raft<A: RaftActor>(&mut self, make: impl FnOnce(raft::Setup) -> A + 'static) {
-        self.replace(move |all| all.raft = factories::raft(make));
+        self.factories.raft = factories::raft(make);
     }
 
     /// Runs the actor that `make` creates instead of the supervisor.
@@ -70,12 +54,12 @@ impl Wiring {
         &mut self,
         make: impl FnOnce(supervisor::Setup) -> A + 'static,
     ) {
-        self.replace(move |all| all.supervisor = factories::supervisor(make));
+        self.factories.supervisor = factories::supervisor(make);
     }
 
     /// Runs the actor that `make` creates instead of the syncer.
     pub fn replace_syncer<A: SyncerActor>(&mut self, make: impl FnOnce(syncer::Setup) -> A + 'static) {
-        self.replace(move |all| all.syncer = factories::syncer(make));
+        self.factories.syncer = factories::syncer(make);
     }
 
     /// Runs the actor that `make` creates for each grant instead of the executor.
@@ -86,7 +70,7 @@ impl Wiring {
             + Handles<CheckAgain>
             + Handles<FollowerLagged>,
     {
-        self.replace(move |all| all.producers.executor = factories::executor(make));
+        self.factories.producers.executor = factories::executor(make);
     }
 
     /// Runs the actor that `make` creates for each grant instead of the DA submitter.
@@ -94,7 +78,7 @@ impl Wiring {
     where
         A: Actor<Context = Context<A>> + Handles<Drain> + Handles<HoldSubmissions>,
     {
-        self.replace(move |all| all.producers.da_submitter = factories::da_submitter(make));
+        self.factories.producers.da_submitter = factories::da_submitter(make);
     }
 
     /// Runs the actor that `make` creates for each grant instead of the reaper. A node has no reaper if
@@ -103,25 +87,7 @@ impl Wiring {
     where
         A: Actor<Context = Context<A>>,
     {
-        self.replace(move |all| all.producers.reaper = factories::reaper(make));
-    }
-
-    fn replace(&mut self, change: impl FnOnce(&mut Factories) + 'static) {
-        self.on_start.push(OnStart(Hook::Replace(Box::new(change))));
-    }
-
-    /// Returns the factories of the core actors, and the callbacks that wait for the links. The last replacement of
-    /// an actor applies.
-    pub(super) fn take_hooks(&mut self) -> (Factories, Vec<Connect>) {
-        let mut all = Factories::default();
-        let mut connects = Vec::new();
-        for OnStart(hook) in mem::take(&mut self.on_start) {
-            match hook {
-                Hook::Connect(connect) => connects.push(connect),
-                Hook::Replace(change) => change(&mut all),
-            }
-        }
-        (all, connects)
+        self.factories.producers.reaper = factories::reaper(make);
     }
 }
 

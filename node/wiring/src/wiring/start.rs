@@ -1,24 +1,22 @@
 //! Builds the parts that every kind of node has: the engine actor, the DA adapter, the peer-to-peer actor and
 //! the syncer's links.
 
-use std::rc::Rc;
-
 use actix::{Actor, Addr, Context, Recipient};
 use actix_rt::{Arbiter, ArbiterHandle};
-use baton_actors::availability::da::{self, Da, DaLayer};
 use baton_actors::execution::engine::{self, Activity, Engine, Execution, SnapshotPlan};
 use baton_actors::execution::slow_block_monitor::SlowBlockMonitor;
 use baton_actors::execution::syncer::follow::runner::Runner;
-use baton_actors::execution::syncer::{self, pruning, retention, snapshots};
+use baton_actors::execution::syncer::{self, snapshots};
 use baton_actors::following::p2p::{self, P2p};
 use baton_actors::retention::history::{self, History};
+use baton_actors::retention::keeping::{HoldSources, PruningLinks};
 use baton_actors::support::patience::Patience;
-use baton_actors::world::World;
 use baton_messages::engine::EngineWorked;
 use baton_messages::pace::StepTimed;
 use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 use baton_messages::tips::HeaderSeen;
+use baton_ports::world::World;
 use baton_storage::Store;
 
 use super::{EnginePorts, Make, StatePorts, Threads, port};
@@ -60,17 +58,12 @@ impl Builder {
         let (plan, activity) = (self.snapshots.clone(), Activity::default());
         let patience =
             Patience::new(port(&SlowBlockMonitor::new(activity.clone(), self.worked.clone()).start()));
-        let (own_patience, timed) = (patience.clone(), self.timed.clone());
+        let own_patience = patience.clone();
         let thread = new_thread(self.threads);
         let engine = start_on(thread.as_ref(), move || {
             let mut execution = execution();
             execution.report_activity(activity);
-            let engine =
-                Engine::new(execution, config, links, metrics).with_patience(own_patience).timed_by(timed);
-            match plan {
-                Some(plan) => engine.with_snapshots(plan),
-                None => engine,
-            }
+            Engine::new(execution, config, links, metrics, own_patience, plan)
         });
         StartedEngine {
             ports: EnginePorts::of(&engine),
@@ -90,14 +83,12 @@ impl Builder {
         metrics: p2p::Metrics,
     ) -> Addr<P2p> {
         let (world, reader) = (self.world.clone(), self.store.reader());
-        let history = port(&self.history);
-        let shelf = self.snapshots.as_ref().map(SnapshotPlan::shelf);
-        let forks = self.forks.clone();
-        let is_restore = self.is_restore;
-        start_blocking(self.threads, move || {
-            let p2p = P2p::new(config, links, metrics, world, reader, parts);
-            p2p.serving(shelf).serving_history(history).reporting_forks(forks).with_restore(is_restore)
-        })
+        let host = p2p::snapshots::Host {
+            shelf: self.snapshots.as_ref().map(SnapshotPlan::shelf),
+            history: Some(port(&self.history)),
+            is_restore: self.is_restore,
+        };
+        start_blocking(self.threads, move || P2p::new(config, links, metrics, world, reader, parts, host))
     }
 
     /// Returns the syncer's source of snapshots, or `None` if downloads are disabled or the engine cannot
@@ -114,7 +105,7 @@ impl Builder {
     }
 
     /// Adds the snapshots and the clock to the sources of the keeper's holds.
-    pub(super) fn retention(&self, mut setup: retention::Setup) -> retention::Setup {
+    pub(super) fn retention(&self, mut setup: HoldSources) -> HoldSources {
         setup.snapshots.clone_from(&self.snapshots);
         setup.world = Some(self.world.clone());
         setup
@@ -132,12 +123,12 @@ impl Builder {
         keep: Option<u64>,
         engine: &StartedEngine,
         needs_snapshot: bool,
-    ) -> Option<pruning::Links> {
+    ) -> Option<PruningLinks> {
         let plan = self.snapshots.as_ref().filter(|plan| needs_snapshot || plan.every > 0);
         if needs_snapshot && plan.is_none() {
             return None;
         }
-        Some(pruning::Links {
+        Some(PruningLinks {
             keep: keep?,
             filler: self.store.filler(),
             queue: self.store.queue(),
@@ -199,11 +190,6 @@ impl StartedEngine {
             pruning: None,
         }
     }
-}
-
-/// Starts the DA adapter.
-pub(super) fn start_da(layer: Rc<dyn DaLayer>, config: &da::Config, metrics: &da::Metrics) -> Addr<Da> {
-    Da::new(layer, config.clone(), metrics.clone()).start()
 }
 
 /// Creates the context of a long-lived actor. Its address is usable before the actor runs.

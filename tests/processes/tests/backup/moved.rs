@@ -50,7 +50,9 @@ impl Chain {
         init.extend(SHORT_HISTORY.into_iter().filter(|flag| !flag.contains("join_blocks")));
         let sequencer = Newcomer::made_by(&init).await;
         let home = sequencer.home();
-        let old = baton::keys::address(&baton::home::Home::new(&home)).expect("a key file").to_string();
+        let old = baton_runtime::keys::address(&baton_base::home::Home::new(&home))
+            .expect("a key file")
+            .to_string();
         let new = run_in(&home, 0, &["keys", "add", "--generate", "--insecure-fast-kdf"]).await.out;
 
         let running = sequencer.start(&[]);

@@ -1,7 +1,7 @@
 //! Commands refuse a pruned home whose engine could never reach the tip (P14, P15).
 
-use baton::cli::place::open_options;
-use baton::genesis;
+use baton_base::genesis;
+use baton_runtime::place::open_options;
 use baton_storage::Store;
 
 use super::archive::SHORT_HISTORY;

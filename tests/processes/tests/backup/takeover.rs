@@ -1,7 +1,7 @@
 //! The state that blocks do not record: forced-inclusion position, pause and queue.
 
-use baton::cli::place::open_options;
 use baton_messages::types::Height;
+use baton_runtime::place::open_options;
 use baton_storage::Store;
 use sim::process::Follower;
 

@@ -2,7 +2,7 @@
 
 use baton_actors::support::journal::{self, Event};
 use baton_messages::cluster::StopRefused;
-use baton_messages::command::PAUSE_VERSION;
+use baton_messages::command::SHARED_VERSION;
 
 use super::*;
 
@@ -24,7 +24,7 @@ async fn pause(members: &Members, number: usize) {
     members
         .until("entries that can say it", || async {
             let known = members.get(number, "/raft/node").await.unwrap_or_default();
-            known["command_version"].as_u64() >= Some(PAUSE_VERSION.into())
+            known["command_version"].as_u64() >= Some(SHARED_VERSION.into())
         })
         .await;
     insist(members, number, &["pause", "--reason", "a look"]).await;

@@ -20,9 +20,9 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use baton::cluster::hello::Cause;
-use baton::rpc::NO_QUORUM;
 use baton_actors::leadership::supervisor::plan::Part;
+use baton_transport::cluster::hello::Cause;
+use baton_web::rpc::NO_QUORUM;
 use rustix::process::Signal;
 use sim::process::{Load, Members, PATIENCE, TIMES, Weather, Wish, is_logged};
 use tokio::time::{Instant, sleep};

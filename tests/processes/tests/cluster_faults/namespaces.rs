@@ -71,8 +71,8 @@ async fn large(members: &Members, number: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn slow_and_lossy_links_work_or_halt_the_chain_safely() {
-    let test = "cluster_faults::namespaces::slow_and_lossy_links_work_or_halt_the_chain_safely";
+async fn a_member_catches_up_over_slow_links() {
+    let test = "cluster_faults::namespaces::a_member_catches_up_over_slow_links";
     let Some((mut members, nets, load)) = apart(test).await else { return };
     // 1 Mbit/s is enough for this load and the heartbeats.
     (0..3).for_each(|number| nets.narrow(number, 1_000));
@@ -88,19 +88,28 @@ async fn slow_and_lossy_links_work_or_halt_the_chain_safely() {
     members.start(away, &[]);
     members.until("it is level again", || async { members.height_of(away).await >= height }).await;
     (0..3).for_each(|number| nets.clear(number));
-    if (0..3).all(|number| nets.delay(number, 5, 1)) {
-        let height = members.height().await;
-        members.reach(height + 20).await;
-        (0..3).for_each(|number| nets.clear(number));
-        assert!((0..3).all(|number| nets.delay(number, 700, 0)));
-        sleep(SEVERAL_ELECTIONS).await;
-        let height = members.height().await;
-        sleep(SEVERAL_ELECTIONS).await;
-        assert!(members.height().await <= height + 1, "blocks are made without a quorum in time");
-        (0..3).for_each(|number| nets.clear(number));
-    } else {
-        println!("this kernel has no netem: delay and loss are tested by proxies only");
+    verify_recovery(members, load).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn delayed_and_lossy_links_work_or_halt_the_chain_safely() {
+    let check = "delayed_and_lossy_links_work_or_halt_the_chain_safely";
+    let Some((members, nets, load)) = apart(&format!("cluster_faults::namespaces::{check}")).await else {
+        return;
+    };
+    if !(0..3).all(|number| nets.delay(number, 5, 1)) {
+        load.stop().await;
+        return sim::skip(check, "netem", "this kernel cannot delay or drop packets");
     }
+    let height = members.height().await;
+    members.reach(height + 20).await;
+    (0..3).for_each(|number| nets.clear(number));
+    assert!((0..3).all(|number| nets.delay(number, 700, 0)));
+    sleep(SEVERAL_ELECTIONS).await;
+    let height = members.height().await;
+    sleep(SEVERAL_ELECTIONS).await;
+    assert!(members.height().await <= height + 1, "blocks are made without a quorum in time");
+    (0..3).for_each(|number| nets.clear(number));
     verify_recovery(members, load).await;
 }
 

@@ -1,6 +1,6 @@
 //! Backups through the control API, and the restore of a member that had it.
 
-use baton::control::download::{PART_BYTES, PATH};
+use baton_web::control::download::{PART_BYTES, PATH};
 use serde_json::json;
 use sim::process::Child;
 

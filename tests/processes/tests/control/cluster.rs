@@ -97,7 +97,7 @@ async fn with_all_members(site: &mut Site) {
     for file in ["status.json", "metrics.txt", "settings.txt", "warnings.log"] {
         assert_eq!(bundle.matches(&format!("/{file}\0")).count(), 3, "{file}: {bundle}");
     }
-    expect(site.remote("viewer", &[2], &["bundle", "--output", "-"]).await, 0, "require the role operator");
+    expect(site.remote("viewer", &[2], &["bundle", "--output", "-"]).await, 0, "requires operator");
     expect(site.members.command(1, &["bundle", "--output", "-"]).await, 0, "1-n1/warnings.log");
     let (code, peers) = all(&["net-info"]).await;
     assert_eq!((code, peers.matches("node id: ").count()), (Some(0), 3), "{peers}");

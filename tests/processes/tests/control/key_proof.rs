@@ -1,8 +1,8 @@
 //! The proof of a rotation through the control API.
 
-use baton::admin::key_proof::{PATH, Reply, Request};
 use baton_messages::key_proof::ProveKey;
 use baton_messages::types::Hash;
+use baton_web::admin::key_proof::{PATH, Reply, Request};
 
 use super::*;
 
@@ -10,7 +10,7 @@ use super::*;
 async fn a_viewer_gets_proofs_of_the_members_keys_only() {
     let mut site = Site::local(1, &[]).await;
     site.members.start_all().await;
-    let (own, challenge) = (baton::keys::address(site.members.home(0)).unwrap(), Hash([7; 32]));
+    let (own, challenge) = (baton_runtime::keys::address(site.members.home(0)).unwrap(), Hash([7; 32]));
     let post = || site.client("viewer").post(format!("{}{PATH}", site.url(0)));
     let prove = |address| post().json(&Request { prove: ProveKey { address, challenge } }).send();
     let reply: Reply = prove(own).await.unwrap().json().await.unwrap();

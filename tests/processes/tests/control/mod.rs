@@ -14,7 +14,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use baton::tls_tool::{Pair, Validity, make_authority, make_client, make_node};
+use baton_transport::cluster::issuing::{Pair, Validity, make_authority, make_client, make_node};
 use reqwest::{Certificate, Client, Identity};
 use serde_json::Value;
 use sim::process::{Members, PATIENCE, Wish, baton, free_ports};

@@ -17,7 +17,7 @@ async fn a_revocation_holds_on_every_member_and_ends_connections() {
     let roster =
         async |name, words: &[&str]| site.remote(name, &[1], &[&["cluster", "roster"], words].concat()).await;
     members.until("a roster", || async { roster("admin", &["admission", "named"]).await.0 == Some(0) }).await;
-    expect(roster("operator", &["revoke", "admin"]).await, 64, "requires the role admin");
+    expect(roster("operator", &["revoke", "admin"]).await, 64, "requires admin");
     expect(roster("admin", &["revoke", "n0", "n1", "n2"]).await, 64, "the leader uses");
 
     expect(roster("admin", &["maintenance", "on"]).await, 0, "maintenance on");

@@ -35,7 +35,7 @@ pub(super) async fn check(program: &Client) {
     };
     // The label changes the id of the payload.
     let build = async |version: u8, label: u8, txs: &[Bytes]| {
-        let mut attributes = wanted.attributes_with(txs);
+        let mut attributes = wanted.evolve_attributes(txs);
         attributes["parentBeaconBlockRoot"] = json!(B256::with_last_byte(label));
         let state = json!({ "headBlockHash": parent, "safeBlockHash": parent, "finalizedBlockHash": parent });
         let updated: Value =

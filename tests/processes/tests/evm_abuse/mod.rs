@@ -168,7 +168,7 @@ async fn homes(members: usize) -> EthCluster {
     // The clients hold more connections than the usual soft limit allows.
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("a soft limit can be raised");
-    // A member enters its cgroup only after its start. This is each member's own flag, because old releases lack it.
+    // A member enters its cgroup only after its start.
     let memory = format!("--node.memory={}", MEMORY_CAP_MIB << 20);
     let settings = [&SETTINGS[..], &[memory.as_str()]].concat();
     let flags = ["--da.block_time=1s", "--da.forced_inclusion_namespace", FORCED_NAMESPACE];

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use sim::process::EthError;
 
 /// Number of characters by which errors are told apart.
@@ -15,7 +16,7 @@ pub struct Tally(Arc<Mutex<BTreeMap<String, usize>>>);
 
 impl Tally {
     fn counts(&self) -> MutexGuard<'_, BTreeMap<String, usize>> {
-        self.0.lock().expect("nobody panics with it")
+        self.0.lock()
     }
 
     pub fn add(&self, outcome: &str) {

@@ -1,7 +1,9 @@
 //! Counts how often each promise was checked and how often it was broken.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// Number of violations that are shown per promise.
 const EXAMPLES: usize = 3;
@@ -19,7 +21,7 @@ pub struct Checks(Arc<Mutex<BTreeMap<&'static str, Count>>>);
 
 impl Checks {
     fn counts(&self) -> MutexGuard<'_, BTreeMap<&'static str, Count>> {
-        self.0.lock().expect("nobody panics with it")
+        self.0.lock()
     }
 
     /// Declares a promise that counts as broken if it is never checked.

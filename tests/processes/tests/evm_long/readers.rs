@@ -3,11 +3,12 @@
 //! A reader notes what any client has been shown before it sends its request. The answer must include that.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use sim::process::{EthCluster, quantity};
 use tokio::task::JoinSet;
@@ -97,7 +98,7 @@ impl Shown {
         let (from, to) = (format!("{first:#x}"), format!("{head:#x}"));
         let query = json!([{ "address": EthCluster::EMITTER, "fromBlock": from, "toBlock": to }]);
         let logs = self.clients.ask("eth_getLogs", query).await.ok()?;
-        let mut events = self.events.lock().expect("nobody panics with it");
+        let mut events = self.events.lock();
         for log in logs.as_array().expect("a list of logs") {
             let hash = serde_json::from_value(log["transactionHash"].clone()).expect("a hash");
             *events.entry(hash).or_default() += 1;
@@ -148,7 +149,7 @@ impl Readers {
         shown.clients.checks.record("the indexer reaches the last event", has_passed.await);
         assert!(self.tasks.try_join_next().is_none(), "a reader has ended");
         self.tasks.shutdown().await;
-        let events = shown.events.lock().expect("nobody panics with it");
+        let events = shown.events.lock();
         for (hash, block) in emitted {
             let count = events.get(hash).copied().unwrap_or(0);
             shown

@@ -1,13 +1,14 @@
 //! `baton init` with a source that runs an earlier version, or whose replies are wrong.
 
 use std::fs;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use baton::cluster::hello::{Cause, Refusal};
-use baton::inquiry::Responder;
-use baton::p2p;
-use baton::profile::{FileDigest, History, Profile, Reply, Request, Standing};
+use baton_runtime::profile::{FileDigest, History, Profile, Reply, Request, Standing};
+use baton_transport::cluster::hello::{Cause, Refusal};
+use baton_transport::inquiry::Responder;
+use baton_transport::p2p;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 
 use super::{FOUNDER, Homes};
@@ -44,7 +45,7 @@ async fn a_wrong_profile_creates_no_file_and_no_other_setting() {
         Arc::new(move |request| match serde_json::from_slice(request).unwrap() {
             Request::File { .. } => Ok(Bytes::from_static(b"{}")),
             Request::Profile => {
-                let profile = serde_json::to_string(&*served.lock().unwrap()).unwrap();
+                let profile = serde_json::to_string(&*served.lock()).unwrap();
                 let reply = Reply {
                     profile,
                     standing: Standing::Established,
@@ -62,9 +63,10 @@ async fn a_wrong_profile_creates_no_file_and_no_other_setting() {
         discovers: false,
         headers_only: false,
     };
-    let key = baton::keys::node_key(&homes.home(0)).unwrap();
-    let _peer =
-        p2p::open_with_responder(&config, &key, "joined", Default::default(), Some(responder)).await.unwrap();
+    let key = baton_runtime::keys::node_key(&homes.home(0)).unwrap();
+    let _peer = p2p::open(&config, &key, "joined", Default::default(), Some(responder), Default::default())
+        .await
+        .unwrap();
 
     let with = |settings: &[(&str, &str)]| {
         let mut profile = honest.clone();
@@ -87,13 +89,13 @@ async fn a_wrong_profile_creates_no_file_and_no_other_setting() {
         (ethereum(Some(FileDigest::of(b"{}"))), 78, "the Ethereum genesis: "),
     ];
     for (profile, code, cause) in wrong {
-        *served.lock().unwrap() = profile;
+        *served.lock() = profile;
         homes.init_refuses(1, &homes.follower(), code, cause).await;
     }
 
     let outside = homes.path("outside").display().to_string();
     let local = ["db_path", "eth.genesis", "audit.path", "da.address", "node.aggregator"];
-    *served.lock().unwrap() = with(&local.map(|name| (name, outside.as_str())));
+    *served.lock() = with(&local.map(|name| (name, outside.as_str())));
     assert!(homes.init(1, &homes.follower()).await.contains("ignored settings"));
     assert_eq!(homes.settings(1, local), ["data", "", "audit.jsonl", "", "false"]);
     assert!(!homes.path("outside").exists());

@@ -10,8 +10,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Stdio;
 
-use baton::config::{Env, Flags, Settings, config_file};
-use baton::home::Home;
+use baton_base::home::Home;
+use baton_runtime::config::{Env, Flags, Settings, config_file};
 use serde_json::Value;
 use sim::process::{Child, PATIENCE, baton, free_ports, last_line, poll_pause};
 use tempfile::TempDir;
@@ -64,8 +64,8 @@ impl Homes {
     }
 
     fn peer_address(&self, node: u16) -> String {
-        let key = baton::keys::node_key(&self.home(node)).expect("the home exists");
-        format!("/ip4/127.0.0.1/tcp/{}/p2p/{}", self.port(node, 2), baton::p2p::peer_id(&key))
+        let key = baton_runtime::keys::node_key(&self.home(node)).expect("the home exists");
+        format!("/ip4/127.0.0.1/tcp/{}/p2p/{}", self.port(node, 2), baton_transport::p2p::peer_id(&key))
     }
 
     fn da(&self) -> String {

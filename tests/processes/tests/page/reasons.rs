@@ -3,12 +3,12 @@
 //! Real faults would take minutes each. The node's own functions therefore build each status, which then replaces the
 //! cluster in the last reply of a running node.
 
-use baton::admin::{problems, status};
 use baton_messages::archive::ArchiveView;
 use baton_messages::cluster::{ClusterView, Condition, MemberView};
 use baton_messages::reason::Kind;
 use baton_messages::status::NodeStatus;
 use baton_messages::types::{Height, Member, MemberId};
+use baton_web::admin::{problems, status};
 use serde_json::{Value, json};
 use sim::process::Browser;
 
@@ -37,7 +37,7 @@ fn cluster(reason: Option<String>) -> NodeStatus {
         member: Member { name: format!("n{id}"), ..Member::default() },
         voter: true,
         condition: Some(Condition {
-            reasons: reason.iter().filter(|_| id == 2).cloned().collect(),
+            reasons: reason.iter().filter(|_| id == 2).cloned().map(Into::into).collect(),
             ..Condition::default()
         }),
         told_ms_ago: Some(10),

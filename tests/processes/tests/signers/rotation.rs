@@ -121,7 +121,7 @@ impl Setup {
         };
         let new = Hash::of(&hsm.create_key("next")).to_string();
         let cluster = rotatable_with(Wish { env: hsm.env(), ..wish }, true).await;
-        let old = baton::keys::address(cluster.members.home(0)).expect("a key file").to_string();
+        let old = baton_runtime::keys::address(cluster.members.home(0)).expect("a key file").to_string();
         Some(Self { cluster, hsm, old, new })
     }
 

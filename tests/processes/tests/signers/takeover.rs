@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::PathBuf;
 
-use baton::catch_up::plan::Wait;
-use baton::import::judge::Refusal;
+use baton_tools::import::judge::Refusal;
+use baton_wiring::catch_up::plan::Wait;
 use signer_fixtures::AwsKms;
 use sim::process::{EthCluster, Follower, Members, Wish};
 

@@ -4,8 +4,8 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton::record::{EtcdTls, Settings};
-use baton_actors::vote_store::{Stored, VoteStore, VoteStoreError, VoteStores};
+use baton_ports::vote_store::{Stored, VoteStore, VoteStoreError, VoteStores};
+use baton_runtime::record::{EtcdTls, Settings};
 use serde_json::json;
 use sim::process::{Link, PATIENCE, RecordStore, StoreKind, Weather, free_ports};
 use tokio::time::{Instant, sleep};

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use baton::tls_tool::{Pair, Validity, make_authority, make_node};
+use baton_transport::cluster::issuing::{Pair, Validity, make_authority, make_node};
 use serde_json::{Value, json};
 use signer_fixtures::{Vault, write_secret};
 use sim::process::{CALM_FLAGS, Child, Link, Members, RecordStore, Wish, free_ports};

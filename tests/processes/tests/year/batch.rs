@@ -2,9 +2,10 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
-use std::sync::Mutex;
 use std::time::Instant;
 use std::{fs, thread};
+
+use parking_lot::Mutex;
 
 use crate::script::{self, FEATURES, SHAPES, SLIPS, Script, name};
 use crate::steps::Kind;
@@ -26,14 +27,14 @@ pub fn side_by_side(work: impl Fn() + Sync) {
 /// Calls `work` for each item, side by side. Returns the results in any order.
 pub fn map<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec<R> {
     let (queue, results) = (Mutex::new(items.iter()), Mutex::new(vec![]));
-    let next = || queue.lock().expect("no job has panicked").next();
+    let next = || queue.lock().next();
     side_by_side(|| {
         while let Some(item) = next() {
             let result = work(item);
-            results.lock().expect("no job has panicked").push(result);
+            results.lock().push(result);
         }
     });
-    results.into_inner().expect("no job has panicked")
+    results.into_inner()
 }
 
 /// Runs the years. Returns the names that no year has reached.

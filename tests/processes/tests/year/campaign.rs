@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::pairs::{self, DEPLOYMENT, PAIRS_PER_SEQUENCE, Pair};
 use crate::script::Script;
@@ -125,7 +126,7 @@ impl Board {
 }
 
 fn lock(board: &Mutex<Board>) -> MutexGuard<'_, Board> {
-    board.lock().expect("no job has panicked")
+    board.lock()
 }
 
 /// Returns the pairs that one of `words` selects, or all without a word.

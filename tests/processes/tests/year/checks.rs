@@ -26,11 +26,6 @@ impl Year {
         self.check_blocks(height).await;
         self.check_transactions(acknowledged);
         self.check_fees().await;
-        if self.is_on_last_release {
-            // That release cannot be corrected. The checks after the upgrade find the damage that remains.
-            self.check_payments().await;
-            return self.forgive();
-        }
         self.check_archive(height).await;
         self.check_progress().await;
         self.check_payments().await;

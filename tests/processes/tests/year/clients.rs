@@ -4,12 +4,13 @@
 //! acknowledged, and never afterwards. A lost transfer therefore stops its account for good.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, Bytes, TxKind, U256};
 use baton_evm_engine::dev::Key;
+use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use rand::{RngExt, SeedableRng};
@@ -169,7 +170,7 @@ impl Clients {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no client has panicked")
+        self.state.lock()
     }
 
     fn now(&self) -> u64 {

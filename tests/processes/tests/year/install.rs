@@ -102,7 +102,7 @@ impl Year {
             plan[flag[0].trim_start_matches('-')] = json!(flag[1]);
         }
         plan["chain"] = json!({ "id": "year", "eth_genesis": ETH_GENESIS, "forced_inclusion_epoch": FORCED_EPOCH_DA_BLOCKS });
-        if let Some(former) = self.namespace_moves.checked_sub(1).filter(|_| !self.is_on_last_release) {
+        if let Some(former) = self.namespace_moves.checked_sub(1) {
             plan["chain"]["former_namespaces"] = json!([header_namespace(former), data_namespace(former)]);
         }
         for host in self.planned_hosts() {

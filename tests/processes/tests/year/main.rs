@@ -7,7 +7,6 @@
 //! To add a procedure, an outage or a mistake, write a function in `steps/`, and add a row to `steps::ALL`.
 #![recursion_limit = "256"]
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
-#![allow(clippy::disallowed_types, reason = "only the locks of the node are checked")]
 
 mod batch;
 mod campaign;

@@ -124,7 +124,7 @@ impl Script {
         steps[due..].shuffle(&mut rng);
         steps.truncate(STEPS_PER_YEAR);
         steps.shuffle(&mut rng);
-        // The last release has known faults in other steps.
+        // The other steps test this release, so the upgrade comes first.
         steps.sort_by_key(|step| step.name != steps::UPGRADE);
         features.extend(steps.iter().flat_map(|step| step.needs));
         if features.contains(&Feature::Headers) {

@@ -7,7 +7,6 @@ use serde_json::json;
 use crate::da::{DA_BLOCK_TIME, TREASURY};
 use crate::hosts::{Host, Port, Role};
 use crate::script::Feature;
-use crate::steps::UPGRADE;
 use crate::text;
 use crate::year::Year;
 
@@ -101,11 +100,9 @@ impl Year {
 
     /// Returns whether a full node joins by a snapshot, and then keeps every block. Every second added one does.
     ///
-    /// After an outage it needs the archive. The last release drops its history.
+    /// After an outage it needs the archive.
     pub fn is_explorer(&self, host: Host) -> bool {
-        let is_possible = self.script.has(Feature::Pruning)
-            && self.script.has(Feature::Archive)
-            && !self.script.has_step(UPGRADE);
+        let is_possible = self.script.has(Feature::Pruning) && self.script.has(Feature::Archive);
         is_possible && host.number > Host::FULL.number && host.number % 2 == 1
     }
 
@@ -177,8 +174,8 @@ impl Year {
         if host == Host::KEEPER || self.is_explorer(host) {
             settings.extend(words(KEEP_ALL));
         }
-        // A plan sets it by itself, except that of the last release.
-        if host.role == Role::Full && (self.is_single() || self.is_on_last_release) {
+        // A plan sets it by itself.
+        if host.role == Role::Full && self.is_single() {
             settings.extend(self.trusted_proposer());
         }
         settings

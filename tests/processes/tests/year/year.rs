@@ -55,7 +55,6 @@ pub struct Year {
     pub slip: Option<(Slip, bool)>,
     /// The last duration of each kind of command, within which an interruption falls.
     pub durations: BTreeMap<String, Duration>,
-    pub is_on_last_release: bool,
     /// The `node.keep_blocks` of the nodes that prune.
     pub keep_blocks: u64,
     pub rotations: Vec<Rotation>,
@@ -134,8 +133,7 @@ impl Year {
     /// Starts the services around the chain.
     async fn new(script: &Script, root: &Path) -> Self {
         let (sh, network) = (Shell::new(root), Network::new());
-        let is_on_last_release = script.has_step(steps::UPGRADE);
-        let program = if is_on_last_release { required("BATON_OLD") } else { baton() };
+        let program = if script.has_step(steps::UPGRADE) { required("BATON_OLD") } else { baton() };
         install_program(&sh, &program).await;
         let da = Da::start(&sh, &network, 0, script.has(Feature::Accounts)).await;
         let needs_vault = script.has(Feature::Vault) || script.has_step(steps::ROTATE_TO_VAULT);
@@ -175,7 +173,6 @@ impl Year {
             step: 0,
             slip: None,
             durations: BTreeMap::new(),
-            is_on_last_release,
             keep_blocks: KEEP_BLOCKS,
             rotations: vec![],
             is_key_in_vault: script.has(Feature::Vault),
@@ -266,11 +263,6 @@ impl Year {
     pub fn report(&self, fault: String) {
         self.sh.note(&format!("# FAULT: {}", fault.lines().next().unwrap_or_default()));
         self.faults.borrow_mut().push(fault);
-    }
-
-    /// Drops the recorded faults.
-    pub fn forgive(&self) {
-        self.faults.borrow_mut().clear();
     }
 
     fn verdict(&self, is_fatal: bool) -> Verdict {

@@ -15,7 +15,6 @@ const WARM_UP_BLOCKS: u64 = 20;
 
 /// A condition that all members share, so that no hand-off cures it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Hardship {
     /// Submissions leave at this number of bytes per second.
     Uplink(u32),

@@ -26,7 +26,6 @@ const LIMIT_BURST: u32 = 10;
 
 /// A kind of request to a DA node: one for each method of [`DaLayer`] that can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DaCall {
     Submit,
     GetAll,
@@ -54,7 +53,6 @@ impl DaCall {
 
 /// The state of a DA node. Most faults are located at a DA height, the *mark*.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DaState {
     #[default]
     Current,
@@ -83,7 +81,6 @@ pub enum DaState {
 
 /// A fault that hits one submission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Mishap {
     /// A proxy fails before the submission has reached the mempool.
     LostRequest,

@@ -4,7 +4,7 @@
 //! replaced the actor, the observer watches the messages on the replacement's ports.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use baton_actors::execution::engine::{Activity, Execution, ImportProgress, ImportStep, Sharing};
@@ -18,6 +18,7 @@ use baton_messages::sequencer::{Outcome, Receipt, Results, SubmitError};
 use baton_messages::types::{Hash, Height, StateRoot, Tip, Tx};
 use baton_storage::{Backend, Reader, StateExport};
 use baton_wiring::wiring::{EnginePorts, Wiring};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::client::Oracle;
 use crate::tap::tap;
@@ -65,7 +66,7 @@ pub(crate) struct Executions(Arc<Mutex<State>>);
 
 impl Executions {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Returns the highest height that the engine has ever reached.

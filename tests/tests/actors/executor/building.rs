@@ -35,7 +35,7 @@ struct Logged(Arc<Mutex<Vec<u8>>>);
 
 impl std::io::Write for Logged {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.0.lock().expect("nobody panics with it").write(bytes)
+        self.0.lock().write(bytes)
     }
 
     fn flush(&mut self) -> std::io::Result<()> {
@@ -60,7 +60,7 @@ fn what_is_logged_about_a_block_names_its_height_and_term() {
         let _executor = rig.start();
         pass(1_000).await;
     });
-    let text = String::from_utf8(logged.0.lock().expect("nobody panics with it").clone()).expect("text");
+    let text = String::from_utf8(logged.0.lock().clone()).expect("text");
     let is_made = |line: &&str| {
         line.contains(" TRACE ") && line.contains("baton_actors::production::executor::proposing: ")
     };

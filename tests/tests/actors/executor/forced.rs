@@ -1,6 +1,5 @@
 //! Tests how the executor includes forced transactions.
 
-use baton_actors::support::patience::Patience;
 use baton_messages::engine::{ExecutionInfo, GetExecutionInfo};
 
 use super::*;
@@ -153,11 +152,9 @@ fn a_backlog_of_invalid_txs_takes_no_room() {
         let verdict = |tx: &Tx| if tx.0[0] == b'r' { FilterStatus::Remove } else { FilterStatus::Ok };
         rig.links.filter = probe(move |asked: &FilterTxs| Ok(asked.txs.iter().map(verdict).collect())).0;
         let (info, _) = probe(|_: &GetExecutionInfo| Ok(ExecutionInfo { max_gas: 1 }));
-        let (config, links, metrics) = (rig.config.clone(), rig.links.clone(), executor::Metrics::default());
-        let _executor =
-            Executor::new(config, links, metrics, world(), rig.stage.reader(), GRANT, rig.stage.signer())
-                .with_engine(Patience::default(), Some(info))
-                .start();
+        let (config, links) = (rig.config.clone(), rig.links.clone());
+        let setup = bare::executor(config, links, world(), rig.stage.reader(), rig.stage.signer());
+        let _executor = Executor::from_setup(executor::Setup { info: Some(info), ..setup }, GRANT).start();
         pass(350).await;
         // The first block finds the backlog, and the second is the queue's.
         let third = &rig.proposed.take()[2];

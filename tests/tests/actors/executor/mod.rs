@@ -148,10 +148,10 @@ impl Rig {
     }
 
     fn start_at(&self, world: World) -> (Addr<Executor>, Child) {
-        let metrics = executor::Metrics::default();
         let signer = self.stage.signer();
         let (config, links, reader) = (self.config.clone(), self.links.clone(), self.stage.reader());
-        child::spawn("executor", |_| Executor::new(config, links, metrics, world, reader, GRANT, signer))
+        let setup = bare::executor(config, links, world, reader, signer);
+        child::spawn("executor", |_| Executor::from_setup(setup, GRANT))
     }
 }
 

@@ -11,7 +11,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use baton_actors::execution::engine::Execution;
-use baton_actors::execution::syncer::follow::candidates::Limits;
+use baton_actors::following::candidates::Limits;
 use baton_actors::production::executor::build::next_block;
 use baton_actors::signing::signer::key::Key;
 use baton_messages::chain::{Block, DaHeaderEnvelope, Data, Header, SignedData, SignedHeader, Signer};

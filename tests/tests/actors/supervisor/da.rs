@@ -38,12 +38,15 @@ fn a_leader_without_da_access_transfers_to_a_member_with_it() {
             "it made blocks until then"
         );
         let view = rig.view().await;
-        assert_eq!(view.eligibility.reasons, ["da_node: this member's DA node does not respond"]);
+        assert_eq!(
+            view.eligibility.reasons,
+            ["da_node: this member's DA node does not respond"].map(Reason::decode)
+        );
         assert!(!view.caretaker);
         rig.supervisor.do_send(follows(2, 3));
         *rig.da.borrow_mut() = da_heads(&[(1, 7), (3, 7)]);
         rig.advance(7_000, &[fit(2), fit(3)]).await;
-        assert_eq!(rig.view().await.eligibility.reasons, [""; 0], "the reason ends with its cause");
+        assert_eq!(rig.view().await.eligibility.reasons, [], "the reason ends with its cause");
     });
 }
 
@@ -113,6 +116,7 @@ fn only_a_lasting_pause_is_reported_and_the_leader_stays() {
             let pause = pause.map(str::to_owned);
             rig.supervisor.do_send(ProductionChanged { term: Term(1), pause, due: false });
             rig.advance(lasts, &others).await;
+            let reasons: Vec<_> = reasons.into_iter().map(Reason::decode).collect();
             assert_eq!(rig.reported.take().last().expect("a report").0.reasons, reasons);
         }
         assert_eq!(rig.transfers.count(), 0);

@@ -70,7 +70,7 @@ fn each_further_turn_at_one_height_waits_twice_as_long() {
             rig.advance(memory - 1_000, &[fit(2)]).await;
             assert_eq!(rig.view().await.eligibility.reasons.len(), 1);
             rig.advance(2_000, &[fit(2)]).await;
-            assert_eq!(rig.view().await.eligibility.reasons, [""; 0]);
+            assert_eq!(rig.view().await.eligibility.reasons, []);
             elect(&rig.supervisor, term + 1);
         }
     });

@@ -22,7 +22,7 @@ fn a_node_reports_its_condition_per_heartbeat_and_on_change() {
         rig.supervisor.do_send(EngineHealthChanged { trouble });
         pass(1).await;
         let reported = rig.reported.take();
-        assert_eq!(reported[0].0.reasons[0].len(), 200, "bounded");
+        assert_eq!(reported[0].0.reasons[0].to_string().len(), 200, "bounded");
     });
 }
 

@@ -143,9 +143,12 @@ fn a_stall_gives_each_member_one_turn() {
         assert_eq!(rig.transfers.take(), [transfer_to(3)]);
         rig.supervisor.do_send(follows(2, 3));
         rig.advance(3_000, &[fit(3)]).await;
-        assert_eq!(rig.view().await.eligibility.reasons, ["stalled: it produced no block after 0"]);
+        assert_eq!(
+            rig.view().await.eligibility.reasons,
+            ["stalled: it produced no block after 0"].map(Reason::decode)
+        );
         rig.supervisor.do_send(Applied { tip: Tip { height: Height(1), ..Tip::default() } });
         rig.advance(60, &[fit(3)]).await;
-        assert_eq!(rig.view().await.eligibility.reasons, [""; 0]);
+        assert_eq!(rig.view().await.eligibility.reasons, []);
     });
 }

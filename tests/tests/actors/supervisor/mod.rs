@@ -16,6 +16,11 @@ use baton_actors::leadership::supervisor::peers::Unfit;
 use baton_actors::leadership::supervisor::plan::Halt;
 use baton_actors::leadership::supervisor::watchdog::Stuck;
 use baton_actors::leadership::supervisor::{self, DIFFERS, Producer, Supervisor, Takeover};
+use baton_messages::da::{CollectDaReadings, CollectDaTrials};
+use baton_messages::pace::SurveyStepTimes;
+use baton_messages::reason::{Kind, Reason};
+use baton_messages::repair::RepairMembers;
+use baton_messages::types::LogIndex;
 
 use super::*;
 
@@ -124,7 +129,18 @@ impl Rig {
         let da = Rc::new(RefCell::new(BTreeMap::new()));
         let heads = da.clone();
         let (ask_da, da_questions) = probe(move |_: &CollectDaHeads| heads.borrow().clone());
-        let cluster = supervisor::ClusterLinks { tell, campaign, stand, heartbeats, transfer, ask_da };
+        let cluster = supervisor::ClusterLinks {
+            tell,
+            campaign,
+            stand,
+            heartbeats,
+            transfer,
+            ask_da,
+            collect_da_readings: probe(|_: &CollectDaReadings| BTreeMap::new()).0,
+            collect_da_trials: probe(|_: &CollectDaTrials| BTreeMap::new()).0,
+            survey_times: probe(|_: &SurveyStepTimes| vec![]).0,
+            repair: probe(|_: &RepairMembers| Ok(LogIndex(0))).0,
+        };
         let links = supervisor::Links { integrity_stop, cluster, signer_view: None, audit: vec![audit] };
         let busy = Rc::new(Cell::new(None));
         let busy_for = busy.clone();
@@ -136,8 +152,21 @@ impl Rig {
             busy_for: Box::new(move || busy_for.get()),
             now: Box::new(Default::default),
         };
-        let metrics = supervisor::Metrics::default();
-        let supervisor = Supervisor::new(config, links, metrics, sources, producers).start();
+        let setup = supervisor::Setup {
+            config,
+            links,
+            metrics: supervisor::Metrics::default(),
+            sources,
+            producers,
+            block_time: Duration::ZERO,
+            lazy_interval: None,
+            repair_audit: None,
+            store: stage.store.clone(),
+            replay_window: 1_000,
+            hold_queue: None,
+            verifies_tip: false,
+        };
+        let supervisor = Supervisor::from_setup(setup).start();
         Self {
             supervisor,
             alarms,
@@ -226,7 +255,7 @@ fn fit(id: u64) -> Condition {
 }
 
 fn unfit(id: u64, reason: &str) -> Condition {
-    Condition { reasons: vec![reason.to_owned()], ..fit(id) }
+    Condition { reasons: vec![Reason::decode(reason)], ..fit(id) }
 }
 
 fn supervisor(producers: Vec<Producer>) -> (Addr<Supervisor>, Probe<IntegrityStop>) {

@@ -13,7 +13,7 @@ fn a_leader_paused_by_an_operator_keeps_leadership_and_grant() {
         assert_eq!(rig.transfers.count(), 0);
         let view = rig.view().await;
         assert_eq!(view.pause, Some(Halt::Paused("upgrade of DA".to_owned()).to_string()));
-        assert_eq!(view.paused.as_deref(), Some("upgrade of DA"));
+        assert_eq!(view.paused.clone().map(String::from).as_deref(), Some("upgrade of DA"));
         assert!(view.eligibility.reasons.is_empty(), "it is no fault of the node");
         assert_eq!(view.grant.map(|grant| grant.term), Some(Term(1)), "P7: the tail goes to DA under it");
         rig.pause(None);
@@ -38,7 +38,7 @@ fn a_pause_in_the_log_applies_from_startup_and_in_every_term() {
             let view = rig.view().await;
             assert_eq!(view.grant.map(|grant| grant.term), Some(Term(term)), "P7: the tail goes to DA");
             assert_eq!(view.pause, Some(Halt::Paused("a look".to_owned()).to_string()));
-            assert_eq!(view.paused.as_deref(), Some("a look"));
+            assert_eq!(view.paused.clone().map(String::from).as_deref(), Some("a look"));
         }
         // A paused leader still hands off at shutdown. The next leader finds the pause in the log.
         rig.supervisor.do_send(Shutdown);

@@ -196,7 +196,7 @@ fn production_waits_for_the_last_block_of_a_taken_over_chain() {
         let view = rig.view().await;
         assert_eq!(view.grant, None);
         let missing = Takeover::Missing { after: Height(3), tip: Height(2) };
-        assert!(view.eligibility.reasons.contains(&format!("takeover: {missing}")), "{view:?}");
+        assert!(view.eligibility.reasons.contains(&Kind::Takeover.because(missing.to_string())), "{view:?}");
         rig.stage.grow(1);
         pass(2_000).await;
         assert_eq!(*log.borrow(), ["start a"], "it is here now");
@@ -211,7 +211,7 @@ fn production_waits_for_the_last_block_of_a_taken_over_chain() {
         pass(2_000).await;
         let different = Takeover::Different { height: Height(3), expected, stored };
         let reasons = rig.view().await.eligibility.reasons;
-        assert!(reasons.contains(&format!("takeover: {different}")), "{reasons:?}");
+        assert!(reasons.contains(&Kind::Takeover.because(different.to_string())), "{reasons:?}");
         assert_eq!(*log.borrow(), Vec::<String>::new());
     });
 }

@@ -15,7 +15,7 @@ fn a_new_leaders_settings_are_the_reference_for_eligibility() {
         elect(&rig.supervisor, 2);
         pass(1).await;
         let view = rig.view().await;
-        assert_eq!(view.eligibility.reasons, Vec::<String>::new(), "it is the leader whose settings count");
+        assert_eq!(view.eligibility.reasons, [], "it is the leader whose settings count");
         assert_eq!(view.grant.map(|grant| grant.term), Some(Term(2)));
     });
 }
@@ -35,7 +35,7 @@ fn shutdown_transfers_leadership_despite_differing_settings() {
 
         assert!(view.eligibility.reasons.contains(&differs()), "{view:?}");
         elect(&rig.supervisor, 2);
-        let other = Condition { config: Hash::of(b"old"), ..unfit(2, &differs()) };
+        let other = Condition { config: Hash::of(b"old"), ..unfit(2, &differs().to_string()) };
         rig.advance(90, std::slice::from_ref(&other)).await;
         assert!(rig.view().await.eligibility.reasons.is_empty(), "its own settings are the leader's now");
         assert_eq!(*rig.hand_off(None).borrow(), None);
@@ -48,8 +48,8 @@ fn shutdown_transfers_leadership_despite_differing_settings() {
 }
 
 /// Returns the ineligibility reason of a member whose settings differ from the cluster's.
-fn differs() -> String {
-    format!("settings: {DIFFERS}")
+fn differs() -> Reason {
+    Kind::Settings.because(DIFFERS)
 }
 
 /// Some settings must be equal on all members, except on witnesses, which do not use them. So a witness's
@@ -81,10 +81,10 @@ fn settings_do_not_count_as_different_while_a_witness_leads() {
         // The next leader is a witness. A witness has no settings to compare with, so this node's settings no
         // longer count as different.
         rig.supervisor.do_send(follows(2, 2));
-        let reasons = vec!["witness: it has no engine and no key".to_owned()];
+        let reasons = vec!["witness: it has no engine and no key".to_owned().into()];
         let witness = Condition { witness: true, reasons, config: Hash::of(b"none"), ..fit(2) };
         rig.advance(60, &[witness]).await;
-        assert_eq!(rig.view().await.eligibility.reasons, [""; 0]);
+        assert_eq!(rig.view().await.eligibility.reasons, []);
     });
 }
 
@@ -108,8 +108,8 @@ fn a_leader_transfers_to_the_majoritys_settings() {
 fn a_leader_without_grant_transfers_despite_differing_settings() {
     sim_run(1, || async {
         let rig = Rig::new(vec![]).leading();
-        let others =
-            [2_u64, 3].map(|id| Condition { config: Hash::of(&id.to_be_bytes()), ..unfit(id, &differs()) });
+        let others = [2_u64, 3]
+            .map(|id| Condition { config: Hash::of(&id.to_be_bytes()), ..unfit(id, &differs().to_string()) });
         rig.advance(60, &others).await;
         assert_eq!(rig.transfers.count(), 0, "D11: it makes blocks");
         rig.engine_trouble(Some("away"));
@@ -122,7 +122,7 @@ fn a_leader_without_grant_transfers_despite_differing_settings() {
 fn a_leader_without_a_grant_prefers_a_target_with_equal_settings() {
     sim_run(1, || async {
         let rig = Rig::new(vec![]).leading();
-        let others = [Condition { config: Hash::of(b"new"), ..unfit(2, &differs()) }, fit(3)];
+        let others = [Condition { config: Hash::of(b"new"), ..unfit(2, &differs().to_string()) }, fit(3)];
         rig.advance(60, &others).await;
         rig.engine_trouble(Some("away"));
         rig.advance(60, &others).await;
@@ -141,7 +141,7 @@ fn a_transfer_to_differing_settings_ends_if_the_leader_recovers() {
             config: Hash::of(b"new"),
             tip: Height(7),
             executed: Height(5),
-            ..unfit(2, &differs())
+            ..unfit(2, &differs().to_string())
         };
         rig.advance(60, std::slice::from_ref(&behind)).await;
         rig.engine_trouble(Some("away"));
@@ -163,7 +163,7 @@ fn a_stalled_leader_transfers_despite_differing_settings() {
             supervisor::Config { stalled_after: Duration::from_secs(1), ..supervisor::Config::default() };
         let log = Log::default();
         let rig = Rig::with(config, vec![finishing(&log, 5)]).leading();
-        let other = Condition { config: Hash::of(b"new"), ..unfit(2, &differs()) };
+        let other = Condition { config: Hash::of(b"new"), ..unfit(2, &differs().to_string()) };
         rig.advance(900, std::slice::from_ref(&other)).await;
         assert_eq!(rig.transfers.count(), 0);
         rig.advance(600, &[other]).await;

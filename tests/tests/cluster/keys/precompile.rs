@@ -5,7 +5,7 @@ mod pending;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use alloy_primitives::{Address, B256, hex};
 use baton_actors::execution::engine::Execution;
@@ -21,6 +21,7 @@ use baton_messages::sequencer::SubmitTxs;
 use baton_messages::types::{Hash, Tx};
 use baton_storage::Backend;
 use baton_wiring::{mempool, wiring};
+use parking_lot::Mutex;
 use serde_json::json;
 use sim::history::Coverage;
 use sim::{ChainApp, Machine, Sender, SimApp, SimPools, cluster_run};
@@ -48,7 +49,7 @@ impl SimApp for Boot {
         let (evm, executed) =
             (Evm::open(state, self.0.clone(), Config::default()).expect("it opens"), self.1.clone());
         Ok(Box::new(evm.with_virtual_time(move |tx, _| {
-            executed.lock().expect("not poisoned").push(*tx.tx_hash());
+            executed.lock().push(*tx.tx_hash());
             SLOW * u32::from(SLOW_SENDERS.into_iter().any(|key| Key::of(key).address() == tx.signer()))
         })))
     }
@@ -159,13 +160,7 @@ impl Setup {
     }
 
     fn executions(&self, tx: &Tx) -> usize {
-        self.boots.last.borrow()[&0]
-            .1
-            .lock()
-            .expect("not poisoned")
-            .iter()
-            .filter(|hash| **hash == hash_of(&tx.0))
-            .count()
+        self.boots.last.borrow()[&0].1.lock().iter().filter(|hash| **hash == hash_of(&tx.0)).count()
     }
 }
 

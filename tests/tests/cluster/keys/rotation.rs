@@ -84,7 +84,7 @@ fn a_leader_without_the_new_key_hands_over_and_serves_headers() {
         assert_ne!(cluster.leader(), Some(0));
         assert_eq!(term(&cluster), before + 1);
         let reasons = view(&mut cluster, 0).eligibility.reasons;
-        assert!(reasons.iter().any(|reason| reason.contains("key")), "{reasons:?}");
+        assert!(reasons.iter().any(|reason| reason.to_string().contains("key")), "{reasons:?}");
         assert_serves_all_headers(&mut cluster, &net, 0);
         cluster.come_to_rest();
     });

@@ -9,8 +9,8 @@ use serde::Deserialize;
 
 use super::{Celestia, Config, Purpose};
 
-/// The suffix that `rpc::classify` gives to JSON-RPC's error for an unknown method.
-const METHOD_NOT_FOUND: &str = "(code -32601)";
+/// JSON-RPC's error code for an unknown method.
+const METHOD_NOT_FOUND: i64 = -32601;
 
 /// Maximum length of an address in Bech32.
 const MAX_ADDRESS_BYTES: usize = 90;
@@ -89,7 +89,6 @@ impl Celestia {
     /// # Errors
     ///
     /// Returns the errors of [`Celestia::balance`].
-    #[doc(hidden)]
     pub async fn named_balance(&self) -> Result<Balance, BalanceError> {
         if let Some(signer) = &self.signer {
             return self.funds_of(signer.as_ref()).await.map_err(BalanceError::Failed);
@@ -129,7 +128,7 @@ fn utia(reply: Result<Coin, DaError>) -> Result<u64, BalanceError> {
     match reply {
         Ok(Coin { denom, amount }) if denom == "utia" => amount.parse().map_err(|_| BalanceError::Malformed),
         Ok(_) => Err(BalanceError::Malformed),
-        Err(DaError::Other(text)) if text.ends_with(METHOD_NOT_FOUND) => Err(BalanceError::Unsupported),
+        Err(DaError::NotCalled { code: METHOD_NOT_FOUND, .. }) => Err(BalanceError::Unsupported),
         Err(error) => Err(BalanceError::Failed(error)),
     }
 }

@@ -3,7 +3,6 @@
 //! A TCP balancer sends new connections to a sound node, but leaves open ones with a node that has lost its peers.
 //! A halted network looks the same, so the head of a new connection is accepted as it is.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use baton_messages::da::DaError;
@@ -39,11 +38,11 @@ impl Pool {
     }
 
     pub(super) fn client(&self) -> Client {
-        self.client.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.client.lock().clone()
     }
 
     fn is_stale_after(&self, head: Option<DaHeight>) -> bool {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner).is_stale_after(head, Instant::now())
+        self.progress.lock().is_stale_after(head, Instant::now())
     }
 
     /// Starts a new pool, which begins with another address. Running requests finish on the old one.
@@ -53,7 +52,7 @@ impl Pool {
         let dialler = self.dialler.clone();
         // A new client reads the system's certificates.
         match blocking(Completion::Thread, move || http_client(&url, authorization, dialler)).await {
-            Ok(client) => *self.client.lock().unwrap_or_else(PoisonError::into_inner) = client,
+            Ok(client) => *self.client.lock() = client,
             Err(error) => debug!(%error, "cannot replace the connections to the DA node"),
         }
     }

@@ -43,7 +43,13 @@ async fn a_gateway_reports_no_head_and_no_balance() {
     for reply in table() {
         gateway.inject(reply);
         let head = da.head().await;
-        if !matches!(head, Err(DaError::Unavailable(_) | DaError::NotSent(_) | DaError::Other(_))) {
+        if !matches!(
+            head,
+            Err(DaError::Unavailable(_)
+                | DaError::NotSent(_)
+                | DaError::NotCalled { .. }
+                | DaError::Other(_))
+        ) {
             wrong.push(format!("head, {reply}: {head:?}"));
         }
         let balance = da.balance().await;

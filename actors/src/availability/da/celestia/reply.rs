@@ -1,6 +1,6 @@
 //! Separates the DA node's replies from those of a gateway in front of it (ADR 85).
 //!
-//! `DaError::Other` means that the DA node has refused a request, and readers may skip a block after it. A foreign
+//! `DaError::Other` and `NotCalled` mean that the DA node has refused a request, so readers may skip a block. A foreign
 //! reply is therefore `Unavailable`, with the exceptions in `Response::foreign`.
 
 use baton_messages::da::DaError;
@@ -103,6 +103,7 @@ pub(super) fn without_credentials(
         | DaError::Unavailable(text)
         | DaError::NotSent(text)
         | DaError::Rejected(text)
+        | DaError::NotCalled { message: text, .. }
         | DaError::Other(text) => text,
         DaError::StaleGrant(_) => return error,
     };
@@ -140,7 +141,7 @@ mod tests {
         let unknown = r#"{"id":7,"jsonrpc":"2.0","error":{"code":-32601,"message":"no method"}}"#;
         assert_eq!(decode(Purpose::Read, 200, empty), Ok(None));
         assert!(matches!(decode(Purpose::Read, 200, pruned), Err(DaError::Pruned(_))));
-        assert!(matches!(decode(Purpose::Read, 500, unknown), Err(DaError::Other(_))));
+        assert!(matches!(decode(Purpose::Read, 500, unknown), Err(DaError::NotCalled { code: -32601, .. })));
         for (status, body) in [(500, empty), (400, empty), (404, pruned), (502, pruned), (503, unknown)] {
             let result = decode(Purpose::Read, status, body);
             assert!(matches!(result, Err(DaError::Unavailable(_))), "{status} {body}: {result:?}");

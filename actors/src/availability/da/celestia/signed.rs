@@ -18,7 +18,6 @@ const HEAD_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Celestia {
     /// Makes `signer` pay for all submissions, in place of the DA node.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_signer(self, signer: Box<dyn TxSigner>) -> Self {
         Self { signer: Some(signer), ..self }

@@ -5,16 +5,15 @@
 //! the new one replaces it when it has two machines again.
 
 use baton_messages::types::MemberId;
+use baton_ports::vote_store::{Stored, VoteStore, VoteStoreError};
 use baton_storage::{LogIdRecord, SurvivorState};
 use uuid::Uuid;
 
 use super::rules::RecordState;
 use super::worker::call;
-use crate::vote_store::{Stored, VoteStore, VoteStoreError};
 
 /// The record's evidence on a surviving member's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Evidence {
     /// The survivor has every entry that the record has acknowledged.
     Complete,

@@ -1,6 +1,5 @@
 //! A member's handle on the record: the queue to its `worker`, and the outcome of the latest request.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -95,7 +94,7 @@ impl RecordLink {
     }
 
     pub(super) fn status(&self) -> MutexGuard<'_, Status> {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+        self.status.lock()
     }
 
     /// Returns whether `member` is the record that this link serves.

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Hash, MemberId};
+use baton_ports::vote_store::{Stored, VoteStoreError};
 use baton_storage::{LogIdRecord, VoteRecord};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::consensus::members::wire::Ballot;
-use crate::vote_store::{Stored, VoteStoreError};
 
 /// Interval at which a leader renews a record that it depends on, and at which every member reads the record.
 pub(crate) const RENEW_INTERVAL: Duration = Duration::from_secs(1);

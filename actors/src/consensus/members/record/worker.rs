@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Member, RECORD_NAME};
+use baton_ports::vote_store::{Reply, Stored, ThirdVote, VoteStore, VoteStoreError};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tracing::{error, info, warn};
@@ -16,7 +17,6 @@ use super::link::{Job, MAX_QUEUED, Observation, RecordLink};
 use super::rules::{COUNTER_AFTER_RESTORE, Change, RecordError, RecordState};
 use crate::consensus::members::metrics::Metrics;
 use crate::support::log_throttle::LogThrottle;
-use crate::vote_store::{Reply, Stored, ThirdVote, VoteStore, VoteStoreError};
 
 /// Timeout for one call to the store.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);

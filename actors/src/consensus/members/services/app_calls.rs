@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use baton_messages::app_calls::{AppCallError, AppHandler, CallApp};
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::control::{CallControl, ControlCallError};
 use bytes::Bytes;
 
@@ -18,9 +17,6 @@ const LOST_AFTER: Duration = Duration::from_secs(3);
 
 pub(crate) async fn call_app(shared: &ClusterState, request: CallApp) -> Result<Bytes, AppCallError> {
     let CallApp { to, request, timeout } = request;
-    if shared.reader().command_version() < SHARED_VERSION {
-        return Err(AppCallError::Inactive);
-    }
     if to == shared.id() {
         return Err(AppCallError::NoMember);
     }
@@ -40,12 +36,6 @@ pub(crate) async fn call_control(
     let CallControl { to, request, timeout } = call;
     let not_executed = |reason: &str| ControlCallError::NotExecuted(reason.to_owned());
     let member = shared.reader().member(to).ok_or_else(|| not_executed("it is not a member"))?;
-    // The member's own report suffices, so that forwarding works before a new cluster activates its version.
-    let supports = shared.reader().command_version() >= SHARED_VERSION
-        || shared.reported_version(to) >= Some(SHARED_VERSION);
-    if !supports {
-        return Err(not_executed("its version of baton accepts no forwarded commands"));
-    }
     match shared.ask(&member, &question::control(request).within(timeout)).await {
         Ok(response) => Ok(response),
         Err(error @ (CallError::Unreachable(_) | CallError::TimedOut(_))) => {

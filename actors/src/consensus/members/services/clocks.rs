@@ -1,9 +1,8 @@
-//! Reads the other members' clocks. A member of an earlier version denies the request, and is omitted.
+//! Reads the other members' clocks.
 
 use baton_messages::clock::{ClockReading, READING_TIMEOUT};
 
 use super::Services;
-use crate::consensus::members::denial::Denial;
 use crate::consensus::members::question;
 use crate::consensus::members::shared::ClusterState;
 
@@ -12,7 +11,7 @@ pub(crate) async fn collect(shared: &ClusterState) -> Vec<ClockReading> {
     replies.filter_map(|(_, reading)| reading).collect()
 }
 
-pub(crate) fn answer(services: &Services) -> Result<ClockReading, Denial> {
-    let world = services.registered.clock.get().ok_or(Denial::Stopped)?;
-    Ok(ClockReading::new(world.wall(), world.is_steady()))
+pub(crate) fn answer(services: &Services) -> ClockReading {
+    let world = &services.registered.clock;
+    ClockReading::new(world.wall(), world.is_steady())
 }

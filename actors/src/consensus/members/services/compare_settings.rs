@@ -1,7 +1,6 @@
 //! Collects the settings of all members, so that an operator can compare them.
 //!
-//! The settings are requested on demand and are not cached. A member whose version does not support the
-//! request is omitted from the result.
+//! The settings are requested on demand and are not cached.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

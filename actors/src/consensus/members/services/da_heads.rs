@@ -1,7 +1,6 @@
 //! Collects the DA height that each voter sees.
 //!
-//! A member requests the heights only while it has trouble with the DA layer. A member whose version
-//! does not support the request is omitted from the result.
+//! A member requests the heights only while it has trouble with the DA layer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -7,12 +7,10 @@ use actix::Recipient;
 use baton_messages::da::{DaError, DaReading, GetBlobs, GetDaHead, Namespace};
 use baton_messages::forced::NextForced;
 use baton_messages::types::MemberId;
-use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::{Services, da_heads};
 use crate::consensus::members::question;
-use crate::consensus::members::transport::CallError;
 
 /// The parts of this node that the test uses.
 pub(crate) struct Probe {
@@ -33,17 +31,8 @@ pub(crate) async fn collect(services: &Services) -> BTreeMap<MemberId, DaReading
     if own == DaReading::Works {
         return readings;
     }
-    let voters = da_heads::other_voters(services);
-    let question = question::da_reading();
-    let replies = join_all(voters.iter().map(|voter| shared.ask(voter, &question))).await;
-    for (voter, reply) in voters.iter().zip(replies) {
-        let reading = match reply {
-            Ok(reading) => reading,
-            Err(CallError::Denied(_)) => Some(DaReading::Untested),
-            Err(_) => None,
-        };
-        readings.extend(reading.map(|reading| (MemberId::of(voter.storage), reading)));
-    }
+    let replies = shared.ask_all(da_heads::other_voters(services), &question::da_reading()).await;
+    readings.extend(replies.filter_map(|(voter, reading)| Some((MemberId::of(voter.storage), reading?))));
     readings
 }
 
@@ -55,7 +44,7 @@ pub(crate) async fn answer(services: &Services) -> Option<DaReading> {
 
 /// Returns `None` if the DA node reports no head, or the read was not sent.
 async fn test(services: &Services, within: Duration) -> Option<DaReading> {
-    let probe = services.registered.da_reads.get()?;
+    let probe = &services.registered.da_reads;
     let began = Instant::now();
     let left = || within.saturating_sub(began.elapsed());
     let height = services.da_head.as_ref()?.send(GetDaHead).timeout(left()).await.ok()?.ok()?.height;

@@ -27,8 +27,9 @@ pub(crate) async fn collect(shared: &ClusterState, request: CollectFreshEvidence
 async fn poll(shared: &ClusterState, member: &Member, request: CollectFreshEvidence) -> Option<DaEvidence> {
     let began = Instant::now();
     let id = MemberId::of(member.storage);
+    let question = question::fresh_evidence(request.check).within(REPLY_WITHIN);
     while began.elapsed() < request.within {
-        match ask(shared, member, request.check).await {
+        match shared.ask(member, &question).await {
             Ok(Some(evidence)) if evidence.is_pending => {}
             Ok(evidence) => return evidence,
             // A lost call must not hide a member that runs.
@@ -43,21 +44,7 @@ async fn poll(shared: &ClusterState, member: &Member, request: CollectFreshEvide
     Some(unfinished)
 }
 
-async fn ask(shared: &ClusterState, member: &Member, check: Hash) -> Result<Option<DaEvidence>, CallError> {
-    match shared.ask(member, &question::fresh_evidence(check).within(REPLY_WITHIN)).await {
-        // An earlier version has only its routine reads. They can contradict a resume, but not confirm it.
-        Err(CallError::Denied(_)) => {
-            let mut routine = shared.ask(member, &question::evidence().within(REPLY_WITHIN)).await?;
-            if let Some(evidence) = &mut routine {
-                evidence.is_highest = false;
-            }
-            Ok(routine)
-        }
-        reply => reply,
-    }
-}
-
 pub(crate) async fn answer(services: &Services, check: Hash) -> Result<DaEvidence, Denial> {
-    let tip_verifier = services.registered.fresh_evidence.get().ok_or(Denial::Stopped)?;
+    let tip_verifier = services.registered.fresh_evidence.as_ref().ok_or(Denial::Stopped)?;
     tip_verifier.send(GetFreshEvidence { check }).timeout(REPLY_WITHIN).await.map_err(|_| Denial::Busy)
 }

@@ -1,11 +1,8 @@
 //! Transfers an engine's history between members, and compares its extent.
-//!
-//! Members whose version does not have these requests receive none.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::history::{
     FetchHistory, FetchedHistory, GetHistoryView, HistoryItem, HistorySource, HistoryView, ReadHistory,
 };
@@ -22,11 +19,10 @@ use crate::support::history_pieces;
 /// Timeout for a member's view, kept short because an operator is waiting.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Returns the other members that have an engine and support the requests.
+/// Returns the other members that have an engine, and have sent a status report.
 fn servers(shared: &ClusterState) -> Vec<Member> {
-    let supports =
-        |member: &Member| shared.reported_version(MemberId::of(member.storage)) >= Some(SHARED_VERSION);
-    shared.others().into_iter().filter(|member| !member.witness && supports(member)).collect()
+    let has_reported = |member: &Member| shared.report_age(MemberId::of(member.storage)).is_some();
+    shared.others().into_iter().filter(|member| !member.witness && has_reported(member)).collect()
 }
 
 pub(crate) async fn fetch(shared: &ClusterState, message: FetchHistory) -> Option<FetchedHistory> {
@@ -56,11 +52,11 @@ pub(crate) async fn compare(services: &Services) -> BTreeMap<String, HistoryView
 
 /// Returns the extent of this node's history.
 pub(crate) async fn view(services: &Services) -> Option<HistoryView> {
-    services.registered.history.get()?.view.send(GetHistoryView).timeout(VIEW_TIMEOUT).await.ok()?
+    services.registered.history.view.send(GetHistoryView).timeout(VIEW_TIMEOUT).await.ok()?
 }
 
 /// Serves a request for history.
 pub(crate) async fn read(services: &Services, wanted: ReadHistory) -> Vec<HistoryItem> {
-    let Some(history) = services.registered.history.get() else { return vec![] };
+    let history = &services.registered.history;
     history.read.send(wanted).timeout(services.cluster.times.request_timeout).await.unwrap_or_default()
 }

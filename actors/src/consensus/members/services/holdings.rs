@@ -1,10 +1,9 @@
-//! Exchanges reports on old blocks, and the headers of key rotations. A member of an earlier release denies both.
+//! Exchanges reports on old blocks, and the headers of key rotations.
 
 use std::collections::BTreeSet;
-use std::sync::PoisonError;
 use std::time::Duration;
 
-use baton_messages::command::{Lane, ROSTER_VERSION};
+use baton_messages::command::Lane;
 use baton_messages::floor::{Claim, LostRange};
 use baton_messages::sync::MutexGuard;
 use baton_messages::types::MemberId;
@@ -31,16 +30,12 @@ pub(crate) struct State {
 }
 
 pub(crate) fn state(services: &Services) -> MutexGuard<'_, State> {
-    services.load.holdings.lock().unwrap_or_else(PoisonError::into_inner)
+    services.load.holdings.lock()
 }
 
 /// Returns this member's report, or `None` if it has none now.
 pub(crate) fn own(services: &Services) -> Option<Holdings> {
     let shared = &services.cluster;
-    // A store that acts as an earlier release knows no floor.
-    if shared.store.known_command_version() < ROSTER_VERSION {
-        return None;
-    }
     let claim = state(services).claim?;
     let reader = shared.reader();
     let (applied, _) = reader.applied()?;

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use baton_messages::chain::Signer;
 use baton_messages::cluster::MemberKeys;
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::signer::{GetSignerView, KeyView};
 use baton_messages::types::{Member, MemberId};
 use futures::future::join_all;
@@ -27,11 +26,10 @@ async fn keys_of(services: &Services, member: &Member, is_voter: bool) -> Member
     let shared = &services.cluster;
     let id = MemberId::of(member.storage);
     let question = question::keys().within(VIEW_TIMEOUT * 2);
-    let answer = match shared.reported_version(id) {
+    let answer = match shared.report_age(id) {
         _ if member.witness => Ok((Some(vec![]), vec![])),
         _ if id == shared.id() => Ok(answer(services).await),
         None => Err("it has sent no status report".to_owned()),
-        Some(version) if version < SHARED_VERSION => Err("its release has no key rotation".to_owned()),
         Some(_) => shared.ask(member, &question).await.map_err(|error| error.to_string()),
     };
     let (keys, known) = match answer {
@@ -54,7 +52,7 @@ pub(crate) async fn answer(services: &Services) -> (Option<Vec<KeyView>>, Vec<Si
 }
 
 async fn own_keys(services: &Services) -> Option<Vec<KeyView>> {
-    let view = services.registered.keys.get()?.send(GetSignerView).timeout(VIEW_TIMEOUT).await.ok()?;
+    let view = services.registered.keys.send(GetSignerView).timeout(VIEW_TIMEOUT).await.ok()?;
     // A guard that refuses blocks every key.
     let with_guard = |key: KeyView| KeyView { trouble: key.trouble.or_else(|| view.refusal.clone()), ..key };
     Some(view.keys.into_iter().map(with_guard).collect())

@@ -18,7 +18,7 @@ pub(crate) fn exchange(shared: &Arc<ClusterState>, listens: &[String]) -> Vec<St
     let mut peers = shared.peers();
     if let Some(address) = best(listens, &shared.own.address) {
         let notice = question::peer_address(address.to_owned());
-        // Ignore failures, such as a denial by a member with an older version. The next exchange repeats the address.
+        // Ignore failures, because the next exchange repeats the address.
         others.iter().for_each(|member| shared.notify(member.clone(), &notice, drop));
     }
     others.iter().filter_map(|member| peers.remove(&MemberId::of(member.storage))).collect()

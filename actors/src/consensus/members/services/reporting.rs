@@ -1,7 +1,4 @@
 //! Broadcasts this member's DA submission reports, so that every member can display them.
-//!
-//! A member whose version does not support reports denies them, and does not display other members'
-//! submissions.
 
 use baton_messages::report::{DaReport, DaReported};
 use baton_messages::types::MemberId;

@@ -1,6 +1,4 @@
 //! Transfers engine state snapshots between members, in chunks.
-//!
-//! A member whose version does not support these requests denies them, and is treated as having no snapshots.
 
 use baton_messages::holds::Receiver;
 use baton_messages::snapshot::{FetchChunk, NoChunk, Offer};

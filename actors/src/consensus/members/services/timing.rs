@@ -1,15 +1,14 @@
 //! Measures round trips and sync times on every member, for `baton cluster timing`.
 //!
 //! The member that receives the command asks the others to measure, and measures too. Each member sends
-//! `Request::Identify` to every other one over the connection that carries heartbeats. Members of every version
+//! `Request::Identify` to every other one over the connection that carries heartbeats. Members
 //! reply to that request from memory.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::timing::{DURATIONS, Latency, Measurement, MemberTiming, Outcome, Probe, TimingError};
-use baton_messages::types::{Member, MemberId};
+use baton_messages::types::Member;
 use baton_storage::raft_types::TypeConfig;
 use futures::future::{join, join_all};
 use openraft::type_config::TypeConfigExt;
@@ -45,7 +44,7 @@ async fn collect(services: &Services, duration: Duration) -> Result<Vec<MemberTi
         let outcome = if *id == shared.id() {
             Outcome::Measured(measure(shared, duration).await)
         } else {
-            request(shared, *id, member, duration).await
+            request(shared, member, duration).await
         };
         let voter = membership.voter_ids().any(|voter| voter == *id);
         MemberTiming { name: member.name.clone(), voter, outcome }
@@ -69,16 +68,10 @@ fn begin(services: &Services, duration: Duration) -> Result<(View, OwnedSemaphor
     Ok((view, services.load.measurements.take().ok_or(TimingError::InProgress)?))
 }
 
-/// Asks another member to measure, if its version and the cluster's allow that.
-async fn request(shared: &ClusterState, id: MemberId, member: &Member, duration: Duration) -> Outcome {
+/// Asks another member to measure.
+async fn request(shared: &ClusterState, member: &Member, duration: Duration) -> Outcome {
     if member.is_record() {
         return Outcome::Record;
-    }
-    if shared.reported_version(id).is_some_and(|version| version < SHARED_VERSION) {
-        return Outcome::EarlierVersion;
-    }
-    if shared.reader().command_version() < SHARED_VERSION {
-        return Outcome::AwaitsUpgrade;
     }
     match shared.ask(member, &question::timing(millis(duration)).within(duration + REPLY_OVERTIME)).await {
         Ok(Ok(measurement)) => Outcome::Measured(measurement),

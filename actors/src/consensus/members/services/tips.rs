@@ -1,4 +1,4 @@
-//! Exchanges reports about the members' chains. A member of an earlier version denies the request, and is omitted.
+//! Exchanges reports about the members' chains.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -52,7 +52,7 @@ pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipS
     let replied = 1
         + usize::from(has_record && shared.record.is_usable())
         + survey.members.iter().filter(|member| member.is_voter).count();
-    // Some earlier versions never reply, but a leader shows that the voters were running.
+    // A reply may be late, but a leader shows that the voters were running.
     survey.lacks_voters = !had_leader && !(1..replied * 2).contains(&membership.voter_ids().count());
     survey.leads = leads(shared, &view);
     survey.follows = follows(shared, &view);
@@ -70,19 +70,11 @@ pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipS
     Some(survey)
 }
 
-/// Requests a member's evidence. Versions before 0.6.0 know only the request without `voters_tip`.
 async fn evidence_of(shared: &ClusterState, member: &Member) -> Option<DaEvidence> {
-    match shared.ask(member, &question::evidence_and_tip().within(REPLY_WITHIN)).await {
-        Ok(reply) => {
-            let (mut evidence, voters_tip) = reply?;
-            evidence.voters_tip = voters_tip;
-            Some(evidence)
-        }
-        Err(CallError::Denied(_)) => {
-            shared.ask(member, &question::evidence().within(REPLY_WITHIN)).await.ok()?
-        }
-        Err(_) => None,
-    }
+    let question = question::evidence_and_tip().within(REPLY_WITHIN);
+    let (mut evidence, voters_tip) = shared.ask(member, &question).await.ok()??;
+    evidence.voters_tip = voters_tip;
+    Some(evidence)
 }
 
 /// Returns whether a member reports another block at this node's tip. That member compares the two blocks as well.
@@ -120,12 +112,12 @@ pub(crate) async fn compare(
     status: MemberStatus,
     report: TipReport,
 ) -> Result<TipReport, Denial> {
-    let tip_verifier = services.registered.tips.get().ok_or(Denial::Stopped)?;
+    let tip_verifier = services.registered.tips.as_ref().ok_or(Denial::Stopped)?;
     tip_verifier.send(member_tip(name, status, report)).timeout(REPLY_WITHIN).await.map_err(|_| Denial::Busy)
 }
 
 pub(crate) async fn evidence(services: &Services) -> Result<DaEvidence, Denial> {
-    let tip_verifier = services.registered.evidence.get().ok_or(Denial::Stopped)?;
+    let tip_verifier = services.registered.evidence.as_ref().ok_or(Denial::Stopped)?;
     tip_verifier.send(GetDaEvidence).timeout(REPLY_WITHIN).await.map_err(|_| Denial::Busy)
 }
 

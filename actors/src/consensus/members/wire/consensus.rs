@@ -88,7 +88,7 @@ pub struct Ballot {
     /// The candidate's last log entry.
     pub last: Option<LogIdRecord>,
     /// In a vote, whether the leader chose this candidate in a transfer. If so, voters ignore the leader's
-    /// lease. In a pre-vote, whether the election is early (see `members::pledge`); earlier versions ignore that.
+    /// lease. In a pre-vote, whether the election is early (see `members::pledge`).
     pub transfer: bool,
 }
 

@@ -40,7 +40,6 @@ impl Situation {
                     ChangeMembers::RemoveVoters([old].into()),
                 ])
             }
-            _ => return Ok(None),
         };
         Ok(Some(Change { change, retain: true }))
     }

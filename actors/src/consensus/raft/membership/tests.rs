@@ -142,7 +142,8 @@ fn a_learner_is_promoted_only_once_it_has_caught_up() {
     let mut now = situation(1, 2);
     now.conditions.get_mut(&id(2)).expect("there").first_body = Height(5);
     assert!(planned(&now, &both).is_ok(), "it has the blocks that a leader needs");
-    now.conditions.get_mut(&id(2)).expect("there").reasons = vec!["bodies: fetching old blocks".to_owned()];
+    now.conditions.get_mut(&id(2)).expect("there").reasons =
+        vec!["bodies: fetching old blocks".to_owned().into()];
     let missing = Refusal::BodiesMissing { name: "n2".into(), first: Height(5), wanted: Height(1) };
     assert_eq!(planned(&now, &both), Err(missing));
     assert!(now.plan(&both, true, None).is_ok(), "forced");
@@ -253,7 +254,7 @@ fn removing_a_member_with_accepted_txs_requires_force() {
         let name = leaver(change).expect("a member leaves").to_owned();
         assert_eq!(planned(&now, change), Err(Refusal::HasTxs { name: name.clone(), count: 7 }));
         assert!(now.plan(change, true, None).is_ok(), "forced");
-        let reason = "an older version".to_owned();
+        let reason = "it is reopening its store".to_owned();
         now.holds = Some(QueueLength::Unknown(reason.clone()));
         assert_eq!(planned(&now, change), Err(Refusal::TxsUnknown { name, reason }));
         for nothing in [Some(QueueLength::Known(0)), None] {

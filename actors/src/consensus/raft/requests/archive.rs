@@ -4,7 +4,7 @@
 
 use baton_messages::cluster::ChangeError;
 use baton_messages::codec;
-use baton_messages::command::{Command, SHARED_VERSION};
+use baton_messages::command::Command;
 use baton_messages::control::KeyEntry;
 use baton_messages::floor::ARCHIVE_KEY;
 use baton_messages::reason::Kind;
@@ -26,7 +26,7 @@ const ENDING: &str = "archive.ended is set: this member prunes again once a memb
 /// Returns an error if the record is not committed.
 pub(super) async fn review(services: &Services) -> Result<(), ChangeError> {
     let shared = &services.cluster;
-    let has_own = services.registered.archive.get().is_some();
+    let has_own = services.registered.archive.is_some();
     let recorded = shared.reader().has_archive();
     // Newer keys can displace the record.
     let before = holdings::state(services).chain_has_archive;
@@ -36,10 +36,10 @@ pub(super) async fn review(services: &Services) -> Result<(), ChangeError> {
         report(services, known);
     }
 
-    let is_ended = services.registered.ends_archive.get() == Some(&true);
+    let is_ended = services.registered.ends_archive;
     let has_archive = has_own || (known && !is_ended);
     let is_current = recorded.map_or(!has_archive && !known, |recorded| recorded == has_archive);
-    if is_current || shared.reader().command_version() < SHARED_VERSION {
+    if is_current {
         return Ok(());
     }
     let Ok((raft, view)) = change::leading(shared) else { return Ok(()) };
@@ -54,13 +54,11 @@ pub(super) async fn review(services: &Services) -> Result<(), ChangeError> {
 }
 
 fn report(services: &Services, has_archive: bool) {
-    // A Raft actor from the builders of release 0.4 has neither this link nor the archiver's.
-    let Some(reasons) = services.registered.reasons.get() else { return };
-    let cause = if services.registered.ends_archive.get() == Some(&true) { ENDING } else { UNREADABLE };
+    let cause = if services.registered.ends_archive { ENDING } else { UNREADABLE };
     if has_archive {
         warn!("{cause}");
     } else {
         info!("the chain's archive has ended");
     }
-    reasons.do_send(Kind::Archive.found(has_archive.then(|| cause.to_owned())));
+    services.registered.reasons.do_send(Kind::Archive.found(has_archive.then(|| cause.to_owned())));
 }

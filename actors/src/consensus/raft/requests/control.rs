@@ -1,13 +1,12 @@
 //! Writes the idempotency keys of operators' commands, and the roster, to the log.
 
 use baton_messages::cluster::ChangeError;
-use baton_messages::command::{Command, ROSTER_VERSION, SHARED_VERSION, Verdict};
+use baton_messages::command::{Command, ROSTER_VERSION, Verdict};
 use baton_messages::control::KeyEntry;
 use baton_messages::roster::ROSTER_KEY;
 use baton_messages::types::Term;
 use bytes::Bytes;
 
-use super::pausing;
 use crate::consensus::members::shared::ClusterState;
 use crate::consensus::raft::proposing::confirmed;
 use crate::consensus::raft::{change, roster};
@@ -19,17 +18,8 @@ pub(crate) async fn write_key(shared: &ClusterState, entry: KeyEntry) -> Result<
     if let KeyEntry::Claim(ROSTER_KEY, value) = &entry {
         roster::check_revocations(shared, &view, value)?;
         if shared.reader().command_version() < ROSTER_VERSION {
-            roster::check_versions(shared, &view)?;
             commands.insert(0, Command::Activate(ROSTER_VERSION));
         }
-    } else if shared.reader().command_version() < SHARED_VERSION {
-        let supported = pausing::supported_version(shared, &view).await.ok();
-        let version = supported.filter(|version| *version >= SHARED_VERSION).ok_or_else(|| {
-            ChangeError::Refused(format!(
-                "idempotency keys require log entries of version {SHARED_VERSION}: upgrade and start every voter"
-            ))
-        })?;
-        commands.insert(0, Command::Activate(version));
     }
     let mut verdict = Verdict::Recorded;
     for command in commands {

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use baton_messages::command::{Command, DaNote, Lane, SHARED_VERSION, Submitted};
+use baton_messages::command::{Command, DaNote, Lane, Submitted};
 use baton_messages::control::KeyEntry;
 use baton_messages::da_network::{DA_NETWORK_KEY, DaNetworkSeen, Standing};
 use baton_messages::types::Term;
@@ -55,10 +55,8 @@ async fn record(services: &Services, seen: &DaNetworkSeen) -> Result<(), Box<dyn
             commands.extend((done >= first).then_some(Command::Submitted(lost)));
         }
     }
-    if reader.command_version() >= SHARED_VERSION {
-        let entry = if logged.is_some() { KeyEntry::Settle } else { KeyEntry::Claim };
-        commands.push(Command::Key(entry(DA_NETWORK_KEY, id.clone().into())));
-    }
+    let entry = if logged.is_some() { KeyEntry::Settle } else { KeyEntry::Claim };
+    commands.push(Command::Key(entry(DA_NETWORK_KEY, id.clone().into())));
     for command in commands {
         confirmed(shared, &raft, term, command).await?;
     }

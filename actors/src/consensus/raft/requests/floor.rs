@@ -3,7 +3,7 @@
 use baton_messages::archive::GetArchiveView;
 use baton_messages::cluster::{ChangeError, ChangeMembers, PlannedChange};
 use baton_messages::codec;
-use baton_messages::command::{Command, SHARED_VERSION, Verdict};
+use baton_messages::command::{Command, Verdict};
 use baton_messages::control::KeyEntry;
 use baton_messages::floor::{Claim, FLOOR_KEY, Floor, LostRange};
 use baton_messages::holds::{self, Holder};
@@ -35,7 +35,7 @@ async fn record(services: &Services, claim: Claim) -> Result<(), ChangeError> {
     let old = reader.floor_record();
     let holds_floor = reader.first_height_with_body().max(claim.released.next()) <= old.first_header;
     let has_windows = claim.window.is_some() || !old.windows.is_empty();
-    if (holds_floor && !has_windows) || reader.command_version() < SHARED_VERSION {
+    if holds_floor && !has_windows {
         return Ok(());
     }
     let Ok((raft, view)) = change::leading(shared) else { return Ok(()) };
@@ -71,7 +71,7 @@ fn report_absent(services: &Services, survey: &Survey, floor: &Floor) {
     let names: Vec<String> = absent.filter_map(|(id, _)| Some(reader.member(*id)?.name)).collect();
     let members = names.join(", ");
     if !members.is_empty() && holdings::state(services).throttle.should_log(&members) {
-        info!(floor = floor.height.0, members, "the floor waits for members: start, upgrade or remove them");
+        info!(floor = floor.height.0, members, "the floor waits for members: start or remove them");
     }
 }
 
@@ -111,14 +111,14 @@ async fn check_leaver(services: &Services, order: &ChangeMembers) -> Result<(), 
 
     let tip = reader.tip().height;
     let survey = holdings::survey(services, &reachable).await;
-    // A member of an earlier release sends no report.
+    // A member that has just started has no report yet.
     if [id, shared.id()].iter().any(|id| !matches!(survey.get(id), Some(Some(_)))) {
         return Ok(());
     }
     let record = reader.floor_record();
     let Some(last) = floor::last_copy(&record, &survey, id, tip) else { return Ok(()) };
     let mut archived = None;
-    if let Some(archiver) = services.registered.archive.get() {
+    if let Some(archiver) = &services.registered.archive {
         let archive = archiver.send(GetArchiveView).timeout(shared.times.request_timeout).await;
         archived = Some(archive.ok().and_then(|archive| archive.height).unwrap_or_default());
     }

@@ -4,25 +4,19 @@
 //! changes, until another log entry resumes production. A resume that needs DA while DA is unavailable is recorded as a
 //! pause that the leader ends by itself (ADR 55).
 
-use std::time::Duration;
-
 use baton_messages::cluster::ChangeError;
-use baton_messages::command::{Command, MAX_PAUSE_REASON, PAUSE_VERSION, SHARED_VERSION, Verdict};
-use baton_messages::tips::{CheckResume, PauseKind, awaits_da};
+use baton_messages::command::{Command, MAX_PAUSE_REASON, Verdict};
+use baton_messages::pause::{Pause, PauseKind};
+use baton_messages::tips::CheckResume;
 use baton_messages::types::{LogIndex, Term};
-use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use crate::consensus::members::ask::LeaderError;
-use crate::consensus::members::pausing::{Refusal, check};
 use crate::consensus::members::question;
-use crate::consensus::members::shared::{ClusterState, Openraft, View};
+use crate::consensus::members::shared::{ClusterState, Openraft};
 use crate::consensus::members::transport::CallError;
 use crate::consensus::raft::proposing::confirmed;
 use crate::consensus::raft::{change, settings_record};
-
-/// Interval between checks for missing status reports.
-const REPORT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Records the command if this node is the leader, and forwards it otherwise. A `reason` of `None` means
 /// resume.
@@ -41,6 +35,9 @@ pub(crate) async fn send(shared: &ClusterState, reason: Option<String>) -> Resul
 
 /// Appends a pause entry, or a resume entry if `reason` is `None`. This node must be the leader, in the `expected`
 /// term if there is one.
+///
+/// The entry is written whether or not production is paused. A second pause may be a retry after a lost reply, and this
+/// leader may not have applied the pause that a resume ends.
 pub(crate) async fn record(
     shared: &ClusterState,
     expected: Option<Term>,
@@ -50,17 +47,11 @@ pub(crate) async fn record(
     if expected.is_some_and(|term| term.0 != view.current_term) {
         return Err(ChangeError::NotLeader(shared.hint()));
     }
-    let refused = |refusal: Refusal| ChangeError::Refused(refusal.to_string());
+    if reason.as_ref().is_some_and(|reason| reason.len() > MAX_PAUSE_REASON) {
+        return Err(ChangeError::Refused(format!("the reason is longer than {MAX_PAUSE_REASON} bytes")));
+    }
     let term = Term(view.current_term);
-    let active = shared.reader().command_version();
-    // A new cluster activates its version only at the leader's next maintenance run. Do it now instead.
-    let supported = if active < PAUSE_VERSION {
-        supported_version(shared, &view).await.map_err(refused)?.max(active)
-    } else {
-        active
-    };
-    check(reason.as_deref(), supported).map_err(refused)?;
-    reason = reason.map(|text| shortened(PauseKind::Ordinary.encode(&text)));
+    reason = reason.map(|text| shortened(Pause::new(PauseKind::Ordinary, &text).into()));
     let resumes = reason.is_none() && shared.reader().pause().is_some();
     if resumes {
         settings_record::check_resume(shared, &view).await?;
@@ -69,9 +60,6 @@ pub(crate) async fn record(
             Err(ChangeError::Unconfirmed(cause)) => reason = Some(waiting_reason(&cause)),
             Err(error) => return Err(error),
         }
-    }
-    if supported > active {
-        confirmed(shared, &raft, term, Command::Activate(supported)).await?;
     }
     let _turn = shared.pausing.lock().await;
     append(shared, &raft, term, reason).await
@@ -85,7 +73,7 @@ pub(crate) async fn finish_resume(shared: &ClusterState) -> Result<(), ChangeErr
         Ok(()) => None,
         Err(ChangeError::Refused(refusal)) => {
             warn!("{refusal}");
-            Some(shortened(PauseKind::Refuted.encode(&refusal)))
+            Some(shortened(Pause::new(PauseKind::Refuted, &refusal).into()))
         }
         // The cause changes, and each leader has its own code.
         Err(ChangeError::Unconfirmed(cause)) => Some(waiting_reason(&cause)),
@@ -95,17 +83,17 @@ pub(crate) async fn finish_resume(shared: &ClusterState) -> Result<(), ChangeErr
     let _turn = shared.pausing.lock().await;
     let reader = shared.reader();
     let has_applied_term = reader.applied().is_some_and(|(_, applied)| applied == term);
-    if !has_applied_term || !reader.pause().is_some_and(|pause| awaits_da(&pause)) {
+    if !has_applied_term || !reader.pause().is_some_and(|pause| pause.kind() == PauseKind::AwaitsDa) {
         return Ok(());
     }
-    if reader.pause().as_deref() == reason.as_deref() {
+    if reader.pause().map(String::from) == reason {
         return Ok(());
     }
     append(shared, &raft, term, reason).await.map(drop)
 }
 
 fn waiting_reason(cause: &str) -> String {
-    shortened(PauseKind::AwaitsDa.encode(cause))
+    shortened(Pause::new(PauseKind::AwaitsDa, cause).into())
 }
 
 /// Cuts a reason to the length that the log takes. The tip verifier's reasons quote the DA node.
@@ -140,23 +128,4 @@ async fn append(
             Err(ChangeError::Unconfirmed(format!("unexpected result of entry {index}: {verdict}")))
         }
     }
-}
-
-/// Returns the newest command version that every voter supports, below the roster's.
-/// Waits briefly for missing status reports.
-pub(super) async fn supported_version(shared: &ClusterState, view: &View) -> Result<u8, Refusal> {
-    let deadline = Instant::now() + shared.silent_after().min(shared.times.request_timeout / 2);
-    loop {
-        let silent = shared.quorum(view).map(|quorum| quorum.silent).unwrap_or_default();
-        if silent.is_empty() {
-            break;
-        }
-        if Instant::now() >= deadline {
-            return Err(Refusal::Unreported(silent.join(", ")));
-        }
-        sleep(REPORT_POLL_INTERVAL).await;
-    }
-    let others = view.membership_config.membership().voter_ids().filter(|id| *id != shared.id());
-    let versions = others.map(|id| shared.reported_version(id).unwrap_or(0));
-    Ok(versions.fold(shared.store.known_command_version().min(SHARED_VERSION), u8::min))
 }

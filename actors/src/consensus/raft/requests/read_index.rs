@@ -14,7 +14,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Context, Handler, ResponseFuture};
-use baton_messages::command::SHARED_VERSION;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reads::{GetReadIndex, ReadError};
 use baton_messages::types::{LogIndex, Member, MemberId};
@@ -75,9 +74,6 @@ struct Confirmed {
 
 /// Serves another member's request.
 pub(crate) async fn answer(shared: &ClusterState, caller: MemberId) -> Result<Answer, Denial> {
-    if shared.store.known_command_version() < SHARED_VERSION {
-        return Err(Denial::Malformed);
-    }
     let mut report = report(shared).await?;
     // The only member of a cluster reads locally until it has applied the addition of a second one. That second
     // member must not serve reads any earlier.

@@ -9,13 +9,11 @@ use baton_messages::relay::{AdmitPosts, Admitted, ProposeQueue, RelayError};
 use baton_messages::types::Term;
 use hashbrown::HashSet;
 use openraft::ServerState;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
-use super::pausing::supported_version;
 use crate::consensus::members::ask::LeaderError;
 use crate::consensus::members::question;
 use crate::consensus::members::services::Services;
-use crate::consensus::members::shared::ClusterState;
 use crate::consensus::members::transport::CallError;
 use crate::consensus::raft::Raft;
 use crate::consensus::raft::proposing::write;
@@ -86,16 +84,9 @@ fn no_leader(reason: impl ToString) -> RelayError {
 
 pub(crate) async fn send(services: &Services, posts: AdmitPosts) -> Result<Admitted, RelayError> {
     let shared = &*services.cluster;
-    let is_supported = shared.reader().voters_support_sharing();
-    if !is_supported && has_old_voter(shared) {
-        return Err(RelayError::Unsupported);
-    }
     let leader = shared.hint().ok_or_else(|| no_leader(LeaderError::Unknown))?.id;
     if leader == shared.id() {
         return admit(services, posts).await;
-    }
-    if !is_supported && shared.reported_version(leader) < Some(SHARED_VERSION) {
-        return Err(no_leader(ACTIVATING));
     }
     // Progress does not extend this call. Its clients stop waiting, and abandoned batches would fill a slow link.
     let question = question::admit(posts);
@@ -105,29 +96,6 @@ pub(crate) async fn send(services: &Services, posts: AdmitPosts) -> Result<Admit
         LeaderError::Call(_, CallError::TooLarge { bytes, limit }) => RelayError::TooLarge { bytes, limit },
         error => no_leader(error),
     })?
-}
-
-const ACTIVATING: &str = "the shared queue is not active on this member yet";
-
-/// Time for which posts wait for a voter's first status report, in heartbeat intervals.
-const FIRST_REPORT_BEATS: u32 = 4;
-
-/// Returns whether a voter runs an earlier release, or has not reported its release in time. A node that is still
-/// replaying the log from before its own admission cannot tell, because its voters may be long gone.
-fn has_old_voter(shared: &ClusterState) -> bool {
-    let membership = shared.reader().membership();
-    let conditions = shared.conditions();
-    let own = shared.id();
-    let has_waited = || {
-        shared.awaits_reports_since.get_or_init(Instant::now).elapsed()
-            >= shared.times.heartbeat * FIRST_REPORT_BEATS
-    };
-    let is_old = |id| match conditions.get(&id) {
-        _ if id == own => shared.store.known_command_version() < SHARED_VERSION,
-        Some((condition, _)) => condition.command_version < SHARED_VERSION,
-        None => membership.membership().get_node(&own).is_some() && has_waited(),
-    };
-    membership.membership().voter_ids().any(is_old)
 }
 
 /// Admits posts on the leader. Transactions that the reply reports as accepted are in committed entries.
@@ -147,16 +115,7 @@ pub(crate) async fn admit(services: &Services, posts: AdmitPosts) -> Result<Admi
     };
     // A new cluster would otherwise activate its version only at the leader's next heartbeat.
     if reader.command_version() < SHARED_VERSION {
-        let view = shared.view().ok_or_else(|| no_leader(ACTIVATING))?;
-        let supported = if reader.voters_support_sharing() {
-            Ok(SHARED_VERSION)
-        } else {
-            supported_version(shared, &view).await
-        };
-        match supported {
-            Ok(version) if version >= SHARED_VERSION => append(Command::Activate(version)).await?,
-            Ok(_) | Err(_) => return Err(no_leader(ACTIVATING)),
-        };
+        append(Command::Activate(SHARED_VERSION)).await?;
     }
     // An entry in this term makes the sequencer share its queue, even if its own setting is `local`.
     if reader.shared_queue_term() != term {

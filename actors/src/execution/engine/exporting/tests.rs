@@ -18,6 +18,7 @@ use tokio::task::LocalSet;
 use super::*;
 use crate::execution::engine::kv::{self, Kv};
 use crate::execution::engine::{Config, Links};
+use crate::support::patience::Patience;
 use crate::test_chain::TestChain;
 
 /// Snapshot files that stall the completion of a snapshot. Writing the file `next` blocks until the sender of
@@ -41,7 +42,7 @@ impl SnapshotFiles for Gated {
         if name == "next" {
             self.reached.send_replace(true);
             // The timeout prevents a deadlock if this runs on the test's own thread.
-            let _ = self.gate.lock().expect("no panic").recv_timeout(Duration::from_secs(60));
+            let _ = self.gate.lock().recv_timeout(Duration::from_secs(60));
         }
         self.files.write(height, name, bytes)
     }
@@ -75,9 +76,11 @@ async fn blocks_are_executed_while_a_snapshot_is_completed() {
         let signer = Signer { address, ..Signer::ed25519(&[1; 32]) };
         let plan = SnapshotPlan::new(snapshots.clone(), chain.store.clone(), signer, 0);
         let kv = Box::new(Kv::open(chain.store.backend(), kv::Config::default()).expect("a new state"));
-        let links = Links { executed: vec![], health: Supervisor.start().recipient(), hints: None };
+        let links =
+            Links { executed: vec![], health: Supervisor.start().recipient(), hints: None, timed: None };
         let engine =
-            Engine::new(kv, Config::default(), links, Metrics::default()).with_snapshots(plan).start();
+            Engine::new(kv, Config::default(), links, Metrics::default(), Patience::default(), Some(plan))
+                .start();
         let execute = async |block| engine.send(ExecuteBlock { block }).await.unwrap().unwrap().root;
 
         let genesis = InitChain { time: Timestamp(1), initial_height: Height(1), chain_id: "test".into() };

@@ -28,9 +28,9 @@ use tracing::{debug, error, info, warn};
 
 use super::super::Syncer;
 use super::forks::persist_evidence;
-use super::inclusion::{Inclusion, UNKNOWN};
 use crate::availability::da_reader::DaReader;
 use crate::availability::da_tail;
+use crate::following::inclusion::{Inclusion, UNKNOWN};
 use crate::support::log_throttle::LogThrottle;
 use reposted::Later;
 
@@ -314,7 +314,7 @@ impl EpochCheck {
             return Ok(EpochOutcome::Complete);
         }
         let bytes = match self.scan_chain(&mut missing).await {
-            // The node pruned it before the check was switched on, or under an earlier release.
+            // The node pruned it before the check was switched on.
             Err(Error::NoBlock(height)) if height <= self.reader.pruned() => {
                 warn!(
                     to = self.wanted.epoch.end.0,
@@ -559,9 +559,6 @@ pub fn describe(left_out: &LeftOut) -> String {
          unset da.forced_inclusion_namespace to follow this proposer anyway"
     )
 }
-
-#[doc(hidden)]
-pub use self::describe as said;
 
 #[cfg(test)]
 mod tests {

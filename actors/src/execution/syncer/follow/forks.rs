@@ -41,9 +41,6 @@ pub fn describe(evidence: &Evidence, headers_only: bool) -> String {
     )
 }
 
-#[doc(hidden)]
-pub use self::describe as said;
-
 /// Stores the evidence of a fork through `keep`, and calls `notify` after the first attempt.
 ///
 /// Retries until the evidence is durable, because this node may hold the only copy. The syncer reopens a

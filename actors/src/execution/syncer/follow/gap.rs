@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use actix::{Context, Handler, Recipient};
+use actix::{Context, Handler};
 use baton_messages::command::Command;
 use baton_messages::da::DaHead;
 use baton_messages::follow::{DaGapChanged, DaPruned};
@@ -55,13 +55,6 @@ enum Crossing {
 }
 
 impl Following {
-    /// Sets the recipient of the reason why a gap makes the node unready.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn reporting_gaps(self, subscriber: Recipient<DaGapChanged>) -> Self {
-        Self { gap_subscriber: Some(subscriber), ..self }
-    }
-
     /// Opens the gap of a former network or namespace, as `baton da move` would.
     pub(super) fn presume_move(&mut self) {
         info!("DA shows only later blocks: presuming that the chain has moved here");
@@ -147,7 +140,7 @@ impl Following {
                  must come from p2p.peers, archive.url, or a DA node that keeps them (docs/operate/archive.md#if-da-has-forgotten-the-chain)"
             )
         });
-        self.gap_subscriber.iter().for_each(|subscriber| subscriber.do_send(DaGapChanged(reason.clone())));
+        self.links.gaps.do_send(DaGapChanged(reason));
         if crossing == Crossing::Complete {
             self.gap = None;
         }

@@ -19,7 +19,7 @@ pub struct Refused {
     pub reason: &'static str,
 }
 
-crate::metrics! {
+baton_ports::metrics! {
     pub struct Metrics {
         prefix "sequencer" {
             /// Includes transactions that a later block has.

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 
 use super::super::Syncer;
 use super::Following;
-use super::catch_up::Trigger;
+use crate::following::catch_up::Trigger;
 
 /// An offer whose reply is delayed until the buffer has room.
 pub(super) struct DelayedOffer {

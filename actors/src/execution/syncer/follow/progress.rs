@@ -9,7 +9,7 @@ use tracing::{info, warn};
 
 use super::super::Syncer;
 use super::Following;
-use super::catch_up::{Change, Trigger};
+use crate::following::catch_up::{Change, Trigger};
 
 /// Number of blocks per notification during a catch-up. Notifications are batched because each one wakes
 /// another thread.

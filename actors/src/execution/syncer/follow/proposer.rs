@@ -65,13 +65,6 @@ impl Proposer {
 }
 
 impl Following {
-    /// Sets the engine's port that names the next proposer. Without it, the proposer never changes.
-    #[must_use]
-    pub fn with_next_proposer(mut self, link: Option<Recipient<GetNextProposer>>) -> Self {
-        self.proposer.link = link;
-        self
-    }
-
     /// Returns whether execution has confirmed that the expected key proposes this block above the tip.
     pub(super) fn is_confirmed(&self, height: Height) -> bool {
         self.proposer.confirmed == Some(height) && self.store.reader().expected_base().is_none()

@@ -6,7 +6,7 @@
 //! The store's tip moves during a run, but [`Following::tip`] does not, and the blocks stay in the buffer. A piece that
 //! arrives meanwhile is therefore handled as if it had arrived before the run.
 
-use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, WrapFuture};
 use baton_messages::command::BlockEntry;
 use baton_messages::engine::Executed;
 use baton_messages::types::{Hash, StateRoot, Tip};
@@ -14,10 +14,10 @@ use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 
 use super::super::{Error, Step, Syncer};
-use super::candidates::Ready;
 use super::runner::{ExecuteRun, Reached};
 use super::storing::{Prepared, entry_of};
 use super::{Following, forced};
+use crate::following::candidates::Ready;
 use crate::support::rules;
 
 /// Limits of a run. They bound the checks that are repeated if it ends early. Larger blocks gain nothing from a run.
@@ -34,13 +34,6 @@ pub(super) struct Run {
 }
 
 impl Following {
-    /// Sets the runner. Without it, each block takes a step of its own.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_runner(self, runner: Option<Recipient<ExecuteRun>>) -> Self {
-        Self { runner, ..self }
-    }
-
     /// Selects the buffered blocks after `executed` that pass all checks which need no engine.
     fn select_run(&mut self, executed: &Executed) -> Option<(Run, Vec<BlockEntry>)> {
         let reader = self.store.reader();

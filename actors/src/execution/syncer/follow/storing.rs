@@ -18,8 +18,8 @@ use bytes::Bytes;
 use tracing::{info, trace, warn};
 
 use super::super::{Error, Syncer};
-use super::candidates::Ready;
 use super::{Following, Source, UNLINKED, forced};
+use crate::following::candidates::Ready;
 use crate::support::rules;
 
 /// While more blocks wait for execution, included blocks are finalized in batches of this size.
@@ -126,7 +126,7 @@ impl Following {
             return Ok(ready.or(unlinked));
         }
         // An archive has that hash.
-        if self.has_archive {
+        if self.links.has_archive {
             return Ok(unlinked);
         }
         Ok(unlinked.or(ready))

@@ -12,8 +12,8 @@ use baton_messages::wire::validate::Payload;
 use baton_storage::{Base, Evidence, StoreError};
 
 use super::super::{Error, Syncer};
-use super::candidates::{InsertOutcome, belongs, links};
 use super::{Following, UNLINKED};
+use crate::following::candidates::{InsertOutcome, belongs, links};
 use crate::support::rules::{self, Wrong, is_empty};
 
 /// Rejection reason for data that does not match the header at its height.

@@ -1,6 +1,6 @@
 //! Transfer of an engine's history between peers. It shares the snapshot protocol and its limits.
 
-use actix::{Addr, AsyncContext, Context, Handler, Recipient, ResponseFuture};
+use actix::{Addr, AsyncContext, Context, Handler, ResponseFuture};
 use baton_messages::history::{FetchHistory, FetchedHistory, HistoryItem, HistorySource, ReadHistory};
 use baton_messages::p2p::PeerId;
 use baton_messages::snapshot::{SnapshotAnswer, SnapshotRequest};
@@ -10,15 +10,6 @@ use tracing::debug;
 
 use super::{Exchange, MAX_QUERIED_PEERS, P2p, ask};
 use crate::support::history_pieces;
-
-impl P2p {
-    /// Enables serving this node's history to peers.
-    #[must_use]
-    pub fn serving_history(mut self, history: Recipient<ReadHistory>) -> Self {
-        self.snapshots.history = Some(history);
-        self
-    }
-}
 
 impl Exchange {
     pub(super) fn read_history(&self, wanted: ReadHistory) -> LocalBoxFuture<'static, SnapshotAnswer> {

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use aes_gcm::aead::{Aead, Payload};
+use baton_messages::text::decode;
 use serde::{Deserialize, Serialize};
 use serde_with::base64::Base64;
 use serde_with::serde_as;
@@ -85,8 +86,9 @@ pub fn read_address(path: &Path) -> Result<String, KeyFileError> {
 }
 
 fn parse(path: &Path) -> Result<Json, KeyFileError> {
-    let bytes = files::utf8(files::read_private(path, LIMIT)?);
-    let json: Json = serde_json::from_slice(&bytes).map_err(|error| damaged(path, &error.to_string()))?;
+    let bytes = files::read_private(path, LIMIT)?;
+    let text = decode(&bytes).map_err(|error| damaged(path, &error.to_string()))?;
+    let json: Json = serde_json::from_str(&text).map_err(|error| damaged(path, &error.to_string()))?;
     if json.version != VERSION {
         return Err(damaged(path, &format!("this release does not know its version {}", json.version)));
     }

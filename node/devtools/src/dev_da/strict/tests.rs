@@ -22,7 +22,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::*;
-use crate::dev_da::{DevDaConfig, answer, bind_with, make_block};
+use crate::dev_da::{DevDaConfig, answer, bind, make_block};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const TICK: Duration = Duration::from_millis(10);
@@ -41,11 +41,14 @@ impl Network {
             listen: SocketAddr::from(([127, 0, 0, 1], 0)),
             block_time: Duration::from_secs(3600),
             balance_utia: FUNDS_UTIA,
+            mode: StrictConfig {
+                strict: true,
+                grpc_token: Some("token".to_owned()),
+                ..StrictConfig::default()
+            },
             ..DevDaConfig::default()
         };
-        let mode =
-            StrictConfig { strict: true, grpc_token: Some("token".to_owned()), ..StrictConfig::default() };
-        let server = bind_with(config, mode).await.unwrap();
+        let server = bind(config).await.unwrap();
         let network = Self { shared: server.shared.clone(), address: server.local_addr() };
         tokio::spawn(server.serve(pending()));
         network

@@ -33,7 +33,6 @@ const P256: [u8; 64] = hex!(
 
 /// A call of a precompile.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Call {
     pub name: &'static str,
     pub address: u16,
@@ -92,7 +91,6 @@ pub fn calls() -> Vec<Call> {
 
 /// The slowest work that a chain allows.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Slowest {
     /// The name of the precompile.
     pub name: &'static str,

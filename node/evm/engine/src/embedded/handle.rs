@@ -1,8 +1,8 @@
 //! The handle through which the JSON-RPC server follows the engine.
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
 
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256};
@@ -49,7 +49,6 @@ pub struct EvmHandle {
     /// The node's wall clock.
     pub clock: Clock,
     /// Analysed code for calls. A block analyses each contract only once, and gains nothing from it.
-    #[doc(hidden)]
     pub code: CodeCache,
     /// Header of the last executed block. Set only if the engine runs in this process.
     newest: Arc<Mutex<Option<Newest>>>,
@@ -81,9 +80,8 @@ impl EvmHandle {
     }
 
     /// Like [`EvmHandle::newest`], with the block's hash.
-    #[doc(hidden)]
     pub fn newest_with_hash(&self) -> Option<(Arc<Header>, B256)> {
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.newest.lock().clone()
     }
 
     /// Returns the account that receives the tips of the next block.
@@ -100,13 +98,11 @@ impl EvmHandle {
     }
 
     /// Returns whether no source serves the old blocks that the node lacks.
-    #[doc(hidden)]
     pub fn is_backfill_stuck(&self) -> bool {
         self.is_backfill_stuck.load(Ordering::Relaxed)
     }
 
     /// Returns how often the head has moved backwards.
-    #[doc(hidden)]
     pub fn rollbacks(&self) -> u64 {
         self.rollbacks.load(Ordering::SeqCst)
     }
@@ -137,7 +133,7 @@ impl EngineSide {
             self.rollbacks.fetch_add(1, Ordering::SeqCst);
         }
         let newest = Some((Arc::new(header.clone()), *hash));
-        *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = newest;
+        *self.newest.lock() = newest;
         self.head.send_replace(header.number);
     }
 }

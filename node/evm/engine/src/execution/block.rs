@@ -60,16 +60,12 @@ pub struct ExecutionOutput {
     /// Whether a transaction ran, but its result was discarded.
     pub(crate) has_discarded: bool,
     /// The accounts and slots that the block has accessed (EIP-7928). `None` before Amsterdam.
-    #[doc(hidden)]
     pub access_list: Option<BlockAccessList>,
     gas_used: u64,
     requests: Requests,
     env: EvmEnv,
     context: Context,
 }
-
-#[doc(hidden)]
-pub use self::ExecutionOutput as Ran;
 
 /// Block data outside the EVM environment, such as the parent hash, ommers and withdrawals.
 pub type Context = EthBlockExecutionCtx<'static>;
@@ -349,7 +345,6 @@ fn refusal(error: &BlockExecutionError) -> Refusal {
 }
 
 /// Extracts the changed accounts and new code from a `revm` bundle, in a deterministic order.
-#[doc(hidden)]
 pub fn changes(bundle: BundleState) -> (BTreeMap<Address, AccountChange>, BTreeMap<B256, Bytes>) {
     let mut changes = BTreeMap::new();
     for (address, account) in bundle.state {

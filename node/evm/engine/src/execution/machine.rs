@@ -9,7 +9,6 @@ pub mod mint;
 mod parameters;
 pub mod precompiles;
 mod proposer;
-#[doc(hidden)]
 pub mod sender_list;
 mod stateful;
 

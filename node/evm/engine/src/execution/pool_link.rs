@@ -1,7 +1,7 @@
 //! An engine's link to the pool. The engine knows neither the pool's actor nor its index.
 
 use std::collections::HashMap;
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use actix::{Message, Recipient};
 use baton_messages::cluster::SurveyKeys;
@@ -65,7 +65,7 @@ pub(crate) struct DecodeCache(Arc<Mutex<HashMap<Hash, Arc<PendingTx>>>>);
 
 impl DecodeCache {
     pub(crate) fn entries(&self) -> MutexGuard<'_, HashMap<Hash, Arc<PendingTx>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(crate) fn find(&self, txs: &[Tx]) -> Vec<Option<Arc<PendingTx>>> {

@@ -29,7 +29,6 @@ impl From<ReceiptRecord> for Receipt {
 
 /// Creates the receipts for a block executor.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 pub struct Receipts;
 
 impl ReceiptBuilder for Receipts {

@@ -1,6 +1,6 @@
 //! Converts fates and refusals at the pool's edge: the log and the replies between members hold them as strings.
 //!
-//! These strings are a format that earlier releases read. They are independent of the messages for people.
+//! These strings are a stored format. They are independent of the messages for people.
 
 use baton_messages::sequencer::DroppedBy;
 

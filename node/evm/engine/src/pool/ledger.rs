@@ -1,7 +1,7 @@
 //! The pool's view of the chain, and its implementation for the embedded EVM.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use alloy_consensus::{Header, Transaction};
 use alloy_eips::eip1559::BaseFeeParams;
@@ -99,7 +99,6 @@ pub trait Ledger: 'static {
 
     /// Returns the refusal for the first of `accounts` that the chain's list of senders bars from the next block, if that
     /// is known without waiting.
-    #[doc(hidden)]
     fn barred(&self, accounts: &mut dyn Iterator<Item = Address>) -> Option<Refusal> {
         let _ = accounts;
         None
@@ -219,7 +218,6 @@ impl StoreLedger {
     }
 
     /// Returns an account's latest balance, or `None` if the chain has not begun or the store cannot be read.
-    #[doc(hidden)]
     #[must_use]
     pub fn balance(&self, address: Address) -> Option<U256> {
         match state::account(self.backend.as_ref(), address).ok()? {
@@ -231,7 +229,7 @@ impl StoreLedger {
     fn header(&self) -> Result<Option<Arc<Header>>, StoreError> {
         let (backend, generation) = (self.backend.as_ref(), self.backend.generation());
         let Some(head) = records::head(backend)? else { return Ok(None) };
-        let mut cached = self.header.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.header.lock();
         if cached.as_ref().is_none_or(|(of, header)| (*of, header.number) != (generation, head.number)) {
             *cached =
                 records::block_record(backend, head.number)?.map(|block| (generation, block.header.into()));

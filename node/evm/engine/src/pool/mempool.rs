@@ -134,7 +134,6 @@ impl Mempool {
     }
 
     /// Names each transaction's sender to the relay, so that different senders do not wait for each other.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_relay_by_sender(mut self, relay: Option<Recipient<RelayBySender>>) -> Self {
         self.relay_by_sender = relay;

@@ -3,7 +3,6 @@
 //! The cap applies where a client's transaction enters, and never to one that is acknowledged or forced. Fees that the
 //! node has suggested are exempt. See `docs/adr/0076-tip-cap.md`.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use baton_messages::sync::MutexGuard;
@@ -13,7 +12,6 @@ use super::{PendingTx, Pool};
 use crate::rules::tx::Refusal;
 
 /// The highest tip per gas that congestion can make a node suggest, in wei. Matches geth.
-#[doc(hidden)]
 pub const MAX_SUGGESTED_TIP: u128 = 500_000_000_000;
 
 /// Minimum time for which a suggestion stays exempt, while a user signs.
@@ -56,13 +54,11 @@ impl Pool {
     }
 
     /// Exempts a tip per gas from the cap for the next minutes.
-    #[doc(hidden)]
     pub fn record_suggested_tip(&self, tip: u128) {
         self.tip_cap().suggested_tips.record(tip, Instant::now());
     }
 
     /// Exempts a gas price from the cap for the next minutes. Its tip grows when the base fee falls.
-    #[doc(hidden)]
     pub fn record_suggested_price(&self, price: u128) {
         self.tip_cap().suggested_prices.record(price, Instant::now());
     }
@@ -98,6 +94,6 @@ impl Pool {
     }
 
     fn tip_cap(&self) -> MutexGuard<'_, TipCap> {
-        self.0.tip_cap.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.tip_cap.lock()
     }
 }

@@ -106,7 +106,6 @@ impl CallError {
     }
 
     /// Returns whether this is a JSON-RPC error with a code that no Ethereum client uses, but gateways do.
-    #[doc(hidden)]
     #[must_use]
     pub const fn is_gateways(&self) -> bool {
         matches!(self, Self::Rpc { code: 400..=599 | -32099..=-32020, .. })

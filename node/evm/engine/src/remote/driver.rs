@@ -308,7 +308,7 @@ impl Driver {
     ) -> Result<Payload, BuildError> {
         let answer = match self.dialect {
             Dialect::Testing => self.build_testing(wanted, txs).await?,
-            Dialect::Evolve => self.build_evolve(wanted, &wanted.attributes_with(txs), finalized).await?,
+            Dialect::Evolve => self.build_evolve(wanted, &wanted.evolve_attributes(txs), finalized).await?,
         };
         let payload = Payload::read(&answer)
             .map_err(|error| Fault::Other(format!("cannot read the engine's payload: {error}")))?;
@@ -368,7 +368,7 @@ impl Driver {
         finalized: B256,
         label: B256,
     ) -> Result<(), BuildError> {
-        let mut attributes = wanted.attributes_with(txs);
+        let mut attributes = wanted.evolve_attributes(txs);
         attributes["parentBeaconBlockRoot"] = json!(label);
         self.build_evolve(wanted, &attributes, finalized).await.map(drop)
     }

@@ -13,8 +13,8 @@ use serde_json::{Map, Value};
 use super::client::CallError;
 use super::{Dialect, Remote, accounts, code_limit, proposer};
 use crate::execution::filter::{self, Filter};
-use crate::pool::PendingTx;
 use crate::rules::ev_tx::SignedEvTx;
+use crate::rules::pending::PendingTx;
 use crate::rules::tx::{self, Refusal};
 
 /// Limits how many queued transactions the filter examines: as many as this number of blocks can hold. The

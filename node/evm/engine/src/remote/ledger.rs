@@ -12,8 +12,9 @@ use baton_messages::types::Tx;
 use super::client::{CallError, Client};
 use super::payload::ClientBlock;
 use super::{RemoteHandle, accounts};
-use crate::pool::{AccountState, Ledger, PendingTx, Reading};
+use crate::pool::{AccountState, Ledger, Reading};
 use crate::rules::admission;
+use crate::rules::pending::PendingTx;
 use crate::rules::tx::Refusal;
 
 /// Maximum number of accounts that are cached for one block.

@@ -21,9 +21,6 @@ pub struct ClientBlock {
     pub transactions: Vec<B256>,
 }
 
-#[doc(hidden)]
-pub use self::ClientBlock as Seen;
-
 /// The attributes of a block to be built.
 ///
 /// ev-node uses the same values, so Baton and ev-node build the same block from the same transactions.
@@ -39,9 +36,6 @@ pub struct BlockAttributes {
     /// The account that receives the fees.
     pub fee_recipient: Address,
 }
-
-#[doc(hidden)]
-pub use self::BlockAttributes as Wanted;
 
 impl BlockAttributes {
     /// Returns the attributes for the child of `parent`. The timestamp is `seconds`, or the earliest
@@ -78,7 +72,7 @@ impl BlockAttributes {
 
     /// Returns the payload attributes with ev-reth's extensions: the transactions and the gas limit.
     #[must_use]
-    pub fn attributes_with(&self, txs: &[Bytes]) -> Value {
+    pub fn evolve_attributes(&self, txs: &[Bytes]) -> Value {
         let mut attributes = self.attributes();
         attributes["transactions"] = json!(txs);
         // ev-reth requires a JSON number, not a hex string.
@@ -219,7 +213,7 @@ mod tests {
     #[test]
     fn attributes_use_the_number_formats_that_clients_expect() {
         let wanted = BlockAttributes::after(&seen(100), 255, Dialect::Evolve, Address::repeat_byte(1));
-        let attributes = wanted.attributes_with(&[Bytes::from_static(&[2, 1])]).to_string();
+        let attributes = wanted.evolve_attributes(&[Bytes::from_static(&[2, 1])]).to_string();
         assert!(attributes.contains(r#""timestamp":"0xff""#), "{attributes}");
         assert!(attributes.contains(r#""gasLimit":30000000"#), "{attributes}");
         assert!(attributes.contains(r#""transactions":["0x0201"]"#), "{attributes}");

@@ -12,9 +12,6 @@ use std::collections::BTreeSet;
 /// invalid. Most of them are therefore removed before the search.
 pub const MAX_INVALID_TXS: usize = 16;
 
-#[doc(hidden)]
-pub use self::MAX_INVALID_TXS as MOST;
-
 /// The result of a search.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Found<P> {

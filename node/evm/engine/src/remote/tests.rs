@@ -62,7 +62,7 @@ impl Client {
     }
 
     fn state(&self) -> MutexGuard<'_, ClientState> {
-        self.0.lock().unwrap()
+        self.0.lock()
     }
 
     /// Returns the numbers of blocks built and executed since the previous call.
@@ -232,9 +232,9 @@ impl Member {
     async fn lead(&mut self, block: &Arc<Block>) -> (Executed, Option<Bytes>) {
         let shared = Arc::new(Mutex::new(None));
         let sender = Arc::clone(&shared);
-        let mut sharing = Sharing::leading(move |built| *sender.lock().unwrap() = built);
+        let mut sharing = Sharing::leading(move |built| *sender.lock() = built);
         let executed = self.engine.execute_shared(Arc::clone(block), &mut sharing).await.unwrap();
-        (executed, shared.lock().unwrap().take())
+        (executed, shared.lock().take())
     }
 
     /// Executes a block as a follower, and returns the result and whether the hint was used.

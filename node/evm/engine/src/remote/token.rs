@@ -3,16 +3,19 @@
 use std::fmt;
 
 use alloy_primitives::hex;
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use baton_messages::types::Hash;
-
-/// The block size of SHA-256, in bytes.
-const BLOCK: usize = 64;
+use jsonwebtoken::{Algorithm, EncodingKey, Header};
+use serde::Serialize;
 
 /// Lifetime of a token, in seconds. Ethereum clients also require the issue time to be within a minute of
 /// their own clock.
 const TOKEN_LIFETIME_SECS: u64 = 3_600;
+
+/// The claims of a token, in Unix seconds.
+#[derive(Serialize)]
+struct Claims {
+    iat: u64,
+    exp: u64,
+}
 
 /// The JWT secret shared by the node and the Ethereum client.
 #[derive(Clone, PartialEq, Eq)]
@@ -45,26 +48,17 @@ impl Secret {
     /// Returns a token issued at `now`, in Unix seconds.
     #[must_use]
     pub fn token(&self, now: u64) -> String {
-        let header = URL_SAFE_NO_PAD.encode(r#"{"alg":"HS256","typ":"JWT"}"#);
-        let claims = URL_SAFE_NO_PAD
-            .encode(format!(r#"{{"iat":{now},"exp":{}}}"#, now.saturating_add(TOKEN_LIFETIME_SECS)));
-        let signed = format!("{header}.{claims}");
-        let signature = URL_SAFE_NO_PAD.encode(self.mac(signed.as_bytes()).0);
-        format!("{signed}.{signature}")
-    }
-
-    /// Computes HMAC-SHA256 (RFC 2104). The key is shorter than a SHA-256 block, so it only needs padding.
-    fn mac(&self, message: &[u8]) -> Hash {
-        let pad = |byte: u8| -> Vec<u8> {
-            (0..BLOCK).map(|at| byte ^ self.0.get(at).copied().unwrap_or_default()).collect()
-        };
-        let inner = Hash::of(&[&pad(0x36), message].concat());
-        Hash::of(&[&pad(0x5c)[..], &inner.0].concat())
+        let claims = Claims { iat: now, exp: now.saturating_add(TOKEN_LIFETIME_SECS) };
+        jsonwebtoken::encode(&Header::new(Algorithm::HS256), &claims, &EncodingKey::from_secret(&self.0))
+            .expect("the key suits HS256, and the claims are numbers")
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use base64::Engine as _;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
     use super::*;
 
     #[test]
@@ -86,7 +80,7 @@ mod tests {
         let parts: Vec<&str> = token.split('.').collect();
         let claims = URL_SAFE_NO_PAD.decode(parts[1]).unwrap();
         assert_eq!(claims, br#"{"iat":1700000000,"exp":1700003600}"#);
-        assert_eq!(parts[0], "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9");
-        assert_eq!(parts[2], "OQMPWWPIokad4DyxvKyycTtjDWPcMtgo5FAKr1QZlic");
+        assert_eq!(parts[0], "eyJ0eXAiOiJKV1QiLCJhbGciOiJIUzI1NiJ9");
+        assert_eq!(parts[2], "CLb4g79-eduvHCTBh7hwkepGD89-ar3L7ktB5MXtXM8");
     }
 }

@@ -20,9 +20,6 @@ use crate::state::tables::Account;
 /// Maximum number of uncertain transactions per block. Further ones are skipped.
 pub const MAX_UNCERTAIN_TXS: usize = 8;
 
-#[doc(hidden)]
-pub use self::MAX_UNCERTAIN_TXS as MOST_DOUBTFUL;
-
 /// The predicted validity of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {

@@ -10,11 +10,8 @@ use serde_json::value::RawValue;
 use crate::rules::chain::{Chain, GenesisError, Reading};
 use crate::rules::state_change::StateChange;
 
-const BOM: char = '\u{feff}';
-
 /// The reason why a genesis cannot take a change.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     #[error("the Ethereum genesis is invalid: {0}")]
     Genesis(String),
@@ -24,7 +21,6 @@ pub enum Error {
 
 /// A genesis with a state change.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Amended {
     /// The new text, or `None` if the file has the change already.
     pub text: Option<String>,
@@ -78,7 +74,7 @@ fn spliced(genesis: &str, chain: &Chain, change: &StateChange) -> Result<String,
     let kept = chain.state_changes().iter().filter(|other| other.height() < height);
     let list = Value::from_iter(kept.chain([change]).map(StateChange::to_json));
     let list = format!("{list:#}").replace('\n', "\n      ");
-    let config = field(genesis.trim_start_matches(BOM), "config")?.ok_or("config is missing")?;
+    let config = field(genesis, "config")?.ok_or("config is missing")?;
     match field(config, "evolve")? {
         Some(evolve) if evolve != "null" && !is_only_for_later_changes(evolve, height) => {
             Ok(with_field(genesis, evolve, ("stateChanges", field(evolve, "stateChanges")?), &list))
@@ -147,7 +143,7 @@ mod tests {
         let plain = plain.replace(r#""0x21e19e0c9bab2400000""#, "10000000000000000000001");
         assert!(plain.contains("10000000000000000000001"));
         for evolve in ["", r#""evolve": {},"#, r#""evolve": { "minBaseFee": 9, "stateChanges": [] },"#] {
-            let text = format!("{BOM}{}", plain.replace("\"chainId\"", &format!("{evolve}\"chainId\"")));
+            let text = plain.replace("\"chainId\"", &format!("{evolve}\"chainId\""));
             let text = text.replace('\n', "\r\n");
             let amended = added(&text, 5);
             let kept = text.bytes().zip(amended.bytes()).take_while(|(old, new)| old == new).count();

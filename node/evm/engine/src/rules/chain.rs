@@ -32,8 +32,7 @@ use alloy_genesis::{Genesis, GenesisAccount};
 use alloy_hardforks::{EthereumHardfork, EthereumHardforks, ForkCondition};
 use alloy_primitives::{Address, B256, U256, keccak256};
 
-use self::extensions::{Extensions, Switches};
-#[doc(hidden)]
+use self::extensions::Extensions;
 pub use self::import::Dumps;
 pub use self::import::ImportedAccounts;
 pub use self::reading::Reading;
@@ -86,7 +85,6 @@ pub struct Chain {
     fingerprint: B256,
     blobs: BlobScheduleBlobParams,
     extensions: Option<Arc<Extensions>>,
-    switches: Switches,
     /// Set if `genesis` no longer has all accounts.
     released: Option<Arc<allocation::Released>>,
 }
@@ -107,8 +105,7 @@ impl Chain {
     ///
     /// Returns an error if a field has an unsupported value, such as an unknown fork or extension.
     pub fn new(mut genesis: Genesis) -> Result<Self, GenesisError> {
-        let (extensions, switches) = extended::read(&mut genesis)?.unzip();
-        let (extensions, switches) = (extensions.map(Arc::new), switches.unwrap_or_default());
+        let extensions = extended::read(&mut genesis)?.map(Arc::new);
         let refuse = |field, rule: &str| Err(GenesisError::Refused { field, rule: rule.to_owned() });
         let config = &genesis.config;
         let begins = |time: Option<u64>| time.is_some_and(|time| time <= genesis.timestamp);
@@ -155,14 +152,7 @@ impl Chain {
             );
         }
         let blobs = config.blob_schedule_blob_params();
-        Ok(Self {
-            fingerprint: fingerprint::of(&genesis),
-            blobs,
-            genesis,
-            extensions,
-            switches,
-            released: None,
-        })
+        Ok(Self { fingerprint: fingerprint::of(&genesis), blobs, genesis, extensions, released: None })
     }
 
     /// Returns the hash of the genesis without its config. A different fingerprint means a different chain.
@@ -212,7 +202,7 @@ impl Chain {
             rules.extend(fork.filter(|fork| *fork <= time).unwrap_or(u64::MAX).to_be_bytes());
         }
         rules.extend(config.deposit_contract_address.unwrap_or_default());
-        // Earlier versions did not know this fork, and their hashes must stay.
+        // Stored hashes of chains without this fork do not cover it.
         rules.extend(
             config.amsterdam_time.filter(|fork| *fork <= time).into_iter().flat_map(u64::to_be_bytes),
         );
@@ -233,7 +223,7 @@ impl Chain {
             ("bpo4", config.bpo4_time),
             ("bpo5", config.bpo5_time),
         ];
-        // Members of earlier versions compare these names, so a chain without the fork must not list it.
+        // Settings records hold these names, so a chain without the fork must not list it.
         if config.amsterdam_time.is_some() {
             forks.insert(6, ("amsterdam", config.amsterdam_time));
         }
@@ -327,12 +317,12 @@ impl Chain {
             gas_limit: self.next_gas_limit(parent),
             slot_number: self.is_amsterdam_active_at_timestamp(time).then_some(parent.number + 1),
         };
-        self.next_with(parent, attributes)
+        self.child_env(parent, attributes)
     }
 
     /// Returns the EVM environment for the block after `parent`, with attributes chosen by the caller.
     #[must_use]
-    pub fn next_with(&self, parent: &Header, attributes: NextEvmEnvAttributes) -> EvmEnv {
+    pub(crate) fn child_env(&self, parent: &Header, attributes: NextEvmEnvAttributes) -> EvmEnv {
         let blobs = Some(self.blob_params(attributes.timestamp));
         let base_fee = self.next_base_fee(parent);
         let env = EvmEnv::for_eth_next_block(parent, attributes, base_fee, self, self.id(), blobs);

@@ -123,7 +123,6 @@ impl Envelope {
     /// Returns the value that clients see beside `to`, whereas `value` is the total that the sender must hold.
     ///
     /// It is zero for several calls. Traces show those as internal calls, which deposit scanners add to this value.
-    #[doc(hidden)]
     pub fn recipient_value(&self) -> U256 {
         if self.batch().is_some_and(|batch| batch.calls().len() > 1) { U256::ZERO } else { self.value() }
     }

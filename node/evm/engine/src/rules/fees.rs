@@ -5,7 +5,6 @@
 //! See `docs/adr/0037-fee-rules.md`.
 
 pub mod abi;
-#[doc(hidden)]
 pub mod floor;
 mod report;
 pub mod units;

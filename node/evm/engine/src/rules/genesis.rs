@@ -1,6 +1,5 @@
 //! Generates the Ethereum genesis file for a new chain.
 
-#[doc(hidden)]
 pub mod preinstalled;
 pub mod standard;
 
@@ -94,14 +93,12 @@ static FACTORY: Bytes = bytes!(
 );
 
 /// The system contracts that every block calls from Amsterdam on (EIP-8282).
-#[doc(hidden)]
 pub static AMSTERDAM_CONTRACTS: [(Address, &Bytes); 2] = [
     (eip8282::BUILDER_DEPOSIT_CONTRACT_ADDRESS, &eip8282::BUILDER_DEPOSIT_CONTRACT_CODE),
     (eip8282::BUILDER_EXIT_CONTRACT_ADDRESS, &eip8282::BUILDER_EXIT_CONTRACT_CODE),
 ];
 
 /// Schedules Amsterdam in the genesis of a new chain, and adds its system contracts.
-#[doc(hidden)]
 pub fn add_amsterdam(file: &mut Value, time: u64) {
     file["config"]["amsterdamTime"] = json!(time);
     for (address, code) in AMSTERDAM_CONTRACTS {

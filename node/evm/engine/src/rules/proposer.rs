@@ -11,7 +11,6 @@ use baton_messages::types::{Hash, Tx};
 pub const PRECOMPILE: Address = address!("0x000000000000000000000000000000000000F101");
 
 /// The storage slot of the next proposer. It is zero until the admin's first call.
-#[doc(hidden)]
 pub const SLOT: U256 = U256::ZERO;
 
 /// The storage slot of the number of proven or confirmed rotations.
@@ -60,7 +59,6 @@ pub struct ProposerControl {
 
 impl ProposerControl {
     /// Returns the result of `nextProposer()` for this content of the slot.
-    #[doc(hidden)]
     pub fn value(&self, stored: U256) -> B256 {
         if stored.is_zero() { self.initial } else { stored.into() }
     }
@@ -85,14 +83,12 @@ pub fn set_next_proposer(proposer: B256) -> Bytes {
 }
 
 /// Returns the last entry in the list of block `number`, if that block completes the pending rotation to `proposer`.
-#[doc(hidden)]
 #[must_use]
 pub fn confirmation(number: u64, proposer: Hash) -> Tx {
     Tx([CONFIRMATION_PREFIX, &number.to_be_bytes(), &proposer.0].concat().into())
 }
 
 /// Returns the key that `entry` confirms, if it is a [`confirmation`] for block `number`.
-#[doc(hidden)]
 #[must_use]
 pub fn confirmed_by(entry: &Tx, number: u64) -> Option<Hash> {
     let address = entry.0.strip_prefix(CONFIRMATION_PREFIX)?.strip_prefix(&number.to_be_bytes()[..])?;
@@ -105,21 +101,18 @@ pub(crate) fn challenge(chain_id: u64, fingerprint: B256, count: U256) -> B256 {
 }
 
 /// Returns the call that reads the challenge. It fails without `provenRotations`.
-#[doc(hidden)]
 #[must_use]
 pub fn rotation_challenge() -> Bytes {
     proven::IProven::rotationChallengeCall {}.abi_encode().into()
 }
 
 /// Returns the calldata of `pendingProposer()`.
-#[doc(hidden)]
 #[must_use]
 pub fn pending_proposer() -> Bytes {
     pending::pendingProposerCall {}.abi_encode().into()
 }
 
 /// Like [`set_next_proposer`], for a chain with `provenRotations`.
-#[doc(hidden)]
 #[must_use]
 pub fn set_proven_proposer(proposer: B256, KeyProof { public_key, r, s }: KeyProof) -> Bytes {
     proven::IProven::setProvenProposerCall {

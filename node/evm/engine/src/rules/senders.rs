@@ -1,7 +1,7 @@
 //! Recovers the senders of transactions, in parallel and with a cache.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use alloy_consensus::TxEnvelope;
 use alloy_consensus::transaction::Recovered;
@@ -68,11 +68,11 @@ impl Senders {
     /// Returns an error if the signature is invalid.
     pub fn of(&self, tx: &TxEnvelope) -> Result<Address, Refusal> {
         let hash = *tx.tx_hash();
-        if let Some(known) = self.known.lock().unwrap_or_else(PoisonError::into_inner).get(&hash) {
+        if let Some(known) = self.known.lock().get(&hash) {
             return Ok(*known);
         }
         let sender = recover(tx)?;
-        self.known.lock().unwrap_or_else(PoisonError::into_inner).put(hash, sender);
+        self.known.lock().put(hash, sender);
         Ok(sender)
     }
 

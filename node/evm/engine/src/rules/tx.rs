@@ -181,8 +181,6 @@ impl Refusal {
 
 /// A refusal that an earlier submission of the same transaction can cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-#[doc(hidden)]
 pub enum Duplicate {
     Pending,
     NonceUsed,

@@ -34,7 +34,6 @@ const PRUNED_PER_BLOCK: u64 = 2;
 
 /// Settings of trie checkpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Config {
     /// Number of blocks below the final one whose checkpoints are kept. Zero keeps them as long as the states.
     pub keep_blocks: u64,

@@ -82,13 +82,11 @@ impl<'a> StateAt<'a> {
     }
 
     /// Like `after`, but faster for as long as block `number` is the last executed block.
-    #[doc(hidden)]
     pub fn after_head(backend: &'a dyn Backend, number: u64) -> Self {
         Self { is_head: Cell::new(true), ..Self::after(backend, number) }
     }
 
     /// Reads code through a cache, which must belong to the same store.
-    #[doc(hidden)]
     pub fn with_code(self, cache: &'a CodeCache) -> Self {
         Self { code: Some(cache), ..self }
     }

@@ -20,17 +20,14 @@ use baton_storage::{Backend, Family, StoreError, View};
 use bytes::Bytes;
 
 use self::base::Base;
-#[doc(hidden)]
 pub use self::cache::TrieCache;
 use self::changes::Changes;
-#[doc(hidden)]
 pub use self::overlay::Overlay;
 use super::tables::{self, Account, Head, SlotName, damaged};
 use super::{checkpoints, records, slot_leaf};
 use crate::state;
 
 /// Maximum age of a block whose tries are rebuilt without a view of the store, in blocks. Matches geth.
-#[doc(hidden)]
 pub const MAX_AGE_BLOCKS: u64 = 128;
 
 /// Number of attempts to read the tries. A read fails if a block is executed concurrently.
@@ -40,7 +37,6 @@ const READ_ATTEMPTS: usize = 5;
 const KEY_BYTES: usize = 128;
 
 /// Decides whether rebuilding a trie may continue and allocate the given number of bytes.
-#[doc(hidden)]
 pub type Allow<'a> = &'a dyn Fn(usize) -> bool;
 
 /// An account and some of its storage slots, with their Merkle proofs.
@@ -54,11 +50,9 @@ pub struct Proof {
 }
 
 /// Accounts, each with some of its slots.
-#[doc(hidden)]
 pub type Keys = BTreeMap<Address, BTreeSet<U256>>;
 
 /// The state tries after a given block. Its methods fail if the store cannot be read, or `allow` refuses.
-#[doc(hidden)]
 pub struct Trees<'a> {
     base: Base<'a>,
     number: u64,
@@ -71,7 +65,6 @@ pub struct Trees<'a> {
 }
 
 /// Returns whether the block is recent enough for its tries to be rebuilt.
-#[doc(hidden)]
 pub fn has_trees(backend: &dyn Backend, header: &Header) -> Result<bool, StoreError> {
     let head = records::head(backend)?.map_or(0, |head| head.number);
     Ok(head.saturating_sub(header.number) <= MAX_AGE_BLOCKS)
@@ -80,7 +73,6 @@ pub fn has_trees(backend: &dyn Backend, header: &Header) -> Result<bool, StoreEr
 /// Calls `read` until it succeeds, at most `READ_ATTEMPTS` times.
 ///
 /// Retries are needed because concurrent block execution changes the stored tries.
-#[doc(hidden)]
 pub fn retry_read<T>(mut read: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
     let mut last = read();
     for _ in 1..READ_ATTEMPTS {
@@ -97,7 +89,6 @@ fn changed(what: &str) -> StoreError {
 }
 
 /// Returns an error if `allow` refuses `bytes`.
-#[doc(hidden)]
 pub fn charge(allow: Allow<'_>, bytes: usize) -> Result<(), StoreError> {
     allow(bytes).then_some(()).ok_or_else(|| damaged("a tree", &"rebuilding it exceeds the request's budget"))
 }
@@ -230,13 +221,11 @@ impl<'a> Trees<'a> {
 }
 
 /// Returns the trie key of a storage slot.
-#[doc(hidden)]
 pub fn slot_key(slot: U256) -> B256 {
     keccak256(B256::from(slot))
 }
 
 /// Builds a proof in one attempt, for `retry_read`.
-#[doc(hidden)]
 pub fn attempt(
     backend: &dyn Backend,
     header: &Header,

@@ -3,8 +3,6 @@
 //! A block reads most nodes that it replaces. [Checkpoints](super::checkpoints) save those nodes, and take them from
 //! here instead of reading them again.
 
-use std::sync::PoisonError;
-
 use alloy_primitives::Address;
 use alloy_primitives::map::HashMap;
 use alloy_trie::Nibbles;
@@ -24,7 +22,7 @@ pub(crate) struct ReadNodes(Mutex<HashMap<Bytes, Bytes>>);
 
 impl ReadNodes {
     fn lock(&self) -> MutexGuard<'_, HashMap<Bytes, Bytes>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn keep(&self, found: impl IntoIterator<Item = (Bytes, Bytes)>) {

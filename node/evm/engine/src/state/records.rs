@@ -14,7 +14,6 @@ pub(crate) const HEAD: &[u8] = b"evm";
 /// number is 1.
 pub(crate) const FIRST_BLOCK: &[u8] = b"evm_first_block";
 
-#[doc(hidden)]
 pub fn root(hash: B256) -> StateRoot {
     StateRoot(Bytes::copy_from_slice(hash.as_slice()))
 }
@@ -74,11 +73,9 @@ pub fn head(backend: &dyn Backend) -> Result<Option<Head>, StoreError> {
 
 /// Key in `Family::KvMeta` of the lowest block that a node has verified since it imported a snapshot. The key is
 /// removed when the backfill reaches block 1.
-#[doc(hidden)]
 pub const FIRST_VERIFIED: &[u8] = b"evm_first_verified";
 
 /// Reads [`FIRST_VERIFIED`]. Stored blocks below it came with a snapshot, and serve only `BLOCKHASH`.
-#[doc(hidden)]
 pub fn first_verified(backend: &dyn Backend) -> Result<Option<u64>, StoreError> {
     let Some(bytes) = backend.get(Family::KvMeta, FIRST_VERIFIED)? else { return Ok(None) };
     let number = <[u8; 8]>::try_from(&bytes[..]).map(u64::from_be_bytes);
@@ -86,11 +83,9 @@ pub fn first_verified(backend: &dyn Backend) -> Result<Option<u64>, StoreError> 
 }
 
 /// Returns the lowest block from which all records are stored and verified, not counting block 0.
-#[doc(hidden)]
 pub fn first_complete(backend: &dyn Backend) -> Result<u64, StoreError> {
     Ok(first_block(backend)?.max(first_verified(backend)?.unwrap_or(1)))
 }
 
 /// Number of recent blocks that `BLOCKHASH` can access.
-#[doc(hidden)]
 pub const HISTORY: u64 = 256;

@@ -4,7 +4,6 @@
 //! that is discarded or not written (P5).
 
 use std::num::NonZeroUsize;
-use std::sync::PoisonError;
 
 use alloy_primitives::{Address, U256};
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -34,7 +33,7 @@ impl Default for Values {
 
 impl Values {
     fn lock(&self) -> MutexGuard<'_, Entries> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(crate) fn account(

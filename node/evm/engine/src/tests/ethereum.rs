@@ -115,9 +115,9 @@ fn ethereums_public_tests_pass() {
         found.retain(|path| path.to_string_lossy().contains(&only));
         let next = Mutex::new(found.into_iter());
         let work = || {
-            while let Some(path) = { next.lock().unwrap().next() } {
+            while let Some(path) = { next.lock().next() } {
                 let text = std::fs::read_to_string(&path).unwrap();
-                run(&text, &mut |fork, name, outcome| tally.lock().unwrap().add(folder, fork, name, outcome));
+                run(&text, &mut |fork, name, outcome| tally.lock().add(folder, fork, name, outcome));
             }
         };
         std::thread::scope(|scope| {
@@ -126,7 +126,7 @@ fn ethereums_public_tests_pass() {
             }
         });
     }
-    let tally = tally.into_inner().unwrap();
+    let tally = tally.into_inner();
     tally.print();
     assert!(!tally.counts.is_empty(), "no test was found in {}", root.display());
     assert!(tally.failures.is_empty(), "{} tests failed", tally.failures.len());

@@ -2,17 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
-use baton_actors::world::Clock;
+use baton_base::home::Home;
 use baton_evm_engine::Chain;
 use baton_evm_engine::rules::chain::Reading;
+use baton_messages::text::{decode, decode_lossy};
+use baton_ports::world::Clock;
 
 use crate::app::ChainFile;
 use crate::clock::SystemClock;
 use crate::config::Settings;
-use crate::home::Home;
 
 /// Fields in which geth's and Besu's genesis files may hold the key of an account.
-const KEY_FIELDS: [&[u8]; 2] = [b"secretKey", b"privateKey"];
+const KEY_FIELDS: [&str; 2] = ["secretKey", "privateKey"];
 
 pub(super) struct EthereumGenesis;
 
@@ -26,25 +27,26 @@ impl ChainFile for EthereumGenesis {
     }
 
     fn has_secret(&self, bytes: &[u8]) -> bool {
-        let mut strings = bytes.split(|byte| *byte == b'"');
+        let text = decode_lossy(bytes);
+        let mut strings = text.split('"');
         strings.any(|string| KEY_FIELDS.iter().any(|field| string.eq_ignore_ascii_case(field)))
     }
 
     fn check(&self, bytes: &[u8]) -> Result<(), String> {
-        let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
-        Reading::for_empty_store(text).map(drop).map_err(|error| error.to_string())
+        let text = decode(bytes).map_err(|error| error.to_string())?;
+        Reading::for_empty_store(&text).map(drop).map_err(|error| error.to_string())
     }
 
     fn check_new_chain(&self, bytes: &[u8]) -> Result<(), String> {
-        let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
-        Chain::read(text).and_then(|chain| chain.check_deploy_height()).map_err(|error| error.to_string())
+        let text = decode(bytes).map_err(|error| error.to_string())?;
+        Chain::read(&text).and_then(|chain| chain.check_deploy_height()).map_err(|error| error.to_string())
     }
 
     /// A file that cannot be read is no difference: opening the engine reports the reason.
     fn difference(&self, own: &[u8], chain: &[u8]) -> Option<String> {
         // The comparison needs no accounts, so only one file's are in memory at a time.
-        let read = |bytes| {
-            let reading = Reading::for_existing_chain(std::str::from_utf8(bytes).ok()?).ok()?;
+        let read = |bytes: &[u8]| {
+            let reading = Reading::for_existing_chain(&decode(bytes).ok()?).ok()?;
             Some(reading.chain.release_accounts(Path::new("")))
         };
         difference(&read(own)?, &read(chain)?, SystemClock(0).now().0 / 1_000_000_000)
@@ -98,6 +100,23 @@ mod tests {
         for field in ["secretKey", "privatekey"] {
             let file = edited(|file| file["alloc"]["0x01"] = json!({ field: "0x02" }));
             assert!(EthereumGenesis.has_secret(file.as_bytes()), "{field}");
+            assert!(EthereumGenesis.has_secret(&utf16(&file)), "{field}");
         }
+    }
+
+    #[test]
+    fn a_file_is_read_as_people_save_it() {
+        let clean = edited(|_| {});
+        let other = edited(|file| file["config"]["chainId"] = json!(7));
+        for saved in [format!("\u{feff}{clean}\r\n").into_bytes(), utf16(&clean)] {
+            assert_eq!(EthereumGenesis.check(&saved), Ok(()));
+            assert_eq!(EthereumGenesis.difference(&saved, clean.as_bytes()), None);
+            assert!(EthereumGenesis.difference(&saved, other.as_bytes()).is_some());
+        }
+        assert_eq!(EthereumGenesis.check(b"{\"a\": \"caf\xe9\"}").unwrap_err(), "not UTF-8 text");
+    }
+
+    fn utf16(text: &str) -> Vec<u8> {
+        format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()
     }
 }

@@ -21,6 +21,7 @@ use baton_eth_rpc::{Api, Visibility};
 use baton_messages::chain::Block;
 use baton_messages::types::{Hash, Height, Tx};
 use baton_storage::Reader;
+use baton_web::explorer::{Explorer, Located, Part, Sheet, Wallet};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
@@ -33,7 +34,6 @@ use self::cells::{Unit, unreadable};
 use self::tokens::Token;
 use crate::app::eth_server;
 use crate::config::{Settings, table};
-use crate::explorer::{Explorer, Located, Part, Sheet, Wallet};
 
 /// The chain's id, URL and coin, as users know them, and the visibility of its pool.
 pub(super) struct Network {

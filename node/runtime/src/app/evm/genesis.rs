@@ -5,23 +5,23 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
 use baton_actors::signing::signer::files::{Overwrite, write_private};
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
+use baton_base::logging::note;
 use baton_evm_engine::rules::chain::Reading;
 use baton_evm_engine::rules::fees::DEFAULT_GAS_PER_BYTE;
 use baton_evm_engine::rules::fees::units::{GWEI, format_fee};
 use baton_evm_engine::state::records;
 use baton_evm_engine::{Chain, GenesisError};
+use baton_messages::text::decode;
 use baton_storage::{Backend, Direction, Family};
 use tracing::{info, warn};
 
 use super::new_genesis;
 use crate::config::{Settings, table};
-use crate::exit::ExitError;
-use crate::home::Home;
 use crate::import::record::Record;
-use crate::init::added::AddedArgs;
 use crate::init::args::InitArgs;
 use crate::keys::KeysError;
-use crate::logging::note;
 
 /// Maximum size of the genesis file, in bytes.
 const MAX_GENESIS_BYTES: u64 = 1 << 30;
@@ -98,7 +98,8 @@ fn read_with(path: &Path, reader: fn(&str) -> Result<Reading, GenesisError>) -> 
     if metadata.len() > MAX_GENESIS_BYTES {
         return Err(refuse(&format!("the file is larger than {MAX_GENESIS_BYTES} bytes")));
     }
-    let text = std::fs::read_to_string(path).map_err(|error| refuse(&error))?;
+    let bytes = std::fs::read(path).map_err(|error| refuse(&error))?;
+    let text = decode(&bytes).map_err(|error| refuse(&error))?;
     reader(&text).map_err(|error| refuse(&error))
 }
 
@@ -112,12 +113,7 @@ fn show(reading: &Reading, settings: &Settings) {
 }
 
 /// Checks, copies or creates the genesis file of a new home.
-pub(super) fn init(
-    files: &Home,
-    settings: &Settings,
-    args: &InitArgs,
-    added: &AddedArgs,
-) -> Result<(), ExitError> {
+pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
     let path = path(files, settings);
     let is_new_chain = args.new_chain || (args.genesis.is_none() && !files.genesis().exists());
     let refuse_for_new_chain = |chain: &Chain, path: &Path| match chain.check_deploy_height() {
@@ -126,7 +122,7 @@ pub(super) fn init(
     };
     if path.exists() {
         let reading = read_with(&path, Reading::for_empty_store)?;
-        refuse_unused_flags(&path, settings, args, added)?;
+        refuse_unused_flags(&path, settings, args)?;
         refuse_for_new_chain(&reading.chain, &path)?;
         note(&format!("using the Ethereum genesis {}", path.display()));
         show(&reading, settings);
@@ -143,7 +139,7 @@ pub(super) fn init(
             ))
         })?;
         let reading = read_with(&other, Reading::for_empty_store)?;
-        refuse_unused_flags(&other, settings, args, added)?;
+        refuse_unused_flags(&other, settings, args)?;
         refuse_for_new_chain(&reading.chain, &other)?;
         write(&bytes)?;
         note(&format!("copied {}", other.display()));
@@ -151,7 +147,7 @@ pub(super) fn init(
         return Ok(());
     }
     new_genesis::refuse_repeated_funds(&args.fund)?;
-    let text = new_genesis::text(settings, args, added)?;
+    let text = new_genesis::text(settings, args)?;
     let reading = Reading::for_empty_store(&text).map_err(ExitError::usage)?;
     write(text.as_bytes())?;
     note(&format!("created {} with Ethereum chain id {}", path.display(), reading.chain.id()));
@@ -169,18 +165,14 @@ pub(super) fn init(
 
 /// Refuses flags for a new genesis if the home takes the file `other`, unless they describe that file. An
 /// interrupted command can then be repeated.
-fn refuse_unused_flags(
-    other: &Path,
-    settings: &Settings,
-    args: &InitArgs,
-    added: &AddedArgs,
-) -> Result<(), ExitError> {
+fn refuse_unused_flags(other: &Path, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
     let is_described = || {
-        new_genesis::text(settings, args, added).is_ok_and(|text| {
-            std::fs::read_to_string(other).is_ok_and(|old| new_genesis::describes(&text, &old))
+        new_genesis::text(settings, args).is_ok_and(|text| {
+            let old = std::fs::read(other).unwrap_or_default();
+            decode(&old).is_ok_and(|old| new_genesis::describes(&text, &old))
         })
     };
-    if !(args.ethereum.is_given() || added.is_given()) || is_described() {
+    if !args.ethereum.is_given() || is_described() {
         return Ok(());
     }
     Err(ExitError::usage(format!(
@@ -245,6 +237,7 @@ mod tests {
     use std::sync::Arc;
 
     use baton_actors::execution::engine::Execution;
+    use baton_base::exit::ExitCode;
     use baton_evm_engine::rules::genesis;
     use baton_evm_engine::{Config, Evm, EvmHandle};
     use baton_messages::engine::InitChain;
@@ -253,7 +246,6 @@ mod tests {
     use baton_storage::memory::Disk;
 
     use super::*;
-    use crate::exit::ExitCode;
 
     /// Writes a file that geth reads as chain 4242 and earlier versions as chain 1.
     fn misspelled(directory: &Path) -> PathBuf {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use baton_base::exit::ExitError;
 use baton_eth_rpc::forward::{self, Member, NoAnswer, Posted};
 use baton_eth_rpc::server::FORWARDED;
 use baton_ports::address::Address;
@@ -12,7 +13,6 @@ use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, StatusCode, Url};
 
 use crate::config::{Config, table};
-use crate::exit::ExitError;
 
 /// Timeouts for connecting and for the whole request. The next member is tried long before either expires.
 const DIAL_WITHIN: Duration = Duration::from_secs(2);
@@ -120,7 +120,6 @@ fn explain(status: StatusCode) -> String {
 }
 
 /// Tries each URL to which this node forwards. Returns each one without credentials, and the cause of its failure.
-#[doc(hidden)]
 pub async fn try_forwarding(config: &Config) -> Vec<(String, Result<(), String>)> {
     if config.node.aggregator || config.settings.value(table::ENGINE_KIND) != "evm" {
         return vec![];

@@ -7,23 +7,22 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
-use baton_actors::signing::signer::files::{read_public, utf8};
+use baton_actors::signing::signer::files::read_public;
+use baton_base::exit::ExitError;
+use baton_base::logging::note;
 use baton_evm_engine::rules::chain::{Dumps, ImportedAccounts};
 use baton_evm_engine::rules::fees::units::{GWEI, parse_address, parse_fee};
 use baton_evm_engine::rules::fees::{Change, DEFAULT_GAS_PER_BYTE, PRECOMPILE};
 use baton_evm_engine::rules::genesis::standard::{self, Contract};
 use baton_evm_engine::rules::genesis::{self, Fund};
+use baton_messages::text::{decode, decode_lossy};
 use baton_messages::types::Hash;
 use flate2::read::GzDecoder;
 use serde_json::{Map, Value, json};
-use zeroize::Zeroizing;
 
 use crate::config::{Settings, table};
-use crate::exit::ExitError;
-use crate::init::added::AddedArgs;
 use crate::init::args::InitArgs;
 use crate::init::ethereum::EthereumArgs;
-use crate::logging::note;
 
 /// Maximum size of a file of accounts, in bytes.
 const MAX_IMPORT_BYTES: u64 = 256 << 20;
@@ -33,7 +32,7 @@ pub(super) const CONTRACTS_FLAG: &str =
     r#"--standard-contracts "$(npm pack --silent @eth-optimism/contracts-bedrock@0.17.3)""#;
 
 /// Returns the genesis that the flags describe.
-pub(super) fn text(settings: &Settings, args: &InitArgs, added: &AddedArgs) -> Result<String, ExitError> {
+pub(super) fn text(settings: &Settings, args: &InitArgs) -> Result<String, ExitError> {
     let funds = args.fund.iter().map(|fund| fund.parse::<Fund>()).collect::<Result<Vec<_>, _>>();
     let mut funds = funds.map_err(invalid("--fund"))?;
     if args.fund_dev_accounts {
@@ -46,7 +45,7 @@ pub(super) fn text(settings: &Settings, args: &InitArgs, added: &AddedArgs) -> R
     let number = u32::from_be_bytes([of_name[0], of_name[1], of_name[2], of_name[3]]) >> 1;
     let id = args.eth_chain_id.unwrap_or(u64::from(number).max(1 << 20));
     let mut file: Value = serde_json::from_str(&genesis::new(id, &funds)).map_err(ExitError::other)?;
-    if added.amsterdam {
+    if args.ethereum.amsterdam {
         genesis::add_amsterdam(&mut file, 0);
     }
     let has_imported_funds = import(&mut file["alloc"], &args.ethereum.import_accounts, &funds)?;
@@ -64,10 +63,10 @@ pub(super) fn text(settings: &Settings, args: &InitArgs, added: &AddedArgs) -> R
             install(&mut file["alloc"], &contract);
         }
     }
-    let safe = admins::preinstall(&mut file["alloc"], id, added)?;
+    let safe = admins::preinstall(&mut file["alloc"], id, &args.ethereum)?;
     let flags = safe.as_ref().map_or_else(|| args.ethereum.clone(), |safe| safe.named_in(&args.ethereum));
     let configured = configured_recipient(settings).map_err(ExitError::config)?;
-    add_rules(&mut file, &flags, configured, admins::sender_list(added, safe.as_ref())?)?;
+    add_rules(&mut file, &flags, configured, admins::sender_list(&args.ethereum, safe.as_ref())?)?;
     // The precompile keeps its values in this account, so an import could bring another chain's admin.
     let parameters = &file["alloc"][PRECOMPILE.to_string()];
     if flags.parameter_admin.is_some() && !(parameters["code"].is_null() && parameters["storage"].is_null()) {
@@ -225,9 +224,9 @@ fn import(alloc: &mut Value, paths: &[PathBuf], funds: &[Fund]) -> Result<bool, 
 }
 
 fn read_accounts(path: &Path, dumps: &mut Dumps) -> Result<ImportedAccounts, String> {
-    let bytes = utf8(read_public(path, MAX_IMPORT_BYTES).map_err(|error| error.to_string())?.into());
-    let text = std::str::from_utf8(&bytes).map_err(|error| error.to_string())?;
-    let imported = dumps.read(text).map_err(|error| error.to_string())?;
+    let bytes = read_public(path, MAX_IMPORT_BYTES).map_err(|error| error.to_string())?;
+    let text = decode(&bytes).map_err(|error| error.to_string())?;
+    let imported = dumps.read(&text).map_err(|error| error.to_string())?;
     if imported.accounts.is_empty() {
         return Err("the file has no accounts".to_owned());
     }
@@ -244,10 +243,11 @@ fn read_contracts(path: &Path, chain_id: u64) -> Result<[Contract; 2], ExitError
         .map_err(|error| refuse(format!("{error}; see docs/ethereum/genesis.md for a source")))
 }
 
-/// Reads a text file or an npm package.
-fn read_package(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
+/// Reads a text file or an npm package. A package has binary parts, and the callers verify code by its hash.
+fn read_package(path: &Path) -> Result<Vec<u8>, String> {
     let bytes = read_public(path, MAX_IMPORT_BYTES).map_err(|error| error.to_string())?;
-    Ok(utf8(unpacked(bytes).map_err(|error| error.to_string())?.into()))
+    let bytes = unpacked(bytes).map_err(|error| error.to_string())?;
+    Ok(decode_lossy(&bytes).into_owned().into_bytes())
 }
 
 /// Decompresses gzip up to the size limit, and returns other bytes unchanged. A tar archive holds its files verbatim.
@@ -290,15 +290,12 @@ mod tests {
     struct Init {
         #[command(flatten)]
         args: InitArgs,
-        #[command(flatten)]
-        added: AddedArgs,
     }
 
     fn created(flags: &str) -> Result<String, String> {
-        let Init { args, added } =
-            Init::parse_from(format!("init --eth-chain-id 7 {flags}").split_whitespace());
+        let Init { args } = Init::parse_from(format!("init --eth-chain-id 7 {flags}").split_whitespace());
         let settings = Settings::gather(None, &args.node.flags, &Env::default()).unwrap();
-        text(&settings, &args, &added).map_err(|error| error.message)
+        text(&settings, &args).map_err(|error| error.message)
     }
 
     fn chain(flags: &str) -> Chain {

@@ -23,8 +23,8 @@ use tonic::{Code, Request};
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 /// Maximum response size, in bytes. A response with pending transactions has a separate, higher limit.
 pub const LONGEST_ANSWER: usize = 4 << 20;
-/// Maximum number of characters quoted from an engine's error message.
-const LONGEST_REASON: usize = 500;
+/// Maximum number of bytes quoted from an engine's error message.
+const MAX_REASON_BYTES: usize = 500;
 
 /// The reason of a call that got HTTP status 404. Servers that are built with connect-go, such as ev-node's, reply so
 /// for a method that they lack.
@@ -151,10 +151,10 @@ pub struct Connection {
 }
 
 fn shorten(text: &str) -> String {
-    match text.char_indices().nth(LONGEST_REASON) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
+    if text.len() <= MAX_REASON_BYTES {
+        return text.to_owned();
     }
+    format!("{}…", &text[..text.floor_char_boundary(MAX_REASON_BYTES)])
 }
 
 /// Returns the message of the innermost cause, which is the most specific.

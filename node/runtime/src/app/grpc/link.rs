@@ -4,7 +4,7 @@
 //! as a lost connection, because the engine behind the gateway may have restarted.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use baton_messages::sync::Mutex;
 use baton_messages::wire::executor::{GetExecutionInfoResponse, InitChainRequest, InitChainResponse};
@@ -90,7 +90,7 @@ impl Link {
         Q: Message + Clone + 'static,
         A: Message + Default + 'static,
     {
-        let known = self.methods.lock().unwrap_or_else(PoisonError::into_inner).get(path).copied();
+        let known = self.methods.lock().get(path).copied();
         let copy = known.is_none().then(|| request.clone());
         let mut result: Result<A, CallError> = self.connection.call(path, request, longest).await;
         let mut is_unrouted = known == Some(Method::Unrouted);
@@ -125,6 +125,6 @@ impl Link {
     }
 
     fn record(&self, path: &'static str, method: Method) {
-        self.methods.lock().unwrap_or_else(PoisonError::into_inner).insert(path, method);
+        self.methods.lock().insert(path, method);
     }
 }

@@ -2,13 +2,13 @@
 
 use std::error::Error;
 use std::io;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use axum::http::uri::Scheme;
-use baton_actors::vote_store::VoteStoreError;
 use baton_base::grpc::{Channel, Foreign};
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_ports::dial::Dialler;
+use baton_ports::vote_store::VoteStoreError;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
@@ -102,7 +102,7 @@ impl Endpoints {
     }
 
     fn current(&self) -> MutexGuard<'_, Current> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+        self.current.lock()
     }
 
     /// Stores `next`, unless a concurrent call has already moved to another endpoint. Returns whether it was stored.

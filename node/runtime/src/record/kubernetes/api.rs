@@ -1,10 +1,9 @@
 //! Requests to an API server, with credentials that follow their files.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
-use baton_actors::vote_store::VoteStoreError;
 use baton_messages::sync::{Mutex, MutexGuard};
+use baton_ports::vote_store::VoteStoreError;
 use reqwest::{Client, Method, StatusCode};
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
@@ -61,7 +60,7 @@ impl Api {
     }
 
     fn session(&self) -> MutexGuard<'_, Option<Session>> {
-        self.session.lock().unwrap_or_else(PoisonError::into_inner)
+        self.session.lock()
     }
 
     async fn current(&self) -> Result<Session, CredentialsError> {

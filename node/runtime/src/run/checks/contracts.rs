@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use baton_actors::world::World;
+use baton_ports::world::World;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 

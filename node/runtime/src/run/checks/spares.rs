@@ -73,7 +73,7 @@ mod tests {
                 ..ClusterView::default()
             };
             assert_eq!(lacks_spare(&roster, &view), lacks, "{names} {ms}");
-            let reasons = vec!["storage: it hangs".to_owned()];
+            let reasons = vec![baton_messages::reason::Kind::Storage.because("it hangs")];
             view.members[1].condition = Some(Condition { reasons, ..Condition::default() });
             assert_eq!(lacks_spare(&roster, &view), roster.names("b"), "{names} {ms}");
         }

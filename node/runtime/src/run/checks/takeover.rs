@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_actors::world::World;
 use baton_messages::cluster::{ClusterView, GetCluster, MemberView};
 use baton_messages::da::GetDaHead;
 use baton_messages::reason::{Kind, Reason, ReasonsFound};
 use baton_ports::da_cost::Pricing;
 use baton_ports::health::{MIN_SILENCE, NEEDS_LEADER};
+use baton_ports::world::World;
 use baton_storage::Reader;
+use baton_transport::cluster::Security;
+use baton_transport::cluster::inquiry::Inquirer;
 use baton_transport::inquiry::InquiryError;
 use baton_web::admin::retention::RetentionFeed;
 use baton_web::spending::SpendingFeed;
@@ -18,8 +20,6 @@ use prometheus_client::metrics::gauge::Gauge;
 use tokio::time::{Instant, sleep};
 
 use super::TICK;
-use crate::cluster::Security;
-use crate::cluster::inquiry::Inquirer;
 use crate::config::cluster::Cluster;
 use crate::config::{BootstrapMode, Config};
 use crate::run::spending::BalanceFeed;
@@ -206,7 +206,7 @@ mod tests {
     fn three_voters(heard_ms: u64, reason: &str) -> ClusterView {
         let voter = |name: &str| {
             let member = baton_messages::types::Member { name: name.to_owned(), ..Default::default() };
-            let condition = Some(Condition { reasons: vec![reason.to_owned()], ..Condition::default() });
+            let condition = Some(Condition { reasons: vec![Reason::decode(reason)], ..Condition::default() });
             MemberView {
                 member,
                 condition,

@@ -5,6 +5,7 @@ use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network;
 use baton_actors::retention::archive::{Error, Head};
 use baton_actors::support::planner;
+use baton_base::exit::ExitError;
 use baton_messages::command::{Command, Lane, Submitted};
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::roster::Roster;
@@ -15,7 +16,6 @@ use crate::archive;
 use crate::config::Config;
 use crate::config::celestia::celestia_config;
 use crate::config::cluster::first_roster;
-use crate::exit::ExitError;
 use crate::keys::layout;
 use crate::namespaces::signpost;
 

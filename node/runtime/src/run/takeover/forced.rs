@@ -11,6 +11,7 @@ use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_reader::DaReader;
 use baton_actors::availability::{da_network, da_tail};
 use baton_actors::production::inbox::stream::Stream;
+use baton_base::exit::ExitError;
 use baton_messages::chain::{Block, DaHeaderEnvelope, SignedHeader};
 use baton_messages::command::ForcedPosition;
 use baton_messages::da::{Blob, DaError, Namespace};
@@ -25,7 +26,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::Config;
 use crate::config::celestia::celestia_config;
-use crate::exit::ExitError;
 use crate::run::settings::largest_forced;
 
 /// Number of DA heights that are read concurrently.

@@ -9,6 +9,8 @@ use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network::may_move;
 use baton_actors::signing::signer::files::{Overwrite, read_public, write_private};
+use baton_base::exit::ExitError;
+use baton_base::home::Home;
 use baton_messages::da_network::MAX_NETWORK_ID_BYTES;
 use baton_messages::genesis::Genesis;
 use futures::future::join_all;
@@ -17,8 +19,6 @@ use tokio::time::timeout;
 use crate::archive;
 use crate::config::Config;
 use crate::config::celestia::celestia_config;
-use crate::exit::ExitError;
-use crate::home::Home;
 use crate::profile::fetch::Route;
 
 /// Time for which each source may delay the check.

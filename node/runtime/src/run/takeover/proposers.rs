@@ -3,13 +3,13 @@
 //! A member serves a header only with its public key, which a fetched block does not bring.
 
 use baton_actors::retention::archive::Error;
+use baton_base::exit::ExitError;
 use baton_messages::chain::Signer;
 use baton_messages::types::Height;
 use baton_storage::Store;
 
 use crate::archive;
 use crate::config::Config;
-use crate::exit::ExitError;
 
 /// Maximum number of keys that are taken from the archive.
 const MAX_PROPOSERS: usize = 256;

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use baton_base::exit::ExitError;
 use baton_messages::types::Hash;
+use baton_runtime::config::value::{parse_duration, show_duration};
+use baton_runtime::config::{Env, Flags, Settings, table};
 use clap::{Args, Subcommand};
 
-use crate::config::value::{parse_duration, show_duration};
-use crate::config::{Env, Flags, Settings, table};
-use crate::exit::ExitError;
 use crate::plan::file::{Plan, Role};
 use crate::plan::{PlanArgs, chain, names_in};
 
@@ -18,7 +18,7 @@ const USUAL_BLOCK_TIME: Duration = Duration::from_secs(60);
 /// The limit of one wait, without `--timeout`.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-/// Carry a plan out on its hosts, over SSH. The scripts in the plan's directory call these commands.
+/// Subcommands of `cluster run`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Operation {
     /// Install and start a new chain.
@@ -124,7 +124,7 @@ pub struct RotateArgs {
     #[arg(long, value_name = "URL", requires = "key_file")]
     pub(super) rpc_url: Option<String>,
     /// Rotate to a key that `baton keys add` has put into the plan, such as one in a KMS [default: a new key file].
-    #[arg(long, value_name = "ADDRESS", value_parser = crate::keys::parse_address)]
+    #[arg(long, value_name = "ADDRESS", value_parser = baton_runtime::keys::parse_address)]
     pub(super) to: Option<Hash>,
     /// Only change the passphrase, and revoke certificates.
     #[arg(long, conflicts_with_all = ["to", "key_file"])]

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::files::{self, FileError};
+use baton_base::exit::ExitError;
+use baton_base::logging::note;
+use baton_runtime::keys::layout;
 use serde::{Deserialize, Serialize};
 
 use super::Operation;
 use super::steps::Step;
-use crate::exit::ExitError;
-use crate::keys::layout;
-use crate::logging::note;
 
 const MAX_BYTES: u64 = 1 << 20;
 

@@ -3,24 +3,24 @@
 use std::path::Path;
 use std::process::Stdio;
 
+use baton_base::exit::{ExitCode, ExitError};
+use baton_base::logging::{note, print};
 use baton_messages::holds::ImportView;
 use baton_runtime::backup::failed;
+use baton_runtime::config::value::show_duration;
+use baton_runtime::config::{Flags, table};
+use baton_runtime::keys::{Entry, Source, layout};
+use baton_runtime::this_thread;
+use baton_web::admin::status::Status;
 
 use super::reach::{execute, explained_output, later, output};
 use super::steps::Step;
 use super::{Operation, Run, seats};
-use crate::admin::status::Status;
 use crate::backup::drill;
-use crate::config::value::show_duration;
-use crate::config::{Flags, table};
-use crate::exit::{ExitCode, ExitError};
-use crate::keys::{Entry, Source, layout};
-use crate::logging::{note, print};
 use crate::plan::certificates::TLS_DIRECTORY;
 use crate::plan::file::Role;
 use crate::plan::names_in;
 use crate::plan::nodes::Node;
-use crate::this_thread;
 
 impl Run<'_> {
     pub(super) fn perform(&self, step: &Step) -> Result<(), ExitError> {
@@ -377,7 +377,7 @@ impl Run<'_> {
             } else if !status.members.iter().any(|line| line.producing) {
                 return Err(ExitError::retry_later(format!(
                     "{host} does not produce yet: {}",
-                    status.reasons.join("; ")
+                    baton_messages::reason::describe(&status.reasons)
                 )));
             }
             Ok(())

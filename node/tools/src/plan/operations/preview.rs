@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use baton_base::exit::{ExitCode, ExitError};
+use baton_base::logging::{note, print};
+use baton_runtime::config::file::File;
+use baton_runtime::config::{Env, Flags, Settings, config_file, table};
+
 use super::reach::{execute, is_unreachable, judge};
 use super::{Operation, Run};
-use crate::config::file::File;
-use crate::config::{Env, Flags, Settings, config_file, table};
-use crate::exit::{ExitCode, ExitError};
-use crate::logging::{note, print};
 use crate::plan::file::{Host, Role};
 use crate::plan::listen::multiaddr;
 

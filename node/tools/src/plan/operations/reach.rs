@@ -3,14 +3,14 @@
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
+use baton_base::exit::{ExitCode, ExitError};
+use baton_base::logging::note;
 use baton_messages::holds::{ImportView, ImportWatch};
+use baton_web::admin::status::Status;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::Run;
-use crate::admin::status::Status;
-use crate::exit::{ExitCode, ExitError};
-use crate::logging::note;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum time between two reports of the reason for a wait.

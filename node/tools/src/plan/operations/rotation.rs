@@ -3,17 +3,17 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use baton_base::exit::{ExitCode, ExitError};
+use baton_base::logging::{note, print};
 use baton_messages::control::AccessRole;
 use baton_messages::types::Hash;
+use baton_runtime::config::table;
+use baton_runtime::keys::{Keyring, KeysError, Source, layout};
+use baton_web::admin::keys::KeysStatus;
 
 use super::Run;
 use super::args::RotateArgs;
 use super::reach::{awaiting_da, later, output};
-use crate::admin::keys::KeysStatus;
-use crate::config::table;
-use crate::exit::{ExitCode, ExitError};
-use crate::keys::{Keyring, KeysError, Source, layout};
-use crate::logging::{note, print};
 use crate::plan::nodes::ETH_PORT;
 use crate::plan::secrets::{self, NEXT_PASSPHRASE, PASSPHRASE, STOLEN, WITHDRAWN};
 use crate::plan::{accounts, chain, names_in, update};

@@ -4,10 +4,10 @@ use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+use baton_base::exit::ExitError;
 use baton_runtime::backup::failed;
 use uuid::Uuid;
 
-use crate::exit::ExitError;
 use crate::plan::names_in;
 
 const PREFIX: &str = ".baton-run-";

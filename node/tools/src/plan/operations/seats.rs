@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use baton_ports::health::MIN_SILENCE;
+use baton_web::admin::status::Line;
 
-use crate::admin::status::Line;
 use crate::plan::file::Plan;
 
 /// Number of voters below which none is removed without a successor.

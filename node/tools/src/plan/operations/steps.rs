@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use baton_web::admin::status::Line;
 use serde::{Deserialize, Serialize};
 
 use super::{Operation, seats};
-use crate::admin::status::Line;
 use crate::plan::file::{Host, Role};
 
 /// One step, with the name of its host. `Display` describes it.

@@ -1,11 +1,12 @@
 //! The steps against a thief who uses the key: they keep users off the stolen host, and new homes off its branch.
 
+use baton_base::exit::ExitError;
+use baton_base::logging::{note, print};
+use baton_runtime::config::table;
+use baton_runtime::keys::layout;
+
 use super::Run;
 use super::reach::awaiting_da;
-use crate::config::table;
-use crate::exit::ExitError;
-use crate::keys::layout;
-use crate::logging::{note, print};
 use crate::plan::chain;
 use crate::plan::services::SshName;
 

@@ -286,9 +286,9 @@ async fn a_member_idle_for_an_hour_is_dropped_and_reconnected_on_call() {
     assert_eq!(one.connections(Class::Bulk, "out"), 1);
     tokio::time::sleep(Duration::from_secs(3620)).await;
     assert_eq!(one.connections(Class::Bulk, "out"), 0);
-    assert!(one.cluster.links.lock().unwrap().values().all(Link::is_over));
+    assert!(one.cluster.links.lock().values().all(Link::is_over));
     one.call(&two.member, Class::Bulk, b"x").await.unwrap();
-    assert_eq!(one.cluster.links.lock().unwrap().len(), 1);
+    assert_eq!(one.cluster.links.lock().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]

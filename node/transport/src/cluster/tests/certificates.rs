@@ -2,11 +2,11 @@
 
 use std::os::unix::fs::PermissionsExt;
 
+use baton_base::exit::{ExitCode, ExitError};
 use baton_ports::signer::files::FileError;
 
 use super::*;
 use crate::cluster::metrics::{By, ReloadLabels};
-use crate::exit::{ExitCode, ExitError};
 
 fn directory(home: &tempfile::TempDir, node: &str) -> std::path::PathBuf {
     home.path().join(node)

@@ -25,7 +25,7 @@ async fn assert_refused(one: Spec, two: Spec, cause: Cause, named: &str) {
         assert_eq!(from.audited_refusals().last(), Some(&(By::Them, cause)));
         assert_eq!(to.audited_refusals().last(), Some(&(By::Us, cause)));
         assert_eq!((from.refusals(By::Them, cause), to.refusals(By::Us, cause)), (1, 1));
-        let told = to.told.lock().unwrap().last().cloned().unwrap();
+        let told = to.told.lock().last().cloned().unwrap();
         assert_eq!(told.name.as_deref(), Some(from.member.name.as_str()));
         assert_eq!(told.storage, Some(from.member.storage));
         assert!(told.reason.contains(named) && told.address.starts_with("127.0.0."), "{told:?}");
@@ -274,19 +274,19 @@ async fn a_node_that_joins_a_cluster_says_so_on_open_connections() {
     for node in [&one, &joining] {
         let clusters = clusters.clone();
         node.cluster.serve(Some(Arc::new(move |caller: Caller, _, body| {
-            clusters.lock().unwrap().push(caller.cluster);
+            clusters.lock().push(caller.cluster);
             Box::pin(std::future::ready(Ok(body)))
         })));
     }
     joining.call(&one.member, Class::Urgent, b"x").await.unwrap();
     let (caller, _) = one.call(&joining.member, Class::Urgent, b"x").await.unwrap();
-    assert_eq!((caller.cluster, clusters.lock().unwrap()[0]), (None, None));
+    assert_eq!((caller.cluster, clusters.lock()[0]), (None, None));
     joining.cluster.belongs_to(Uuid::from_u128(77));
     tokio::time::sleep(Duration::from_millis(10)).await;
     joining.call(&one.member, Class::Urgent, b"x").await.unwrap();
     let (caller, _) = one.call(&joining.member, Class::Urgent, b"x").await.unwrap();
     let known = Some(Uuid::from_u128(77));
-    assert_eq!((caller.cluster, clusters.lock().unwrap()[2]), (known, known));
+    assert_eq!((caller.cluster, clusters.lock()[2]), (known, known));
     assert_eq!(wires.dials(), 2, "nothing was connected anew");
 }
 
@@ -306,11 +306,11 @@ async fn joining_a_cluster_during_a_handshake_is_reported_after_it() {
     let seen: Arc<Mutex<Option<Uuid>>> = Arc::default();
     let note = seen.clone();
     one.cluster.serve(Some(Arc::new(move |caller: Caller, _, body| {
-        *note.lock().unwrap() = caller.cluster;
+        *note.lock() = caller.cluster;
         Box::pin(std::future::ready(Ok(body)))
     })));
     joining.call(&one.member, Class::Urgent, b"x").await.unwrap();
-    assert_eq!((*seen.lock().unwrap(), wires.dials()), (Some(Uuid::from_u128(77)), 1));
+    assert_eq!((*seen.lock(), wires.dials()), (Some(Uuid::from_u128(77)), 1));
 }
 
 #[tokio::test(start_paused = true)]
@@ -344,6 +344,6 @@ async fn every_refusal_is_counted_but_audited_only_once_a_minute() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     assert_eq!(one.audited_refusals().len(), 2);
-    assert!(one.told.lock().unwrap()[1].repeated > 300);
+    assert!(one.told.lock()[1].repeated > 300);
     assert!(one.refusals(By::Us, Cause::Chain) > 500);
 }

@@ -49,26 +49,26 @@ impl Wires {
     }
 
     pub(super) fn set_rate(&self, rate: usize) {
-        self.0.lock().unwrap().rate = rate;
+        self.0.lock().rate = rate;
     }
 
     pub(super) fn dials(&self) -> usize {
-        self.0.lock().unwrap().dials
+        self.0.lock().dials
     }
 
     /// Stops all traffic without closing any connection.
     pub(super) fn cut(&self) {
-        self.0.lock().unwrap().cut.send_replace(true);
+        self.0.lock().cut.send_replace(true);
     }
 
     /// Makes the open connections drop all data, like a broken proxy. New connections work.
     pub(super) fn discard(&self) {
-        std::mem::take(&mut self.0.lock().unwrap().discard).cancel();
+        std::mem::take(&mut self.0.lock().discard).cancel();
     }
 
     /// Lets new connections work again. Connections from before the partition remain dead.
     pub(super) fn heal(&self) {
-        self.0.lock().unwrap().cut = watch::Sender::new(false);
+        self.0.lock().cut = watch::Sender::new(false);
     }
 }
 
@@ -86,7 +86,7 @@ impl Net for Host {
     async fn connect(&self, address: &str) -> io::Result<(DuplexStream, SocketAddr)> {
         let to: SocketAddr = address.parse().map_err(io::Error::other)?;
         let (listener, cut, discard, rate) = {
-            let mut state = self.wires.0.lock().unwrap();
+            let mut state = self.wires.0.lock();
             state.dials += 1;
             (state.listeners.get(&to).cloned(), state.cut.subscribe(), state.discard.clone(), state.rate)
         };
@@ -107,7 +107,7 @@ impl Net for Host {
     async fn bind(&self, address: &str) -> io::Result<Listener> {
         let address: SocketAddr = address.parse().map_err(io::Error::other)?;
         let (sender, accepted) = mpsc::channel(64);
-        let mut state = self.wires.0.lock().unwrap();
+        let mut state = self.wires.0.lock();
         if state.listeners.get(&address).is_some_and(|listener| !listener.is_closed()) {
             return Err(io::ErrorKind::AddrInUse.into());
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use baton_messages::cluster::LeaderHint;
 use baton_messages::reads::ReadError;
+use baton_messages::reason::Reason;
 use baton_messages::types::{Height, Term};
 
 /// The prefix of the reasons that are caused by a missing quorum. These reasons persist until a quorum is
@@ -34,9 +35,9 @@ pub enum Unready {
     /// A consistent read has timed out, and the node has not caught up since. It remains eligible.
     #[error("reads fail: {0}")]
     Reads(ReadError),
-    /// The node is not eligible. The text identifies the failing component.
+    /// The node is not eligible.
     #[error("{0}")]
-    Ineligible(String),
+    Ineligible(Reason),
     /// This node is the leader, but production is paused.
     #[error("not producing: {0}")]
     Paused(String),

@@ -112,7 +112,7 @@ async fn the_leader_check_fails_on_a_follower_and_names_the_leader() {
 async fn status_lists_the_problems_of_the_members() {
     let mut setup = leading();
     setup.status = crate::admin::status::tests::node_status();
-    setup.status.supervisor.as_mut().unwrap().eligibility.reasons = vec!["archive: away".to_owned()];
+    setup.status.supervisor.as_mut().unwrap().eligibility.reasons = vec!["archive: away".to_owned().into()];
     setup
         .run(async |node| {
             let body: Value = serde_json::from_str(&node.get("/status").await.1).unwrap();

@@ -1,7 +1,8 @@
 //! The moments at which a year disrupts a member, and the failed requests that they explain (P16).
 
-use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::settings::ELECTION_TIMEOUT;
 
@@ -39,7 +40,7 @@ impl Disruptions {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().expect("no client has panicked")
+        self.0.lock()
     }
 }
 

@@ -7,10 +7,11 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use baton_messages::types::Timestamp;
+use parking_lot::{Mutex, MutexGuard};
 use sim::process::Footprint;
 use tokio::task::JoinSet;
 
@@ -81,7 +82,7 @@ impl Gauges {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no measurement has panicked")
+        self.state.lock()
     }
 
     async fn measure(self: Arc<Self>, host: Host, home: PathBuf, pid: Option<u32>) {

@@ -1,27 +1,16 @@
 //! Moves the chain to other namespaces or another DA network, and posts blocks again: `celestia.md`, "Move the chain".
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::keys;
 use crate::clients::{self, FORCER};
 use crate::da::Da;
 use crate::progress::first_block;
-use crate::settings::{data_namespace, header_namespace};
 use crate::year::Year;
-
-/// The plan's record of the chain's namespaces.
-const FIXED: &str = "cluster/chain/fixed.json";
 
 pub async fn to_namespace(year: &mut Year) {
     year.scan_da().await;
     year.namespace_moves += 1;
-    if year.is_on_last_release && !year.is_single() {
-        // The last release's plan refuses a move, so its operators had to edit this file.
-        let mut fixed: Value = serde_json::from_str(&year.sh.read(FIXED)).expect("JSON");
-        fixed["da.namespace"] = json!(header_namespace(year.namespace_moves));
-        fixed["da.data_namespace"] = json!(data_namespace(year.namespace_moves));
-        year.sh.write(FIXED, &fixed.to_string());
-    }
     move_nodes(year).await;
 }
 

@@ -6,7 +6,6 @@ use crate::year::{Year, install_program};
 
 pub async fn from_last_release(year: &mut Year) {
     install_program(&year.sh, &baton()).await;
-    year.is_on_last_release = false;
     year.plan().await;
     year.roll(&year.hosts()).await;
     for host in year.hosts() {

@@ -16,11 +16,11 @@ use baton_storage::StoreError;
 use futures::StreamExt;
 
 use super::super::Following;
-use super::super::candidates::belongs;
-use super::super::inclusion::UNKNOWN;
 use super::{EpochCheck, Error, IN_FLIGHT, YIELD_INTERVAL};
 use crate::availability::da_network::decode_header;
 use crate::availability::da_reader::DaReader;
+use crate::following::candidates::belongs;
+use crate::following::inclusion::UNKNOWN;
 
 /// The check's knowledge about blocks that were posted out of order.
 #[derive(Clone, Copy, Debug, Default)]
@@ -100,7 +100,6 @@ impl View {
 
 impl Following {
     /// Sets the namespaces in which the check of forced inclusion looks for later blocks.
-    #[doc(hidden)]
     pub fn find_later_blocks_in(&mut self, headers: Namespace, data: Namespace) {
         if let Some(check) = &mut self.check {
             check.reposted.namespaces = Some([headers, data]);

@@ -73,7 +73,7 @@ impl EvReth {
     }
 
     pub fn chain(&self) -> MutexGuard<'_, Chain> {
-        self.0.lock().unwrap()
+        self.0.lock()
     }
 }
 

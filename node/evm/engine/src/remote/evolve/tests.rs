@@ -168,14 +168,14 @@ async fn fatal_transactions_are_skipped_without_a_search() {
     }
     let shared = Arc::new(Mutex::new(None));
     let sender = Arc::clone(&shared);
-    let mut sharing = Sharing::leading(move |hint| *sender.lock().unwrap() = hint);
+    let mut sharing = Sharing::leading(move |hint| *sender.lock() = hint);
     let executed = leader.engine.execute_shared(block(1, &txs), &mut sharing).await.unwrap();
     assert_eq!(skipped(&executed), (1..=fatal.len()).collect::<Vec<_>>());
     assert_eq!(executed.results[1], TxResult::Skipped(Refusal::bad_signature().to_string()));
     let head = leader.client.chain().head();
     assert_eq!((&head.1[..], leader.client.chain().builds), (&[transfer(0), transfer(1)][..], 1));
 
-    let mut sharing = Sharing::following(shared.lock().unwrap().take());
+    let mut sharing = Sharing::following(shared.lock().take());
     assert_eq!(follower.engine.execute_shared(block(1, &txs), &mut sharing).await, Ok(executed));
     assert!(sharing.is_used());
     assert_eq!(follower.client.chain().head(), head);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
 use alloy_genesis::GenesisAccount;
 use alloy_primitives::{Address, B256, keccak256};
+use baton_messages::text::decode;
 
 use super::{Chain, Reading};
 use crate::rules::proposer;
@@ -44,7 +45,6 @@ impl Chain {
 
     /// Removes the accounts of a large genesis from [`Chain::genesis`], except for system contracts. The engine reads
     /// them from `file` again if it has to write block 0.
-    #[doc(hidden)]
     #[must_use]
     pub fn release_accounts(mut self, file: &Path) -> Self {
         if self.released.is_some() || !self.has_large_state() {
@@ -68,7 +68,8 @@ impl Chain {
     pub(crate) fn with_accounts(&self) -> Result<Cow<'_, Self>, String> {
         let Some(released) = &self.released else { return Ok(Cow::Borrowed(self)) };
         let failed = |why: &dyn std::fmt::Display| format!("{}: {why}", released.file.display());
-        let text = std::fs::read_to_string(&released.file).map_err(|error| failed(&error))?;
+        let bytes = std::fs::read(&released.file).map_err(|error| failed(&error))?;
+        let text = decode(&bytes).map_err(|error| failed(&error))?;
         let read = Reading::for_existing_chain(&text).map_err(|error| failed(&error))?.chain;
         if read.fingerprint != self.fingerprint {
             return Err(failed(&"the accounts or block 0 have changed since the start: restore the file"));
@@ -80,7 +81,6 @@ impl Chain {
     }
 
     /// Returns an account's nonce in block 0.
-    #[doc(hidden)]
     #[must_use]
     pub fn first_nonce(&self, address: Address) -> u64 {
         let nonce = match &self.released {
@@ -91,7 +91,6 @@ impl Chain {
     }
 
     /// Returns the hash of an account's code in block 0, if it has code.
-    #[doc(hidden)]
     #[must_use]
     pub fn first_code_hash(&self, address: Address) -> Option<B256> {
         match &self.released {

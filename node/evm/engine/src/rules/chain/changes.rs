@@ -14,27 +14,27 @@ use crate::rules::state_change::{self, Patch, Role, StateChange};
 
 impl Chain {
     /// Returns the first block with a list of senders, and the list's mode.
-    #[doc(hidden)]
     #[must_use]
     pub fn sender_list(&self) -> Option<(u64, Mode)> {
-        self.switches.sender_list.as_ref().map(|list| (list.from.max(1), list.value.mode))
+        self.extensions()?.sender_list.as_ref().map(|list| (list.from.max(1), list.value.mode))
     }
 
     /// Returns the list of senders with its admin in block `number`, if that block has one.
     pub(crate) fn sender_list_at(&self, number: u64) -> Option<SenderList> {
-        let list = active(&self.switches.sender_list, number)?;
+        let list = active(&self.extensions()?.sender_list, number)?;
         Some(SenderList { admin: self.admin_at(Role::Senders, number, list.admin), ..list.clone() })
     }
 
     /// Returns all state changes, by height.
-    #[doc(hidden)]
     #[must_use]
     pub fn state_changes(&self) -> &[StateChange] {
-        &self.switches.state_changes
+        match self.extensions() {
+            Some(extensions) => &extensions.state_changes,
+            None => &[],
+        }
     }
 
     /// Returns the change with which block `number` begins.
-    #[doc(hidden)]
     #[must_use]
     pub fn state_change_at(&self, number: u64) -> Option<&StateChange> {
         self.state_changes().iter().find(|change| change.height() == number)
@@ -48,15 +48,14 @@ impl Chain {
     }
 
     /// Returns the admins of block `number` by their keys in `config.evolve`, except that of the parameters.
-    #[doc(hidden)]
     #[must_use]
     pub fn admins_at(&self, number: u64) -> BTreeMap<&'static str, Address> {
         let Some(extensions) = self.extensions() else { return BTreeMap::new() };
         let firsts = [
             (Role::Mint, active(&extensions.mint_admin, number).copied()),
             (Role::Proposer, active(&extensions.proposer_control, number).map(|control| control.admin)),
-            (Role::Deployers, active(&self.switches.deploy_admin, number).copied()),
-            (Role::Senders, active(&self.switches.sender_list, number).map(|list| list.admin)),
+            (Role::Deployers, active(&extensions.deploy_admin, number).copied()),
+            (Role::Senders, active(&extensions.sender_list, number).map(|list| list.admin)),
         ];
         let current =
             |(role, first): (Role, Option<Address>)| Some((role.key(), self.admin_at(role, number, first?)));
@@ -83,7 +82,6 @@ impl Chain {
     }
 
     /// Returns the value that a change at block `number` writes into a slot of the parameters' precompile.
-    #[doc(hidden)]
     #[must_use]
     pub fn changed_parameter_slot(&self, number: u64, slot: U256) -> Option<U256> {
         parameter_slots(self.state_change_at(number)?)?.get(&slot).copied()
@@ -91,7 +89,9 @@ impl Chain {
 
     /// Returns the rules that the header of their first block announces.
     pub(super) fn announced_rules(&self) -> impl Iterator<Item = Rule> + '_ {
-        let list = Rule::of("senderList", &self.switches.sender_list, |list| list.text() + ANNOUNCED);
+        let list = self.extensions().and_then(|extensions| {
+            Rule::of("senderList", &extensions.sender_list, |list| list.text() + ANNOUNCED)
+        });
         let changes = self.state_changes().iter().map(|change| Rule {
             key: state_change::RULE,
             value: format!("{:#x}{ANNOUNCED}", change.hash()),

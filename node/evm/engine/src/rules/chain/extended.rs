@@ -16,9 +16,9 @@ use crate::rules::state_change::Role;
 use crate::rules::tx::Rules;
 
 /// Reads `config.evolve`, and applies its initial base fee to `genesis`.
-pub(super) fn read(genesis: &mut Genesis) -> Result<Option<parse::Parsed>, GenesisError> {
+pub(super) fn read(genesis: &mut Genesis) -> Result<Option<Extensions>, GenesisError> {
     let Some(value) = genesis.config.extra_fields.get("evolve") else { return Ok(None) };
-    let (extensions, switches) = parse::from_value(value)?;
+    let extensions = parse::from_value(value)?;
     if let Some(fee) = extensions.initial_base_fee.map(u128::from)
         && *genesis.base_fee_per_gas.get_or_insert(fee) != fee
     {
@@ -28,7 +28,7 @@ pub(super) fn read(genesis: &mut Genesis) -> Result<Option<parse::Parsed>, Genes
     // Stored values would silently replace the admin and the parameters that the file names.
     for (address, key, is_used) in [
         (PRECOMPILE, "parameterAdmin", extensions.fee_rules.is_some_and(|rules| rules.value.admin.is_some())),
-        (sender_list::PRECOMPILE, "senderListAdmin", switches.sender_list.is_some()),
+        (sender_list::PRECOMPILE, "senderListAdmin", extensions.sender_list.is_some()),
     ] {
         if is_used
             && genesis.alloc.get(&address).is_some_and(|account| account.storage_slots().next().is_some())
@@ -37,7 +37,7 @@ pub(super) fn read(genesis: &mut Genesis) -> Result<Option<parse::Parsed>, Genes
             return Err(GenesisError::Refused { field: "alloc", rule });
         }
     }
-    Ok(Some((extensions, switches)))
+    Ok(Some(extensions))
 }
 
 impl Chain {
@@ -55,17 +55,18 @@ impl Chain {
 
     /// Returns whether a call in block `number` needs a signature of the new key to rotate by itself.
     pub(crate) fn has_proven_rotations_at(&self, number: u64) -> bool {
-        active(&self.switches.proven_rotations, number).is_some() || self.has_pending_rotations_at(number)
+        self.extensions().is_some_and(|extensions| active(&extensions.proven_rotations, number).is_some())
+            || self.has_pending_rotations_at(number)
     }
 
     /// Returns whether `setNextProposer` in block `number` leaves a rotation pending.
     pub(crate) fn has_pending_rotations_at(&self, number: u64) -> bool {
-        active(&self.switches.pending_rotations, number).is_some()
+        self.extensions().is_some_and(|extensions| active(&extensions.pending_rotations, number).is_some())
     }
 
     /// Returns the admin of the deploy permissions, if block `number` has that precompile.
     pub(crate) fn deploy_admin_at(&self, number: u64) -> Option<Address> {
-        active(&self.switches.deploy_admin, number)
+        active(&self.extensions()?.deploy_admin, number)
             .map(|first| self.admin_at(Role::Deployers, number, *first))
     }
 
@@ -75,10 +76,10 @@ impl Chain {
     /// # Errors
     ///
     /// Returns an error if the file omits the height, and the two defaults differ.
-    #[doc(hidden)]
     pub fn check_deploy_height(&self) -> Result<(), GenesisError> {
-        match self.switches.deploy_admin {
-            Some(Scheduled { from, .. }) if self.switches.is_deploy_height_ambiguous => {
+        let Some(extensions) = self.extensions() else { return Ok(()) };
+        match extensions.deploy_admin {
+            Some(Scheduled { from, .. }) if extensions.is_deploy_height_ambiguous => {
                 let rule = format!(
                     "the key is missing, so ev-reth assumes 0, and Baton {from}: write the height. A chain that \
                      Baton began needs {from}"

@@ -61,11 +61,6 @@ pub struct Extensions {
     pub ev_reth_05_batches: Option<Scheduled<()>>,
     /// The minimum base fee, the price of bytes, the fee recipient, and the admin that changes them.
     pub fee_rules: Option<Scheduled<FeeRules>>,
-}
-
-/// Further keys of `config.evolve`. Other programs construct [`Extensions`], so it gets no new field.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Switches {
     /// The value of `batchTransactions`. Earlier blocks have the opposite one.
     pub(super) batches: Option<Scheduled<bool>>,
     /// A rotation needs a signature of the new key.
@@ -110,7 +105,7 @@ impl fmt::Display for Rule {
 }
 
 impl Extensions {
-    /// Returns every rule of this struct that affects execution.
+    /// Returns the first part of `Chain::extension_rules`. Stored hashes depend on the order.
     #[must_use]
     pub fn rules(&self) -> Vec<Rule> {
         let address = |address: &Address| format!("{address:#x}");

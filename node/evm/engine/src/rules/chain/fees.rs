@@ -47,7 +47,6 @@ impl Chain {
     }
 
     /// Returns the extra data of block `number`. `slot` reads the precompile's storage after that block.
-    #[doc(hidden)]
     pub fn extra_data<E>(&self, number: u64, slot: impl FnOnce(U256) -> Result<U256, E>) -> Result<Bytes, E> {
         match self.first_parameters().filter(|_| self.has_admin_at(number)) {
             Some(first) => Ok(first.or_stored(slot(PARAMETERS_SLOT)?).encode().into()),
@@ -91,7 +90,6 @@ impl Chain {
 
     /// Sets the price of a byte that `parent` announces, if the block of `env` has fee rules.
     #[must_use]
-    #[doc(hidden)]
     pub fn with_byte_price(&self, mut env: EvmEnv, parent: &Header) -> EvmEnv {
         if self.fee_rules_at(env.block_env.number.saturating_to()).is_some() {
             let price = self.parameters_after(parent).map_or(0, |parameters| parameters.gas_per_byte);

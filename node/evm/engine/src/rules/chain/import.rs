@@ -27,7 +27,7 @@ impl ImportedAccounts {
     /// Returns an error if the file is not JSON, an address or account is malformed, or an account lacks the storage or
     /// code that its hashes announce.
     pub fn read(text: &str) -> Result<Self, GenesisError> {
-        let (mut root, mut ignored) = (Field::root(text.trim_start_matches('\u{feff}'))?, vec![]);
+        let (mut root, mut ignored) = (Field::root(text)?, vec![]);
         let nested = match root.any_case("alloc", Field::object)? {
             Some(alloc) => Some(alloc),
             None => root.any_case("accounts", Field::object)?,
@@ -65,7 +65,6 @@ fn check_hashes(
 
 /// The accounts of state dumps, by the state root that their files name. A dump can have several pages.
 #[derive(Debug, Default)]
-#[doc(hidden)]
 pub struct Dumps(BTreeMap<B256, BTreeMap<Address, TrieAccount>>);
 
 impl Dumps {
@@ -76,7 +75,7 @@ impl Dumps {
     /// Also returns an error for a page without a state root, because nothing could show that its dump is complete.
     pub fn read(&mut self, text: &str) -> Result<ImportedAccounts, GenesisError> {
         let imported = ImportedAccounts::read(text)?;
-        let mut file = Field::root(text.trim_start_matches('\u{feff}'))?;
+        let mut file = Field::root(text)?;
         if let Some(root) = file.any_case("root", Field::fixed::<32>)? {
             let hashed = imported
                 .accounts

@@ -33,7 +33,6 @@ impl Reading {
     /// Returns an error if a field is malformed, missing or unsupported, or if geth and the legacy reader
     /// would build different chains.
     pub fn for_empty_store(text: &str) -> Result<Self, GenesisError> {
-        let text = text.trim_start_matches('\u{feff}');
         let Parsed::Genesis(genesis, ignored) = file::parse(text)? else {
             return Ok(Self { chain: legacy(text)?, warnings: vec![] });
         };
@@ -77,6 +76,6 @@ impl Reading {
 
 /// Reads a file with the legacy reader.
 pub(super) fn legacy(text: &str) -> Result<Chain, GenesisError> {
-    let genesis = serde_json::from_str(text.trim_start_matches('\u{feff}'));
+    let genesis = serde_json::from_str(text);
     Chain::new(genesis.map_err(|error| GenesisError::Malformed(error.to_string()))?)
 }

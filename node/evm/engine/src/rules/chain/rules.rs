@@ -17,15 +17,14 @@ impl Chain {
     /// Returns the rules under `config.evolve`.
     #[must_use]
     pub fn extension_rules(&self) -> Vec<Rule> {
-        self.extensions()
+        let Some(extensions) = self.extensions() else { return vec![] };
+        extensions
+            .rules()
             .into_iter()
-            .flat_map(|extensions| extensions.rules())
             .chain(self.batch_rules())
-            .chain(Rule::of("provenRotations", &self.switches.proven_rotations, |()| "on".to_owned()))
-            .chain(Rule::of("pendingRotations", &self.switches.pending_rotations, |()| "on".to_owned()))
-            .chain(Rule::of("deployAllowlistAdmin", &self.switches.deploy_admin, |admin| {
-                format!("{admin:#x}")
-            }))
+            .chain(Rule::of("provenRotations", &extensions.proven_rotations, |()| "on".to_owned()))
+            .chain(Rule::of("pendingRotations", &extensions.pending_rotations, |()| "on".to_owned()))
+            .chain(Rule::of("deployAllowlistAdmin", &extensions.deploy_admin, |admin| format!("{admin:#x}")))
             .chain(self.announced_rules())
             .collect()
     }

@@ -103,7 +103,6 @@ impl Release {
 
 /// The reason why a contract cannot be installed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     #[error("the file has the complete creation code of neither Safe 1.4.1 nor EntryPoint 0.6, 0.7 or 0.8")]
     Unknown,

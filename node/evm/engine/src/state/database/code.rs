@@ -1,6 +1,6 @@
 //! A cache of analysed code.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use alloy_primitives::B256;
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -31,7 +31,7 @@ impl Default for Entries {
 
 impl CodeCache {
     fn lock(&self) -> MutexGuard<'_, Entries> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn get(&self, hash: &B256) -> Option<Bytecode> {

@@ -3,7 +3,7 @@
 //! An entry holds the nodes in which one trie differs from another, and names both by their roots. It is therefore
 //! true on any chain, and neither a rollback nor an import has to remove it. Its block numbers are only hints.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use alloy_primitives::{Address, B256};
 use baton_messages::sync::{Mutex, MutexGuard};
@@ -34,7 +34,6 @@ pub(super) struct Rebuilt {
 }
 
 /// The tries that were recently rebuilt. Clones share their entries.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct TrieCache(Arc<Mutex<Entries>>);
 
@@ -53,7 +52,7 @@ impl Default for Entries {
 
 impl TrieCache {
     fn lock(&self) -> MutexGuard<'_, Entries> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Returns the entry from which the trie after block `number` is the fewest blocks away, if those are fewer than

@@ -53,7 +53,6 @@ impl Nodes for Layers<'_> {
 }
 
 /// A trie whose changes stay in memory. Its methods fail if a node cannot be read.
-#[doc(hidden)]
 pub struct Overlay<'a> {
     trie: Trie,
     nodes: Layers<'a>,

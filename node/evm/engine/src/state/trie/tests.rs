@@ -15,13 +15,13 @@ struct Disk(Mutex<BTreeMap<Nibbles, Bytes>>);
 
 impl Nodes for Disk {
     fn node(&self, path: &Nibbles) -> Result<Option<Bytes>, StoreError> {
-        Ok(self.0.lock().unwrap().get(path).cloned())
+        Ok(self.0.lock().get(path).cloned())
     }
 }
 
 impl Disk {
     fn store(&self, changes: Changes) {
-        let mut nodes = self.0.lock().unwrap();
+        let mut nodes = self.0.lock();
         changes.removed.iter().for_each(|path| drop(nodes.remove(path)));
         nodes.extend(changes.written.into_iter().map(|(path, node)| (path, Bytes::from(node))));
     }
@@ -96,7 +96,7 @@ proptest! {
             anew.set(&all, *key, value.clone()).unwrap();
         }
         all.store(anew.commit().1);
-        prop_assert_eq!(&*disk.0.lock().unwrap(), &*all.0.lock().unwrap());
+        prop_assert_eq!(&*disk.0.lock(), &*all.0.lock());
     }
 }
 
@@ -109,7 +109,7 @@ fn a_damaged_trie_node_is_reported_as_corruption() {
     }
     let (root, changes) = trie.commit();
     disk.store(changes);
-    disk.0.lock().unwrap().insert(Nibbles::default(), Bytes::from_static(b"\x80"));
+    disk.0.lock().insert(Nibbles::default(), Bytes::from_static(b"\x80"));
     let error = Trie::new(root).set(&disk, key(1), vec![1]).unwrap_err();
     assert!(matches!(error, StoreError::Corrupt(_)), "{error}");
 }
@@ -154,7 +154,7 @@ fn an_update_stores_the_same_nodes_on_any_number_of_threads() {
             disk.store(changes);
             trie.forget_below(1);
         }
-        disk.0.into_inner().unwrap()
+        disk.0.into_inner()
     };
     let alone = run(1);
     assert!([2, 64].into_iter().all(|threads| run(threads) == alone));

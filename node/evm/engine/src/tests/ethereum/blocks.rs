@@ -140,7 +140,7 @@ fn build(rig: &mut Rig, parts: &Parts) -> Result<Built, String> {
         gas_limit: header.gas_limit,
         slot_number: header.slot_number,
     };
-    let env = rig.chain.next_with(&parent.header, attributes);
+    let env = rig.chain.child_env(&parent.header, attributes);
     let context = Context {
         parent_hash: parent.hash,
         parent_beacon_block_root: header.parent_beacon_block_root,

@@ -3,10 +3,10 @@
 use std::sync::LazyLock;
 
 use alloy_primitives::{Address, B256, I256, U256, keccak256};
+use baton_web::explorer::Cell;
 
 use super::answers::Log;
 use super::cells::{account, hex_of};
-use crate::explorer::Cell;
 
 /// Functions and errors: token standards, wrapped coins, Uniswap V2's router, and OpenZeppelin's errors.
 const CALLS: &[&str] = &[

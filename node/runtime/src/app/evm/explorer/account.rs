@@ -9,6 +9,7 @@ use alloy_primitives::{Address, Bytes, U64, U256, keccak256};
 use baton_eth_rpc::error::RpcError;
 use baton_messages::types::Height;
 use baton_storage::{Reader, StoreError};
+use baton_web::explorer::{Cell, Part, Sheet, Table, reading};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -16,7 +17,6 @@ use super::Accounts;
 use super::answers::{Log, Transaction};
 use super::cells::{account, block_link, brief, field, tx_link, unreadable};
 use super::logs::named_values;
-use crate::explorer::{Cell, Part, Sheet, Table, reading};
 
 /// Maximum time that one request spends searching for an account's transactions.
 const SEARCH_TIME_LIMIT: Duration = Duration::from_millis(400);

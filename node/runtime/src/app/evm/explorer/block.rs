@@ -8,13 +8,13 @@ use baton_evm_engine::rules::ev_tx::hash_of;
 use baton_evm_engine::rules::proposer::confirmed_by;
 use baton_messages::chain::Block;
 use baton_messages::types::Height;
+use baton_web::explorer::{Cell, Part, State, TXS, Table};
 use serde_json::json;
 
 use super::Accounts;
 use super::abi::function;
 use super::answers::{FullBlock, Movement, Transaction};
 use super::cells::{account, brief, field, price, tx_link, unreadable};
-use crate::explorer::{Cell, Part, State, TXS, Table};
 
 impl Accounts {
     /// Returns a block with its transactions, or `None` until it is executed.

@@ -1,7 +1,6 @@
 //! A small cache for results that execute code, because the page requests a changing sheet every second.
 
 use std::collections::BTreeMap;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use baton_messages::sync::Mutex;
@@ -20,12 +19,12 @@ impl<K: Ord, V: Clone> Cache<K, V> {
     }
 
     pub(super) fn get(&self, key: &K) -> Option<V> {
-        let entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let entries = self.0.lock();
         entries.get(key).filter(|(since, _)| since.elapsed() < LIFETIME).map(|(_, value)| value.clone())
     }
 
     pub(super) fn insert(&self, key: K, value: V) {
-        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = self.0.lock();
         if entries.len() >= MAX_ENTRIES {
             entries.clear();
         }

@@ -2,6 +2,7 @@
 
 use alloy_primitives::B256;
 use baton_eth_rpc::error::RpcError;
+use baton_web::explorer::{Cell, Sheet, State, Table};
 use serde_json::{Value, json};
 
 use super::Accounts;
@@ -9,7 +10,6 @@ use super::abi::{Decoded, function};
 use super::answers::{Frame, Receipt};
 use super::cells::{Unit, account, brief, hex_of, unreadable, untrusted};
 use super::logs::sheet_of;
-use crate::explorer::{Cell, Sheet, State, Table};
 
 /// Maximum number of calls to show per transaction.
 const MAX_CALLS: usize = 200;

@@ -2,8 +2,7 @@
 
 use alloy_primitives::{Address, B256, U256};
 use baton_eth_rpc::error::RpcError;
-
-use crate::explorer::{Cell, State, short};
+use baton_web::explorer::{Cell, State, short};
 
 /// Maximum number of bytes of call data or log data on a transaction's sheet. A link leads to the rest.
 pub(super) const MAX_DATA_BYTES: usize = 1_024;

@@ -2,6 +2,7 @@
 
 use alloy_primitives::B256;
 use baton_eth_rpc::error::RpcError;
+use baton_web::explorer::{Cell, Sheet, Table};
 use serde_json::json;
 
 use super::Accounts;
@@ -9,7 +10,6 @@ use super::abi::{Argument, Decoded};
 use super::answers::{Log, Receipt};
 use super::cells::{Field, Unit, account, data, field, hex_of, tx_link};
 use super::tokens::{Tokens, transfer_event};
-use crate::explorer::{Cell, Sheet, Table};
 
 /// Number of logs per sheet.
 const LOGS: usize = 25;

@@ -5,13 +5,13 @@ use baton_eth_rpc::Visibility;
 use baton_eth_rpc::error::RpcError;
 use baton_evm_engine::rules::ev_tx::hash_of;
 use baton_messages::types::Height;
+use baton_web::explorer::{Cell, Located, Part, Sheet, State, Table, reading};
 use serde_json::json;
 
 use super::Accounts;
 use super::answers::{Pooled, Status, Transaction};
 use super::cells::{account, brief, field, tx_link, unreadable};
 use super::transaction::describe;
-use crate::explorer::{Cell, Located, Part, Sheet, State, Table, reading};
 
 /// Number of an account's waiting transactions that its sheet lists. On a full node, each costs a request to a member.
 const WAITING_ROWS: usize = 10;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, Bytes, U64, U256, hex};
 use baton_eth_rpc::error::RpcError;
+use baton_web::explorer::{Cell, short};
 use serde_json::json;
 
 use super::Accounts;
 use super::abi::{self, Argument, Decoded};
 use super::answers::Log;
 use super::cells::{Field, Unit, account, brief, field, untrusted};
-use crate::explorer::{Cell, short};
 
 /// Maximum number of contracts whose names one sheet reads. Further tokens are shown by address.
 const MAX_TOKENS: usize = 16;

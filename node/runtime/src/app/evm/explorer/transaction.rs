@@ -4,6 +4,7 @@ use alloy_primitives::{B256, U256};
 use baton_eth_rpc::error::RpcError;
 use baton_evm_engine::rules::ev_tx::hash_of;
 use baton_messages::types::{Height, Tx};
+use baton_web::explorer::{Cell, Part, Sheet, State};
 use serde_json::json;
 
 use super::Accounts;
@@ -11,7 +12,6 @@ use super::abi::Decoded;
 use super::answers::{Call, Receipt, Transaction};
 use super::cells::{Field, Unit, account, data, field, hex_of, price};
 use super::logs::{named_values, sheet_of};
-use crate::explorer::{Cell, Part, Sheet, State};
 
 /// Maximum number of calls shown of a transaction of type `0x76`.
 const MAX_BATCH_CALLS: usize = 25;

@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
+use baton_base::exit::ExitError;
+use baton_base::logging::note;
 use baton_evm_engine::rules::genesis::preinstalled::{Error, Preinstalled};
 use serde_json::{Value, json};
 
 use super::{account, install, invalid, read_package};
-use crate::exit::ExitError;
-use crate::init::added::AddedArgs;
 use crate::init::ethereum::EthereumArgs;
-use crate::logging::note;
 
 /// The word that stands for the Safe's address in other flags.
 const SAFE: &str = "safe";
@@ -25,7 +24,7 @@ pub(super) struct Safe {
 pub(super) fn preinstall(
     alloc: &mut Value,
     chain_id: u64,
-    args: &AddedArgs,
+    args: &EthereumArgs,
 ) -> Result<Option<Safe>, ExitError> {
     let mut preinstalled = Preinstalled::new(chain_id);
     for path in &args.preinstall {
@@ -51,7 +50,7 @@ pub(super) fn preinstall(
     Ok(safe)
 }
 
-fn add_safe(preinstalled: &mut Preinstalled, args: &AddedArgs) -> Result<Option<Safe>, ExitError> {
+fn add_safe(preinstalled: &mut Preinstalled, args: &EthereumArgs) -> Result<Option<Safe>, ExitError> {
     let threshold = match (args.safe_owners.is_empty(), args.safe_threshold) {
         (true, None) => return Ok(None),
         (false, Some(threshold)) => threshold,
@@ -95,7 +94,7 @@ impl Safe {
 
 /// Returns the keys of `config.evolve` for the list of senders.
 pub(super) fn sender_list(
-    args: &AddedArgs,
+    args: &EthereumArgs,
     safe: Option<&Safe>,
 ) -> Result<Vec<(&'static str, Value)>, ExitError> {
     let mode = match args.sender_list.as_deref() {

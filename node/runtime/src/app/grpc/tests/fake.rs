@@ -93,7 +93,7 @@ fn read<Q: Message + Default>(body: &Bytes) -> Q {
 
 impl Engine {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap()
+        self.state.lock()
     }
 
     fn execute(&self, request: ExecuteTxsRequest) -> Result<ExecuteTxsResponse, ConnectError> {

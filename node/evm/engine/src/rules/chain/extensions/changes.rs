@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use alloy_eips::{eip2935, eip4788, eip7002, eip7251};
 use alloy_primitives::{Address, U256};
 
-use super::{Extensions, Switches, active};
+use super::{Extensions, active};
 use crate::rules::chain::GenesisError;
 use crate::rules::chain::json::{self, Field, Object};
 use crate::rules::genesis::AMSTERDAM_CONTRACTS;
@@ -42,7 +42,7 @@ impl StateChange {
         if text.len() > MAX_FILE_BYTES {
             return Err(invalid(format!("the file has {} bytes, and may have {MAX_FILE_BYTES}", text.len())));
         }
-        let raw = serde_json::from_str(text.trim_start_matches('\u{feff}'));
+        let raw = serde_json::from_str(text);
         let raw = raw.map_err(|error| invalid(format!("it is not valid JSON: {error}")))?;
         change(&Field::at("change", raw))
     }
@@ -63,8 +63,8 @@ pub(super) fn list(field: &Field<'_>) -> Result<Vec<StateChange>, GenesisError> 
 }
 
 /// Checks that each change finds the rules that it refers to.
-pub(super) fn check(extensions: &Extensions, switches: &Switches) -> Result<(), GenesisError> {
-    for change in switches.state_changes.iter() {
+pub(super) fn check(extensions: &Extensions) -> Result<(), GenesisError> {
+    for change in extensions.state_changes.iter() {
         let height = change.height();
         let refuse = |rule: String| {
             let rule = format!("the change at height {height} {rule}");
@@ -73,7 +73,7 @@ pub(super) fn check(extensions: &Extensions, switches: &Switches) -> Result<(), 
         if height < extensions.from {
             return refuse(format!("must not be below activationHeight, {}", extensions.from));
         }
-        let has_list = active(&switches.sender_list, height).is_some();
+        let has_list = active(&extensions.sender_list, height).is_some();
         if !change.effects.senders.is_empty() && !has_list {
             return refuse(format!(
                 "needs a list of senders: add senderListAdmin, senderListMode and \"senderListActivationHeight\": \
@@ -87,7 +87,7 @@ pub(super) fn check(extensions: &Extensions, switches: &Switches) -> Result<(), 
                     active(&extensions.fee_rules, height).is_some_and(|rules| rules.admin.is_some())
                 }
                 Role::Proposer => active(&extensions.proposer_control, height).is_some(),
-                Role::Deployers => active(&switches.deploy_admin, height).is_some(),
+                Role::Deployers => active(&extensions.deploy_admin, height).is_some(),
                 Role::Senders => has_list,
             };
             if !exists {

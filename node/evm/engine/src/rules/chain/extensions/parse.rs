@@ -5,7 +5,7 @@ use alloy_eips::eip1559::BaseFeeParams;
 use alloy_primitives::Address;
 use serde_json::Value;
 
-use super::{Extensions, Scheduled, Switches, changes};
+use super::{Extensions, Scheduled, changes};
 use crate::rules::chain::GenesisError;
 use crate::rules::chain::extensions::MAX_DEPLOYERS;
 use crate::rules::chain::json::Field;
@@ -20,17 +20,15 @@ const PATH: &str = "config.evolve";
 pub(in crate::rules::chain) const DEPLOY_HEIGHT: &str =
     "config.evolve.deployAllowlistPrecompileActivationHeight";
 
-pub(in crate::rules::chain) type Parsed = (Extensions, Switches);
-
 /// Reads the extensions from their parsed form.
-pub(in crate::rules::chain) fn from_value(value: &Value) -> Result<Parsed, GenesisError> {
+pub(in crate::rules::chain) fn from_value(value: &Value) -> Result<Extensions, GenesisError> {
     let raw = serde_json::value::to_raw_value(value);
     let raw = raw.map_err(|error| GenesisError::Malformed(error.to_string()))?;
     read(&Field::at(PATH, &raw))
 }
 
 /// Reads the extensions from the text of a file.
-pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Parsed, GenesisError> {
+pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Extensions, GenesisError> {
     let left = field.object()?.fields().map(|(key, field)| (key.to_owned(), field)).collect();
     let mut keys = Keys { left, known: Vec::new(), from: 0 };
     keys.from = keys.value("activationHeight", Field::number)?.unwrap_or(0);
@@ -45,25 +43,16 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Parsed, Genesis
     // Block 0 is not executed, so heights 0 and 1 are the same.
     let is_deploy_height_ambiguous =
         admin.is_some() && admin_from.is_none() && listed_from > keys.from.max(1);
-    let extensions = Extensions {
-        from: keys.from,
-        initial_base_fee: keys.value("initialBaseFeePerGas", Field::number)?,
-        base_fee_sink: keys.scheduled("baseFeeSink", "baseFeeRedirectActivationHeight", address)?,
-        base_fee_params: keys.schedule(params, "baseFeeParamsActivationHeight")?,
-        contract_size_limit: keys.scheduled(
-            "contractSizeLimit",
-            "contractSizeLimitActivationHeight",
-            Field::number,
-        )?,
-        deploy_allowlist: listed.map(|value| Scheduled { from: listed_from, value }),
-        mint_admin: keys
-            .scheduled("mintAdmin", "mintPrecompileActivationHeight", address)?
-            .filter(|admin| !admin.value.is_zero()),
-        proposer_control: keys.schedule(control, "proposerControlActivationHeight")?,
-        strict_precompiles: keys.switch("strictPrecompiles", "strictPrecompilesActivationHeight")?,
-        ev_reth_05_batches: keys.switch("evReth05Batches", "evReth05BatchesActivationHeight")?,
-        fee_rules: keys.schedule(fees, "feeRulesActivationHeight")?,
-    };
+    let initial_base_fee = keys.value("initialBaseFeePerGas", Field::number)?;
+    let base_fee_sink = keys.scheduled("baseFeeSink", "baseFeeRedirectActivationHeight", address)?;
+    let base_fee_params = keys.schedule(params, "baseFeeParamsActivationHeight")?;
+    let contract_size_limit =
+        keys.scheduled("contractSizeLimit", "contractSizeLimitActivationHeight", Field::number)?;
+    let mint_admin = keys.scheduled("mintAdmin", "mintPrecompileActivationHeight", address)?;
+    let proposer_control = keys.schedule(control, "proposerControlActivationHeight")?;
+    let strict_precompiles = keys.switch("strictPrecompiles", "strictPrecompilesActivationHeight")?;
+    let ev_reth_05_batches = keys.switch("evReth05Batches", "evReth05BatchesActivationHeight")?;
+    let fee_rules = keys.schedule(fees, "feeRulesActivationHeight")?;
     let batches = keys.scheduled("batchTransactions", "batchTransactionsActivationHeight", Field::boolean)?;
     let proven_rotations = keys.switch("provenRotations", "provenRotationsActivationHeight")?;
     let pending_rotations = keys.switch("pendingRotations", "pendingRotationsActivationHeight")?;
@@ -72,9 +61,21 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Parsed, Genesis
     let senders = keys.value("senderList", addresses)?;
     let senders_from = keys.height("senderListActivationHeight", "activationHeight", keys.from)?;
     let state_changes = keys.value("stateChanges", changes::list)?.unwrap_or_default().into();
+    let from = keys.from;
     keys.finish()?;
     let sender_list = sender_list(sender_admin, sender_mode, senders)?;
-    let switches = Switches {
+    let extensions = Extensions {
+        from,
+        initial_base_fee,
+        base_fee_sink,
+        base_fee_params,
+        contract_size_limit,
+        deploy_allowlist: listed.map(|value| Scheduled { from: listed_from, value }),
+        mint_admin: mint_admin.filter(|admin| !admin.value.is_zero()),
+        proposer_control,
+        strict_precompiles,
+        ev_reth_05_batches,
+        fee_rules,
         batches,
         proven_rotations,
         pending_rotations,
@@ -83,8 +84,8 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Parsed, Genesis
         sender_list: sender_list.map(|value| Scheduled { from: senders_from, value }),
         state_changes,
     };
-    changes::check(&extensions, &switches)?;
-    Ok((extensions, switches))
+    changes::check(&extensions)?;
+    Ok(extensions)
 }
 
 fn mode(field: &Field<'_>) -> Result<Mode, GenesisError> {

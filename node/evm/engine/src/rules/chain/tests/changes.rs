@@ -21,7 +21,7 @@ fn of_account(account: impl ToString, patch: Value) -> Value {
 #[test]
 fn the_hash_is_fixed_and_ignores_the_spelling() {
     let file = format!(
-        "\u{feff}{{\r\n\"senders\": {{\"add\": [\"{ONE}\"]}}, \"admins\": {{\"mintAdmin\": \"{ONE}\"}}, \"height\": \"0x5\",\r\n\
+        "{{\r\n\"senders\": {{\"add\": [\"{ONE}\"]}}, \"admins\": {{\"mintAdmin\": \"{ONE}\"}}, \"height\": \"0x5\",\r\n\
          \"accounts\": {{\"{}\": {{\"balance\": 100000000000000000000, \"code\": \"0x00\", \"storage\": {{\"0x1\": \"0x02\"}}}}}}}}\r\n",
         ONE.to_lowercase()
     );
