@@ -394,9 +394,7 @@ groups:
           runbook: "docs/operate/snapshots.md#if-pruning-or-snapshots-stand-still"
           summary: "{{ $labels.instance }}: a snapshot has been overdue for half an hour"
       - alert: BatonForcedInclusionLeftOut
-        # The counter never falls. It stands in on nodes of earlier versions, which lack the gauge.
         expr: evnode_node_forced_left_out == 1
-          or (evnode_sequencer_forced_inclusion_txs_malicious_total > 0 unless last_over_time(evnode_node_forced_left_out[10m]))
         labels: { severity: page }
         annotations:
           runbook: "docs/operate/failures.md#a-full-node-reports-censorship"

@@ -62,6 +62,8 @@
 //!
 //! No actor imports another, and the groups form no import cycle; `tests/tests/layering.rs` checks both.
 
+#![warn(unreachable_pub)]
+
 pub mod availability;
 pub mod consensus;
 pub mod execution;

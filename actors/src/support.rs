@@ -21,6 +21,6 @@ pub(crate) mod proofs;
 pub mod record_file;
 pub mod rules;
 pub(crate) mod send_window;
-pub mod snapshot_plan;
+pub(crate) mod snapshot_plan;
 pub mod tally;
 pub(crate) mod timer;

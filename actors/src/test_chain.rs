@@ -5,12 +5,11 @@ use std::sync::Arc;
 use baton_messages::chain::Block;
 use baton_messages::command::{BlockEntry, Command, ForcedPosition, Verdict};
 use baton_messages::types::{StateRoot, Term, Timestamp, Tx};
+use baton_ports::build;
 use baton_storage::memory::{Disk, options};
 use baton_storage::raft_types::{Entry, Payload, log_id};
 use baton_storage::{Completion, OpenOptions, Store, Writer};
 use uuid::Uuid;
-
-use crate::production::executor::build;
 
 pub(crate) struct TestChain {
     pub(crate) disk: Disk,

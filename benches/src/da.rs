@@ -3,9 +3,9 @@
 use std::cell::Cell;
 
 use async_trait::async_trait;
-use baton_actors::availability::da::{DaLayer, Proof};
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
 use baton_messages::types::{DaHeight, Hash, Timestamp};
+use baton_ports::da::{DaLayer, Proof};
 
 /// A DA layer that accepts every submission at once and stores nothing.
 #[derive(Debug, Default)]

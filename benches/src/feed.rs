@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use baton_actors::production::executor::build;
 use baton_messages::chain::Block;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Height, StateRoot, Timestamp, Tx};
+use baton_ports::build;
 use bytes::Bytes;
 
 /// Size of each transaction, in bytes.

@@ -17,7 +17,7 @@ use crate::types::{Hash, LogIndex, MemberId, Term};
 pub const MAX_KEYS: usize = 512;
 
 /// Maximum size of the value of an idempotency key, in bytes.
-pub const MAX_KEY_VALUE_BYTES: usize = 4 << 10;
+pub(crate) const MAX_KEY_VALUE_BYTES: usize = 4 << 10;
 
 /// A caller's permissions. Each role includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -256,7 +256,7 @@ impl Genesis {
     /// # Errors
     ///
     /// Returns an error for the first invalid field.
-    pub fn validate(&self) -> Result<(), GenesisError> {
+    pub(crate) fn validate(&self) -> Result<(), GenesisError> {
         if self.chain_id.is_empty() {
             return Err(GenesisError::NoChainId);
         }

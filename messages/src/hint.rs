@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::types::{Hash, Height};
 
 /// Maximum size of a hint in bytes.
-pub const MAX_HINT: usize = 32 << 10;
+pub(crate) const MAX_HINT: usize = 32 << 10;
 
 /// The parts of a block built by the leader's engine, other than the transactions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

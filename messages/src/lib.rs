@@ -4,6 +4,8 @@
 //! Codes in parentheses refer to the promises in `docs/internals/promises.md` and to the failure modes
 //! in `docs/internals/hazards.md` (such as A6).
 
+#![warn(unreachable_pub)]
+
 pub mod app_calls;
 pub mod archive;
 pub mod chain;

@@ -26,10 +26,7 @@ pub const MAX_HEADS: usize = 4;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerId(pub Arc<str>);
 
-impl PeerId {
-    /// Maximum length of an id's text. The underlying multihash has at most 42 bytes.
-    pub const MAX_LEN: usize = 64;
-}
+impl PeerId {}
 
 impl From<&str> for PeerId {
     fn from(text: &str) -> Self {

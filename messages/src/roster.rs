@@ -16,7 +16,7 @@ use crate::types::Hash;
 pub const ROSTER_KEY: Hash = Hash(*b"baton: the roster of the cluster");
 
 /// Maximum size of an encoded roster, in bytes. It fits about 2,000 fingerprints.
-pub const MAX_ROSTER_BYTES: usize = 128 << 10;
+pub(crate) const MAX_ROSTER_BYTES: usize = 128 << 10;
 
 const MAX_NAME_BYTES: usize = 253;
 

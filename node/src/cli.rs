@@ -51,7 +51,7 @@ use crate::cli::snapshot::SnapshotCommand;
 /// Runs the command given on the process's command line. On failure, the last line on stderr states the cause
 /// and the remedy.
 #[must_use]
-pub fn main() -> ExitCode {
+pub(crate) fn main() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().map(expand_tilde).collect();
     let ended = match help::parse(&words) {
         Ok(cli) => run(cli),
@@ -77,7 +77,7 @@ fn expand_tilde(argument: OsString) -> OsString {
 
 /// Returns the version of this release, followed by the Git commit if the build recorded one.
 #[must_use]
-pub fn version() -> String {
+pub(crate) fn version() -> String {
     let commit = option_env!("BATON_COMMIT").map(|commit| format!(" ({commit})")).unwrap_or_default();
     format!("{}{commit}", baton_runtime::version())
 }

@@ -1,5 +1,7 @@
 //! Baton's command line, and re-exports of everything needed to build a node with a custom app.
 
+#![warn(unreachable_pub)]
+
 mod cli;
 
 // With these re-exports, an app needs to depend on this crate only.

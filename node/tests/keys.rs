@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use baton_actors::signing::signer::key::FileKey;
 use baton_actors::signing::signer::key_file::{Kdf, Passphrase};
 use baton_base::home::Home;
 use baton_messages::types::Hash;
+use baton_ports::key::FileKey;
 use baton_runtime::keys::{Import, import};
 use signer_fixtures::{AwsKms, Fault};
 use tokio::net::TcpSocket;

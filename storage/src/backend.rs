@@ -9,7 +9,8 @@ use std::path::Path;
 use baton_messages::engine::EngineError;
 use bytes::Bytes;
 
-pub use self::bulk::{Bulk, Ingest, Table};
+pub(crate) use self::bulk::Ingest;
+pub use self::bulk::{Bulk, Table};
 use crate::stats::Usage;
 
 /// The column families.
@@ -59,7 +60,7 @@ impl Family {
     ];
 
     /// The column families that hold the engine's state.
-    pub const ENGINE: [Self; 4] = [Self::KvState, Self::KvTree, Self::KvUndo, Self::KvMeta];
+    pub(crate) const ENGINE: [Self; 4] = [Self::KvState, Self::KvTree, Self::KvUndo, Self::KvMeta];
 
     /// Returns the name of the column family on disk.
     #[must_use]
@@ -225,7 +226,7 @@ impl StoreError {
 }
 
 /// A function that reads a key of [`Family::Meta`].
-pub type ReadMeta<'a> = dyn Fn(&[u8]) -> Result<Option<Bytes>, StoreError> + 'a;
+pub(crate) type ReadMeta<'a> = dyn Fn(&[u8]) -> Result<Option<Bytes>, StoreError> + 'a;
 
 /// A callback that performs a sync that was delayed (see `Backend::wait_to_sync`).
 pub type SyncContinuation = Box<dyn FnOnce() + Send>;
@@ -240,7 +241,7 @@ pub enum Direction {
 }
 
 /// A callback for each key and value of a range. Returning `Break` ends the iteration.
-pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
+pub(crate) type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
 /// A point-in-time view of the store, unaffected by later writes.
 pub trait View {
@@ -262,7 +263,7 @@ pub trait View {
 pub type ReadView<'a> = dyn FnMut(&dyn View) -> Result<(), StoreError> + 'a;
 
 /// A callback that writes a whole state into a staging area.
-pub type FillState<'a> = dyn FnMut(&dyn Backend) -> Result<(), StoreError> + 'a;
+pub(crate) type FillState<'a> = dyn FnMut(&dyn Backend) -> Result<(), StoreError> + 'a;
 
 /// A key-value store with a single write-ahead log.
 ///

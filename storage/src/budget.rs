@@ -51,13 +51,13 @@ impl Budget {
 
     /// Returns the installed budget. A process without one, such as a command beside a running node, has the smallest.
     #[must_use]
-    pub fn of_process() -> Self {
+    pub(crate) fn of_process() -> Self {
         OF_PROCESS.get().copied().unwrap_or_else(|| Self::of(0))
     }
 
     /// Returns the number of files that the store keeps open, given the process's limit of open files.
     #[must_use]
-    pub fn open_files(self, limit: u64) -> usize {
+    pub(crate) fn open_files(self, limit: u64) -> usize {
         let affordable = (self.cache_bytes + self.write_buffer_bytes) / BYTES_PER_OPEN_FILE;
         affordable.max(MIN_OPEN_FILES).min(max_open_files(limit))
     }

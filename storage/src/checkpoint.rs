@@ -27,7 +27,7 @@ use crate::store::{OpenError, OpenOptions, Store, open_rocks};
 use crate::writer::put_signature;
 
 /// The name of the file that marks a directory as a checkpoint.
-pub const CHECKPOINT_MARK: &str = "CHECKPOINT";
+pub(crate) const CHECKPOINT_MARK: &str = "CHECKPOINT";
 
 /// The records that tie a store to a cluster and its log.
 const CLUSTER_RECORDS: &[&[u8]] = &[

@@ -163,15 +163,6 @@ impl Head {
         self.log.map(Into::into)
     }
 
-    /// Returns the *replay horizon*.
-    ///
-    /// The member that built this head could, at that time, serve the block bodies from this height upwards.
-    /// A member that installs the head need not fetch lower blocks to rebuild its replay window.
-    #[must_use]
-    pub const fn replay_horizon(&self) -> Height {
-        self.replay_horizon
-    }
-
     /// Returns the snapshot metadata for openraft.
     ///
     /// # Errors

@@ -6,6 +6,8 @@
 //! `Store` opens the database and hands out all other handles. Only the [`Writer`] adds blocks to the
 //! chain. Each function that writes documents whether its changes are durable on return.
 
+#![warn(unreachable_pub)]
+
 mod accepted;
 pub mod backend;
 mod base;
@@ -25,7 +27,7 @@ mod jobs;
 mod log;
 mod log_store;
 pub mod memory;
-pub mod migrate;
+pub(crate) mod migrate;
 mod namespaces;
 mod queue;
 pub mod raft_types;
@@ -56,7 +58,7 @@ pub use accepted::Accepted;
 pub use backend::{Backend, Batch, Direction, Family, StoreError, View};
 pub use base::Base;
 pub use budget::Budget;
-pub use checkpoint::{CHECKPOINT_MARK, RestorePoint};
+pub use checkpoint::RestorePoint;
 pub use da_notes::{LaneNotes, Submitting};
 pub use filler::Filler;
 pub use follow::{Evidence, FollowError, FollowRecord, LeftOut, MAX_EVIDENCE};
@@ -70,7 +72,6 @@ pub use reader::Reader;
 pub use records::{LogIdRecord, MembersRecord, VoteRecord};
 pub use recover::{RecoverError, SurvivorState};
 pub use replicated::Replicated;
-pub use runtime::Runtime;
 pub use shared_queue::{FIRST_SHARED, MAX_SHARED_BYTES, SharedChange, SharedTx};
 pub use signers::MAX_SIGNERS;
 pub use snapshots::Snapshots;

@@ -11,7 +11,6 @@ use baton_messages::command::{BlockEntry, Command, QueueEntry};
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::types::{Hash, Height};
 use openraft::EntryPayload;
-use tokio::sync::watch;
 
 use crate::backend::{Backend, Direction, Family, StoreError};
 use crate::chain;
@@ -61,8 +60,6 @@ pub(crate) struct Log {
     state: Mutex<State>,
     /// The last synced entry.
     durable: Arc<Mutex<Option<LogId>>>,
-    /// Publishes the last index after each append.
-    pub(crate) grown: watch::Sender<u64>,
 }
 
 impl Log {
@@ -104,8 +101,7 @@ impl Log {
         // of the log, because lost entries cannot be reapplied.
         state.committed = state.committed.min(state.last);
         let durable = Arc::new(Mutex::new(state.last));
-        let grown = watch::Sender::new(state.last.map_or(0, |last| last.index));
-        Ok(Self { state: Mutex::new(state), durable, grown })
+        Ok(Self { state: Mutex::new(state), durable })
     }
 
     /// Reloads the state after the backend has been reopened.

@@ -11,7 +11,6 @@ use baton_messages::types::{Hash, Height};
 use futures::{Stream, TryStreamExt, stream};
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
-use tokio::sync::watch;
 
 use crate::backend::{Batch, Family, Operation, StoreError};
 use crate::chain;
@@ -54,12 +53,6 @@ impl LogStore {
     pub fn newest_within(&self, bytes: u64) -> (u64, u64) {
         let state = self.inner.log.lock();
         (state.purged.map_or(0, |purged| purged.index), state.newest_within(bytes))
-    }
-
-    /// Subscribes to the last log index. The value changes as soon as the entries of an append are readable.
-    #[must_use]
-    pub fn grown(&self) -> watch::Receiver<u64> {
-        self.inner.log.grown.subscribe()
     }
 
     /// Returns the lowest block height in the log, or `None` if the log has no block entries.
@@ -320,9 +313,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             state.push(entry, job, written);
         }
         drop(state);
-        if let Some(last) = last {
-            self.inner.log.grown.send_replace(last.index);
-        }
         Ok(())
     }
 

@@ -13,7 +13,7 @@ use crate::backend::{Backend, Batch, Family, StoreError};
 use crate::records::{decode, meta};
 
 /// The format that this version of baton writes.
-pub const FORMAT: u32 = 1;
+pub(crate) const FORMAT: u32 = 1;
 
 /// The result of one piece of a step.
 #[cfg_attr(not(test), expect(dead_code, reason = "format 1 is the first; the tests have a step"))]

@@ -30,7 +30,7 @@ pub type Membership = openraft::Membership<MemberId, Member>;
 /// A membership and the ID of the log entry that introduced it.
 pub type StoredMembership = StoredMembershipOf<TypeConfig>;
 /// The last log ID and the membership of a Raft snapshot.
-pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
+pub(crate) type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 
 /// Creates a log ID from a term and an index.
 #[must_use]

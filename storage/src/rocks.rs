@@ -254,7 +254,7 @@ fn store_error(error: &Error) -> StoreError {
 
 /// Returns `true` if the error means that this or another process already has the database open.
 #[must_use]
-pub fn is_lock_error(error: &StoreError) -> bool {
+pub(crate) fn is_lock_error(error: &StoreError) -> bool {
     matches!(error, StoreError::Io(text) if text.contains("LOCK") && text.to_lowercase().contains("lock "))
 }
 

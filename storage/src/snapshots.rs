@@ -34,7 +34,6 @@ use tracing::{info, warn};
 
 pub use directory::{Directory, Folder};
 pub use memory::MemoryFiles;
-pub use uploads::UploadHold;
 
 use crate::backend::{Backend, StoreError};
 use crate::jobs::Completion;
@@ -112,7 +111,7 @@ enum CreationState {
 }
 
 /// A callback that receives the result of writing a snapshot. It runs on the writing thread.
-pub type Written = Box<dyn FnOnce(Result<Manifest, SnapshotError>) + Send>;
+pub(crate) type Written = Box<dyn FnOnce(Result<Manifest, SnapshotError>) + Send>;
 
 /// A snapshot stored on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]

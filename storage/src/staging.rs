@@ -41,7 +41,7 @@ const PART_TABLES: u64 = 32;
 
 /// The key in `Family::KvMeta` whose value is the name of the app that owns the state. A replacement
 /// preserves this key.
-pub const OWNER: &[u8] = b"app";
+pub(crate) const OWNER: &[u8] = b"app";
 
 /// A handle to a store's staging area. Clones share the same area.
 #[derive(Clone)]

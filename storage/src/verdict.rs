@@ -36,7 +36,7 @@ pub enum Decision {
 
 /// Returns `true` if `height` is inside the verdict window that ends at `tip`.
 #[must_use]
-pub const fn in_window(tip: Height, height: Height) -> bool {
+pub(crate) const fn in_window(tip: Height, height: Height) -> bool {
     height.0 <= tip.0 && tip.0 - height.0 < WINDOW
 }
 
@@ -71,7 +71,7 @@ pub fn forced(decision: Decision, before: ForcedPosition, after: ForcedPosition)
 /// Like [`block`], but for a block that a full node receives. The block may have the same timestamp as its
 /// parent, because ev-node allows that.
 #[must_use]
-pub fn followed(
+pub(crate) fn followed(
     genesis: &Genesis,
     tip: &Tip,
     existing: Option<Tip>,
@@ -83,7 +83,7 @@ pub fn followed(
 
 /// Like [`followed`], but checks only the header. Used by light nodes.
 #[must_use]
-pub fn followed_header(genesis: &Genesis, tip: &Tip, header: &Header, hash: Hash) -> Decision {
+pub(crate) fn followed_header(genesis: &Genesis, tip: &Tip, header: &Header, hash: Hash) -> Decision {
     match refusal_of_header(genesis, tip, header, TimeRule::NonDecreasing) {
         None => Decision::Commit(Tip { height: header.height, hash, time: header.time, term: Term(0) }),
         Some(refusal) => Decision::Refuse(refusal),

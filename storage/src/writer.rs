@@ -375,7 +375,7 @@ impl Writer {
     /// # Errors
     ///
     /// Returns an error if the device fails or the data is corrupt.
-    pub fn whole_head(&self) -> Result<Option<Head>, StoreError> {
+    pub(crate) fn whole_head(&self) -> Result<Option<Head>, StoreError> {
         let _lock = self.inner.chain_lock.lock();
         let Some(stored) = self.current_head()? else { return Ok(None) };
         let shared_queue = self.inner.chain.read().shared_queue.contents();
@@ -604,7 +604,7 @@ impl Writer {
     /// # Errors
     ///
     /// Returns an error if the signature is for a different header or the store fails.
-    pub async fn note_signature(&self, signature: &HeaderSignature) -> Result<(), BackfillError> {
+    pub(crate) async fn note_signature(&self, signature: &HeaderSignature) -> Result<(), BackfillError> {
         let inner = &*self.inner;
         let _maintenance = inner.maintenance_lock.lock().await;
         let HeaderSignature { height, hash, .. } = *signature;

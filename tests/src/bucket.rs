@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::retention::archive::{Archive, ColdObject, HEAD, Head, NEWEST, Objects};
+use baton_actors::retention::archive::{Archive, HEAD, Head, NEWEST};
 use baton_actors::retention::archiver::{Metrics, Retention, Setup};
+use baton_ports::archive::{ColdObject, Objects};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -106,7 +107,7 @@ impl Objects for Bucket {
         self.round_trip().await?;
         let Some(object) = self.lock().objects.get(name).cloned() else { return Ok(None) };
         if self.lock().cold.contains(name) {
-            return Err(io::Error::other(ColdObject::default()));
+            return Err(io::Error::other(ColdObject));
         }
         if object.len() > max_bytes { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(Some(object)) }
     }

@@ -11,10 +11,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::availability::da::{DaLayer, Proof};
 use baton_messages::chain::{DaHeaderEnvelope, SignedData};
 use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash, Height, Timestamp};
+use baton_ports::da::{DaLayer, Proof};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use uuid::Uuid;

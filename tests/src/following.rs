@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use actix::{Actor, Context, Handler};
 use baton_actors::availability::da;
-use baton_actors::availability::da::DaLayer;
 use baton_actors::execution::engine;
 use baton_actors::execution::syncer::follow::forced;
 use baton_actors::execution::syncer::{self, Restore, follow};
@@ -22,6 +21,7 @@ use baton_messages::follow::{GetObserverView, GetSyncView, ObserverView, SyncVie
 use baton_messages::p2p::PeerId;
 use baton_messages::supervisor::IntegrityStop;
 use baton_messages::types::{Height, Timestamp, Tip};
+use baton_ports::da::DaLayer;
 use baton_ports::world::World;
 use baton_storage::{Reader, Snapshots, Store};
 use baton_wiring::following::{Following, FullNode, Metrics, OnOmission, Parts, ReadArchive, Settings};

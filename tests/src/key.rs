@@ -12,17 +12,16 @@ mod service;
 
 use std::fmt;
 
-use baton_actors::signing::signer::key::{Key, KeyFailure};
 use baton_messages::types::Hash;
 use baton_messages::wire::keys::vouch;
+use baton_ports::key::{Key, KeyFailure};
 use bytes::Bytes;
 use curve25519_dalek::{EdwardsPoint, Scalar};
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
-use sha2::{Digest, Sha512};
-
 pub use plan::{KeyPlan, Keys, Rotation};
 pub(crate) use rotating::rotating;
 pub use service::{KeyFault, KeyService};
+use sha2::{Digest, Sha512};
 
 /// A signing key derived from a seed.
 #[derive(Clone)]
@@ -74,7 +73,7 @@ impl Key for SimKey {
 
 #[cfg(test)]
 mod tests {
-    use baton_actors::signing::signer::key::FileKey;
+    use baton_ports::key::FileKey;
 
     use super::*;
 

@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::following::p2p::{self, Parts};
+use baton_actors::following::p2p;
 use baton_messages::chain::Signer;
 use baton_messages::p2p::{PeerId, Verdict};
 use baton_messages::snapshot::{SnapshotAnswer, SnapshotRequest};
 use baton_messages::wire::exchange::{HeaderRequest, HeaderResponse};
 use baton_messages::wire::p2p::Service;
+use baton_ports::p2p::Parts;
 use baton_ports::p2p::network::{AskFailure, AskId, Command, Event, Network, Overloaded, Token};
 use baton_transport::p2p::DEAD_CONNECTION_TIMEOUT;
 use bytes::Bytes;

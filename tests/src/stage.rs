@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use baton_actors::production::executor::build;
 use baton_messages::chain::{Block, Signer};
 use baton_messages::command::{BlockEntry, Command, ForcedPosition, HeaderSignature, Verdict};
 use baton_messages::raft::Committed;
 use baton_messages::types::{Grant, Height, LogIndex, Member, MemberId, StateRoot, Term, Timestamp, Tip, Tx};
+use baton_ports::build;
 use baton_storage::raft_types::{Entry, Membership, Payload, log_id};
 use baton_storage::{Reader, Store, Writer};
 use bytes::Bytes;

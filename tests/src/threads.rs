@@ -17,10 +17,10 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::task::Poll;
 use std::time::Duration;
 
-use baton_actors::production::executor::build;
 use baton_messages::chain::Block;
 use baton_messages::command::{BlockEntry, Command, ForcedPosition};
 use baton_messages::types::{StateRoot, Term, Tx};
+use baton_ports::build;
 use baton_storage::memory::{Disk, Effect, EffectOutcome, Hook, Keep};
 use baton_storage::raft_types::{Entry, LogId, Payload, log_id};
 use baton_storage::{Completion, Head, LogStore, OpenOptions, Store, StoreError, TypeConfig};

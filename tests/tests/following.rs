@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use baton_actors::execution::syncer::follow::forks;
 use baton_actors::following::candidates::Limits;
-use baton_actors::signing::signer::key::Key;
 use baton_messages::chain::{
     Block, DaHeaderEnvelope, Data, Header, LegacyHeaderFields, Metadata, SignedData, SignedHeader, Signer,
 };
@@ -13,6 +12,7 @@ use baton_messages::da::{Blob, Namespace};
 use baton_messages::follow::{Candidate, DaRead, Offer, Origin, Piece, PieceStatus, Taken};
 use baton_messages::p2p::{Gossiped, Item, PeerId, Verdict};
 use baton_messages::types::{DaHeight, Height, StateRoot, Timestamp, Tx};
+use baton_ports::key::Key;
 use baton_storage::memory::Keep;
 use bytes::Bytes;
 use sim::{

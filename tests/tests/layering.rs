@@ -216,8 +216,7 @@ fn modules_form_no_new_import_cycle() {
 
 #[test]
 fn no_module_imports_another_actor() {
-    let mut sources = read_modules("actors", "");
-    sources.retain(|source| source.module != "released_paths");
+    let sources = read_modules("actors", "");
     let with_actor = sources.iter().filter(|source| source.code.contains("Actor for "));
     let actors: BTreeSet<_> = with_actor.map(|source| unit(&source.module)).collect();
     assert!(!actors.contains("consensus/members"), "the Raft actor's code belongs in raft/");

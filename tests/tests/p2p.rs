@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr};
-use baton_actors::following::p2p::{Config, Links, Metrics, P2p};
+use baton_actors::following::p2p::{Links, Metrics, P2p};
 use baton_messages::chain::{Block, LegacyHeaderFields, P2pData, P2pSignedHeader, SignedHeader, Signer};
 use baton_messages::command::{Command, HeaderSignature};
 use baton_messages::p2p::{
@@ -15,6 +15,7 @@ use baton_messages::raft::LeadershipChanged;
 use baton_messages::types::{Grant, Height, Role, Term, Timestamp, Tx};
 use baton_messages::wire::exchange::{HeaderRequest, HeaderResponse};
 use baton_messages::wire::p2p::{MAX_PUBSUB_RPC, MAX_TXS, Service};
+use baton_ports::p2p::Config;
 use baton_ports::p2p::network::AskFailure;
 use baton_ports::world::{Clock, World};
 use bytes::Bytes;

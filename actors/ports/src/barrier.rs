@@ -115,7 +115,7 @@ impl Reads {
 
     /// Returns the guarantee that a read has if it begins now.
     #[must_use]
-    pub fn mode(&self) -> ReadMode {
+    pub(crate) fn mode(&self) -> ReadMode {
         if self.0.is_some() { ReadMode::Consistent } else { ReadMode::Local }
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use baton_messages::reason::{Effect, Kind};
+use baton_messages::reason::Kind;
 
 /// Lower bound for the time without a message after which a member is silent.
 pub const MIN_SILENCE: Duration = Duration::from_secs(1);
@@ -96,13 +96,5 @@ impl Part {
             Self::Witness => Kind::Witness,
             Self::Vote => Kind::Vote,
         }
-    }
-
-    /// Returns whether a problem with this component ends a grant.
-    ///
-    /// With the other problems, the leader keeps producing until it can hand off to a healthier member.
-    #[must_use]
-    pub const fn ends_grant(self) -> bool {
-        self.kind().has(Effect::Stops)
     }
 }

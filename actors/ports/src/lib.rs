@@ -3,6 +3,8 @@
 //! Engines, transports, signers and servers depend on this crate, never on the actors, so a change in an actor does
 //! not rebuild them. `baton-actors` re-exports these items beside the actors that use them.
 
+#![warn(unreachable_pub)]
+
 pub mod address;
 pub mod archive;
 pub mod backoff;

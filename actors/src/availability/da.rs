@@ -22,8 +22,8 @@ use baton_messages::da_deadline::time_of;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::ReasonsFound;
 use baton_messages::types::{DaHeight, Grant, Term};
-pub use baton_ports::da::signer::TxTracker;
-pub use baton_ports::da::{DaLayer, Proof, credentials, json};
+use baton_ports::da::signer::TxTracker;
+use baton_ports::da::{DaLayer, Proof, credentials, json};
 use baton_storage::Reader;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -74,14 +74,14 @@ impl Default for Config {
 
 /// The label of the request metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct RequestLabels {
+pub(crate) struct RequestLabels {
     /// `submit`, `get_all` or `head`.
     pub request: &'static str,
 }
 
 /// The label of the failure metric.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct FailureLabels {
+pub(crate) struct FailureLabels {
     /// `submit`, `get_all` or `head`.
     pub request: &'static str,
     /// [`DaError::reason`].

@@ -24,7 +24,7 @@ pub fn bytes_in_time(epoch: u64, submission: usize) -> usize {
 
 /// The sizes of the blobs that are not on DA yet, cached so that each block is measured once.
 #[derive(Clone, Debug, Default)]
-pub struct PendingSizes {
+pub(crate) struct PendingSizes {
     counted: Height,
     sizes: VecDeque<(Height, usize)>,
     bytes: usize,
@@ -32,7 +32,7 @@ pub struct PendingSizes {
 
 impl PendingSizes {
     /// Drops the blocks up to `done`, which are on DA. Returns the next height to measure.
-    pub fn settle(&mut self, done: Height) -> Height {
+    pub(crate) fn settle(&mut self, done: Height) -> Height {
         while self.sizes.front().is_some_and(|(height, _)| *height <= done) {
             let (_, size) = self.sizes.pop_front().expect("the front was looked at");
             self.bytes -= size;
@@ -42,7 +42,7 @@ impl PendingSizes {
     }
 
     /// Adds the next block. `size` is `None` if the block has no blob.
-    pub fn count(&mut self, height: Height, size: Option<usize>) {
+    pub(crate) fn count(&mut self, height: Height, size: Option<usize>) {
         self.counted = height;
         if let Some(size) = size {
             self.sizes.push_back((height, size));
@@ -52,7 +52,7 @@ impl PendingSizes {
 
     /// Returns the number and total size of the measured blobs that are not on DA.
     #[must_use]
-    pub fn waiting(&self) -> (usize, usize) {
+    pub(crate) fn waiting(&self) -> (usize, usize) {
         (self.sizes.len(), self.bytes)
     }
 }

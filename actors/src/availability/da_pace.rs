@@ -9,7 +9,7 @@ const MIN_SAMPLE_BLOCKS: u64 = 20;
 
 /// Block time estimator. Tolerates gaps between headers and headers that arrive out of order.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct BlockTimeEstimator {
+pub(crate) struct BlockTimeEstimator {
     /// The header at which the current measurement began.
     from: Option<DaHead>,
     measured: Option<Duration>,
@@ -17,7 +17,7 @@ pub struct BlockTimeEstimator {
 
 impl BlockTimeEstimator {
     /// Records a header. Returns the block time if the header completes a measurement.
-    pub fn observe(&mut self, head: DaHead) -> Option<Duration> {
+    pub(crate) fn observe(&mut self, head: DaHead) -> Option<Duration> {
         // Restart the measurement if the header has no time, or if its height or time is below that of the
         // measurement's first header. This can happen after a switch to another chain or DA node.
         if head.time.0 == 0 {
@@ -40,7 +40,7 @@ impl BlockTimeEstimator {
 
     /// Returns the last measured block time.
     #[must_use]
-    pub const fn block_time(&self) -> Option<Duration> {
+    pub(crate) const fn block_time(&self) -> Option<Duration> {
         self.measured
     }
 }

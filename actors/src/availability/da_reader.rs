@@ -34,7 +34,7 @@ const SERIAL_BLOCKS: u64 = 64;
 
 pub(crate) type DaBlock = (DaHeight, Vec<Blob>);
 /// Heights, each with its blobs or its gap.
-pub type Blocks<'a> = LocalBoxStream<'a, (DaHeight, Result<Vec<Blob>, DaError>)>;
+pub(crate) type Blocks<'a> = LocalBoxStream<'a, (DaHeight, Result<Vec<Blob>, DaError>)>;
 
 #[derive(Clone)]
 enum Source<'a> {

@@ -131,14 +131,14 @@ pub struct Links {
 
 /// The label of the failure metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct FailureLabel {
+pub(crate) struct FailureLabel {
     /// The cause of the failure. Uses ev-node's label value if there is one.
     pub reason: &'static str,
 }
 
 /// The label of the batch metric.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct BatchLabel {
+pub(crate) struct BatchLabel {
     /// The reason why the batch became due, from [`Reason::name`].
     pub reason: &'static str,
 }

@@ -23,7 +23,7 @@ const MAX_EDGE_BLOCKS: u64 = 4_500;
 /// # Errors
 ///
 /// Returns any other error of `read`.
-pub async fn find<T>(
+pub(crate) async fn find<T>(
     DaHeight(mut pruned): DaHeight,
     last: DaHeight,
     read: impl AsyncFn(DaHeight) -> Result<T, DaError>,

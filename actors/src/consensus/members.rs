@@ -10,7 +10,7 @@ pub mod denial;
 pub(crate) mod disk_rollback;
 pub(crate) mod disk_space;
 pub(crate) mod floor;
-pub mod head_parts;
+pub(crate) mod head_parts;
 pub mod history;
 pub(crate) mod legacy;
 pub(crate) mod links;
@@ -30,5 +30,5 @@ pub mod validate;
 pub(crate) mod voter;
 pub mod wire;
 
-pub use baton_ports::transport;
+use baton_ports::transport;
 pub use record::fence;

@@ -67,28 +67,28 @@ use baton_messages::report::DaReported;
 use baton_messages::sequencer::CountAccepted;
 use baton_messages::supervisor::{IntegrityStop, Shutdown};
 use baton_messages::types::{Hash, LogIndex, Member, MemberId, Term};
+pub use baton_ports::transport;
+use baton_ports::transport::Transport;
 use baton_storage::backend::StoreError;
 use baton_storage::raft_types::TypeConfig;
 use baton_storage::{OpenError, Snapshots, Store};
-use openraft::async_runtime::WatchReceiver;
-use openraft::errors::Fatal;
-use tracing::{debug, error, warn};
-use uuid::Uuid;
-
-pub use crate::consensus::members::{admit, metrics, removal, transport, validate, wire};
 pub use bootstrap::{Bootstrap, Peer};
 pub use metrics::Metrics;
+use network::{Network, Pulse};
+use notify::role;
+use opening::{open, released};
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::Fatal;
 pub use setup::{DaReads, Setup, TipVerifierLinks};
 pub use silence::silence_limit;
+use tracing::{debug, error, warn};
+use uuid::Uuid;
 
 use crate::consensus::members::process_voter::Calls;
 use crate::consensus::members::record::link::RecordLink;
 use crate::consensus::members::services::{Load, Registered, Services};
 use crate::consensus::members::shared::{ClusterState, Openraft, Times};
-use crate::consensus::members::transport::Transport;
-use network::{Network, Pulse};
-use notify::role;
-use opening::{open, released};
+pub use crate::consensus::members::{admit, metrics, removal, validate, wire};
 
 /// Raft settings. The node checks that the durations are consistent with each other when it validates its
 /// configuration.

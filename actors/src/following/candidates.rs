@@ -64,7 +64,7 @@ struct DataAt {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum InsertOutcome {
+pub(crate) enum InsertOutcome {
     New,
     /// The piece was already buffered.
     Known,
@@ -80,7 +80,7 @@ pub enum InsertOutcome {
 
 /// A block whose header and data are both available.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ready {
+pub(crate) struct Ready {
     pub signed: Arc<SignedHeader>,
     pub hash: Hash,
     pub data: Arc<Data>,
@@ -115,7 +115,7 @@ struct Early {
 }
 
 #[derive(Debug)]
-pub struct Candidates {
+pub(crate) struct Candidates {
     limits: Limits,
     headers: BTreeMap<Height, HeaderAt>,
     data: BTreeMap<Height, Vec<DataAt>>,
@@ -133,7 +133,7 @@ impl Candidates {
     }
 
     #[must_use]
-    pub const fn new(limits: Limits) -> Self {
+    pub(crate) const fn new(limits: Limits) -> Self {
         Self {
             limits,
             headers: BTreeMap::new(),
@@ -147,19 +147,19 @@ impl Candidates {
 
     /// Returns whether the header with this height and hash is buffered.
     #[must_use]
-    pub fn knows(&self, height: Height, hash: Hash) -> bool {
+    pub(crate) fn knows(&self, height: Height, hash: Hash) -> bool {
         self.headers.get(&height).is_some_and(|known| known.hash == hash)
     }
 
     /// Returns whether any header is buffered at this height.
     #[must_use]
-    pub fn has_header(&self, height: Height) -> bool {
+    pub(crate) fn has_header(&self, height: Height) -> bool {
         self.headers.contains_key(&height)
     }
 
     /// Returns the buffered header at this height, with its hash and origin.
     #[must_use]
-    pub fn header_of(&self, height: Height) -> Option<(Arc<SignedHeader>, Hash, Origin)> {
+    pub(crate) fn header_of(&self, height: Height) -> Option<(Arc<SignedHeader>, Hash, Origin)> {
         let header = self.headers.get(&height)?;
         Some((header.signed.clone(), header.hash, header.from.clone()))
     }
@@ -179,30 +179,31 @@ impl Candidates {
 
     /// Returns the number of buffered pieces.
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.headers.len() + self.data.values().map(Vec::len).sum::<usize>()
     }
 
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_empty(&self) -> bool {
         self.headers.is_empty() && self.data.is_empty()
     }
 
     /// Returns the size of the buffered pieces, in bytes.
     #[must_use]
-    pub const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// Returns whether the buffer is at least half full. If so, a busy syncer delays its replies to the
     /// actors that send pieces, which slows them down.
     #[must_use]
-    pub fn is_half_full(&self) -> bool {
+    pub(crate) fn is_half_full(&self) -> bool {
         self.bytes >= self.limits.bytes / 2 || self.headers.len() as u64 >= self.limits.ahead / 2
     }
 
     /// Adds a validated header above the tip.
-    pub fn header(
+    pub(crate) fn header(
         &mut self,
         tip: Height,
         signed: Arc<SignedHeader>,
@@ -244,7 +245,7 @@ impl Candidates {
     }
 
     /// Marks the buffered header at this height as signed in the legacy encoding.
-    pub fn may_have_a_twin(&mut self, height: Height) {
+    pub(crate) fn may_have_a_twin(&mut self, height: Height) {
         if let Some(header) = self.headers.get_mut(&height) {
             header.may_have_a_twin = header.signed.header.twin().is_some();
         }
@@ -254,7 +255,7 @@ impl Candidates {
     ///
     /// If the child header references the twin, the twin replaces the buffered header. Returns `false` if the
     /// header may have a twin and its child is not buffered yet.
-    pub fn settle(&mut self, height: Height) -> bool {
+    pub(crate) fn settle(&mut self, height: Height) -> bool {
         let above =
             self.headers.get(&height.next()).map(|above| above.signed.header.last_header_hash.clone());
         let Some(header) = self.headers.get_mut(&height).filter(|header| header.may_have_a_twin) else {
@@ -280,7 +281,7 @@ impl Candidates {
     }
 
     /// Adds block data above the tip. Data from DA must have the proposer's signature.
-    pub fn data(
+    pub(crate) fn data(
         &mut self,
         tip: Height,
         height: Height,
@@ -361,7 +362,7 @@ impl Candidates {
     ///
     /// Returns the origins of the dropped data, so that the caller can report them. Origins of empty data are
     /// omitted, because an honest node may have derived that data from the header.
-    pub fn drop_unlinked(&mut self, height: Height, last_data_hash: &Bytes) -> Vec<Origin> {
+    pub(crate) fn drop_unlinked(&mut self, height: Height, last_data_hash: &Bytes) -> Vec<Origin> {
         let unlinked =
             self.remove_data(height, |data| data.da.is_none() && !links(&data.data, last_data_hash));
         unlinked.into_iter().filter(|data| !data.data.txs.is_empty()).map(|data| data.from).collect()
@@ -372,7 +373,7 @@ impl Candidates {
     /// `last_data_hash` is the hash of the previous block's data. Data that references this hash is
     /// preferred. Other data is accepted only if the proposer has signed it.
     #[must_use]
-    pub fn ready(&self, height: Height, last_data_hash: &Bytes) -> Option<Ready> {
+    pub(crate) fn ready(&self, height: Height, last_data_hash: &Bytes) -> Option<Ready> {
         let header = self.headers.get(&height)?;
         let HeaderAt { signed, hash, from, da, .. } = header;
         let ready = |data: Arc<Data>, data_from: &Origin, data_da| Ready {
@@ -405,7 +406,7 @@ impl Candidates {
     /// Like [`Self::ready`], but for use when the previous data hash is unknown. Accepts any data that
     /// matches the header's commitment.
     #[must_use]
-    pub fn ready_unlinked(&self, height: Height) -> Option<Ready> {
+    pub(crate) fn ready_unlinked(&self, height: Height) -> Option<Ready> {
         let waiting = self.data.get(&height)?;
         // Prefer data that the proposer has signed, then other data from DA.
         let waiting = waiting.iter().min_by_key(|data| (!data.is_signed, data.da.is_none()))?;
@@ -416,7 +417,7 @@ impl Candidates {
     /// Like [`Self::ready`], but takes the transactions of any data from DA, and sets the link to `last_data_hash`.
     /// Copies with false links then cannot displace the real data.
     #[must_use]
-    pub fn ready_relinked(&self, height: Height, last_data_hash: &Bytes) -> Option<Ready> {
+    pub(crate) fn ready_relinked(&self, height: Height, last_data_hash: &Bytes) -> Option<Ready> {
         let mut ready = self.ready_unlinked(height).filter(|ready| ready.data_da.is_some())?;
         Arc::make_mut(&mut ready.data).metadata.as_mut()?.last_data_hash = last_data_hash.clone();
         Some(ready)
@@ -449,7 +450,7 @@ impl Candidates {
 
     /// Removes all pieces but the peers' data, which relies on no key. Returns the lowest DA height of the pieces that
     /// were removed or dropped.
-    pub fn retire(&mut self) -> Option<DaHeight> {
+    pub(crate) fn retire(&mut self) -> Option<DaHeight> {
         let lowest = self.lowest_da();
         let mut data = std::mem::take(&mut self.data);
         data.retain(|_, waiting| {
@@ -462,7 +463,7 @@ impl Candidates {
     }
 
     /// Removes all pieces up to and including the new tip.
-    pub fn passed(&mut self, tip: Height) {
+    pub(crate) fn passed(&mut self, tip: Height) {
         while self.headers.first_key_value().is_some_and(|(height, _)| *height <= tip) {
             if let Some((_, header)) = self.headers.pop_first() {
                 self.forget_header(&header);
@@ -478,14 +479,14 @@ impl Candidates {
     }
 
     /// Removes an invalid header, which makes room for the valid header at this height.
-    pub fn reject(&mut self, height: Height) {
+    pub(crate) fn reject(&mut self, height: Height) {
         if let Some(header) = self.headers.remove(&height) {
             self.forget_header(&header);
         }
     }
 
     /// Removes the data from this origin, because it does not match the header.
-    pub fn reject_data(&mut self, height: Height, from: &Origin) {
+    pub(crate) fn reject_data(&mut self, height: Height, from: &Origin) {
         self.remove_data(height, |data| data.from == *from);
     }
 
@@ -503,7 +504,7 @@ impl Candidates {
     }
 
     /// Records that a piece did not fit. A piece from DA is read again later.
-    pub fn drop_it(&mut self, height: Height, from: &Origin) -> InsertOutcome {
+    pub(crate) fn drop_it(&mut self, height: Height, from: &Origin) -> InsertOutcome {
         if let Some(da) = from.da() {
             let now = self.dropped.get_or_insert(Dropped { height, da });
             now.height = now.height.min(height);
@@ -513,7 +514,7 @@ impl Candidates {
     }
 
     /// Records that a piece above the tip has a timestamp ahead of the local clock.
-    pub fn not_yet(&mut self, height: Height, time: Timestamp, from: &Origin) {
+    pub(crate) fn not_yet(&mut self, height: Height, time: Timestamp, from: &Origin) {
         let Some(da) = from.da() else { return };
         let early = self.early.get_or_insert(Early { height, da, time });
         early.height = early.height.min(height);
@@ -531,13 +532,18 @@ impl Candidates {
     ///
     /// `nothing_above` means that no stored block is still waiting for one of its pieces to appear at a later
     /// DA height.
-    pub fn reread_early(&mut self, tip: Height, nothing_above: bool, now: Timestamp) -> Option<DaHeight> {
+    pub(crate) fn reread_early(
+        &mut self,
+        tip: Height,
+        nothing_above: bool,
+        now: Timestamp,
+    ) -> Option<DaHeight> {
         let is_due = |early: &mut Early| early.time <= now || (nothing_above && early.height <= tip.next());
         self.early.take_if(is_due).map(|early| early.da)
     }
 
     /// Returns the DA height from which to reread dropped pieces, once the next block needs one of them.
-    pub fn reread(&mut self, tip: Height) -> Option<DaHeight> {
+    pub(crate) fn reread(&mut self, tip: Height) -> Option<DaHeight> {
         let next = tip.next();
         let header = self.headers.get(&next);
         // If the next header may have a twin, its child is needed too. The child's parent hash selects the
@@ -553,7 +559,7 @@ impl Candidates {
 
     /// Returns the lowest DA height of any piece that is buffered, was dropped, or arrived too early.
     #[must_use]
-    pub fn lowest_da(&self) -> Option<DaHeight> {
+    pub(crate) fn lowest_da(&self) -> Option<DaHeight> {
         let waiting = self.places.first_key_value().map(|(da, _)| *da);
         let dropped = self.dropped.map(|dropped| dropped.da);
         waiting.into_iter().chain(dropped).chain(self.early.map(|early| early.da)).min()

@@ -23,7 +23,7 @@ struct Mark {
 }
 
 #[derive(Debug, Default)]
-pub struct CatchUp {
+pub(crate) struct CatchUp {
     began: Option<Mark>,
     /// The starts of the previous and the current rate window.
     marks: Option<(Mark, Mark)>,
@@ -32,7 +32,7 @@ pub struct CatchUp {
 
 /// A transition of the catch-up state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Change {
+pub(crate) enum Change {
     None,
     Began,
     /// The catch-up finished. Contains the number of synced blocks and the elapsed time.
@@ -42,13 +42,13 @@ pub enum Change {
 impl Change {
     /// Returns the rate of a finished catch-up, in blocks per second.
     #[must_use]
-    pub fn rate(blocks: u64, spent: Duration) -> u64 {
+    pub(crate) fn rate(blocks: u64, spent: Duration) -> u64 {
         to_whole(as_float(blocks) / spent.as_secs_f64().max(0.001))
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trigger {
+pub(crate) enum Trigger {
     /// The periodic update. A node that is still behind at this point starts a catch-up.
     Now,
     /// Blocks were received or stored. Such an update starts a catch-up only if the node is far behind. A
@@ -58,7 +58,7 @@ pub enum Trigger {
 
 impl CatchUp {
     /// Updates the tracker with the node's current position. `now` is the time since any fixed instant.
-    pub fn look(
+    pub(crate) fn look(
         &mut self,
         trigger: Trigger,
         now: Duration,
@@ -118,13 +118,13 @@ impl CatchUp {
 
     /// Returns whether a catch-up is in progress.
     #[must_use]
-    pub const fn is_on(&self) -> bool {
+    pub(crate) const fn is_on(&self) -> bool {
         self.began.is_some()
     }
 
     /// Returns the remaining work, or `None` if the node has caught up.
     #[must_use]
-    pub const fn view(&self) -> Option<CatchUpView> {
+    pub(crate) const fn view(&self) -> Option<CatchUpView> {
         self.view
     }
 }

@@ -93,7 +93,7 @@ pub struct Links {
 
 /// The label of the blob metric.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct Kind {
+pub(crate) struct Kind {
     /// `header`, `data`, or the reason why the blob was ignored.
     pub kind: &'static str,
 }

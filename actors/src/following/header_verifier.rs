@@ -49,11 +49,11 @@ mod tests {
     use baton_messages::chain::{Header, SignedHeader, Signer};
     use baton_messages::types::{Height, Timestamp};
     use baton_messages::wire::validate::Invalid;
+    use baton_ports::key::{FileKey, Key};
     use baton_ports::world::Clock;
     use bytes::Bytes;
 
     use super::*;
-    use crate::signing::signer::key::{FileKey, Key};
 
     struct FixedClock;
 

@@ -21,7 +21,7 @@ struct SeenAt {
 
 /// Stored blocks that were seen on DA but are not yet recorded as included.
 #[derive(Debug)]
-pub struct Inclusion {
+pub(crate) struct Inclusion {
     most: usize,
     seen: BTreeMap<Height, SeenAt>,
     /// The lowest DA height at which a header or data was skipped because the tracker was full.
@@ -31,7 +31,7 @@ pub struct Inclusion {
 impl Inclusion {
     /// Creates a tracker for at most `most` blocks.
     #[must_use]
-    pub const fn new(most: usize) -> Self {
+    pub(crate) const fn new(most: usize) -> Self {
         Self { most, seen: BTreeMap::new(), refused: None }
     }
 
@@ -39,7 +39,7 @@ impl Inclusion {
     ///
     /// If the tracker is full, it skips its highest block, and returns `false` if that is this one. Once there is
     /// room again, [`Self::reread`] returns the DA height of the skipped blobs.
-    pub fn saw(&mut self, lane: Lane, height: Height, at: DaHeight, empty: bool) -> bool {
+    pub(crate) fn saw(&mut self, lane: Lane, height: Height, at: DaHeight, empty: bool) -> bool {
         if self.seen.len() >= self.most && !self.seen.contains_key(&height) {
             // Only the lowest block can drain the tracker, so a lower block displaces a higher one.
             let Some(highest) = self.seen.last_entry().filter(|highest| *highest.key() > height) else {
@@ -68,7 +68,7 @@ impl Inclusion {
 
     /// Removes the next blocks that are complete on DA, and returns the commands that record their inclusion.
     /// Stops at the first incomplete block, or after height `up_to`.
-    pub fn take(&mut self, progress: &DaProgress, up_to: Height) -> Vec<Command> {
+    pub(crate) fn take(&mut self, progress: &DaProgress, up_to: Height) -> Vec<Command> {
         let mut commands = vec![];
         let mut headers = progress.headers;
         let mut data = progress.data;
@@ -167,7 +167,7 @@ impl Inclusion {
 
     /// Returns the DA height at which a block is complete, or `None` if its header or data has not been seen.
     #[must_use]
-    pub fn place(&self, height: Height) -> Option<DaHeight> {
+    pub(crate) fn place(&self, height: Height) -> Option<DaHeight> {
         let places = self.seen.get(&height)?;
         let header = places.header?;
         places.data.or_else(|| places.empty.then_some(header)).map(|data| data.max(header))
@@ -175,13 +175,13 @@ impl Inclusion {
 
     /// Returns whether a block's header was seen on DA, but not the data that it needs.
     #[must_use]
-    pub fn lacks_data(&self, height: Height) -> bool {
+    pub(crate) fn lacks_data(&self, height: Height) -> bool {
         self.seen.get(&height).is_some_and(|places| places.data.is_none() && !places.empty)
     }
 
     /// Returns the lowest DA height of any header or data whose inclusion is not yet recorded.
     #[must_use]
-    pub fn lowest_da(&self) -> Option<DaHeight> {
+    pub(crate) fn lowest_da(&self) -> Option<DaHeight> {
         // Blocks are roughly in order on DA, so checking the first entries is enough.
         let places = |places: &SeenAt| places.header.into_iter().chain(places.data);
         self.seen
@@ -194,7 +194,7 @@ impl Inclusion {
     }
 
     /// Returns the DA height from which to reread skipped blobs, once the tracker is at most half full.
-    pub fn reread(&mut self) -> Option<DaHeight> {
+    pub(crate) fn reread(&mut self) -> Option<DaHeight> {
         if self.seen.len() <= self.most / 2 { self.refused.take() } else { None }
     }
 }

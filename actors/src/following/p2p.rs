@@ -10,7 +10,7 @@
 //! [`network::Network`].
 
 pub mod answers;
-pub mod dialling;
+pub(crate) mod dialling;
 mod fetching;
 mod handlers;
 pub mod intake;

@@ -74,7 +74,7 @@ impl Child {
     }
 
     /// Notifies the child that the cause of its pause may have ended.
-    pub fn check_again(&self, message: CheckAgain) {
+    pub(crate) fn check_again(&self, message: CheckAgain) {
         if let Some(check) = &self.check {
             check.do_send(message);
         }
@@ -94,7 +94,7 @@ impl Child {
 
     /// Returns whether the child has terminated or a stop has been requested.
     #[must_use]
-    pub fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.stop.as_ref().is_none_or(oneshot::Sender::is_closed)
     }
 
@@ -110,7 +110,7 @@ impl Child {
     ///
     /// Returns the child if it has not terminated within `limit`. The stop request remains in effect, and the
     /// caller can wait again.
-    pub async fn stop_within(mut self, limit: Duration) -> Result<(), Self> {
+    pub(crate) async fn stop_within(mut self, limit: Duration) -> Result<(), Self> {
         self.request_stop();
         match tokio::time::timeout(limit, &mut self.done).await {
             Ok(_) => Ok(()),

@@ -160,8 +160,7 @@ impl TipVerifier {
 
     /// Returns this node's report, with its block of this height or else its tip.
     fn report(&self, height: Height) -> TipReport {
-        let mut report = TipReport::default();
-        report.tip = self.reader.tip().height;
+        let mut report = TipReport { tip: self.reader.tip().height, ..TipReport::default() };
         let height = height.min(report.tip);
         report.block = self.reader.hash(height).ok().flatten().map(|hash| (height, hash));
         report.vouches = self.confirmed_at.is_some() && is_recent(self.led_at) && !self.has_diverged;
@@ -169,8 +168,7 @@ impl TipVerifier {
     }
 
     fn survey(&self, height: Height) -> impl Future<Output = Option<TipSurvey>> + use<> {
-        let mut request = SurveyTips::default();
-        request.own = self.report(height);
+        let mut request = SurveyTips { own: self.report(height) };
         let reply = self.links.survey.send(request).timeout(PATIENCE);
         async { reply.await.ok()? }
     }

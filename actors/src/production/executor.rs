@@ -44,7 +44,7 @@ use baton_messages::sequencer::CheckBacklog;
 use baton_messages::settings::Rules;
 use baton_messages::supervisor::{CheckAgain, FollowerLagged, StopProducing};
 use baton_messages::types::{Grant, Height, StateRoot};
-pub use baton_ports::build;
+use baton_ports::build;
 use baton_ports::world::World;
 use baton_storage::Reader;
 use baton_storage::backend::StoreError;
@@ -131,7 +131,7 @@ const HAND_OFF_ALLOWANCE: Duration = Duration::from_secs(1);
 
 /// Reason why a round failed to produce or execute a block.
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub(crate) enum Error {
     /// A request to another actor timed out or could not be delivered.
     #[error("no reply from the {callee}: {source}")]
     NoReply {

@@ -24,7 +24,7 @@ pub mod refusals;
 mod rounds;
 mod sharing;
 mod shutdown;
-pub mod waiters;
+pub(crate) mod waiters;
 pub mod window;
 
 use std::collections::BTreeMap;

@@ -23,15 +23,15 @@ use baton_messages::da_network::MAX_NETWORK_ID_BYTES;
 use baton_messages::genesis::Genesis;
 use baton_messages::snapshot::{MAX_SNAPSHOT_ANSWER, Offer};
 use baton_messages::types::{Hash, Height, Timestamp};
-pub use baton_ports::archive::{ColdObject, Objects};
+use baton_ports::archive::{ColdObject, Objects};
 use baton_storage::RestorePoint;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use serde::{Deserialize, Serialize};
 
-pub use self::check::{Check, Gap, Pass};
+pub use self::check::{Check, Pass};
 pub use self::later::Later;
-pub use self::run::Run;
+pub(crate) use self::run::Run;
 pub(crate) use self::run::{MAX_RUN_BLOCKS, possible_starts, run_name};
 
 /// The format version that this program writes and reads.
@@ -292,7 +292,7 @@ impl Archive {
     }
 
     /// Reads the chunk of a snapshot that has this hash.
-    pub async fn chunk(&self, height: Height, index: u32, hash: Hash) -> Result<Bytes, Error> {
+    pub(crate) async fn chunk(&self, height: Height, index: u32, hash: Hash) -> Result<Bytes, Error> {
         let name = chunk_name(height, index);
         let chunk = self.get(&name, MAX_OBJECT_BYTES).await?;
         if Hash::of(&chunk) == hash { Ok(chunk) } else { Err(Error::damaged(&name, "it has another hash")) }

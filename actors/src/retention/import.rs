@@ -89,11 +89,4 @@ impl Source {
         let snapshots = plan.snapshots.clone();
         Self { config, find, fetch, import, report: None, snapshots, completion }
     }
-
-    /// Enables reports of invalid snapshots. Use this when snapshots come from untrusted peers.
-    #[must_use]
-    pub fn reporting(mut self, report: Recipient<SnapshotRefused>) -> Self {
-        self.report = Some(report);
-        self
-    }
 }

@@ -173,7 +173,7 @@ pub struct BackfillLinks {
 
 /// Label for the cause of a failed attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct Cause {
+pub(crate) struct Cause {
     /// `no_reply`, `nobody_has_it`, `other_block` or `store`.
     pub cause: &'static str,
 }
@@ -255,7 +255,7 @@ baton_ports::debug_with!(HoldSources { is_restoring });
 
 /// Label for a holder.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct HolderLabel {
+pub(crate) struct HolderLabel {
     /// The result of [`Holder::name`].
     pub holder: &'static str,
 }

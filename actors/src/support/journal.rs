@@ -24,9 +24,7 @@ use baton_messages::raft::{Applied, BlocksApplied};
 use baton_messages::report::DaReported;
 use baton_messages::supervisor::LeadershipAudited;
 use baton_messages::types::{Height, LogIndex, MemberId, Term, Tip};
-pub use baton_ports::journal::{
-    Event, GetRecent, Leadership, Line, Lists, Now, Posted, RecentView, Takeover,
-};
+use baton_ports::journal::{Event, GetRecent, Leadership, Line, Lists, Now, Posted, RecentView, Takeover};
 use baton_storage::Reader;
 use prometheus_client::metrics::counter::Counter;
 use tracing::{error, warn};

@@ -31,7 +31,7 @@ impl LogThrottle {
     }
 
     /// Resets the throttle, so that the next reason is logged immediately.
-    pub fn is_over(&mut self) {
+    pub(crate) fn is_over(&mut self) {
         self.0 = None;
     }
 }

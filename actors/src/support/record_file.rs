@@ -163,7 +163,7 @@ fn rename_if_exists(from: &Path, to: &Path) -> io::Result<()> {
 /// # Errors
 ///
 /// Returns an error if the file cannot be read.
-pub fn tail(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
+pub(crate) fn tail(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     let mut file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(vec![]),

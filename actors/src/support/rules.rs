@@ -83,7 +83,7 @@ pub fn data(genesis: &Genesis, data: &Data, now: Timestamp) -> Result<Height, Wr
 ///
 /// Returns an error if the header does not extend the tip. Only `NotNext::Parent` and `NotNext::StateRoot`
 /// indicate a permanent failure.
-pub fn next(genesis: &Genesis, tip: &Tip, root: &StateRoot, header: &Header) -> Result<(), NotNext> {
+pub(crate) fn next(genesis: &Genesis, tip: &Tip, root: &StateRoot, header: &Header) -> Result<(), NotNext> {
     next_by(genesis, &genesis.proposer_address, tip, root, header)
 }
 
@@ -92,7 +92,7 @@ pub fn next(genesis: &Genesis, tip: &Tip, root: &StateRoot, header: &Header) -> 
 /// # Errors
 ///
 /// Fails like [`next`].
-pub fn next_by(
+pub(crate) fn next_by(
     genesis: &Genesis,
     proposer: &Bytes,
     tip: &Tip,
@@ -129,7 +129,7 @@ pub fn next_by(
 ///
 /// Returns an error if the header does not extend the tip. Only `NotNext::Parent` indicates a permanent
 /// failure.
-pub fn next_header(genesis: &Genesis, tip: &Tip, header: &Header) -> Result<(), NotNext> {
+pub(crate) fn next_header(genesis: &Genesis, tip: &Tip, header: &Header) -> Result<(), NotNext> {
     next(genesis, tip, &StateRoot(header.app_hash.clone()), header)
 }
 
@@ -144,7 +144,7 @@ pub(crate) fn is_linked(block: &Block, above: &Block) -> bool {
 
 /// Returns whether a header's data hash denotes a block without transactions.
 #[must_use]
-pub fn is_empty(data_hash: &Bytes) -> bool {
+pub(crate) fn is_empty(data_hash: &Bytes) -> bool {
     data_hash.is_empty() || *data_hash == Data::default().commitment().0[..]
 }
 
@@ -152,9 +152,9 @@ pub fn is_empty(data_hash: &Bytes) -> bool {
 mod tests {
     use baton_messages::chain::Signer;
     use baton_messages::types::{DaHeight, Hash};
+    use baton_ports::key::{FileKey, Key};
 
     use super::*;
-    use crate::signing::signer::key::{FileKey, Key};
 
     fn genesis() -> Genesis {
         Genesis {

@@ -6,11 +6,11 @@ use baton_messages::settings::Rules;
 use baton_messages::types::Hash;
 
 /// Age at which a status report no longer counts, in heartbeat intervals.
-pub const MAX_AGE_BEATS: u32 = 100;
+pub(crate) const MAX_AGE_BEATS: u32 = 100;
 
 /// The settings hash of each voter with an engine; `None` for a voter without a recent status report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Tally(pub Vec<Option<Hash>>);
+pub(crate) struct Tally(pub Vec<Option<Hash>>);
 
 impl Tally {
     fn count(&self, hash: Hash) -> usize {
@@ -19,14 +19,14 @@ impl Tally {
 
     /// Returns the hash that more than half of the voters report.
     #[must_use]
-    pub fn majority(&self) -> Option<Hash> {
+    pub(crate) fn majority(&self) -> Option<Hash> {
         self.0.iter().flatten().copied().find(|hash| self.count(*hash) * 2 > self.0.len())
     }
 
     /// Returns a hash with the rules that more than half of the voters have, for voters that differ in other
     /// settings too. `rules` looks up the rules behind a hash.
     #[must_use]
-    pub fn sharing_rules<'a>(&self, rules: impl Fn(Hash) -> Option<&'a Rules>) -> Option<Hash> {
+    pub(crate) fn sharing_rules<'a>(&self, rules: impl Fn(Hash) -> Option<&'a Rules>) -> Option<Hash> {
         let reported = || self.0.iter().flatten().copied();
         let voters_with = |wanted| reported().filter(|hash| rules(*hash) == Some(wanted)).count();
         let is_shared = |hash: &Hash| rules(*hash).is_some_and(|rules| voters_with(rules) * 2 > self.0.len());
@@ -35,7 +35,7 @@ impl Tally {
 
     /// Returns whether so many voters report `hash` that no other hash can have a majority.
     #[must_use]
-    pub fn confirms(&self, hash: Hash) -> bool {
+    pub(crate) fn confirms(&self, hash: Hash) -> bool {
         !self.0.is_empty() && self.count(hash) * 2 >= self.0.len()
     }
 }

@@ -228,7 +228,7 @@ impl From<Timestamp> for proto::Timestamp {
 
 impl proto::Timestamp {
     /// Go's zero time: the start of year 1.
-    pub const GO_ZERO: Self = Self { seconds: GO_ZERO_SECONDS, nanos: 0 };
+    pub(crate) const GO_ZERO: Self = Self { seconds: GO_ZERO_SECONDS, nanos: 0 };
 
     /// Converts to nanoseconds since the Unix epoch. Returns `None` for Go's zero time.
     ///

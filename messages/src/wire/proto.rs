@@ -13,8 +13,8 @@ use bytes::Bytes;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
+pub use self::header::Header;
 pub(super) use self::header::LegacyPayload;
-pub use self::header::{Header, MAX_LEGACY_FIELD, MAX_UNKNOWN_HEADER_BYTES};
 use super::json;
 
 /// Protocol versions.
@@ -63,7 +63,7 @@ pub struct SignedHeader {
 
 /// The blob format of the DA header namespace.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct DaHeaderEnvelope {
+pub(crate) struct DaHeaderEnvelope {
     /// As in `SignedHeader`.
     #[prost(message, optional, tag = "1")]
     pub header: Option<Header>,
@@ -80,7 +80,7 @@ pub struct DaHeaderEnvelope {
 
 /// A signed header as sent in gossip and in the exchange protocol.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct P2pSignedHeader {
+pub(crate) struct P2pSignedHeader {
     /// As in `SignedHeader`.
     #[prost(message, optional, tag = "1")]
     pub header: Option<Header>,
@@ -129,7 +129,7 @@ pub struct Data {
 
 /// Block data as sent in gossip and in the exchange protocol.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct P2pData {
+pub(crate) struct P2pData {
     /// As in `Data`.
     #[prost(message, optional, tag = "1")]
     pub metadata: Option<Metadata>,
@@ -143,7 +143,7 @@ pub struct P2pData {
 
 /// The blob format of the DA data namespace.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct SignedData {
+pub(crate) struct SignedData {
     #[prost(message, optional, tag = "1")]
     pub data: Option<Data>,
     /// Signature over the canonical encoding of `data`.

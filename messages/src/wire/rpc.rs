@@ -351,34 +351,6 @@ pub struct GetSignerInfoResponse {
     pub address: Bytes,
 }
 
-/// A request to a remote signer. ev-node defines this service but does not implement it.
-#[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct SignRequest {
-    /// The payload to sign.
-    #[prost(bytes = "bytes", tag = "1")]
-    #[serde(with = "json::bytes", skip_serializing_if = "Bytes::is_empty")]
-    pub message: Bytes,
-}
-
-/// A remote signer's signature.
-#[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct SignResponse {
-    #[prost(bytes = "bytes", tag = "1")]
-    #[serde(with = "json::bytes", skip_serializing_if = "Bytes::is_empty")]
-    pub signature: Bytes,
-}
-
-/// A remote signer's public key.
-#[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct GetPublicResponse {
-    #[prost(bytes = "bytes", tag = "1")]
-    #[serde(with = "json::bytes", skip_serializing_if = "Bytes::is_empty", alias = "public_key")]
-    pub public_key: Bytes,
-}
-
 impl P2pStoreEntry {
     /// Creates an entry for a header or for block data.
     #[must_use]

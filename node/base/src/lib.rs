@@ -3,6 +3,8 @@
 //!
 //! This crate depends on no other crate under `node/`.
 
+#![warn(unreachable_pub)]
+
 pub mod body;
 pub mod engines;
 pub mod exit;

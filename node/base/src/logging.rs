@@ -94,7 +94,7 @@ pub fn evnode_level(level: &str) -> Option<&'static str> {
 /// - libp2p logs the random identity of each temporary swarm.
 /// - The HTTP libraries log every message.
 #[must_use]
-pub fn directives(log: &Log) -> String {
+pub(crate) fn directives(log: &Log) -> String {
     let level = evnode_level(&log.level).unwrap_or(&log.level);
     let quiet = match level {
         "info" => {

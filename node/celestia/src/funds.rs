@@ -25,7 +25,7 @@ pub struct Account {
 
 /// The amount that an account can spend on fees.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Funds {
+pub(crate) struct Funds {
     pub utia: u64,
     /// The end of the fee grant, in seconds since the Unix epoch.
     pub expires: Option<i64>,
@@ -86,7 +86,7 @@ pub async fn account(
 /// # Errors
 ///
 /// Returns an error if the node fails, lags or is on another network. A missing grant is no error: its amount is zero.
-pub async fn read(
+pub(crate) async fn read(
     node: &Endpoint,
     network: &str,
     signer: &Address,

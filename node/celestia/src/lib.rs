@@ -2,6 +2,8 @@
 //!
 //! Only Baton's own packages use this one, so its items may change in any release.
 
+#![warn(unreachable_pub)]
+
 pub mod address;
 pub mod endpoint;
 pub mod fee;

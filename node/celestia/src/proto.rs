@@ -18,11 +18,11 @@ pub mod method {
 
 /// The names of the messages inside an `Any`.
 pub mod type_url {
-    pub const PAY_FOR_BLOBS: &str = "/celestia.blob.v1.MsgPayForBlobs";
-    pub const PUBLIC_KEY: &str = "/cosmos.crypto.secp256k1.PubKey";
+    pub(crate) const PAY_FOR_BLOBS: &str = "/celestia.blob.v1.MsgPayForBlobs";
+    pub(crate) const PUBLIC_KEY: &str = "/cosmos.crypto.secp256k1.PubKey";
     pub const BASIC_ALLOWANCE: &str = "/cosmos.feegrant.v1beta1.BasicAllowance";
-    pub const PERIODIC_ALLOWANCE: &str = "/cosmos.feegrant.v1beta1.PeriodicAllowance";
-    pub const ALLOWED_MSG_ALLOWANCE: &str = "/cosmos.feegrant.v1beta1.AllowedMsgAllowance";
+    pub(crate) const PERIODIC_ALLOWANCE: &str = "/cosmos.feegrant.v1beta1.PeriodicAllowance";
+    pub(crate) const ALLOWED_MSG_ALLOWANCE: &str = "/cosmos.feegrant.v1beta1.AllowedMsgAllowance";
 }
 
 /// The error codes of the codespace `sdk`.
@@ -31,9 +31,9 @@ pub mod code {
     pub const UNAUTHORIZED: u32 = 4;
     pub const INSUFFICIENT_FUNDS: u32 = 5;
     pub const UNKNOWN_ADDRESS: u32 = 9;
-    pub const INSUFFICIENT_FEE: u32 = 13;
-    pub const IN_MEMPOOL: u32 = 19;
-    pub const MEMPOOL_FULL: u32 = 20;
+    pub(crate) const INSUFFICIENT_FEE: u32 = 13;
+    pub(crate) const IN_MEMPOOL: u32 = 19;
+    pub(crate) const MEMPOOL_FULL: u32 = 20;
     pub const TX_TOO_LARGE: u32 = 21;
     pub const TIMEOUT_HEIGHT: u32 = 30;
     pub const WRONG_SEQUENCE: u32 = 32;
@@ -63,7 +63,7 @@ impl Any {
 
     /// Returns the message, if it is well-formed and has this name.
     #[must_use]
-    pub fn unpack<M: Message + Default>(&self, type_url: &str) -> Option<M> {
+    pub(crate) fn unpack<M: Message + Default>(&self, type_url: &str) -> Option<M> {
         if self.type_url == type_url { M::decode(self.value.as_slice()).ok() } else { None }
     }
 }
@@ -84,14 +84,14 @@ impl Coin {
 
     /// Returns the amount, if it is one of utia. An amount above `u64::MAX` saturates.
     #[must_use]
-    pub fn utia(&self) -> Option<u64> {
+    pub(crate) fn utia(&self) -> Option<u64> {
         let is_number = !self.amount.is_empty() && self.amount.bytes().all(|byte| byte.is_ascii_digit());
         (self.denom == DENOM && is_number).then(|| self.amount.parse().unwrap_or(u64::MAX))
     }
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct BlobTx {
+pub(crate) struct BlobTx {
     #[prost(bytes = "vec", tag = "1")]
     pub tx: Vec<u8>,
     #[prost(message, repeated, tag = "2")]
@@ -101,7 +101,7 @@ pub struct BlobTx {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct BlobProto {
+pub(crate) struct BlobProto {
     #[prost(bytes = "vec", tag = "1")]
     pub namespace_id: Vec<u8>,
     #[prost(bytes = "bytes", tag = "2")]
@@ -113,7 +113,7 @@ pub struct BlobProto {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct TxRaw {
+pub(crate) struct TxRaw {
     #[prost(bytes = "vec", tag = "1")]
     pub body: Vec<u8>,
     #[prost(bytes = "vec", tag = "2")]
@@ -123,7 +123,7 @@ pub struct TxRaw {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct SignDoc {
+pub(crate) struct SignDoc {
     #[prost(bytes = "vec", tag = "1")]
     pub body: Vec<u8>,
     #[prost(bytes = "vec", tag = "2")]
@@ -135,7 +135,7 @@ pub struct SignDoc {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct TxBody {
+pub(crate) struct TxBody {
     #[prost(message, repeated, tag = "1")]
     pub messages: Vec<Any>,
     #[prost(uint64, tag = "3")]
@@ -143,7 +143,7 @@ pub struct TxBody {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct MsgPayForBlobs {
+pub(crate) struct MsgPayForBlobs {
     #[prost(string, tag = "1")]
     pub signer: String,
     #[prost(bytes = "vec", repeated, tag = "2")]
@@ -157,7 +157,7 @@ pub struct MsgPayForBlobs {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct AuthInfo {
+pub(crate) struct AuthInfo {
     #[prost(message, repeated, tag = "1")]
     pub signer_infos: Vec<SignerInfo>,
     #[prost(message, optional, tag = "2")]
@@ -165,7 +165,7 @@ pub struct AuthInfo {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct SignerInfo {
+pub(crate) struct SignerInfo {
     #[prost(message, optional, tag = "1")]
     pub public_key: Option<Any>,
     #[prost(message, optional, tag = "2")]
@@ -175,25 +175,25 @@ pub struct SignerInfo {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct PubKey {
+pub(crate) struct PubKey {
     #[prost(bytes = "vec", tag = "1")]
     pub key: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct ModeInfo {
+pub(crate) struct ModeInfo {
     #[prost(message, optional, tag = "1")]
     pub single: Option<SingleMode>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct SingleMode {
+pub(crate) struct SingleMode {
     #[prost(int32, tag = "1")]
     pub mode: i32,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Fee {
+pub(crate) struct Fee {
     #[prost(message, repeated, tag = "1")]
     pub amount: Vec<Coin>,
     #[prost(uint64, tag = "2")]
@@ -277,13 +277,13 @@ pub struct BasicAllowance {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct PeriodicAllowance {
+pub(crate) struct PeriodicAllowance {
     #[prost(message, optional, tag = "1")]
     pub basic: Option<BasicAllowance>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct AllowedMsgAllowance {
+pub(crate) struct AllowedMsgAllowance {
     #[prost(message, optional, tag = "1")]
     pub allowance: Option<Any>,
     #[prost(string, repeated, tag = "2")]
@@ -297,7 +297,7 @@ pub struct Timestamp {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct GasPriceRequest {
+pub(crate) struct GasPriceRequest {
     #[prost(int32, tag = "1")]
     pub tx_priority: i32,
 }

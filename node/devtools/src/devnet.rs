@@ -11,9 +11,9 @@ mod existing;
 mod fleet;
 mod front;
 pub mod home;
-pub mod member_state;
+pub(crate) mod member_state;
 pub mod plan;
-pub mod printer;
+pub(crate) mod printer;
 pub mod probe;
 pub mod process;
 mod readiness;
@@ -123,7 +123,7 @@ impl Args {
 
 /// An error that prevents a devnet from starting.
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub(crate) enum Error {
     /// The number of nodes is unsupported.
     #[error("--nodes {0}: a devnet has from 1 to 7 nodes")]
     Nodes(u16),

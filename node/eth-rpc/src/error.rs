@@ -49,7 +49,7 @@ impl RpcError {
     }
 
     /// Creates the error for invalid parameters.
-    pub fn params(message: impl Into<String>) -> Self {
+    pub(crate) fn params(message: impl Into<String>) -> Self {
         Self::new(-32602, message)
     }
 
@@ -65,38 +65,38 @@ impl RpcError {
 
     /// Creates the error for a response that exceeds the size limit.
     #[must_use]
-    pub fn too_large() -> Self {
+    pub(crate) fn too_large() -> Self {
         Self::new(-32003, "response too large")
     }
 
     /// Creates the error for an exhausted memory budget.
     #[must_use]
-    pub fn no_memory() -> Self {
+    pub(crate) fn no_memory() -> Self {
         Self::limit("too many large requests or unread responses are in progress, try again")
     }
 
     /// Creates the error for a node that is shutting down.
     #[must_use]
-    pub fn stopping() -> Self {
+    pub(crate) fn stopping() -> Self {
         Self::unavailable("this node is stopping: use another member")
     }
 
     /// Creates the error for an unknown kind of subscription.
     #[must_use]
-    pub fn no_subscription(name: &str) -> Self {
+    pub(crate) fn no_subscription(name: &str) -> Self {
         let truncated: String = name.chars().take(100).collect();
         Self::new(-32601, format!("no \"{truncated}\" subscription in eth namespace"))
     }
 
     /// Creates the error for pruned history (EIP-4444). `first` is the oldest available block.
     #[must_use]
-    pub fn pruned(first: u64) -> Self {
+    pub(crate) fn pruned(first: u64) -> Self {
         Self::new(Self::PRUNED, format!("pruned history unavailable: this node keeps blocks from {first} on"))
     }
 
     /// Creates the error for an unknown method.
     #[must_use]
-    pub fn no_method(name: &str) -> Self {
+    pub(crate) fn no_method(name: &str) -> Self {
         let truncated: String = name.chars().take(100).collect();
         Self::new(-32601, format!("the method {truncated} does not exist/is not available"))
     }

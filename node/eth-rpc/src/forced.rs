@@ -30,7 +30,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use self::ledger::Ledger;
 use self::posting::Job;
-pub use self::posting::Poster;
+pub(crate) use self::posting::Poster;
 use self::upstream::{Head, Upstream};
 use crate::Config;
 use crate::capacity::{Capacity, Cost, Slots};

@@ -157,7 +157,7 @@ impl Forward {
 
     /// Returns whether no member is configured.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.shared.members.is_empty()
     }
 

@@ -33,7 +33,7 @@ use super::watch::TermBudget;
 
 /// HTTP header that is equal in all attempts of one request: `MICROSECONDS.SERIAL`, the time of its arrival at
 /// the load balancer and a number that distinguishes simultaneous requests.
-pub const REQUEST_HEADER: &str = "baton-request";
+pub(crate) const REQUEST_HEADER: &str = "baton-request";
 
 /// Maximum size of a response that is checked for the error `RpcError::UNAVAILABLE`.
 const MAX_ERROR_BYTES: usize = 1 << 10;

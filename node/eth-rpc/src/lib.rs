@@ -8,6 +8,8 @@
 //! Each method has a cost class. `capacity` gives each class its own slots, and bounds what one client can take.
 //! A member adds submitted transactions to its own queue. A full node forwards them to a member.
 
+#![warn(unreachable_pub)]
+
 mod accounts;
 pub mod address_index;
 mod addresses;

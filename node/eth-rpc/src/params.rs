@@ -73,7 +73,7 @@ fn missing(index: usize) -> RpcError {
 
 /// A cursor over a request's parameters.
 #[derive(Debug)]
-pub struct Params {
+pub(crate) struct Params {
     left: std::vec::IntoIter<Value>,
     taken: usize,
 }
@@ -84,7 +84,7 @@ impl Params {
     /// # Errors
     ///
     /// Returns an error if `params` is neither an array nor `null`.
-    pub fn new(params: Value) -> Result<Self, RpcError> {
+    pub(crate) fn new(params: Value) -> Result<Self, RpcError> {
         match params {
             Value::Null => Ok(Self { left: vec![].into_iter(), taken: 0 }),
             Value::Array(params) => Ok(Self { left: params.into_iter(), taken: 0 }),
@@ -97,7 +97,7 @@ impl Params {
     /// # Errors
     ///
     /// Returns an error if the parameters are not a list, or have too many values.
-    pub fn parse(params: Option<&RawValue>) -> Result<Self, RpcError> {
+    pub(crate) fn parse(params: Option<&RawValue>) -> Result<Self, RpcError> {
         let text = params.map_or("null", RawValue::get);
         let count = |marks: &[u8]| text.bytes().filter(|byte| marks.contains(byte)).count();
         if text.len() > MAX_OBJECTS && (count(b"{") > MAX_OBJECTS || count(b"[,") > MAX_ELEMENTS) {
@@ -112,7 +112,7 @@ impl Params {
     /// # Errors
     ///
     /// Returns an error if the parameter is required and missing, or has the wrong type.
-    pub fn argument<T: DeserializeOwned>(&mut self) -> Result<T, RpcError> {
+    pub(crate) fn argument<T: DeserializeOwned>(&mut self) -> Result<T, RpcError> {
         let index = self.taken;
         self.optional()?.map_or_else(|| serde_json::from_value(Value::Null).map_err(|_| missing(index)), Ok)
     }
@@ -122,7 +122,7 @@ impl Params {
     /// # Errors
     ///
     /// Returns an error if the parameter is missing or has the wrong type.
-    pub fn next<T: DeserializeOwned>(&mut self) -> Result<T, RpcError> {
+    pub(crate) fn next<T: DeserializeOwned>(&mut self) -> Result<T, RpcError> {
         let index = self.taken;
         self.optional()?.ok_or_else(|| missing(index))
     }
@@ -132,7 +132,7 @@ impl Params {
     /// # Errors
     ///
     /// Returns an error if the parameter has the wrong type.
-    pub fn optional<T: DeserializeOwned>(&mut self) -> Result<Option<T>, RpcError> {
+    pub(crate) fn optional<T: DeserializeOwned>(&mut self) -> Result<Option<T>, RpcError> {
         let index = self.taken;
         self.taken += 1;
         match self.left.next() {
@@ -151,7 +151,7 @@ impl Params {
     /// # Errors
     ///
     /// Returns an error if any parameter is left.
-    pub fn end(&self) -> Result<(), RpcError> {
+    pub(crate) fn end(&self) -> Result<(), RpcError> {
         match self.left.len() {
             0 => Ok(()),
             _ => Err(RpcError::params(format!("too many arguments, want at most {}", self.taken))),
@@ -163,7 +163,7 @@ impl Params {
     /// # Errors
     ///
     /// Returns an error if the parameter is missing, has the wrong type, or is followed by more.
-    pub fn only<T: DeserializeOwned>(mut self) -> Result<T, RpcError> {
+    pub(crate) fn only<T: DeserializeOwned>(mut self) -> Result<T, RpcError> {
         let param = self.next()?;
         self.end()?;
         Ok(param)

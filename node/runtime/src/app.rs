@@ -27,7 +27,6 @@ use std::sync::{Arc, OnceLock};
 use actix::Recipient;
 use axum::Router;
 pub use baton_actors::availability::da_cost::BlockFees;
-pub use baton_actors::execution::barrier::Reads;
 use baton_actors::execution::engine::Execution;
 use baton_actors::execution::engine::kv::{self, Kv};
 use baton_base::engines::KV;
@@ -40,6 +39,7 @@ use baton_messages::sequencer::{AwaitTx, CheckQueued, PostTxs};
 use baton_messages::settings::Rules;
 use baton_messages::status::GetNodeStatus;
 use baton_messages::types::{Height, Tx};
+pub use baton_ports::barrier::Reads;
 use baton_ports::world::World;
 use baton_storage::{Backend, Batch, Family, Reader, Store};
 use baton_web::explorer::Explorer;
@@ -155,10 +155,10 @@ pub trait App: Send + Sync + 'static {
 }
 
 /// A request to an external engine that changes nothing. It yields a description of the engine, or of the problem.
-pub type EngineProbe<'a> = futures::future::LocalBoxFuture<'a, Result<String, String>>;
+pub(crate) type EngineProbe<'a> = futures::future::LocalBoxFuture<'a, Result<String, String>>;
 
 /// A transaction generator. It takes the block height and the transaction's index in the block.
-pub type MakeTx = Box<dyn FnMut(Height, u32) -> Tx>;
+pub(crate) type MakeTx = Box<dyn FnMut(Height, u32) -> Tx>;
 
 /// The node resources that an app receives when it is opened.
 #[derive(Clone)]
@@ -234,13 +234,13 @@ pub struct Opened {
 baton_ports::debug_with!(Opened { agreement });
 
 /// A callback that adds an app's metrics to the node's registry.
-pub type Register = Box<dyn FnOnce(&mut Registry) + Send>;
+pub(crate) type Register = Box<dyn FnOnce(&mut Registry) + Send>;
 
 /// A factory for the app's part of the explorer.
-pub type MakeExplorer = Box<dyn FnOnce(&Intake) -> Arc<dyn Explorer> + Send>;
+pub(crate) type MakeExplorer = Box<dyn FnOnce(&Intake) -> Arc<dyn Explorer> + Send>;
 
 /// A factory for HTTP routes, called once the node is running.
-pub type Serve = Box<dyn FnOnce(&Intake) -> Router + Send>;
+pub(crate) type Serve = Box<dyn FnOnce(&Intake) -> Router + Send>;
 
 impl Opened {
     /// Creates an app that consists of an engine only.
@@ -298,7 +298,7 @@ pub struct Intake {
 
 /// The steps that an app's server takes when its node stops. Its routes have no way to learn of that.
 #[derive(Clone, Default)]
-pub struct ServerStop {
+pub(crate) struct ServerStop {
     /// The Ethereum server and its runtime, once it runs.
     #[cfg(feature = "evm")]
     ethereum: Arc<OnceLock<(baton_eth_rpc::Server, tokio::runtime::Handle)>>,

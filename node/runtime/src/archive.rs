@@ -17,10 +17,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::retention::archive::{
-    self, Archive, ColdObject, HEAD, HEAD_COPY, NEWEST, Objects, PROFILE,
-};
+use baton_actors::retention::archive::{self, Archive, HEAD, HEAD_COPY, NEWEST, PROFILE};
 use baton_base::exit::ExitError;
+use baton_ports::archive::{ColdObject, Objects};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt};
@@ -281,7 +280,7 @@ impl Objects for Store {
             Ok(object) => self.content(object, max_bytes).await.map(Some),
             Err(error) if self.reports_missing(&error) => Ok(None),
             Err(error) if has_code(&error.to_string(), "InvalidObjectState") => {
-                Err(io::Error::other(ColdObject::default()))
+                Err(io::Error::other(ColdObject))
             }
             // Without the right to list, S3 denies a missing key. Only blocks are looked for.
             Err(error @ object_store::Error::PermissionDenied { .. })

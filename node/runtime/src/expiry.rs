@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
 /// Deadlines, or the reason why they are unknown now. The reason is only displayed.
-pub type Reading = Result<Vec<Deadline>, Box<dyn std::error::Error>>;
+pub(crate) type Reading = Result<Vec<Deadline>, Box<dyn std::error::Error>>;
 
 /// Seconds between the samples of a trend.
 const SAMPLE_INTERVAL: i64 = 60;

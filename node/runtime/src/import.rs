@@ -2,14 +2,14 @@
 
 pub mod record;
 
-use baton_actors::signing::signer::FileGuard;
 use baton_actors::signing::signer::guard::Guard;
-use baton_actors::signing::signer::slot::ChainId;
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_messages::command::ForcedPosition;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Height, Term};
+use baton_ports::signer::FileGuard;
+use baton_ports::signer::slot::ChainId;
 use baton_storage::Reader;
 
 use self::record::{Finished, Record};
@@ -22,7 +22,7 @@ use crate::keys::{self, KeysError, committed};
 ///
 /// Returns an error with exit code 70 if the store has a different block at that height. Returns an error
 /// with exit code 78 if the import is not finished.
-pub fn begins_at(
+pub(crate) fn begins_at(
     files: &Home,
     reader: &baton_storage::Reader,
     forces: bool,

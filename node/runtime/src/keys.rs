@@ -10,18 +10,19 @@ use std::fmt;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::FileGuard;
 use baton_actors::signing::signer::audit::{Audit, AuditIo, Event, FileAudit, Line};
-use baton_actors::signing::signer::files::{self, FileError, Overwrite};
-use baton_actors::signing::signer::guard::{Guard, GuardIo, GuardStore, Progress, Refusal};
-use baton_actors::signing::signer::key::{FileKey, Key};
+use baton_actors::signing::signer::guard::{Guard, Progress, Refusal};
 use baton_actors::signing::signer::key_file::{self, Kdf, KeyFileError, Passphrase};
-use baton_actors::signing::signer::slot::{self, ChainId, Verdict};
 use baton_base::exit::{ExitCode, ExitError};
 use baton_base::home::Home;
 use baton_messages::genesis::Genesis;
 use baton_messages::text::decode;
 use baton_messages::types::{Hash, Height, Term, Timestamp, Tip};
+use baton_ports::key::{FileKey, Key};
+use baton_ports::signer::FileGuard;
+use baton_ports::signer::files::{self, FileError, Overwrite};
+use baton_ports::signer::guard::{GuardIo, GuardStore};
+use baton_ports::signer::slot::{self, ChainId, Verdict};
 use baton_storage::Reader;
 use baton_transport::p2p;
 use bytes::Bytes;
@@ -220,7 +221,8 @@ pub fn import(
 /// # Errors
 ///
 /// Returns an error if the key file is missing, damaged or accessible to other users.
-pub fn show(home: &Home) -> Result<Shown, KeysError> {
+#[cfg(test)]
+pub(crate) fn show(home: &Home) -> Result<Shown, KeysError> {
     Ok(Shown::of(&key_file::read_public(&home.signer())?))
 }
 

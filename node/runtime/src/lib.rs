@@ -1,5 +1,7 @@
 //! A running node: its settings, keys and apps, and its start and stop.
 
+#![warn(unreachable_pub)]
+
 pub mod app;
 pub mod archive;
 pub mod backup;

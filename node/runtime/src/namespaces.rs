@@ -6,8 +6,6 @@
 
 pub mod signpost;
 
-use std::path::Path;
-
 use baton_base::exit::ExitError;
 use baton_messages::types::Height;
 use baton_storage::{Namespaces, Store};
@@ -54,16 +52,6 @@ pub async fn check(store: &Store, role: Role, now: Namespaces) -> Result<(), Exi
         check_unchanged(&before, &now, progress.headers.max(progress.included), reader.initial_height())?;
     }
     Ok(store.use_namespaces(&now).await?)
-}
-
-/// Like `check`, but read-only, so it also works on the store of a running node.
-///
-/// # Errors
-///
-/// Returns an error in the same cases as `check`.
-pub fn check_stored(path: &Path, role: Role, now: Namespaces, first: Height) -> Result<(), ExitError> {
-    let Some((before, on_da)) = Namespaces::of_store(path)? else { return Ok(()) };
-    check_unchanged(&before, &with_forced(role, now, Some(&before)), on_da, first)
 }
 
 fn with_forced(role: Role, mut now: Namespaces, before: Option<&Namespaces>) -> Namespaces {

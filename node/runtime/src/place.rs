@@ -5,12 +5,12 @@ pub mod republished;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_base::exit::ExitError;
 use baton_base::genesis;
 use baton_base::home::Home;
 pub use baton_base::home::open_options;
 use baton_messages::genesis::Genesis;
+use baton_ports::signer::files::{self, Overwrite};
 use baton_storage::Store;
 use clap::Args;
 
@@ -173,7 +173,7 @@ impl StoppedNode {
     ///
     /// Returns an error if either file is missing or accessible to other users, or if the passphrase is
     /// wrong.
-    pub fn key(&self) -> Result<baton_actors::signing::signer::key::FileKey, ExitError> {
+    pub fn key(&self) -> Result<baton_ports::key::FileKey, ExitError> {
         let passphrase = keys::read_passphrase(&self.passphrase_file()?)?;
         Ok(keys::open(&self.files, &passphrase)?)
     }

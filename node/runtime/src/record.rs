@@ -19,11 +19,10 @@ use std::time::Duration;
 use baton_base::exit::ExitError;
 use baton_ports::vote_store::{ThirdVote, VoteStore, VoteStoreError, VoteStores};
 
-pub use self::credentials::CredentialsError;
+pub(crate) use self::credentials::CredentialsError;
 use self::etcd::Etcd;
-pub use self::kubernetes::KubeconfigError;
 use self::kubernetes::{Lease, Source};
-pub use self::location::{EtcdKey, LeaseName, Location, LocationError};
+pub(crate) use self::location::{EtcdKey, LeaseName, Location, LocationError};
 use crate::config::cluster::is_loopback;
 
 /// Timeout of one call to a store, including the connection.
@@ -54,7 +53,7 @@ pub struct EtcdTls {
 impl Settings {
     /// Returns the configured address and the clients, for the Raft actor.
     #[must_use]
-    pub fn third_vote(&self) -> ThirdVote {
+    pub(crate) fn third_vote(&self) -> ThirdVote {
         let address = self.location.as_ref().map(Location::to_string);
         ThirdVote { address, stores: Some(Arc::new(self.clone())) }
     }

@@ -37,7 +37,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::{Actor, Addr};
-use baton_actors::availability::da::DaLayer;
 use baton_actors::leadership::tip_verifier;
 use baton_actors::signing::signer;
 use baton_actors::signing::signer::guard::Progress;
@@ -45,6 +44,7 @@ use baton_actors::support::journal::Journal;
 use baton_base::exit::{self, ExitCode, ExitError};
 use baton_base::{failpoints, logging};
 use baton_messages::control::Principal;
+use baton_ports::da::DaLayer;
 use baton_ports::files::ClientFiles;
 use baton_storage::Reader;
 use baton_transport::cluster;

@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use baton_actors::availability::da::accounts;
 use baton_actors::availability::da::celestia::Celestia;
-use baton_actors::signing::signer::key::Key;
 use baton_actors::signing::signer::key_file::{KeyFileError, Passphrase};
 use baton_base::exit::ExitError;
 use baton_base::failpoints;
 use baton_messages::genesis::Genesis;
+use baton_ports::key::Key;
 use baton_ports::world::World;
 use baton_storage::Store;
 use baton_transport::cluster::security::Security;
@@ -240,7 +240,7 @@ pub fn check(config: &Config) -> Result<Genesis, ExitError> {
 /// # Errors
 ///
 /// Returns an error if the store belongs to a full or light node.
-pub fn check_produces(store: &Store) -> Result<(), ExitError> {
+pub(crate) fn check_produces(store: &Store) -> Result<(), ExitError> {
     if store.reader().follow().is_some() { Err(NoProducer::Follows.into()) } else { Ok(()) }
 }
 
@@ -254,7 +254,7 @@ pub fn check_produces(store: &Store) -> Result<(), ExitError> {
 /// # Errors
 ///
 /// Returns an error if the settings would make a node with such a home form a cluster alone.
-pub fn check_first(config: &Config, belongs: bool) -> Result<(), ExitError> {
+pub(crate) fn check_first(config: &Config, belongs: bool) -> Result<(), ExitError> {
     let alone = config.raft.cluster.as_ref().is_none_or(|cluster| cluster.first == BootstrapMode::Alone);
     if !belongs && alone && config.node.catch_up.is_none() && config.files.restored_mark().exists() {
         return Err(NoProducer::Restores.into());

@@ -34,7 +34,7 @@ impl ExternalKey {
     /// # Errors
     ///
     /// Returns the error of the last attempt.
-    pub fn try_sign(&self, message: &[u8]) -> Result<Bytes, Error> {
+    pub(crate) fn try_sign(&self, message: &[u8]) -> Result<Bytes, Error> {
         self.worker.wait(self.request(Bytes::copy_from_slice(message), Urgency::Header))
     }
 

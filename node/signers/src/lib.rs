@@ -7,6 +7,8 @@
 //! [`public_key`] reads the public key once, when the key is added to a node. [`open`] takes that public key
 //! and does not contact the service, so a node starts while the service is down.
 
+#![warn(unreachable_pub)]
+
 #[cfg(feature = "kms")]
 mod aws;
 mod backend;
@@ -30,11 +32,11 @@ mod vault;
 
 pub use error::Error;
 pub use expiry::Expiry;
-pub use external::ExternalKey;
+pub(crate) use external::ExternalKey;
 pub use settings::{Aws, Gcp, Grpc, Limits, Pkcs11, Provider, Settings, Vault};
 
 /// A raw Ed25519 public key.
-pub type PublicKey = [u8; 32];
+pub(crate) type PublicKey = [u8; 32];
 
 /// Reads the public key from the service. Blocks the calling thread, inside or outside a runtime.
 ///

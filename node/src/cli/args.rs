@@ -37,7 +37,7 @@ use crate::cli::snapshot::SnapshotArgs;
 /// A highly available sequencer node.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "baton", version = crate::cli::version(), arg_required_else_help = true)]
-pub struct Cli {
+pub(crate) struct Cli {
     /// The home directory, before the command instead of after it.
     #[arg(long = "home", id = "home_before", value_name = "DIR", hide = true)]
     pub home: Option<PathBuf>,
@@ -49,7 +49,7 @@ pub struct Cli {
 
 /// The subcommand.
 #[derive(Clone, Debug, Subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     /// Create a home: configuration, keys, genesis, guard and store, for a cluster of one.
     Init(Box<InitArgs>),
     /// Continue the chain of an ev-node sequencer: create a home from its home, follow the chain, and take over
@@ -122,7 +122,7 @@ pub enum Command {
 /// Arguments of `da`.
 #[derive(Clone, Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
-pub struct DaArgs {
+pub(crate) struct DaArgs {
     /// A subcommand to run instead of the server.
     #[command(subcommand)]
     pub command: Option<DaCommand>,
@@ -193,7 +193,7 @@ impl From<DaArgs> for DevDaConfig {
 
 /// Arguments of `keys`.
 #[derive(Clone, Debug, Args)]
-pub struct KeysArgs {
+pub(crate) struct KeysArgs {
     /// The subcommand.
     #[command(subcommand)]
     pub command: KeysCommand,
@@ -201,7 +201,7 @@ pub struct KeysArgs {
 
 /// Subcommands of `keys`.
 #[derive(Clone, Debug, Subcommand)]
-pub enum KeysCommand {
+pub(crate) enum KeysCommand {
     /// Print the address and public key of the sequencer's key.
     Show(Box<NodeArgs>),
     /// Print the address and location of every key of this node.
@@ -264,7 +264,7 @@ pub enum KeysCommand {
 
 /// Arguments of `config`.
 #[derive(Clone, Debug, Args)]
-pub struct ConfigArgs {
+pub(crate) struct ConfigArgs {
     /// The subcommand.
     #[command(subcommand)]
     pub command: ConfigCommand,
@@ -272,7 +272,7 @@ pub struct ConfigArgs {
 
 /// Subcommands of `config`.
 #[derive(Clone, Debug, Subcommand)]
-pub enum ConfigCommand {
+pub(crate) enum ConfigCommand {
     /// Print every value and its source, without secrets.
     Show(Box<NodeArgs>),
     /// Open settings, genesis, keys, store and engine as `baton start` does, and change nothing.
@@ -285,7 +285,7 @@ pub enum ConfigCommand {
 
 /// Arguments of `store`.
 #[derive(Clone, Debug, Args)]
-pub struct StoreArgs {
+pub(crate) struct StoreArgs {
     /// The subcommand.
     #[command(subcommand)]
     pub command: StoreCommand,
@@ -293,7 +293,7 @@ pub struct StoreArgs {
 
 /// Subcommands of `store`.
 #[derive(Clone, Debug, Subcommand)]
-pub enum StoreCommand {
+pub(crate) enum StoreCommand {
     /// Print what the store holds, as JSON.
     Inspect(Box<NodeArgs>),
     /// Fill a new store with a valid chain, signed and executed, for tests.
@@ -302,7 +302,7 @@ pub enum StoreCommand {
 
 /// Arguments of `tls`.
 #[derive(Clone, Debug, Args)]
-pub struct TlsArgs {
+pub(crate) struct TlsArgs {
     /// The subcommand.
     #[command(subcommand)]
     pub command: TlsCommand,
@@ -310,7 +310,7 @@ pub struct TlsArgs {
 
 /// Arguments of `rollback`.
 #[derive(Clone, Debug, Args)]
-pub struct RollbackArgs {
+pub(crate) struct RollbackArgs {
     /// The height to roll back to [default: the last block before a missed fork, or else one below the engine's].
     #[arg(long, value_name = "HEIGHT")]
     pub height: Option<u64>,
@@ -322,7 +322,7 @@ pub struct RollbackArgs {
 
 /// Arguments of `unsafe-clean`.
 #[derive(Clone, Debug, Args)]
-pub struct CleanArgs {
+pub(crate) struct CleanArgs {
     /// Confirm the operation.
     #[arg(long)]
     pub yes: bool,
@@ -335,7 +335,7 @@ pub struct CleanArgs {
 impl KeysCommand {
     /// Applies `change` to the subcommand's node arguments.
     #[must_use]
-    pub fn map_node(mut self, change: &dyn Fn(NodeArgs) -> NodeArgs) -> Self {
+    pub(crate) fn map_node(mut self, change: &dyn Fn(NodeArgs) -> NodeArgs) -> Self {
         match &mut self {
             Self::Show(node)
             | Self::List { node, .. }
@@ -358,7 +358,7 @@ impl KeysCommand {
 impl ConfigCommand {
     /// Applies `change` to the subcommand's node arguments, if it has any.
     #[must_use]
-    pub fn map_node(mut self, change: &dyn Fn(NodeArgs) -> NodeArgs) -> Self {
+    pub(crate) fn map_node(mut self, change: &dyn Fn(NodeArgs) -> NodeArgs) -> Self {
         if let Self::Show(node) | Self::Check(node) = &mut self {
             **node = change((**node).clone());
         }

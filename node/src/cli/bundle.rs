@@ -32,7 +32,7 @@ use crate::cli::running::RunningNodeArgs;
 const MAX_REPEATS: usize = 32;
 
 #[derive(Clone, Debug, Args)]
-pub struct BundleArgs {
+pub(crate) struct BundleArgs {
     /// The file to create, or - for stdout [default: baton-bundle-TIME.tar].
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,

@@ -32,7 +32,7 @@ use crate::cli::{members, run_client};
 
 /// Arguments of `handoff`.
 #[derive(Clone, Debug, Args)]
-pub struct HandOffArgs {
+pub(crate) struct HandOffArgs {
     /// The new leader [default: a caught-up voter with the highest priority].
     #[arg(long, value_name = "NODE")]
     pub to: Option<String>,
@@ -56,7 +56,7 @@ fn ticket(text: &str) -> Result<Hex, hex::FromHexError> {
 
 /// Arguments of `pause`.
 #[derive(Clone, Debug, Args)]
-pub struct PauseArgs {
+pub(crate) struct PauseArgs {
     /// The running node.
     #[command(flatten)]
     pub node: RunningNodeArgs,
@@ -64,7 +64,7 @@ pub struct PauseArgs {
 
 /// Arguments of `stop`.
 #[derive(Clone, Debug, Args)]
-pub struct StopArgs {
+pub(crate) struct StopArgs {
     /// Stop even if this halts the chain.
     #[arg(long)]
     pub force: bool,
@@ -76,7 +76,7 @@ pub struct StopArgs {
 
 /// Arguments of `cluster`.
 #[derive(Clone, Debug, Args)]
-pub struct ClusterArgs {
+pub(crate) struct ClusterArgs {
     /// The subcommand.
     #[command(subcommand)]
     pub command: ClusterCommand,
@@ -84,7 +84,7 @@ pub struct ClusterArgs {
 
 /// Subcommands of `cluster`.
 #[derive(Clone, Debug, Subcommand)]
-pub enum ClusterCommand {
+pub(crate) enum ClusterCommand {
     /// Show all members as this node sees them, and settings that differ between them.
     Status {
         /// Print JSON.
@@ -171,7 +171,7 @@ pub enum ClusterCommand {
 
 /// Options common to all membership changes.
 #[derive(Clone, Debug, Default, Args)]
-pub struct ChangeOptions {
+pub(crate) struct ChangeOptions {
     /// Change nothing unless this is the current config version (see `cluster status`).
     #[arg(long, value_name = "N")]
     pub version: Option<u64>,
@@ -192,7 +192,7 @@ pub struct ChangeOptions {
 impl ClusterCommand {
     /// Uses the `--home` given before the subcommand, unless the subcommand has its own.
     #[must_use]
-    pub fn with_home(mut self, before: Option<PathBuf>) -> Self {
+    pub(crate) fn with_home(mut self, before: Option<PathBuf>) -> Self {
         let home = match &mut self {
             Self::Plan(_) | Self::New(_) | Self::Run(_) => return self,
             Self::Roster(args) => &mut args.home,
@@ -216,7 +216,7 @@ impl ClusterCommand {
 /// # Errors
 ///
 /// Returns an error if the hand-off is rejected or fails, or if the node is unreachable.
-pub async fn hand_off(args: HandOffArgs) -> Result<(), ExitError> {
+pub(crate) async fn hand_off(args: HandOffArgs) -> Result<(), ExitError> {
     let command = match args.ticket {
         Some(ticket) => Command::CompleteHandOff { ticket },
         None if args.dry_run => Command::PrepareHandOff { to: args.to },
@@ -240,7 +240,7 @@ pub async fn hand_off(args: HandOffArgs) -> Result<(), ExitError> {
 /// # Errors
 ///
 /// Returns an error if the cluster needs this node to continue, or if the node is unreachable.
-pub async fn stop(args: StopArgs) -> Result<(), ExitError> {
+pub(crate) async fn stop(args: StopArgs) -> Result<(), ExitError> {
     match ask(&args.node, Command::Stop { force: args.force }).await? {
         // Only the admin socket shows when the process has ended.
         Answer::Stopping if args.node.client()?.is_some() => print("stopping\n"),
@@ -254,7 +254,7 @@ pub async fn stop(args: StopArgs) -> Result<(), ExitError> {
 /// # Errors
 ///
 /// Returns an error if the node is unreachable or cannot confirm that the pause was committed.
-pub async fn pause(args: PauseArgs) -> Result<(), ExitError> {
+pub(crate) async fn pause(args: PauseArgs) -> Result<(), ExitError> {
     match ask(&args.node, Command::Pause { reason: args.node.reason.clone() }).await? {
         Answer::Paused => print("paused; `baton resume` on any member resumes block production\n"),
         other => Err(unexpected_reply(&other)),
@@ -266,7 +266,7 @@ pub async fn pause(args: PauseArgs) -> Result<(), ExitError> {
 /// # Errors
 ///
 /// Returns an error if the node is unreachable or cannot confirm that the command was committed.
-pub async fn resume(node: RunningNodeArgs) -> Result<(), ExitError> {
+pub(crate) async fn resume(node: RunningNodeArgs) -> Result<(), ExitError> {
     // The leader's check can take two request timeouts of a source, and its result expires unless it is collected.
     let deadline = Instant::now() + Duration::from_secs(150);
     loop {
@@ -291,7 +291,7 @@ pub async fn resume(node: RunningNodeArgs) -> Result<(), ExitError> {
 
 /// Arguments of `log-level`.
 #[derive(Clone, Debug, Args)]
-pub struct LogLevelArgs {
+pub(crate) struct LogLevelArgs {
     /// A level, directives like `info,baton_actors::consensus::raft=debug`, or `default` for the configured level [default: show the
     /// current one].
     #[arg(value_name = "LEVEL")]
@@ -307,7 +307,7 @@ pub struct LogLevelArgs {
 /// # Errors
 ///
 /// Returns an error if the level is invalid or a node is unreachable.
-pub async fn log_level(args: LogLevelArgs) -> Result<(), ExitError> {
+pub(crate) async fn log_level(args: LogLevelArgs) -> Result<(), ExitError> {
     let Some(members) = members::several(&args.node)? else {
         return print(&format!("{}\n", change_log_level(&args.node, args.to).await?));
     };
@@ -334,7 +334,7 @@ async fn change_log_level(node: &RunningNodeArgs, to: Option<String>) -> Result<
 ///
 /// Returns an error if the node is unreachable, a wait times out, or a membership change is rejected or has
 /// an unknown outcome.
-pub fn run(command: ClusterCommand) -> Result<(), ExitError> {
+pub(crate) fn run(command: ClusterCommand) -> Result<(), ExitError> {
     let (change, how) = match command {
         ClusterCommand::Plan(args) => return plan::run(&args),
         ClusterCommand::New(args) => return starter::run(&args),
@@ -475,7 +475,7 @@ async fn status(node: &RunningNodeArgs, json: bool) -> Result<(), ExitError> {
         let shown = StatusJson { status: &status, versions: &versions, retention };
         print(&(serde_json::to_string_pretty(&shown).expect("texts and numbers are valid JSON") + "\n"))
     } else {
-        print(&show::page_with(&status, &versions, retention.as_ref()))
+        print(&show::page(&status, &versions, retention.as_ref()))
     }
 }
 

@@ -1,6 +1,5 @@
 //! `baton da repost` posts blocks to DA again, and `baton da move` moves a chain to other namespaces or another network.
 
-use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::{self, Celestia};
 use baton_actors::availability::da_network;
 use baton_base::exit::ExitError;
@@ -8,6 +7,7 @@ use baton_base::logging::{note, print};
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::da_network::{DaNetworkSeen, Standing, is_far_below};
 use baton_messages::types::DaHeight;
+use baton_ports::da::DaLayer;
 use baton_runtime::config::table;
 use baton_runtime::namespaces::{configured, signpost};
 use baton_runtime::place::{NodeArgs, StoppedNode};
@@ -23,7 +23,7 @@ use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
 
 /// Subcommands of `da`.
 #[derive(Clone, Debug, Subcommand)]
-pub enum DaCommand {
+pub(crate) enum DaCommand {
     /// Post blocks again that DA no longer holds. Run it on the leader, or with --forward.
     Repost {
         /// The first and the last height.
@@ -61,7 +61,7 @@ fn heights(text: &str) -> Result<(u64, u64), String> {
 /// # Errors
 ///
 /// Returns an error if the node is not the leader, or if the blocks have not been included on DA yet.
-pub async fn repost((from, to): (u64, u64), node: RunningNodeArgs) -> Result<(), ExitError> {
+pub(crate) async fn repost((from, to): (u64, u64), node: RunningNodeArgs) -> Result<(), ExitError> {
     match ask(&node, Command::Repost { from, to }).await? {
         Answer::Reposting { from, to } => print(&format!("posting blocks {from} to {to} to DA again\n")),
         other => Err(unexpected_reply(&other)),
@@ -73,7 +73,7 @@ pub async fn repost((from, to): (u64, u64), node: RunningNodeArgs) -> Result<(),
 /// # Errors
 ///
 /// Returns an error if `--yes` is missing, or if the store cannot be opened or written.
-pub fn move_chain(yes: bool, args: &NodeArgs) -> Result<(), ExitError> {
+pub(crate) fn move_chain(yes: bool, args: &NodeArgs) -> Result<(), ExitError> {
     let place = StoppedNode::to_write(args)?;
     let store = place.open_store(&place.genesis()?)?;
     let moved = move_store(yes, &place, &store);

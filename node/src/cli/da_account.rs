@@ -4,14 +4,13 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signing::signer::audit::Event;
-use baton_actors::signing::signer::files;
 use baton_actors::signing::signer::key_file::Kdf;
 use baton_base::exit::ExitError;
 use baton_base::logging::print;
 use baton_messages::text::decode;
+use baton_ports::signer::files;
 use baton_runtime::da_account::{self, AccountKey};
-use baton_runtime::keys::read_passphrase;
-use baton_runtime::keys::record_for_account;
+use baton_runtime::keys::{read_passphrase, record_for_account};
 use baton_runtime::place::{NodeArgs, StoppedNode};
 use clap::{Args, Subcommand};
 use zeroize::Zeroizing;
@@ -21,7 +20,7 @@ use crate::cli::owner;
 const MAX_INPUT_BYTES: u64 = 4096;
 
 #[derive(Clone, Debug, Subcommand)]
-pub enum AccountCommand {
+pub(crate) enum AccountCommand {
     /// Generate a key, store it encrypted, and print the address to fund.
     Create {
         /// If the account exists, print its address instead of failing.
@@ -45,7 +44,7 @@ pub enum AccountCommand {
 }
 
 #[derive(Clone, Debug, Args)]
-pub struct NewAccount {
+pub(crate) struct NewAccount {
     /// Use a fast, insecure key derivation. For tests only.
     #[arg(long)]
     insecure_fast_kdf: bool,

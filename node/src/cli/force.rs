@@ -5,13 +5,13 @@ pub(super) mod port;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::{self, AuthToken, Celestia};
 use baton_base::exit::ExitError;
 use baton_base::logging::print;
 use baton_messages::da::{Blob, DaError, Namespace};
 use baton_messages::text::decode;
 use baton_messages::types::{DaHeight, Hash};
+use baton_ports::da::DaLayer;
 use baton_runtime::config::key::TypedKey;
 use baton_runtime::config::rules::submit_options;
 use baton_runtime::config::{Settings, table};
@@ -23,7 +23,7 @@ use self::port::PortArgs;
 
 /// Arguments of `force`.
 #[derive(Clone, Debug, Args)]
-pub struct ForceArgs {
+pub(crate) struct ForceArgs {
     /// Transactions, in order: `0x` and hex digits, or text such as `key=value` for the key-value app.
     #[arg(value_name = "TX", required_unless_present_any = ["file", "listen"])]
     pub txs: Vec<String>,
@@ -46,7 +46,7 @@ pub struct ForceArgs {
 /// # Errors
 ///
 /// Returns an error if a required setting is missing, the DA node is on another network, or the submission fails.
-pub async fn run(args: ForceArgs) -> Result<(), ExitError> {
+pub(crate) async fn run(args: ForceArgs) -> Result<(), ExitError> {
     let place = StoppedNode::of(&args.node)?;
     let blobs = blobs(&args, namespace(&place.settings)?)?;
     let layer = connect(&place)?;

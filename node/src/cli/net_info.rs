@@ -23,7 +23,7 @@ use crate::cli::running::RunningNodeArgs;
 
 /// The output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Output {
+pub(crate) enum Output {
     /// Human-readable text.
     #[default]
     Text,
@@ -33,7 +33,7 @@ pub enum Output {
 
 /// Arguments of `net-info`.
 #[derive(Clone, Debug, Args)]
-pub struct NetInfoArgs {
+pub(crate) struct NetInfoArgs {
     /// The format of the output.
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Output,
@@ -76,7 +76,7 @@ struct ShownMember<'a> {
 /// # Errors
 ///
 /// Returns an error if a node does not respond or has p2p disabled.
-pub async fn run(args: NetInfoArgs) -> Result<(), ExitError> {
+pub(crate) async fn run(args: NetInfoArgs) -> Result<(), ExitError> {
     let node = RunningNodeArgs::at(args.node.home.clone(), args.remote.clone());
     let Some(members) = members::several(&node)? else {
         let (info, peers) = query(args.clone()).await?;

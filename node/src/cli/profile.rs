@@ -19,7 +19,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Arguments of `profile`.
 #[derive(Clone, Debug, Args)]
-pub struct ProfileArgs {
+pub(crate) struct ProfileArgs {
     /// The home and settings of the node, for `rpc.address`.
     #[command(flatten)]
     pub node: NodeArgs,
@@ -34,7 +34,7 @@ pub struct ProfileArgs {
 /// # Errors
 ///
 /// Returns an error if the node does not respond or publishes no profile.
-pub async fn run(args: &ProfileArgs) -> Result<(), ExitError> {
+pub(crate) async fn run(args: &ProfileArgs) -> Result<(), ExitError> {
     let text = match args.remote.client(args.node.home.as_deref())? {
         Some(remote) => String::from_utf8_lossy(&remote.fetch("/profile", None).await?).into_owned(),
         None => fetch_locally(&args.node).await?,

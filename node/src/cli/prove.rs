@@ -8,7 +8,7 @@ use clap::Args;
 
 #[derive(Clone, Debug, Args)]
 #[cfg_attr(not(feature = "evm"), allow(dead_code, reason = "only an Ethereum chain has the call"))]
-pub struct ProveArgs {
+pub(crate) struct ProveArgs {
     /// The address of a key of the home.
     #[arg(value_parser = parse_address)]
     address: Hash,

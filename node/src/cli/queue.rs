@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files::{self, FileError, Overwrite};
 use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
 use baton_messages::types::Tx;
+use baton_ports::signer::files::{self, FileError, Overwrite};
 use baton_runtime::app::describe::{Ethereum, describe, is_ethereum};
 use baton_runtime::config::text;
 use baton_runtime::place::NodeArgs;
@@ -27,7 +27,7 @@ use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
 
 /// Arguments of `queue`.
 #[derive(Clone, Debug, Args)]
-pub struct QueueArgs {
+pub(crate) struct QueueArgs {
     /// The subcommand.
     #[command(subcommand)]
     pub command: QueueCommand,
@@ -35,7 +35,7 @@ pub struct QueueArgs {
 
 /// Subcommands of `queue`.
 #[derive(Clone, Debug, Subcommand)]
-pub enum QueueCommand {
+pub(crate) enum QueueCommand {
     /// List the queued transactions of a running or stopped node, in order of arrival.
     List(Box<ListArgs>),
     /// Write the queued transactions of a running or stopped node to a file, one per line in hex.
@@ -48,7 +48,7 @@ pub enum QueueCommand {
 
 /// Arguments of `queue list`.
 #[derive(Clone, Debug, Args)]
-pub struct ListArgs {
+pub(crate) struct ListArgs {
     /// Maximum number of transactions.
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     pub limit: u32,
@@ -71,7 +71,7 @@ pub struct ListArgs {
 
 /// Arguments of `queue export`.
 #[derive(Clone, Debug, Args)]
-pub struct ExportArgs {
+pub(crate) struct ExportArgs {
     /// The file to create; `-`: stdout.
     #[arg(value_name = "FILE", default_value = "-")]
     pub file: PathBuf,
@@ -88,7 +88,7 @@ pub struct ExportArgs {
 
 /// Arguments of `queue import`.
 #[derive(Clone, Debug, Args)]
-pub struct ImportArgs {
+pub(crate) struct ImportArgs {
     /// A file with one transaction per line in hex; `-`: stdin.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
@@ -105,7 +105,7 @@ pub struct ImportArgs {
 
 /// Arguments of `queue drop`.
 #[derive(Clone, Debug, Args)]
-pub struct DropArgs {
+pub(crate) struct DropArgs {
     /// Ethereum hashes, or ids as `baton queue list` prints them.
     #[arg(value_name = "HASH", required_unless_present = "sender", value_parser = hash)]
     pub hashes: Vec<String>,
@@ -190,7 +190,7 @@ struct Report {
 /// # Errors
 ///
 /// Returns an error if the queue cannot be read, or if a transaction is not imported or not dropped.
-pub async fn run(mut command: QueueCommand, home: Option<PathBuf>) -> Result<(), ExitError> {
+pub(crate) async fn run(mut command: QueueCommand, home: Option<PathBuf>) -> Result<(), ExitError> {
     let own = match &mut command {
         QueueCommand::List(args) => &mut args.node.home,
         QueueCommand::Export(args) => &mut args.node.home,

@@ -35,7 +35,7 @@ const MAX_URLS: usize = 32;
 
 /// The control API of a running node, instead of its home.
 #[derive(Clone, Debug, Default, Args)]
-pub struct RemoteArgs {
+pub(crate) struct RemoteArgs {
     /// Use the control API at these URLs instead of a home; the first member that can answer does [env: BATON_REMOTE].
     #[arg(long, value_name = "URL[,URL…]", conflicts_with = "home")]
     pub remote: Option<String>,

@@ -15,7 +15,7 @@ use super::running::{RunningNodeArgs, ask, unexpected_reply};
 
 /// Arguments of `resume`.
 #[derive(Clone, Debug, Args)]
-pub struct ResumeArgs {
+pub(crate) struct ResumeArgs {
     /// The running node.
     #[command(flatten)]
     pub node: RunningNodeArgs,

@@ -17,7 +17,7 @@ use crate::cli::remote::RemoteArgs;
 use crate::cli::running::{RunningNodeArgs, after_forwarding, refused, reply, unexpected_reply};
 
 #[derive(Clone, Debug, Args)]
-pub struct RosterArgs {
+pub(crate) struct RosterArgs {
     #[arg(value_name = "STATEMENT", help = format!("One of: {STATEMENTS}"))]
     words: Vec<String>,
 

@@ -20,7 +20,7 @@ use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
 
 /// Subcommands of `keys` that need a running member.
 #[derive(Clone, Debug, Subcommand)]
-pub enum RotationCommand {
+pub(crate) enum RotationCommand {
     /// Show the proposer, the members that can sign with each key, and whether an old key is still needed.
     Status {
         /// Print JSON.
@@ -35,7 +35,7 @@ pub enum RotationCommand {
 
 /// The location of a running member.
 #[derive(Clone, Debug, Args)]
-pub struct MemberArgs {
+pub(crate) struct MemberArgs {
     /// The home directory of a running member [env: BATON_HOME] [default: ~/.baton].
     #[arg(long, value_name = "DIR")]
     pub home: Option<PathBuf>,
@@ -46,7 +46,7 @@ pub struct MemberArgs {
 
 /// Arguments of `keys rotate`.
 #[derive(Clone, Debug, Args)]
-pub struct RotateArgs {
+pub(crate) struct RotateArgs {
     /// The address of the new key, as `baton keys add` prints it.
     #[arg(value_parser = parse_address)]
     pub address: Hash,

@@ -19,7 +19,7 @@ const RETENTION_WITHIN: Duration = Duration::from_secs(5);
 
 /// The location of a running node.
 #[derive(Clone, Debug, Default, Args)]
-pub struct RunningNodeArgs {
+pub(crate) struct RunningNodeArgs {
     /// The home directory of the running node [env: BATON_HOME] [default: ~/.baton].
     #[arg(long, value_name = "DIR")]
     pub home: Option<PathBuf>,

@@ -33,7 +33,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Arguments of `snapshot`.
 #[derive(Clone, Debug, Args)]
-pub struct SnapshotArgs {
+pub(crate) struct SnapshotArgs {
     /// The subcommand.
     #[command(subcommand)]
     pub command: SnapshotCommand,
@@ -41,7 +41,7 @@ pub struct SnapshotArgs {
 
 /// Subcommands of `snapshot`.
 #[derive(Clone, Debug, Subcommand)]
-pub enum SnapshotCommand {
+pub(crate) enum SnapshotCommand {
     /// Take a snapshot of a running node's engine state, and print its folder once it is complete.
     Create {
         /// Return as soon as the snapshot has begun.
@@ -71,7 +71,7 @@ pub enum SnapshotCommand {
 impl SnapshotCommand {
     /// Applies `change` to the subcommand's node arguments.
     #[must_use]
-    pub fn map_node(mut self, change: &dyn Fn(NodeArgs) -> NodeArgs) -> Self {
+    pub(crate) fn map_node(mut self, change: &dyn Fn(NodeArgs) -> NodeArgs) -> Self {
         let (Self::Create { node, .. } | Self::List(node) | Self::Restore { node, .. }) = &mut self;
         **node = change((**node).clone());
         self
@@ -83,7 +83,7 @@ impl SnapshotCommand {
 /// # Errors
 ///
 /// Returns an error if files cannot be read or the snapshot is rejected.
-pub fn run(command: &SnapshotCommand) -> Result<(), ExitError> {
+pub(crate) fn run(command: &SnapshotCommand) -> Result<(), ExitError> {
     match command {
         SnapshotCommand::Create { .. } => Err(ExitError::usage("this command is for a running node")),
         SnapshotCommand::List(args) => {
@@ -109,7 +109,7 @@ fn open(place: &StoppedNode) -> Result<Snapshots, ExitError> {
 /// # Errors
 ///
 /// Returns an error if the node cannot take a snapshot now, or deletes the snapshot before it is complete.
-pub async fn create(no_wait: bool, args: &NodeArgs, remote: RemoteArgs) -> Result<(), ExitError> {
+pub(crate) async fn create(no_wait: bool, args: &NodeArgs, remote: RemoteArgs) -> Result<(), ExitError> {
     let mut running = RunningNodeArgs::at(args.home.clone(), remote);
     if let Some(member) = members::choose(&running).await? {
         note(&format!("taking the snapshot on {}", member.url));

@@ -21,7 +21,7 @@ use crate::cli::running::{RunningNodeArgs, ask, unexpected_reply};
 
 /// Arguments of `cluster timing`.
 #[derive(Clone, Debug, Args)]
-pub struct TimingArgs {
+pub(crate) struct TimingArgs {
     /// How long to measure, from 100ms to 30s.
     #[arg(long, value_name = "D", default_value = "10s", value_parser = duration)]
     pub duration: Duration,
@@ -50,7 +50,7 @@ fn duration(text: &str) -> Result<Duration, String> {
 ///
 /// Returns an error if the node is unreachable or cannot measure, or if a measurement between voters is missing.
 /// In the last case, the partial result is printed first.
-pub async fn run(args: TimingArgs) -> Result<(), ExitError> {
+pub(crate) async fn run(args: TimingArgs) -> Result<(), ExitError> {
     let TimingArgs { duration, json, env, node } = args;
     let settings = match ask(&node, Command::Settings).await? {
         Answer::Settings(settings) => settings,

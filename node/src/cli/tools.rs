@@ -25,7 +25,7 @@ use crate::cli::args::{CleanArgs, ConfigCommand, KeysCommand, RollbackArgs};
 /// # Errors
 ///
 /// Returns an error if the configuration is invalid. `config check` also fails wherever a start would refuse the home.
-pub fn config(command: ConfigCommand) -> Result<(), ExitError> {
+pub(crate) fn config(command: ConfigCommand) -> Result<(), ExitError> {
     match command {
         ConfigCommand::Reference => print(&reference::page()),
         ConfigCommand::Metrics => print(&metrics_reference::page()),
@@ -59,7 +59,7 @@ pub fn config(command: ConfigCommand) -> Result<(), ExitError> {
 ///
 /// Returns an error if the key, passphrase, guard or store cannot be accessed, or if a required confirmation
 /// is missing.
-pub fn keys(command: KeysCommand) -> Result<(), ExitError> {
+pub(crate) fn keys(command: KeysCommand) -> Result<(), ExitError> {
     match command {
         KeysCommand::Show(args) => {
             let shown = keys::Shown::of(&StoppedNode::of(&args)?.keyring()?.entries()[0].public);
@@ -109,7 +109,7 @@ pub fn keys(command: KeysCommand) -> Result<(), ExitError> {
 /// # Errors
 ///
 /// Returns an error if the store cannot be opened or the engine cannot roll back to the requested height.
-pub fn rollback(args: &RollbackArgs) -> Result<(), ExitError> {
+pub(crate) fn rollback(args: &RollbackArgs) -> Result<(), ExitError> {
     let place = StoppedNode::to_write(&args.node)?;
     let genesis = place.genesis()?;
     let store = place.open_store(&genesis)?;
@@ -148,7 +148,7 @@ fn roll_back_engine(
 ///
 /// Returns an error if `--yes` is missing, if the store is in use, if its directory contains the key or the
 /// guard, or if it cannot be removed.
-pub fn unsafe_clean(args: &CleanArgs) -> Result<(), ExitError> {
+pub(crate) fn unsafe_clean(args: &CleanArgs) -> Result<(), ExitError> {
     let place = StoppedNode::of(&args.node)?;
     let path = place.files.store();
     if !path.exists() {
@@ -206,7 +206,7 @@ fn lock(path: &Path) -> Result<Option<File>, ExitError> {
 /// # Errors
 ///
 /// Returns an error if the store cannot be opened or read.
-pub fn inspect(args: &NodeArgs) -> Result<(), ExitError> {
+pub(crate) fn inspect(args: &NodeArgs) -> Result<(), ExitError> {
     // Write access is needed, because opening the store writes files.
     let place = StoppedNode::to_write(args)?;
     let genesis = place.genesis()?;

@@ -25,7 +25,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Arguments of `cluster wait`.
 #[derive(Clone, Debug, Args)]
-pub struct WaitArgs {
+pub(crate) struct WaitArgs {
     /// Wait until this node has caught up: it receives heartbeats and could take over.
     #[arg(long, required_unless_present_any = ["can_stop", "history"])]
     pub caught_up: bool,
@@ -54,7 +54,7 @@ pub struct WaitArgs {
 ///
 /// If the timeout expires, returns an error with exit code 75 that names the unmet condition. Returns an
 /// error immediately if the user is not authorised, or if the node refuses the request as invalid.
-pub async fn wait(args: WaitArgs) -> Result<(), ExitError> {
+pub(crate) async fn wait(args: WaitArgs) -> Result<(), ExitError> {
     // Whether a node can stop is a question about the one that the operator is going to stop.
     if args.can_stop {
         args.node.require_one_node()?;

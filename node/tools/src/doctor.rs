@@ -29,10 +29,10 @@ mod verdict;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use baton_actors::signing::signer::access;
 use baton_base::exit::ExitError;
 use baton_base::logging::print;
 use baton_ports::files::Split;
+use baton_ports::signer::access;
 use baton_runtime::config::{Config, Env, Settings, Source, Warning, config_file, engine};
 use baton_runtime::place::{self, NodeArgs, StoppedNode};
 use baton_runtime::this_thread;

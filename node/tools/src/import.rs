@@ -22,12 +22,12 @@ pub(crate) mod sources;
 
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_base::exit::ExitError;
 use baton_base::genesis;
 use baton_base::home::Home;
 use baton_base::logging::{note, print};
 use baton_messages::genesis::Genesis;
+use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::config::recommended::is_plain_default;
 use baton_runtime::config::settings::Source;
 use baton_runtime::config::template::partial_template;
@@ -324,7 +324,7 @@ fn save_old_node_key(files: &Home, old: &Home) -> Result<(), ExitError> {
 /// # Errors
 ///
 /// Returns an error if the home has an import record.
-pub fn refuse_init(files: &Home) -> Result<(), ExitError> {
+pub(crate) fn refuse_init(files: &Home) -> Result<(), ExitError> {
     let Some(record) = Record::read(files)? else { return Ok(()) };
     Err(ExitError::config(format!(
         "{} continues the chain of {}, and `baton init` would start a second chain with its key. To make a lost store again, \
@@ -341,7 +341,7 @@ pub fn refuse_init(files: &Home) -> Result<(), ExitError> {
 /// # Errors
 ///
 /// Returns an error if the record cannot be read or written.
-pub fn bring_record(from: &Path, files: &Home) -> Result<(), ExitError> {
+pub(crate) fn bring_record(from: &Path, files: &Home) -> Result<(), ExitError> {
     let Some(record) = Record::read_beside(from)?.filter(|record| record.finished.is_some()) else {
         return Ok(());
     };

@@ -1,5 +1,7 @@
 //! The commands that prepare, check and repair a node's home.
 
+#![warn(unreachable_pub)]
+
 mod advice;
 pub mod backup;
 pub mod chain_tool;

@@ -42,9 +42,9 @@ use std::fmt::Write;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
+use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::config::celestia::price_warning;
 use baton_runtime::keys;
 use baton_transport::p2p;

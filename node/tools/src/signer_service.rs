@@ -13,11 +13,11 @@ mod init;
 use std::path::PathBuf;
 
 use baton_actors::signing::signer::audit::Event;
-use baton_actors::signing::signer::files::{self, FileError};
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_base::logging::{self, print};
 use baton_messages::types::{Hash, Height};
+use baton_ports::signer::files::{self, FileError};
 use baton_runtime::keys;
 use baton_runtime::place::StoppedNode;
 use baton_signers::service::guard::{Defect, GuardError, GuardPath, History};

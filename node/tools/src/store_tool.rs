@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use baton_actors::execution::engine::Execution;
-use baton_actors::signing::signer::key::Key;
 use baton_base::exit::{ExitCode, ExitError};
 use baton_base::logging::print;
 use baton_messages::chain::{Block, Data, Header, Metadata, Signer, State};
@@ -18,11 +17,11 @@ use baton_messages::command::{BlockEntry, Command, ForcedPosition, HeaderSignatu
 use baton_messages::engine::InitChain;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height, Member, MemberId, StateRoot, Term};
+use baton_ports::key::Key;
 use baton_runtime::app::{self, StoppedEngine};
 use baton_runtime::config::value::parse_duration;
-use baton_runtime::keys;
 use baton_runtime::place::{NodeArgs, StoppedNode};
-use baton_runtime::this_thread;
+use baton_runtime::{keys, this_thread};
 use baton_storage::raft_types::{Entry, Membership, Payload, Vote, log_id};
 use baton_storage::{LogStore, Store, Writer};
 use bytes::Bytes;

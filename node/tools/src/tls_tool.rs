@@ -8,10 +8,10 @@ use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files::{self, FileError, Overwrite};
 use baton_base::exit::{ExitCode, ExitError};
 use baton_base::logging::{note, print};
 use baton_messages::types::Hash;
+use baton_ports::signer::files::{self, FileError, Overwrite};
 use baton_transport::cluster::certificates::read_certificate;
 use baton_transport::cluster::issuing::{Pair, Validity, make_authority, make_client, make_node};
 use clap::Subcommand;

@@ -64,7 +64,7 @@ pub use crate::cluster::boots::{FileBootStore, MemoryBootStore};
 use crate::cluster::contacts::Contacts;
 use crate::cluster::gate::Gate;
 use crate::cluster::hello::{Cause, Hello, Refusal};
-pub use crate::cluster::limits::{ClassLimits, Limits};
+pub use crate::cluster::limits::Limits;
 use crate::cluster::link::Link;
 pub use crate::cluster::metrics::Metrics;
 use crate::cluster::net::Listen;
@@ -315,7 +315,7 @@ impl<N: Net> Cluster<N> {
     }
 
     /// Closes all connections and stops accepting new ones. Later calls fail.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         self.shared.gate.closing.cancel();
     }
 

@@ -104,7 +104,7 @@ impl ServerTls {
 
 /// Reads the fields of a DER-encoded certificate that decide its access.
 #[must_use]
-pub fn describe(der: &[u8]) -> Option<ClientCertificate> {
+pub(crate) fn describe(der: &[u8]) -> Option<ClientCertificate> {
     let (_, parsed) = X509Certificate::from_der(der).ok()?;
     let name = parsed.subject().iter_common_name().next().and_then(|name| name.as_str().ok());
     // A certificate without the extension is valid for every purpose.

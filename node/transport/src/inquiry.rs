@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 /// Maximum size of a request, in bytes.
-pub const MAX_REQUEST_BYTES: usize = 256;
+pub(crate) const MAX_REQUEST_BYTES: usize = 256;
 /// Maximum size of a reply, in bytes.
 pub const MAX_REPLY_BYTES: usize = 1 << 20;
 /// Timeout of one request, long enough to transfer the largest reply at 0.5 Mbit/s.

@@ -171,7 +171,7 @@ fn with_id(key: &'static str, address: &str) -> Result<(Peer, String), Error> {
 }
 
 /// Converts a libp2p peer id to the type that the actors use.
-pub fn peer_of(peer: &PeerId) -> Peer {
+pub(crate) fn peer_of(peer: &PeerId) -> Peer {
     Peer::from(&*peer.to_base58())
 }
 

@@ -9,7 +9,7 @@ use crate::cluster::certificates::read_chain;
 use crate::cluster::tls::TlsError;
 
 /// A validity period, in seconds since the Unix epoch.
-pub type Period = Range<i64>;
+pub(crate) type Period = Range<i64>;
 
 /// Returns the periods of DER-encoded certificates, and of their issuers among `authorities`.
 ///

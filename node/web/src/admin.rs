@@ -32,7 +32,7 @@ pub mod socket;
 pub mod status;
 #[cfg(test)]
 mod tests;
-pub mod tickets;
+pub(crate) mod tickets;
 
 pub use answer::Links;
 pub use socket::{Admin, BindError, Config, Metrics};

@@ -101,7 +101,7 @@ impl Deadline {
 
     /// Describes the deadline for an operator.
     #[must_use]
-    pub fn describe(&self, now: i64) -> String {
+    pub(crate) fn describe(&self, now: i64) -> String {
         let (subject, kind, left) = (self.subject, self.kind.name(), self.left(now));
         let time = time_left(left.unsigned_abs());
         match (self.kind, left > 0) {

@@ -26,7 +26,7 @@ use serde::Serialize;
 
 pub use chain::TXS;
 pub use chain::reading;
-pub use routes::router;
+pub(crate) use routes::router;
 
 /// An app's extension of the explorer. Without an extension, transactions are shown as raw bytes.
 pub trait Explorer: Send + Sync + 'static {
@@ -98,7 +98,7 @@ pub struct Wallet {
 
 /// The explorer's data sources.
 #[derive(Clone)]
-pub struct Source {
+pub(crate) struct Source {
     /// Reads blocks from the store.
     pub reader: Reader,
     /// Reports the engine's height. `None` on a witness or light node.
@@ -235,7 +235,7 @@ pub fn short(text: &str) -> String {
 
 /// Renders bytes as text if they are printable UTF-8, and as hex otherwise. Truncates to `most` characters.
 #[must_use]
-pub fn shown(bytes: &[u8], most: usize) -> Cell {
+pub(crate) fn shown(bytes: &[u8], most: usize) -> Cell {
     let begin = &bytes[..bytes.len().min(most * 4)];
     let valid = begin.utf8_chunks().next().map_or("", |chunk| chunk.valid());
     // Tolerate up to three invalid bytes at the end, because the truncation may have split a character.

@@ -1,5 +1,7 @@
 //! A node's external interfaces: the RPC server, status page, metrics, key-value HTTP API and admin socket.
 
+#![warn(unreachable_pub)]
+
 pub mod admin;
 pub mod control;
 pub mod da_limit;

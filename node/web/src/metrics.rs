@@ -105,7 +105,7 @@ impl Metrics {
     /// # Errors
     ///
     /// Returns an error if a collector fails to encode its metrics.
-    pub async fn scrape(&self) -> Result<String, fmt::Error> {
+    pub(crate) async fn scrape(&self) -> Result<String, fmt::Error> {
         self.snapshot.set(self.condition.ask().await);
         let mut text = String::new();
         encode(&mut text, &self.registry)?;
@@ -113,7 +113,7 @@ impl Metrics {
     }
 
     /// Builds the `GET /metrics` route, which is served on both the RPC port and the Prometheus port.
-    pub fn router(self) -> Router {
+    pub(crate) fn router(self) -> Router {
         Router::new().route("/metrics", get(answer)).with_state(self)
     }
 }

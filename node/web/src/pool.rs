@@ -43,7 +43,7 @@ pub struct PoolStatus {
 impl PoolGauges {
     /// Reads the gauges. The node's role determines what a nonce gap means.
     #[must_use]
-    pub fn read(&self, node: &NodeStatus, block_time: Duration) -> PoolStatus {
+    pub(crate) fn read(&self, node: &NodeStatus, block_time: Duration) -> PoolStatus {
         let read = |gauge: &Gauge| u64::try_from(gauge.get()).unwrap_or(0);
         let (oldest, stuck) = (read(&self.oldest_ready_seconds), read(&self.stuck_senders));
         let mut warnings = vec![];
@@ -101,7 +101,7 @@ mod tests {
     fn cluster_status_warns_and_the_member_stays_eligible() {
         let node = node_status();
         let status = Status { pool: Some(gauges(60, 8).read(&node, SECOND)), ..status("n1", &node) };
-        let page = show::page(&status);
+        let page = show::bare_page(&status);
         assert!(page.contains("\npool     0 ready (oldest 60 s), 0 waiting, 8 stuck senders\n"), "{page}");
         assert!(page.contains("\nn1: a ready transaction has waited 60 s for a block\n"), "{page}");
         assert!(page.contains("\nn1: 8 senders are stuck at a nonce gap\n"), "{page}");

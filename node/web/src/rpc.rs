@@ -47,7 +47,8 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tower_http::timeout::TimeoutLayer;
 
 pub use self::about::{About, ProfileSource};
-pub use self::health::{Condition, NO_QUORUM, Report, is_eligible};
+pub(crate) use self::health::is_eligible;
+pub use self::health::{Condition, NO_QUORUM, Report};
 pub use self::serve::{BindError, Limits};
 pub use self::service::Chain;
 use crate::da_limit::Meter;
@@ -111,7 +112,8 @@ impl Server {
     /// # Errors
     ///
     /// Returns an error if the address is in use or cannot be bound.
-    pub async fn bind(address: &str, parts: Parts) -> Result<Self, BindError> {
+    #[cfg(test)]
+    pub(crate) async fn bind(address: &str, parts: Parts) -> Result<Self, BindError> {
         let listener =
             serve::Listener::bind(address, parts.limits, parts.counters.connections.clone()).await?;
         Ok(Self::on(listener, parts))

@@ -44,13 +44,13 @@ impl Manager {
     }
 
     /// Reports that the node is shutting down.
-    pub fn stopping(&self) {
+    pub(crate) fn stopping(&self) {
         notify(&[NotifyState::Stopping, NotifyState::Status("stopping")]);
     }
 
     /// Sends status updates and watchdog pings until the future is dropped. A service manager that stops reading delays
     /// only this future.
-    pub async fn watch(&self, node: &str, condition: &Condition) {
+    pub(crate) async fn watch(&self, node: &str, condition: &Condition) {
         let pings = self.watchdog.map(|within| within / 2);
         let mut tick = interval(pings.map_or(CHECK_INTERVAL, |pings| pings.min(CHECK_INTERVAL)));
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -63,11 +63,13 @@ impl Manager {
                 && pinged.is_none_or(|at| at.elapsed() >= pings)
             {
                 pinged = Some(Instant::now());
+                #[allow(clippy::disallowed_methods, reason = "a full socket blocks the sender")]
                 let _ = spawn_blocking(|| notify(&[NotifyState::Watchdog])).await;
             }
             let now = summary(node, &report);
             if now != shown {
                 shown.clone_from(&now);
+                #[allow(clippy::disallowed_methods, reason = "a full socket blocks the sender")]
                 let _ = spawn_blocking(move || notify(&[NotifyState::Status(&now)])).await;
             }
         }

@@ -15,13 +15,14 @@ pub mod plan;
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_actors::signing::signer::guard::{Guard, GuardStore};
-use baton_actors::signing::signer::slot::ChainId;
+use baton_actors::signing::signer::guard::Guard;
 use baton_actors::support::rules;
 use baton_messages::chain::SignedHeader;
 use baton_messages::follow::{GetObserverView, GetSyncView, ObserverView, ProductionWaits, SyncView};
 use baton_messages::p2p::FetchHead;
 use baton_messages::types::{Hash, Height};
+use baton_ports::signer::guard::GuardStore;
+use baton_ports::signer::slot::ChainId;
 use baton_ports::world::World;
 use baton_storage::{Reader, StoreError};
 use bytes::Bytes;

@@ -71,7 +71,7 @@ baton_ports::metrics! {
 
 /// The level of free space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Room {
+pub(crate) enum Room {
     Enough,
     /// Below `min_free`: production stops.
     Low,
@@ -82,7 +82,7 @@ pub enum Room {
 /// Classifies the free space, with hysteresis: after a shortage, space is sufficient again only at 1.5 times
 /// `min_free`.
 #[must_use]
-pub fn room(free: u64, min_free: u64, before: Room) -> Room {
+pub(crate) fn room(free: u64, min_free: u64, before: Room) -> Room {
     let enough = match before {
         Room::Enough => min_free,
         Room::Low | Room::Critical => enough_again(min_free),

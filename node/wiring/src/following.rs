@@ -11,7 +11,7 @@
 use std::rc::Rc;
 
 use actix::{Actor, Context, Handler, MessageResult, Recipient};
-use baton_actors::availability::da::{self, DaLayer};
+use baton_actors::availability::da;
 use baton_actors::execution::engine::{self, Execution};
 use baton_actors::execution::syncer::follow::forced;
 use baton_actors::execution::syncer::{self, follow};
@@ -26,6 +26,7 @@ use baton_messages::p2p::{FetchHead, GetNetInfo, Gossiped, PeerChanged};
 use baton_messages::raft::Applied;
 use baton_messages::sequencer::{AwaitError, AwaitTx, PostTxs, SubmitError};
 use baton_messages::supervisor::{DiskHealthChanged, IntegrityStop, Shutdown};
+use baton_ports::da::DaLayer;
 use baton_ports::world::World;
 use baton_storage::{Reader, Store};
 

@@ -2,6 +2,8 @@
 //!
 //! Clock, randomness, disk and network are passed in, so the node and the simulation run the same code.
 
+#![warn(unreachable_pub)]
+
 pub mod catch_up;
 pub mod disk;
 pub mod following;

@@ -13,7 +13,6 @@ use baton_actors::leadership::{supervisor, tip_verifier};
 use baton_actors::production::{executor, inbox, reaper, sequencer};
 use baton_actors::retention::keeping::BackfillConfig;
 use baton_actors::signing::signer;
-use baton_actors::signing::signer::slot::ChainId;
 use baton_messages::chain::Signer;
 use baton_messages::cluster::MemberSettings;
 use baton_messages::codec::MAX_BLOCK_BYTES;
@@ -21,6 +20,7 @@ use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::relay::Acknowledge;
 use baton_messages::types::{DaHeight, Height, Member};
+use baton_ports::signer::slot::ChainId;
 use uuid::Uuid;
 
 use crate::wiring::{Settings, Wiring};

@@ -22,13 +22,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::{Addr, Recipient};
-use baton_actors::availability::da::{self, DaLayer};
-use baton_actors::availability::da_submitter;
+use baton_actors::availability::{da, da_submitter};
 use baton_actors::consensus::raft;
 use baton_actors::consensus::raft::transport::Transport;
-use baton_actors::execution::barrier::{self, Reads};
 use baton_actors::execution::engine::{self, Engine, Execution};
-use baton_actors::execution::syncer;
+use baton_actors::execution::{barrier, syncer};
 use baton_actors::following::p2p;
 use baton_actors::leadership::supervisor::{self, Producer};
 use baton_actors::leadership::{timekeeper, tip_verifier};
@@ -59,6 +57,8 @@ use baton_messages::supervisor::{
 };
 use baton_messages::timing::MeasureTiming;
 use baton_messages::types::DaHeight;
+use baton_ports::barrier::Reads;
+use baton_ports::da::DaLayer;
 use baton_ports::world::World;
 use baton_storage::{Reader, Store};
 
@@ -67,8 +67,8 @@ use self::factories::Factories;
 pub use self::pool::{Pool, PoolLinks};
 use self::ports::port;
 pub use self::ports::{
-    Between, ClusterPorts, DaPorts, EnginePorts, Handles, P2pPorts, PeerPorts, RaftPorts, SequencerEvents,
-    SequencerPorts, SignerPorts, SupervisorPorts, SyncerPorts,
+    Between, ClusterPorts, DaPorts, EnginePorts, Handles, P2pPorts, PeerPorts, PoolPorts, RaftPorts,
+    SequencerEvents, SequencerPorts, SignerPorts, SupervisorPorts, SyncerPorts,
 };
 pub use self::producers::{checking_producer, finishing_producer, producer};
 use self::replacing::Connect;

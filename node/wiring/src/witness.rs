@@ -15,7 +15,7 @@ use baton_messages::signer::{
 
 /// An actor that refuses all engine, signer and DA requests.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Absent;
+pub(crate) struct Absent;
 
 impl Actor for Absent {
     type Context = Context<Self>;

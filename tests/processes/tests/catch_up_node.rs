@@ -5,11 +5,12 @@
 
 use std::time::Duration;
 
-use baton_actors::signing::signer::FileGuard;
-use baton_actors::signing::signer::guard::{Guard, GuardStore};
-use baton_actors::signing::signer::slot::ChainId;
+use baton_actors::signing::signer::guard::Guard;
 use baton_messages::chain::{Header, SignedHeader, Signer};
 use baton_messages::types::{Hash, Height, Term};
+use baton_ports::signer::FileGuard;
+use baton_ports::signer::guard::GuardStore;
+use baton_ports::signer::slot::ChainId;
 use baton_runtime::place::open_options;
 use baton_storage::Store;
 use serde_json::json;

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::{AuthToken, Celestia, Config};
+use baton_ports::da::DaLayer;
 use serde_json::json;
 use sim::process::{Apart, CALM_FLAGS, DaNetwork, Follower, Members, Wish};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use baton::wiring::Wiring;
-use baton_actors::availability::da_cost::{BlockFees, Meter, Pricing, UTIA_PER_TIA};
+use baton_actors::availability::da_cost::{BlockFees, Meter};
 use baton_actors::availability::da_submitter::batching::Batching;
 use baton_messages::da::Namespace;
+use baton_ports::da_cost::{Pricing, UTIA_PER_TIA};
 use baton_runtime::config::recommended::RECOMMENDED;
 use baton_runtime::config::{Config, Env, Flags};
 use sim::{Machine, Node, Plan, Power, sim_run};

@@ -265,10 +265,11 @@ async fn sigint_exits_with_0() {
 
 #[tokio::test]
 async fn a_guard_that_contradicts_the_chain_stops_the_node_with_70() {
-    use baton_actors::signing::signer::FileGuard;
-    use baton_actors::signing::signer::guard::{Guard, GuardStore};
-    use baton_actors::signing::signer::slot::{ChainId, Verdict, judge};
+    use baton_actors::signing::signer::guard::Guard;
     use baton_messages::types::Hash;
+    use baton_ports::signer::FileGuard;
+    use baton_ports::signer::guard::GuardStore;
+    use baton_ports::signer::slot::{ChainId, Verdict, judge};
 
     let site = Site::new(&["--evnode.node.block_time", "50ms"]).await;
     let node = site.started().await;

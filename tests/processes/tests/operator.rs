@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use baton_actors::support::journal::{self, Event};
+use baton_actors::support::journal;
 use baton_base::home::Home;
 use baton_messages::command::SHARED_VERSION;
 use baton_messages::types::{Hash, Height};
+use baton_ports::journal::Event;
 use baton_web::admin::protocol::Answer;
 use reqwest::{Client, Method};
 use rustix::process::{Signal, kill_process};

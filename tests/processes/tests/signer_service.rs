@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use baton_actors::signing::signer::files::{Overwrite, write_private};
-use baton_actors::signing::signer::key::{Key, Urgency};
 use baton_messages::chain::{DaHeaderEnvelope, Header};
+use baton_ports::key::{Key, Urgency};
+use baton_ports::signer::files::{Overwrite, write_private};
 use baton_signers::{Grpc, Limits, Provider, Settings};
 use sim::process::{Child, PATIENCE, Site, free_ports, last_line, verify};
 

@@ -22,16 +22,20 @@ use std::rc::Rc;
 use baton_actors::consensus::raft::metrics::Peer;
 use baton_actors::signing::signer::audit::Event as Audit;
 use baton_actors::signing::signer::guard::Guard;
-use baton_actors::signing::signer::slot::{self, ChainId, Verdict};
 use baton_messages::chain::P2pSignedHeader;
 use baton_messages::command::Lane;
 use baton_messages::p2p::PeerId;
 use baton_messages::signer::STALE_GRANT;
 use baton_messages::types::{Hash, Height, MemberId, Place, Term};
 use baton_messages::wire::p2p::Service;
+use baton_ports::signer::slot::{self, ChainId, Verdict};
 use baton_storage::Reader;
 use baton_storage::raft_types::Vote;
 use bytes::Bytes;
+use followed::{Chain, FullNodeChecks};
+use log::{LogState, Logs};
+pub(super) use notes::Recorder;
+use replicated::{MemberState, States};
 
 use super::full::Full;
 use super::host::Host;
@@ -39,11 +43,6 @@ use super::name;
 use crate::da::Posted;
 use crate::history::{EventKind, Situation};
 use crate::node::{Machine, StoredChain};
-
-use followed::{Chain, FullNodeChecks};
-use log::{LogState, Logs};
-pub(super) use notes::Recorder;
-use replicated::{MemberState, States};
 
 /// Part of the panic message for a node that unexpectedly requires manual intervention.
 pub(crate) const ALARM: &str = "requires manual intervention";

@@ -7,11 +7,11 @@ use actix::MailboxError;
 use baton_actors::consensus::raft::Bootstrap;
 use baton_actors::leadership::supervisor::ByPart;
 use baton_actors::signing::signer::guard::Guard;
-use baton_actors::signing::signer::slot::ChainId;
 use baton_messages::cluster::DiskSpace;
 use baton_messages::reason::Kind;
 use baton_messages::supervisor::{DiskHealthChanged, LOW_DISK_MARKER, Shutdown};
 use baton_messages::types::{Hash, Height, MemberId, Term};
+use baton_ports::signer::slot::ChainId;
 use baton_storage::memory::Disk;
 use baton_storage::raft_types::StoredMembership;
 

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use baton_actors::execution::syncer::Restore;
-use baton_actors::signing::signer::guard::{Guard, GuardStore};
-use baton_actors::signing::signer::key::Key;
-use baton_actors::signing::signer::slot::ChainId;
+use baton_actors::signing::signer::guard::Guard;
 use baton_messages::types::{Hash, Height, Term, Tip};
+use baton_ports::key::Key;
+use baton_ports::signer::guard::GuardStore;
+use baton_ports::signer::slot::ChainId;
 use baton_storage::memory::Keep;
 use baton_storage::{Continuation, LeftOut};
 use baton_wiring::following::{Following, OnOmission};
@@ -256,8 +257,7 @@ impl Cluster {
         let chain = ChainId { name: machine.genesis.chain_id.clone(), genesis: machine.genesis.hash() };
         let guard = Guard::at(&chain, height, hash, term).expect("the chain's name is short");
         machine.guard.clone().create(&guard.record().encode()).expect("the disk works");
-        let mut continuation = Continuation::default();
-        continuation.refetches_from = refetches_from;
+        let mut continuation = Continuation { refetches_from, ..Continuation::default() };
         let writer = store.writer(Box::new(|_| {}));
         let own = member(0, &machine);
         block_on(writer.take_over(height, hash, own, Uuid::from_u128(7), term, continuation))

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use actix::Addr;
 use baton_actors::consensus::raft::Bootstrap;
-use baton_actors::signing::signer::slot::Slots;
 use baton_messages::command::COMMAND_VERSION;
 use baton_messages::engine::EngineError;
 use baton_messages::relay::Acknowledge;
 use baton_messages::types::{Member, MemberId, Tip};
+use baton_ports::signer::slot::Slots;
 use baton_ports::world::World;
 use baton_storage::memory::Disk;
 use baton_storage::raft_types::Vote;

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use baton_actors::availability::da_cost::Pricing;
 use baton_messages::da::{Blob, DaError, Namespace};
 use baton_messages::types::{DaHeight, Hash};
+use baton_ports::da_cost::Pricing;
 use uuid::Uuid;
 
 use super::Ledger;

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::signing::signer::key::{Key, data_key};
 use baton_messages::chain::{
     DaHeaderEnvelope, Header, P2pData, P2pSignedHeader, SignedData, SignedHeader, Signer,
 };
@@ -14,6 +13,7 @@ use baton_messages::genesis::Genesis;
 use baton_messages::types::{Height, Timestamp, Tx};
 use baton_messages::wire::exchange::{HeaderRequest, HeaderResponse};
 use baton_messages::wire::p2p::Service;
+use baton_ports::key::{Key, data_key};
 use baton_ports::p2p::network::AskFailure;
 use baton_storage::Reader;
 use bytes::Bytes;

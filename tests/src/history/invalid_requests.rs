@@ -10,7 +10,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::production::executor::build;
 use baton_actors::signing::signer::audit::Event as Audit;
 use baton_messages::chain::{Block, Data, Header, SignedHeader, Signer};
 use baton_messages::command::{Command, HeaderSignature, Lane, Submitted};
@@ -20,6 +19,7 @@ use baton_messages::p2p::{NotPublished, PublishTail};
 use baton_messages::raft::{ProposeBlock, ProposeError, Record};
 use baton_messages::signer::{NoteSigned, SignAgain, SignData, SignEnvelope, SignError, SignHeader};
 use baton_messages::types::{DaHeight, Grant, Hash, Height, Term, Timestamp};
+use baton_ports::build;
 use bytes::Bytes;
 
 use super::Situation;

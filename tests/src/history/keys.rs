@@ -1,7 +1,7 @@
 //! Faults of the external key service in a history, and the checks of the recovery from them.
 
-use baton_actors::signing::signer::key::Key;
 use baton_messages::types::Height;
+use baton_ports::key::Key;
 
 use super::deeds::Action;
 use super::draw::SeededRng;

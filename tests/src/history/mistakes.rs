@@ -6,9 +6,9 @@
 use std::time::Duration;
 
 use baton_actors::consensus::raft::metrics::Peer;
-use baton_actors::signing::signer::slot::Slots;
 use baton_messages::cluster::{ChangeError, ChangeMembers, MemberChange};
 use baton_messages::types::LogIndex;
+use baton_ports::signer::slot::Slots;
 use baton_storage::memory::Keep;
 
 use super::deeds::Action;

@@ -2,10 +2,10 @@
 //!
 //! The checks take the due key from the plan, never from a node.
 
-use baton_actors::signing::signer::key::{Key, data_key};
 use baton_messages::chain::{SignedData, SignedHeader, Signer};
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
+use baton_ports::key::{Key, data_key};
 use serde::{Deserialize, Serialize};
 
 use super::SimKey;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use baton_actors::execution::engine::{Activity, Execution, ImportProgress, ImportStep, Sharing};
-use baton_actors::signing::signer::key::Key;
 use baton_messages::chain::Block;
 use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs,
@@ -15,6 +14,7 @@ use baton_messages::engine::{
 use baton_messages::history::{EngineHistory, VerifiedHistory};
 use baton_messages::sequencer::{Receipt, SubmitError};
 use baton_messages::types::{Hash, Height, StateRoot, Tx};
+use baton_ports::key::Key;
 use baton_storage::{Backend, StateExport};
 
 use super::Keys;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::signing::signer::key::{Key, KeyFailure, Signing, Urgency};
 use baton_messages::chain::Header;
+use baton_ports::key::{Key, KeyFailure, Signing, Urgency};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};

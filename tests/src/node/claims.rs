@@ -13,10 +13,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use baton_actors::retention::archive::{Archive, HEAD, HEAD_COPY, Head, NEWEST, Objects};
+use baton_actors::retention::archive::{Archive, HEAD, HEAD_COPY, Head, NEWEST};
 use baton_messages::codec;
 use baton_messages::snapshot::Manifest;
 use baton_messages::types::{Hash, Height, Timestamp};
+use baton_ports::archive::Objects;
 use baton_ports::world::Clock;
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -317,10 +318,7 @@ mod tests {
 
     /// Writes the head of an archive with one sealed block, after a change.
     fn put_head(record: &mut Record, change: fn(&mut Head)) {
-        let mut head = Head::default();
-        head.first = Height(1);
-        head.sealed = Height(1);
-        head.last = Height(2);
+        let mut head = Head { first: Height(1), sealed: Height(1), last: Height(2), ..Head::default() };
         change(&mut head);
         put(record, HEAD, &serde_json::to_vec(&head).unwrap());
     }

@@ -5,11 +5,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_base::home::{Home, open_options};
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
 use baton_ports::key::FileKey;
+use baton_ports::signer::files::{self, Overwrite};
 use baton_storage::Store;
 use baton_transport::p2p::node_key;
 use serde_json::Value;

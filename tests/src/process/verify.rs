@@ -4,14 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use baton_actors::signing::signer::FileGuard;
 use baton_actors::signing::signer::audit::{self, Event};
-use baton_actors::signing::signer::slot::{Verdict, judge};
-use baton_base::home::Home;
-use baton_base::home::open_options;
+use baton_base::home::{Home, open_options};
 use baton_messages::chain::{Block, DaHeaderEnvelope, SignedData};
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height, Place, Timestamp};
+use baton_ports::signer::FileGuard;
+use baton_ports::signer::slot::{Verdict, judge};
 use baton_storage::{Reader, Store};
 
 use super::site::Site;

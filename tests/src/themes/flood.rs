@@ -8,13 +8,13 @@ use std::time::Duration;
 use alloy_consensus::TxEip1559;
 use alloy_primitives::Address;
 use async_trait::async_trait;
-use baton_actors::availability::da::{DaLayer, Proof};
 use baton_actors::availability::da_backlog::bytes_in_time;
 use baton_actors::availability::da_submitter::batching::Strategy;
 use baton_evm_engine::dev::Key;
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
 use baton_messages::epoch::Epochs;
 use baton_messages::types::{DaHeight, Hash, Height, Tx};
+use baton_ports::da::{DaLayer, Proof};
 use baton_wiring::wiring::Wiring;
 
 use crate::evm::EvmChain;

@@ -24,7 +24,6 @@ use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler, Recipient, ResponseFuture};
 use baton_actors::leadership::child::{self, Child};
-use baton_actors::signing::signer::key::{FileKey, Key};
 use baton_messages::chain::Block;
 use baton_messages::cluster::{
     BroadcastCondition, Campaign, CollectDaHeads, Condition, ConditionReceived, FetchBlocks, FetchError,
@@ -56,6 +55,7 @@ use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 use baton_messages::types::{
     DaHeight, Hash, Height, Member, MemberId, Place, Role, StateRoot, Term, Timestamp, Tip, Tx,
 };
+use baton_ports::key::{FileKey, Key};
 use baton_ports::world::{Clock, World};
 use baton_storage::Backfill;
 use baton_storage::backend::SyncContinuation;

@@ -5,9 +5,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::availability::da::{DaLayer, Proof};
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
 use baton_messages::types::{DaHeight, Hash, Height};
+use baton_ports::da::{DaLayer, Proof};
 use baton_wiring::wiring::Wiring;
 use sim::evm::EvmChain;
 use sim::history::{History, Tuning};

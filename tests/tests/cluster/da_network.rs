@@ -5,12 +5,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::availability::da::{DaLayer, Proof};
 use baton_messages::command::{Command, Lane};
 use baton_messages::control::KeyEntry;
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
 use baton_messages::da_network::DA_NETWORK_KEY;
 use baton_messages::types::{DaHeight, Hash, Height};
+use baton_ports::da::{DaLayer, Proof};
 use baton_storage::Reader;
 use baton_wiring::following::OnOmission;
 use futures::executor::block_on;

@@ -3,11 +3,12 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use baton_actors::availability::da_cost::{Meter, Pricing};
+use baton_actors::availability::da_cost::Meter;
 use baton_messages::command::{Command, DaNote, Lane, Submitted};
 use baton_messages::control::KeyEntry;
 use baton_messages::da_deadline::{DaDeadline, TIMEOUT_BLOCKS};
 use baton_messages::types::{DaHeight, Height};
+use baton_ports::da_cost::Pricing;
 use baton_storage::Submitting;
 use baton_wiring::wiring::Wiring;
 use sim::{ClusterPlan, DaCluster, DaState, Hardship, Mishap, cluster_run};

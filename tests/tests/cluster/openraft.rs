@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use baton_actors::consensus::members::transport::{CallError, Caller, Class, Serve, Transport};
 use baton_actors::consensus::members::wire::{self, Answer, Call, RaftCall, Request};
 use baton_messages::types::Member;
+use baton_ports::transport::{CallError, Caller, Class, Serve, Transport};
 use baton_storage::VoteRecord;
 use bytes::Bytes;
 use futures::future::BoxFuture;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use baton_actors::consensus::members::liveness::MIN_SILENCE;
 use baton_messages::raft::GetRaftView;
 use baton_messages::report::DaReported;
+use baton_ports::health::MIN_SILENCE;
 use sim::{Cluster, HEARTBEAT, cluster_run, probe};
 
 use super::running_cluster;

@@ -22,7 +22,7 @@ const TMPFS: i64 = 0x0102_1994;
 
 /// The ownership, permissions and mount properties of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Facts {
+pub(crate) struct Facts {
     /// The permission bits.
     pub mode: u32,
     /// The owner's user id.
@@ -58,7 +58,7 @@ impl Facts {
 
 /// The user and groups of this process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Process {
+pub(crate) struct Process {
     /// The effective user id.
     pub user: u32,
     /// The effective and supplementary group ids.
@@ -75,7 +75,7 @@ impl Process {
 
 /// The result of checking a secret file's permissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub(crate) enum Verdict {
     /// The file is safe to read.
     Private,
     /// This user owns the file, but the file's group also has access. The caller should remove the group's
@@ -89,7 +89,7 @@ pub enum Verdict {
 
 /// Checks the owner and permissions of a secret file.
 #[must_use]
-pub fn judge(file: &Facts, process: &Process) -> Verdict {
+pub(crate) fn judge(file: &Facts, process: &Process) -> Verdict {
     let Facts { mode, owner, group, .. } = *file;
     let is_own = owner == process.user;
     let is_member = process.groups.contains(&group);

@@ -18,7 +18,7 @@ use baton_messages::types::Timestamp;
 /// already enforce rising timestamps (I6). The trusted time ignores a large one, so that the clock's return does
 /// not count as a forward jump.
 #[derive(Clone, Copy, Debug)]
-pub struct Pace {
+pub(crate) struct Pace {
     limit: Duration,
     /// The *trusted time*: a copy of the wall clock time that follows forward jumps only gradually. Block
     /// times are at most `limit` ahead of it.
@@ -34,46 +34,46 @@ pub struct Pace {
 impl Pace {
     /// Creates a bound whose trusted time starts at the current wall clock time.
     #[must_use]
-    pub const fn new(limit: Duration, wall: Timestamp, elapsed: Duration) -> Self {
+    pub(crate) const fn new(limit: Duration, wall: Timestamp, elapsed: Duration) -> Self {
         Self { limit, trusted: wall, at: elapsed, wall, correction: 0 }
     }
 
     /// Returns how far block times may run ahead of the trusted time.
     #[must_use]
-    pub const fn limit(&self) -> Duration {
+    pub(crate) const fn limit(&self) -> Duration {
         self.limit
     }
 
     /// Returns the timestamp for a block, given the wall clock time and the monotonic time.
-    pub fn bounded(&mut self, wall: Timestamp, elapsed: Duration) -> Timestamp {
+    pub(crate) fn bounded(&mut self, wall: Timestamp, elapsed: Duration) -> Timestamp {
         self.advance(wall, elapsed).min(self.trusted.plus(self.limit))
     }
 
     /// Returns how far block times are held behind the wall clock after a jump.
-    pub fn held_back(&mut self, wall: Timestamp, elapsed: Duration) -> Duration {
+    pub(crate) fn held_back(&mut self, wall: Timestamp, elapsed: Duration) -> Duration {
         let bounded = self.bounded(wall, elapsed);
         Duration::from_nanos(wall.0.saturating_sub(bounded.0))
     }
 
     /// Returns whether the wall clock is neither overruled nor far from the trusted time.
-    pub fn is_steady(&mut self, wall: Timestamp, elapsed: Duration) -> bool {
+    pub(crate) fn is_steady(&mut self, wall: Timestamp, elapsed: Duration) -> bool {
         self.advance(wall, elapsed) == wall && wall.distance(self.trusted) <= self.limit
     }
 
     /// Uses `time` in place of the wall clock, or with `None` the wall clock again.
-    pub fn correct(&mut self, time: Option<Timestamp>, wall: Timestamp, elapsed: Duration) {
+    pub(crate) fn correct(&mut self, time: Option<Timestamp>, wall: Timestamp, elapsed: Duration) {
         self.advance(wall, elapsed);
         self.correction = time.map_or(0, |time| time.0.wrapping_sub(wall.0).cast_signed());
         self.trusted = time.map_or(self.trusted, |time| time.min(self.trusted));
     }
 
     /// Trusts the corrected wall clock at once.
-    pub fn confirm(&mut self, wall: Timestamp, elapsed: Duration) {
+    pub(crate) fn confirm(&mut self, wall: Timestamp, elapsed: Duration) {
         self.trusted = self.advance(wall, elapsed);
     }
 
     /// Raises the bound to the timestamp of a committed block. A lower bound would only freeze the chain's time.
-    pub fn allow(&mut self, committed: Timestamp) {
+    pub(crate) fn allow(&mut self, committed: Timestamp) {
         let lack = committed.0.saturating_sub(self.trusted.plus(self.limit).0);
         self.trusted = self.trusted.plus(Duration::from_nanos(lack));
     }
@@ -83,7 +83,7 @@ impl Pace {
     /// If the wall clock is far ahead of the chain, the trusted time is lowered. This rule catches a clock
     /// that was already wrong at startup. If the chain's time is close to the wall clock, the trusted time is
     /// set to the wall clock time.
-    pub fn follow(&mut self, chain: Timestamp, wall: Timestamp, elapsed: Duration) {
+    pub(crate) fn follow(&mut self, chain: Timestamp, wall: Timestamp, elapsed: Duration) {
         let wall = self.advance(wall, elapsed);
         if chain.plus(self.limit) < wall {
             // Never raise the trusted time here. The estimate may come from this node's own blocks, whose

@@ -23,7 +23,7 @@ const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::f
 
 /// The label of an account.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct AccountLabel {
+pub(crate) struct AccountLabel {
     /// The account's address, as configured.
     pub account: String,
 }
@@ -44,7 +44,7 @@ baton_ports::metrics! {
 
 /// The outcome of a submission, as it affects the paying account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub(crate) enum Outcome {
     /// The DA layer accepted the submission.
     Taken,
     /// The submission failed for a reason unrelated to the account.
@@ -58,7 +58,7 @@ pub enum Outcome {
 impl Outcome {
     /// Classifies the result of a submission.
     #[must_use]
-    pub fn of<T>(answer: &Result<T, DaError>) -> Self {
+    pub(crate) fn of<T>(answer: &Result<T, DaError>) -> Self {
         match answer {
             Ok(_) => Self::Taken,
             Err(
@@ -93,7 +93,7 @@ struct Account {
 
 /// The configured accounts.
 #[derive(Clone, Debug)]
-pub struct Accounts {
+pub(crate) struct Accounts {
     accounts: Vec<Account>,
     most_in_flight: usize,
     turn: u64,
@@ -103,7 +103,7 @@ impl Accounts {
     /// Creates the rotation, with at most `most_in_flight` concurrent submissions per account. Duplicate
     /// addresses are ignored.
     #[must_use]
-    pub fn new(addresses: &[String], most_in_flight: usize) -> Self {
+    pub(crate) fn new(addresses: &[String], most_in_flight: usize) -> Self {
         let mut accounts: Vec<Account> = Vec::new();
         for address in addresses {
             if accounts.iter().all(|known| known.address != *address) {
@@ -116,7 +116,7 @@ impl Accounts {
 
     /// Returns whether no account is configured. The DA node then chooses the account.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.accounts.is_empty()
     }
 
@@ -124,7 +124,7 @@ impl Accounts {
     ///
     /// If every free account is backing off, picks the account whose backoff ends first. That account is used
     /// at once, because the DA submitter already waits between its retries.
-    pub fn take(&mut self, now: Instant) -> Option<usize> {
+    pub(crate) fn take(&mut self, now: Instant) -> Option<usize> {
         let most = self.most_in_flight;
         let free = self.accounts.iter_mut().enumerate().filter(|(_, account)| account.in_flight < most);
         let backoff_end = |account: &Account| account.backoff_until.filter(|until| *until > now);
@@ -137,12 +137,12 @@ impl Accounts {
 
     /// Returns the address of the account at `index`.
     #[must_use]
-    pub fn address(&self, index: usize) -> &str {
+    pub(crate) fn address(&self, index: usize) -> &str {
         &self.accounts[index].address
     }
 
     /// Releases a reserved account and updates its backoff.
-    pub fn give_back(&mut self, index: usize, outcome: Outcome, now: Instant) {
+    pub(crate) fn give_back(&mut self, index: usize, outcome: Outcome, now: Instant) {
         let account = &mut self.accounts[index];
         account.in_flight -= 1;
         match outcome {
@@ -163,14 +163,14 @@ impl Accounts {
 
     /// Returns the number of an account's submissions in progress.
     #[must_use]
-    pub fn in_flight(&self, index: usize) -> usize {
+    pub(crate) fn in_flight(&self, index: usize) -> usize {
         self.accounts[index].in_flight
     }
 }
 
 /// The accounts of a DA client. A caller can wait asynchronously until an account is free.
 #[derive(Debug)]
-pub struct Payers {
+pub(crate) struct Payers {
     accounts: Mutex<Accounts>,
     freed: Notify,
     metrics: Metrics,
@@ -178,7 +178,7 @@ pub struct Payers {
 
 impl Payers {
     #[must_use]
-    pub fn new(accounts: Accounts, metrics: Metrics) -> Self {
+    pub(crate) fn new(accounts: Accounts, metrics: Metrics) -> Self {
         Self { accounts: Mutex::new(accounts), freed: Notify::new(), metrics }
     }
 
@@ -187,7 +187,7 @@ impl Payers {
     }
 
     /// Waits for the next free account. Returns `None` if no account is configured.
-    pub async fn next(&self) -> Option<Turn<'_>> {
+    pub(crate) async fn next(&self) -> Option<Turn<'_>> {
         loop {
             let freed = self.freed.notified();
             {
@@ -215,7 +215,7 @@ impl Payers {
 /// An account reserved for one submission, released on drop. If `end` was not called, the outcome counts as
 /// `Unknown`.
 #[derive(Debug)]
-pub struct Turn<'a> {
+pub(crate) struct Turn<'a> {
     payers: &'a Payers,
     index: usize,
     /// The account's address.
@@ -225,7 +225,7 @@ pub struct Turn<'a> {
 
 impl Turn<'_> {
     /// Releases the account with the submission's outcome.
-    pub fn end(mut self, outcome: Outcome) {
+    pub(crate) fn end(mut self, outcome: Outcome) {
         self.outcome = outcome;
     }
 }

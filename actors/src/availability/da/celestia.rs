@@ -19,10 +19,16 @@ use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFail
 use baton_messages::sync::Mutex;
 use baton_messages::types::{DaHeight, Hash, Timestamp};
 use baton_ports::address::Address;
+pub use baton_ports::da::credentials::AuthToken;
+pub use baton_ports::da::json::SubmitOptions;
+use baton_ports::da::json::{
+    BlobJson, CommitmentJson, HeaderJson, NamespaceJson, SubmissionJson, SubscriptionJson,
+};
 use baton_ports::da::signer::{TxSigner, TxTracker};
+use baton_ports::da::{DaLayer, Proof};
+use baton_ports::da_cost::Pricing;
 use baton_ports::dial::Dialler;
-pub use baton_ports::http::is_local;
-use baton_ports::http::{self, Proxy};
+use baton_ports::http::{self, Proxy, is_local};
 use baton_storage::Completion;
 use bytes::Bytes;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
@@ -33,19 +39,12 @@ use tokio::time::{Instant, timeout};
 use tokio_tungstenite::tungstenite::Utf8Bytes;
 use zeroize::Zeroizing;
 
+pub use self::balance::BalanceError;
 use self::reply::{Purpose, Response};
 use crate::availability::da::accounts::{self, Accounts, Outcome, Payers};
-use crate::availability::da::json::{
-    BlobJson, CommitmentJson, HeaderJson, NamespaceJson, SubmissionJson, SubscriptionJson,
-};
+use crate::availability::da::rpc;
 use crate::availability::da::socket::{Channel, DIAL_WITHIN, NoAnswer, Socket};
-use crate::availability::da::{DaLayer, Proof, rpc};
-use crate::availability::da_cost::Pricing;
 use crate::support::blocking::blocking;
-
-pub use self::balance::BalanceError;
-pub use crate::availability::da::credentials::AuthToken;
-pub use crate::availability::da::json::SubmitOptions;
 
 /// Connection settings for a DA node.
 #[derive(Clone)]

@@ -20,7 +20,7 @@ const NOT_CALLED: [i64; 4] = [PARSE_ERROR, -32600, -32601, -32602];
 /// # Errors
 ///
 /// Returns an error if the parameters cannot be encoded as JSON.
-pub fn request(id: u64, method: &str, params: &impl Serialize) -> Result<String, DaError> {
+pub(crate) fn request(id: u64, method: &str, params: &impl Serialize) -> Result<String, DaError> {
     #[derive(Serialize)]
     struct Request<'a, P> {
         jsonrpc: &'static str,
@@ -37,7 +37,7 @@ pub fn request(id: u64, method: &str, params: &impl Serialize) -> Result<String,
 /// # Errors
 ///
 /// Returns the errors of [`judge`].
-pub fn response<T: DeserializeOwned>(method: &str, text: &[u8]) -> Result<T, DaError> {
+pub(crate) fn response<T: DeserializeOwned>(method: &str, text: &[u8]) -> Result<T, DaError> {
     judge(method, jsonrpc::routed_reply(text))
 }
 
@@ -47,7 +47,7 @@ pub fn response<T: DeserializeOwned>(method: &str, text: &[u8]) -> Result<T, DaE
 ///
 /// Returns the DA node's error, classified, `Other` for a result of another type, and `Unavailable` for a reply that
 /// is not the DA node's.
-pub fn judge<T>(method: &str, reply: Result<Answer<T>, jsonrpc::Error>) -> Result<T, DaError> {
+pub(crate) fn judge<T>(method: &str, reply: Result<Answer<T>, jsonrpc::Error>) -> Result<T, DaError> {
     match reply {
         Ok(answer) => answer.map_err(|error| classify(&error)),
         // serde's message quotes the result, and callers search the text of `Other`.
@@ -69,11 +69,11 @@ fn is_oversized_request(error: &ErrorObject) -> bool {
 }
 
 /// The server's error text for a missing blob.
-pub const NOT_FOUND: &str = "blob: not found";
+pub(crate) const NOT_FOUND: &str = "blob: not found";
 
 /// Returns whether the error only reports a missing blob.
 #[must_use]
-pub fn is_not_found(error: &DaError) -> bool {
+pub(crate) fn is_not_found(error: &DaError) -> bool {
     matches!(error, DaError::Other(message) if message.contains(NOT_FOUND))
 }
 
@@ -81,7 +81,7 @@ pub fn is_not_found(error: &DaError) -> bool {
 ///
 /// A code that go-jsonrpc does not use is a gateway's. Its text proves nothing.
 #[must_use]
-pub fn classify(error: &ErrorObject) -> DaError {
+pub(crate) fn classify(error: &ErrorObject) -> DaError {
     type Kind = fn(String) -> DaError;
     const KINDS: [(&str, Kind); 13] = [
         ("given height is from the future", DaError::FromTheFuture),
@@ -129,7 +129,7 @@ const REFUSED: &str = "broadcast tx error";
 
 /// Returns whether the text of the DA node's error proves that the submission did not reach any mempool.
 #[must_use]
-pub fn was_never_sent(text: &str) -> bool {
+pub(crate) fn was_never_sent(text: &str) -> bool {
     const WORDS: [&str; 9] = [
         REFUSED,
         "was rejected by the node",
@@ -146,14 +146,14 @@ pub fn was_never_sent(text: &str) -> bool {
 
 /// Returns whether a mempool refused the submission because its gas limit is too low.
 #[must_use]
-pub fn lacks_gas(text: &str) -> bool {
+pub(crate) fn lacks_gas(text: &str) -> bool {
     text.contains(REFUSED)
         && (text.contains("not enough gas to pay for blobs") || text.contains("out of gas"))
 }
 
 /// Truncates text from a remote party to a length that suits a log line.
 #[must_use]
-pub fn shorten(text: &str) -> String {
+pub(crate) fn shorten(text: &str) -> String {
     const MAX_CHARS: usize = 512;
     match text.char_indices().nth(MAX_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),

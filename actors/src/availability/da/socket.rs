@@ -34,7 +34,7 @@ use crate::availability::da::rpc;
 
 /// Connect timeout, including the DNS lookup. A resolver tries its second name server only after five
 /// seconds, so the timeout must be longer than that.
-pub const DIAL_WITHIN: Duration = Duration::from_secs(10);
+pub(crate) const DIAL_WITHIN: Duration = Duration::from_secs(10);
 /// Initial reconnect backoff. Doubles after each failure.
 const MIN_BACKOFF: Duration = Duration::from_millis(100);
 /// Maximum reconnect backoff. It equals the interval at which ev-node retries the WebSocket after a fallback
@@ -51,7 +51,7 @@ const EVENT_BUFFER: usize = 16;
 
 /// The reason why a call got no response.
 #[derive(Debug, PartialEq, Eq)]
-pub enum NoAnswer {
+pub(crate) enum NoAnswer {
     /// The request was not sent. Sending it over another transport is safe.
     NotSent(String),
     /// The connection closed while the request was in flight. The server may have executed it.
@@ -59,7 +59,7 @@ pub enum NoAnswer {
 }
 
 /// A WebSocket connection that reconnects on demand.
-pub struct Socket {
+pub(crate) struct Socket {
     url: Url,
     authorization: Option<HeaderValue>,
     max_message: usize,
@@ -98,7 +98,7 @@ impl Waiter {
 
 /// A subscription's stream of values, each as the text of a whole frame. The stream ends when the connection
 /// closes. A slow reader loses values.
-pub struct Channel {
+pub(crate) struct Channel {
     id: u64,
     values: mpsc::Receiver<Utf8Bytes>,
     outbox: mpsc::Sender<Outgoing>,
@@ -106,7 +106,7 @@ pub struct Channel {
 
 impl Channel {
     /// Returns the next frame, or `None` once the server has ended the stream or the connection has closed.
-    pub async fn next(&mut self) -> Option<Utf8Bytes> {
+    pub(crate) async fn next(&mut self) -> Option<Utf8Bytes> {
         self.values.recv().await
     }
 }
@@ -120,7 +120,7 @@ impl Drop for Channel {
 
 impl Socket {
     /// Creates the socket without connecting.
-    pub fn new(url: Url, authorization: Option<HeaderValue>, max_message: usize) -> Self {
+    pub(crate) fn new(url: Url, authorization: Option<HeaderValue>, max_message: usize) -> Self {
         Self {
             url,
             authorization,
@@ -132,7 +132,7 @@ impl Socket {
 
     /// Makes the next request connect anew, beginning with another address. Subscriptions end, and the old connection
     /// closes after its last call.
-    pub async fn retire(&self) {
+    pub(crate) async fn retire(&self) {
         let mut state = self.state.lock().await;
         self.dialler.rotate();
         let Some(outbox) = state.outbox.take() else { return };
@@ -142,12 +142,12 @@ impl Socket {
     }
 
     /// Sends a request and waits for the response frame.
-    pub async fn call(&self, id: u64, text: Utf8Bytes) -> Result<Utf8Bytes, NoAnswer> {
+    pub(crate) async fn call(&self, id: u64, text: Utf8Bytes) -> Result<Utf8Bytes, NoAnswer> {
         round_trip(&self.connected().await?, id, text).await
     }
 
     /// Opens a subscription.
-    pub async fn subscribe(&self, id: u64, method: &str, text: Utf8Bytes) -> Result<Channel, DaError> {
+    pub(crate) async fn subscribe(&self, id: u64, method: &str, text: Utf8Bytes) -> Result<Channel, DaError> {
         let unavailable = |error| match error {
             NoAnswer::NotSent(why) | NoAnswer::Lost(why) => DaError::Unavailable(why),
         };

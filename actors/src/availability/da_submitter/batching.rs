@@ -55,7 +55,7 @@ impl Default for Batching {
 
 /// The trigger of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Reason {
+pub(crate) enum Reason {
     /// The strategy is `Immediate`.
     Immediate,
     /// The size threshold was reached.
@@ -73,7 +73,7 @@ pub enum Reason {
 impl Reason {
     /// Returns the label value for the batch metric.
     #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Immediate => "immediate",
             Self::Size => "size",
@@ -87,7 +87,7 @@ impl Reason {
 
 /// A summary of a lane's pending blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct PendingBlocks {
+pub(crate) struct PendingBlocks {
     /// Number of blocks not yet on DA.
     pub heights: u64,
     /// Number of blobs for those blocks. An empty block has no blob in the data lane.
@@ -118,7 +118,7 @@ impl Batching {
 
     /// Returns the reason to post now, or `None` if the lane should wait.
     #[must_use]
-    pub fn verdict(&self, waiting: &PendingBlocks) -> Option<Reason> {
+    pub(crate) fn verdict(&self, waiting: &PendingBlocks) -> Option<Reason> {
         if waiting.heights == 0 {
             return None;
         }

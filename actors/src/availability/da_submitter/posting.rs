@@ -29,7 +29,7 @@ use crate::support::patience::Patience;
 
 /// The reason why an attempt failed or has an unknown outcome.
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub(crate) enum Error {
     /// An actor did not reply in time or has stopped.
     #[error("no reply from the {callee}: {source}")]
     NoReply {
@@ -61,7 +61,7 @@ impl Error {
 
     /// Returns the `reason` label for the failure metrics.
     #[must_use]
-    pub fn reason(&self) -> &'static str {
+    pub(crate) fn reason(&self) -> &'static str {
         match self {
             Self::NoReply { .. } => "timeout",
             Self::Da(error) => error.reason(),
@@ -75,7 +75,7 @@ impl Error {
 
 /// A submission that was passed to the DA actor.
 #[derive(Clone, Copy, Debug)]
-pub struct Sent {
+pub(crate) struct Sent {
     /// The DA height before the submission, if known.
     pub since: Option<DaHeight>,
     /// The block height of the first blob.
@@ -89,7 +89,7 @@ pub struct Sent {
 
 /// A failed attempt.
 #[derive(Debug)]
-pub struct Failed {
+pub(crate) struct Failed {
     pub error: Error,
     /// The submission, if one was sent. It may reach DA despite the error.
     pub sent: Option<Sent>,
@@ -109,7 +109,7 @@ impl From<StoreError> for Failed {
 
 /// The outcome of a lane's step.
 #[derive(Debug)]
-pub enum Posted {
+pub(crate) enum Posted {
     /// There is nothing to post.
     Nothing,
     /// DA was searched for the blobs of an unconfirmed submission.
@@ -149,7 +149,7 @@ pub enum Posted {
 
 /// The blocks that an attempt covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Target {
+pub(crate) enum Target {
     /// The blocks that follow the last block recorded as posted.
     Next,
     /// A range that DA has lost.
@@ -171,7 +171,7 @@ pub(super) type Item = (Height, Option<Bytes>);
 
 /// The inputs of one step of a lane.
 #[derive(Clone, Debug)]
-pub struct Posting {
+pub(crate) struct Posting {
     pub(super) config: Config,
     pub(super) links: Links,
     pub(super) reader: Reader,

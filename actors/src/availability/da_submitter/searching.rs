@@ -33,7 +33,7 @@ impl Posting {
     /// # Errors
     ///
     /// Returns an error if DA cannot be read, the blobs cannot be rebuilt, or Raft refuses the record.
-    pub async fn search(self, began: Option<DaHeight>, searched: DaHeight) -> Result<Posted, Failed> {
+    pub(crate) async fn search(self, began: Option<DaHeight>, searched: DaHeight) -> Result<Posted, Failed> {
         // Request the head first, so that no blobs are read and signed while DA is unreachable.
         let head = self.head().await?.height;
         if head > searched

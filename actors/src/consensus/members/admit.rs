@@ -17,7 +17,7 @@ use super::wire::{Call, RaftCall, Request, StatusReport};
 
 /// The local state that admission depends on.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct LocalState {
+pub(crate) struct LocalState {
     /// The cluster that this node's store belongs to.
     pub cluster: Option<Uuid>,
     /// Whether this node has a membership.
@@ -29,7 +29,7 @@ pub struct LocalState {
 
 /// The caller's status in this node's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MemberStatus {
+pub(crate) enum MemberStatus {
     /// A voter in at least one active configuration.
     Voter,
     /// A member without a vote.
@@ -45,7 +45,7 @@ pub enum MemberStatus {
 ///
 /// Returns `Impostor` if the names differ. The caller is then a different node that runs on a copy of a
 /// member's disk.
-pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<(), Denial> {
+pub(crate) fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<(), Denial> {
     if matches!(request, Request::Identify | Request::Join { .. }) {
         return Ok(());
     }
@@ -61,7 +61,7 @@ pub fn admit_name(known: Option<&str>, name: &str, request: &Request) -> Result<
 ///
 /// Returns an error if the caller lacks the required membership status, belongs to another cluster, or uses
 /// another member's id.
-pub fn admit(
+pub(crate) fn admit(
     here: &LocalState,
     caller: MemberId,
     caller_status: MemberStatus,

@@ -21,7 +21,7 @@ use baton_storage::LogIdRecord;
 
 /// A detected rollback: the member lacks log entries that it had before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Rollback {
+pub(crate) struct Rollback {
     /// The boot in which the loss was detected.
     pub boot: u64,
     /// The log index that the member had reached before.
@@ -68,7 +68,7 @@ struct Acknowledged {
 
 /// The rollback detector for all members. Its state is kept in memory only, and is empty after a restart.
 #[derive(Debug, Default)]
-pub struct RollbackDetector(Mutex<BTreeMap<MemberId, MemberState>>);
+pub(crate) struct RollbackDetector(Mutex<BTreeMap<MemberId, MemberState>>);
 
 /// Returns a key that orders logs by term, then by index.
 fn order(at: Option<LogIdRecord>) -> Option<(u64, u64)> {
@@ -105,7 +105,7 @@ impl RollbackDetector {
     /// # Errors
     ///
     /// Returns an error if the member has lost entries and has not caught up since.
-    pub fn on_status(
+    pub(crate) fn on_status(
         &self,
         member: MemberId,
         boot: u64,
@@ -142,13 +142,18 @@ impl RollbackDetector {
     /// # Errors
     ///
     /// Returns an error if the member has lost entries.
-    pub fn on_vote(&self, member: MemberId, boot: u64, end: Option<LogIdRecord>) -> Result<(), Rollback> {
+    pub(crate) fn on_vote(
+        &self,
+        member: MemberId,
+        boot: u64,
+        end: Option<LogIdRecord>,
+    ) -> Result<(), Rollback> {
         self.known().get_mut(&member).map_or(Ok(()), |known| known.check_log_end(boot, end))
     }
 
     /// Returns whether the vote that a member casts in `term` counts. `boot` is the member's current boot.
     /// The vote is ignored if the member may already have voted in `term` during an earlier boot.
-    pub fn may_vote(&self, member: MemberId, boot: u64, term: u64) -> bool {
+    pub(crate) fn may_vote(&self, member: MemberId, boot: u64, term: u64) -> bool {
         self.known().get(&member).is_none_or(|known| {
             let before = if boot > known.boot { known.term } else { known.before };
             term > before
@@ -156,7 +161,7 @@ impl RollbackDetector {
     }
 
     /// Records that a member acknowledged entries up to `index` to this node, the leader of `term`.
-    pub fn acknowledged(&self, member: MemberId, boot: u64, term: u64, index: u64) {
+    pub(crate) fn acknowledged(&self, member: MemberId, boot: u64, term: u64, index: u64) {
         let mut all = self.known();
         let Some(known) = all.get_mut(&member) else { return };
         let before = known.acknowledged.filter(|before| (before.term, before.index) >= (term, index));
@@ -169,7 +174,7 @@ impl RollbackDetector {
     /// # Errors
     ///
     /// Returns an error if the member had that entry in an earlier boot, or if a loss was already detected.
-    pub fn on_conflict(
+    pub(crate) fn on_conflict(
         &self,
         member: MemberId,
         boot: u64,
@@ -193,12 +198,12 @@ impl RollbackDetector {
     /// # Errors
     ///
     /// Returns an error if this boot of the member is known to have lost entries.
-    pub fn check(&self, member: MemberId, boot: u64) -> Result<(), Rollback> {
+    pub(crate) fn check(&self, member: MemberId, boot: u64) -> Result<(), Rollback> {
         self.known().get(&member).map_or(Ok(()), |known| refuse(known, boot))
     }
 
     /// Discards the state of former members.
-    pub fn retain(&self, is_member: impl Fn(MemberId) -> bool) {
+    pub(crate) fn retain(&self, is_member: impl Fn(MemberId) -> bool) {
         self.known().retain(|member, _| is_member(*member));
     }
 }

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use baton_messages::types::MemberId;
-pub use baton_ports::health::MIN_SILENCE;
+use baton_ports::health::MIN_SILENCE;
 use openraft::ServerState;
 
 use super::shared::{ClusterState, View};

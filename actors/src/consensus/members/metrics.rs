@@ -22,7 +22,8 @@ use super::transport::{CallError, Class};
 const ROLLBACK_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Log message for a member whose disk has lost log entries.
-pub const REVERTED: &str = "a member's disk was restored to an earlier state: ignoring its votes and replies";
+pub(crate) const REVERTED: &str =
+    "a member's disk was restored to an earlier state: ignoring its votes and replies";
 
 /// Labels of per-member metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -33,7 +34,7 @@ pub struct Peer {
 
 /// Labels of failed calls to a member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct Failure {
+pub(crate) struct Failure {
     /// The member's name.
     pub member: String,
     /// The transport class of the call.
@@ -44,7 +45,7 @@ pub struct Failure {
 
 /// Labels of incoming calls that this node denied.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct Refused {
+pub(crate) struct Refused {
     pub cause: &'static str,
 }
 

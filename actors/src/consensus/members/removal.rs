@@ -16,14 +16,14 @@ use tokio::time::Instant;
 
 /// Tracks which members reject this node as a non-member.
 #[derive(Debug, Default)]
-pub struct Removal {
+pub(crate) struct Removal {
     /// Members whose latest reply was a rejection, each with its name and the time of the reply.
     denied: BTreeMap<MemberId, (String, Instant)>,
 }
 
 impl Removal {
     /// Records a member's reply. `denied` is true if the member rejected this node as a non-member.
-    pub fn answered(&mut self, by: MemberId, name: &str, denied: bool, now: Instant) {
+    pub(crate) fn answered(&mut self, by: MemberId, name: &str, denied: bool, now: Instant) {
         if denied && !planted(Mutation::DeafToDenial) {
             self.denied.insert(by, (name.to_owned(), now));
         } else {
@@ -32,7 +32,7 @@ impl Removal {
     }
 
     /// Discards the replies of former members.
-    pub fn retain(&mut self, is_member: impl Fn(MemberId) -> bool) {
+    pub(crate) fn retain(&mut self, is_member: impl Fn(MemberId) -> bool) {
         self.denied.retain(|member, _| is_member(*member));
     }
 
@@ -45,7 +45,12 @@ impl Removal {
     /// - A newer rejection from that leader is credible at once.
     /// - A newer rejection from another member is credible once `longest` has elapsed since the contact.
     #[must_use]
-    pub fn by(&self, led_by: Option<(MemberId, Instant)>, now: Instant, longest: Duration) -> Option<&str> {
+    pub(crate) fn by(
+        &self,
+        led_by: Option<(MemberId, Instant)>,
+        now: Instant,
+        longest: Duration,
+    ) -> Option<&str> {
         let is_credible = |(member, (_, received_at)): &(&MemberId, &(String, Instant))| match led_by {
             None => true,
             Some((leader, last_contact)) => {

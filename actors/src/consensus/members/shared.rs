@@ -36,7 +36,7 @@ use super::wire;
 pub(crate) type Openraft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// This node's knowledge of the cluster, and its connection to the other members.
-pub struct ClusterState {
+pub(crate) struct ClusterState {
     pub(crate) own: Member,
     /// This member's values of the settings that the log records. Unset on a witness.
     pub(crate) cluster_settings: OnceLock<Arc<ClusterSettings>>,
@@ -69,7 +69,7 @@ pub struct ClusterState {
 
 /// Timeouts for requests between members.
 #[derive(Clone, Copy, Debug)]
-pub struct Times {
+pub(crate) struct Times {
     /// Interval between heartbeats.
     pub heartbeat: Duration,
     /// Maximum election timeout.
@@ -127,7 +127,7 @@ struct State {
 /// reachable at its new address before the change is committed. A moved member repeats its announcement
 /// periodically. If the announcements stop, the address in the membership applies again.
 #[derive(Debug, Default)]
-pub struct Moved(Mutex<BTreeMap<MemberId, MovedTo>>);
+pub(crate) struct Moved(Mutex<BTreeMap<MemberId, MovedTo>>);
 
 #[derive(Debug)]
 struct MovedTo {

@@ -103,7 +103,7 @@ pub fn call(call: &Call, known: &Known) -> Result<(), Fault> {
 /// # Errors
 ///
 /// Returns an error if the vote's term is implausibly far ahead of `term`.
-pub fn vote(vote: &VoteRecord, term: u64) -> Result<(), Fault> {
+pub(crate) fn vote(vote: &VoteRecord, term: u64) -> Result<(), Fault> {
     if vote.term > term.saturating_add(MAX_AHEAD) {
         return Err(Fault::Term { term: vote.term, known: term });
     }
@@ -116,7 +116,7 @@ pub fn vote(vote: &VoteRecord, term: u64) -> Result<(), Fault> {
 ///
 /// Returns an error if `covered` has a higher term than the leader, has an implausible index, or conflicts
 /// with a committed entry.
-pub fn snapshot(vote: &VoteRecord, covered: Option<LogIdRecord>, known: &Known) -> Result<(), Fault> {
+pub(crate) fn snapshot(vote: &VoteRecord, covered: Option<LogIdRecord>, known: &Known) -> Result<(), Fault> {
     position("the end of the snapshot", covered, vote.term)?;
     agrees(covered, known)
 }

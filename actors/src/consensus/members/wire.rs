@@ -30,12 +30,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::denial::Denial;
-pub use consensus::{
-    Append, Appended, Ballot, Call, Commit, Content, RaftCall, ReadReport, Record, TransferRefusal, entry_of,
-    head_bytes, record_of,
-};
+pub use consensus::{Append, Appended, Ballot, Call, Content, RaftCall, Record};
+pub(crate) use consensus::{Commit, ReadReport, TransferRefusal, head_bytes};
 pub use request::Request;
-pub use status::StatusReport;
+pub(crate) use status::StatusReport;
 
 /// The reply to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -194,6 +192,7 @@ mod tests {
     use baton_storage::raft_types::{Entry, Membership, log_id};
     use openraft::EntryPayload;
 
+    use super::consensus::{entry_of, record_of};
     use super::*;
 
     trait Sent: Serialize + PartialEq + Debug + Sized {

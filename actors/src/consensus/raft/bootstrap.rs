@@ -38,7 +38,7 @@ pub enum Bootstrap {
 impl Bootstrap {
     /// Returns the sorted names of the new cluster's members, including this node. Empty without a peer list.
     #[must_use]
-    pub fn names(&self, own: &str) -> Vec<String> {
+    pub(crate) fn names(&self, own: &str) -> Vec<String> {
         match self {
             Self::Sole | Self::Join(_) => vec![],
             Self::Peers(peers) => {
@@ -50,7 +50,7 @@ impl Bootstrap {
 
     /// Returns the addresses of the listed nodes, excluding this node.
     #[must_use]
-    pub fn addresses(&self, own: &Member) -> Vec<String> {
+    pub(crate) fn addresses(&self, own: &Member) -> Vec<String> {
         let all: Vec<&str> = match self {
             Self::Sole => vec![],
             Self::Peers(peers) => {
@@ -65,7 +65,7 @@ impl Bootstrap {
 
 /// The next bootstrap action.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub(crate) enum Step {
     /// Form the cluster with these voters.
     Initialise(BTreeMap<MemberId, Member>),
     /// Send a join request to the cluster members at these addresses.
@@ -132,7 +132,7 @@ pub enum WaitReason {
 
 /// Chooses the next action from the replies of the listed nodes.
 #[must_use]
-pub fn decide(
+pub(crate) fn decide(
     bootstrap: &Bootstrap,
     own: &Member,
     cluster: Option<Uuid>,

@@ -7,19 +7,18 @@ use std::time::Duration;
 use baton_messages::cluster::{ChangeError, MemberChange, PlannedChange};
 use baton_messages::repair::{Repair, RepairMembers};
 use baton_messages::types::{LogIndex, Member, MemberId, is_record_address};
+use baton_ports::transport::CallError;
 use baton_storage::raft_types::{Payload, TypeConfig};
-use openraft::ChangeMembers;
-use openraft::ServerState;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::membership::{RaftMembership, RaftMembershipEdit};
 use openraft::raft::Precondition;
+use openraft::{ChangeMembers, ServerState};
 use tracing::{debug, info, warn};
 
 use super::membership::{self, Change, QueueLength, Situation, leaver, names};
 use super::{Openraft, release_check};
 use crate::consensus::members::question;
 use crate::consensus::members::shared::{self, ClusterState, View};
-use crate::consensus::members::transport::CallError;
 use crate::consensus::members::wire::{Identity, JoinRefusal};
 
 /// A validated change, with the Raft state that it was validated against.
@@ -246,7 +245,6 @@ fn situation(shared: &ClusterState, view: &View) -> Situation {
         own,
         cluster: shared.store.cluster(),
         membership: view.membership_config.membership().clone(),
-        version: shared::version(view),
         last_log,
         matched: matched.chain([(own, last_log)]).collect(),
         reachable: reachable(shared, view),

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use actix::{AsyncContext, Context, WrapFuture};
 use baton_messages::types::{Member, MemberId};
+use baton_ports::transport::CallError;
 use openraft::errors::{InitializeError, RaftError};
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -16,7 +17,6 @@ use uuid::Uuid;
 
 use crate::consensus::members::question;
 use crate::consensus::members::shared::{self, ClusterState};
-use crate::consensus::members::transport::CallError;
 use crate::consensus::members::wire::{Identity, JoinRefusal};
 use crate::consensus::raft::bootstrap::{self, Bootstrap, Step, WaitReason};
 use crate::consensus::raft::{Openraft, Raft, release_check};

@@ -24,22 +24,21 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::pace::Step;
 use baton_messages::types::{MemberId, Term};
 use baton_ports::health::NOT_A_VOTER;
+use baton_ports::transport::CallError;
 use baton_storage::raft_types::TypeConfig;
 use openraft::ServerState;
 use openraft::errors::Fatal;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use super::joining;
 use super::report_pace::{ReportPace, SentReport};
 use super::retention::{self, Holder, Limits, Situation};
 use super::round_trips::RoundTrips;
-use super::{Raft, change};
+use super::{Raft, change, joining};
 use crate::consensus::members::admit::Denial;
 use crate::consensus::members::question;
 use crate::consensus::members::services::reporting;
 use crate::consensus::members::shared::View;
-use crate::consensus::members::transport::CallError;
 
 /// Age at which a status report is ignored, in heartbeat intervals.
 const REPORT_MAX_AGE_BEATS: u32 = 100;

@@ -11,7 +11,7 @@ mod repair;
 use std::collections::{BTreeMap, BTreeSet};
 
 use baton_messages::cluster::{Condition, MemberChange, MemberNames};
-use baton_messages::types::{Height, LogIndex, Member, MemberId, is_record_address};
+use baton_messages::types::{Height, Member, MemberId, is_record_address};
 use baton_storage::raft_types::Membership;
 use openraft::ChangeMembers;
 use uuid::Uuid;
@@ -21,14 +21,12 @@ pub use refusal::Refusal;
 
 /// The leader's view of the cluster at the time of a request.
 #[derive(Clone, Debug)]
-pub struct Situation {
+pub(crate) struct Situation {
     /// The leader's id.
     pub own: MemberId,
     pub cluster: Option<Uuid>,
     /// The effective membership.
     pub membership: Membership,
-    /// Log index of the effective membership.
-    pub version: LogIndex,
     /// The last index in the leader's log.
     pub last_log: u64,
     /// The last log index known to be replicated to each member.
@@ -48,7 +46,7 @@ pub struct Situation {
 
 /// The number of accepted transactions that a member has not yet seen in a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum QueueLength {
+pub(crate) enum QueueLength {
     /// The reported count.
     Known(u64),
     /// The member is running but reported no count. Contains the reason.
@@ -57,7 +55,7 @@ pub enum QueueLength {
 
 /// Returns the name of the member that a change removes, if any.
 #[must_use]
-pub fn leaver(change: &MemberChange) -> Option<&str> {
+pub(crate) fn leaver(change: &MemberChange) -> Option<&str> {
     match change {
         MemberChange::Remove(name) | MemberChange::Replace { old: name, .. } => Some(name),
         MemberChange::Add { .. } | MemberChange::Promote(_) | MemberChange::Demote(_) => None,
@@ -66,7 +64,7 @@ pub fn leaver(change: &MemberChange) -> Option<&str> {
 
 /// Returns the sorted names of the voters and the learners.
 #[must_use]
-pub fn names(membership: &Membership) -> MemberNames {
+pub(crate) fn names(membership: &Membership) -> MemberNames {
     let voters: BTreeSet<MemberId> = membership.voter_ids().collect();
     let mut names = MemberNames::default();
     for (id, member) in membership.nodes() {
@@ -80,7 +78,7 @@ pub fn names(membership: &Membership) -> MemberNames {
 
 /// Returns the member names after a validated change.
 #[must_use]
-pub fn after(before: &MemberNames, change: &MemberChange) -> MemberNames {
+pub(crate) fn after(before: &MemberNames, change: &MemberChange) -> MemberNames {
     let mut voters: BTreeSet<String> = before.voters.iter().cloned().collect();
     let mut learners: BTreeSet<String> = before.learners.iter().cloned().collect();
     match change {
@@ -111,7 +109,7 @@ pub fn after(before: &MemberNames, change: &MemberChange) -> MemberNames {
 
 /// A validated change, ready to be proposed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
+pub(crate) struct Change {
     /// The change in openraft's representation.
     pub change: ChangeMembers<MemberId, Member>,
     /// Whether removed voters stay as learners.
@@ -126,7 +124,7 @@ impl Situation {
     /// # Errors
     ///
     /// Returns an error if the change is invalid or unsafe, or another change is in progress.
-    pub fn plan(
+    pub(crate) fn plan(
         &self,
         change: &MemberChange,
         force: bool,

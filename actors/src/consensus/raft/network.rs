@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Member, MemberId};
+use baton_ports::transport::{CallError, Class};
 use baton_storage::raft_types::{TypeConfig, Vote};
 use baton_storage::{Snapshot, StateMachine, VoteRecord};
 use futures::{FutureExt, Stream};
@@ -33,7 +34,6 @@ use crate::consensus::members::pledge::Pledges;
 use crate::consensus::members::process_voter::{Calls, ProcessVoter};
 use crate::consensus::members::record::link::RecordLink;
 use crate::consensus::members::record::voter::RecordVoter;
-use crate::consensus::members::transport::{CallError, Class};
 use crate::consensus::members::validate;
 use crate::consensus::members::voter::{RemoteVoter, VoteReply};
 use crate::consensus::members::wire::{Append, Appended, Ballot};
@@ -78,7 +78,7 @@ const HANG_AFTER_BEATS: u32 = 40;
 
 /// Factory for openraft's clients to other members.
 #[derive(Clone)]
-pub struct Network {
+pub(crate) struct Network {
     pub(crate) calls: Calls,
     pub(crate) record: Arc<RecordLink>,
     pub(crate) own: MemberId,
@@ -124,7 +124,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 }
 
 /// openraft's client for one member.
-pub struct MemberClient {
+pub(crate) struct MemberClient {
     network: Network,
     target: MemberId,
     voter: Box<dyn RemoteVoter>,

@@ -4,6 +4,7 @@ use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::Condition;
 use baton_messages::reason::{Kind, Reason, ReasonsFound};
 use baton_messages::types::{Member, MemberId};
+use baton_ports::transport::CallError;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
@@ -11,7 +12,6 @@ use super::{Raft, serve};
 use crate::consensus::members::links::{KINDS, LinkReport, Roles};
 use crate::consensus::members::question;
 use crate::consensus::members::shared::ClusterState;
-use crate::consensus::members::transport::CallError;
 use crate::consensus::members::wire::StatusReport;
 
 /// The Raft actor's state of the probes.

@@ -10,12 +10,12 @@ use std::time::Duration;
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::{MemberSettings, VERSION_KEY};
 use baton_messages::types::{Member, MemberId};
+use baton_ports::transport::CallError;
 use tokio::time::Instant;
 use tracing::{debug, error};
 
 use super::Raft;
 use crate::consensus::members::shared::ClusterState;
-use crate::consensus::members::transport::CallError;
 use crate::consensus::members::{legacy, outdated, question};
 
 /// The last check of each member.

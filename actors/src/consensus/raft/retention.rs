@@ -11,7 +11,7 @@ use baton_messages::types::Height;
 
 /// Log retention limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
+pub(crate) struct Limits {
     /// Number of entries to retain even though the last snapshot covers them.
     pub entries: u64,
     /// Maximum size of the retained records in bytes, excluding block bodies. Takes precedence over
@@ -21,7 +21,7 @@ pub struct Limits {
 
 /// The state of one member's log and blocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Holder {
+pub(crate) struct Holder {
     /// Whether the member is a voter.
     pub voter: bool,
     /// The member's last log index, or `None` if it has not reported recently.
@@ -33,7 +33,7 @@ pub struct Holder {
 
 /// The inputs of a purge decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Situation {
+pub(crate) struct Situation {
     /// The last purged index, or zero if nothing has been purged.
     pub purged: u64,
     /// The last log index.
@@ -61,7 +61,7 @@ const MAX_PURGE_ENTRIES: u64 = 4096;
 
 /// Returns the index up to which to purge the log, or `None` if no purge is due.
 #[must_use]
-pub fn purge_to(limits: &Limits, now: &Situation) -> Option<u64> {
+pub(crate) fn purge_to(limits: &Limits, now: &Situation) -> Option<u64> {
     if !is_complete_on_a_majority(now) {
         return None;
     }

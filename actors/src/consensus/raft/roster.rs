@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use baton_messages::cluster::ChangeError;
 use baton_messages::roster::Roster;
 use baton_messages::types::MemberId;
+use baton_ports::transport::Caller;
 
 use super::change::reachable;
 use crate::consensus::members::admit::MemberStatus;
 use crate::consensus::members::shared::{ClusterState, View};
-use crate::consensus::members::transport::Caller;
 use crate::consensus::members::wire::Request;
 
 /// Refuses revocations that would cut off the leader or the quorum, because no later entry could undo them.

@@ -7,6 +7,7 @@ use baton_messages::cluster::{Condition, ConditionReceived, ForwardedTxs, Member
 use baton_messages::p2p::MAX_ADDRESS;
 use baton_messages::sequencer::CountAccepted;
 use baton_messages::types::{Member, Term};
+use baton_ports::transport::{Caller, Serve};
 use baton_storage::raft_types::{LogId, TypeConfig};
 use baton_storage::{Head, Snapshot, StoreError, VoteRecord};
 use openraft::errors::{Fatal, RaftError};
@@ -25,13 +26,11 @@ use crate::consensus::members::services::{
     fresh_evidence, hints, history, holdings, keys, reporting, snapshots, step_times, timing, tips,
 };
 use crate::consensus::members::shared::{ClusterState, View, record};
-use crate::consensus::members::transport::{Caller, Serve};
 use crate::consensus::members::validate::{self, Fault, Known};
 use crate::consensus::members::wire::{
     self, Answer, Append, Call, JoinRefusal, RaftCall, Request, StatusReport,
 };
-use crate::consensus::raft::change;
-use crate::consensus::raft::succession;
+use crate::consensus::raft::{change, succession};
 
 /// Returns the transport's request handler.
 ///

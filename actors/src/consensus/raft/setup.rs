@@ -11,6 +11,7 @@ use baton_messages::reason::ReasonsFound;
 use baton_messages::settings::ClusterSettings;
 use baton_messages::signer::GetSignerView;
 use baton_messages::tips::{CheckResume, GetDaEvidence, GetFreshEvidence, MemberTip, SupportWitnesses};
+use baton_ports::transport::Transport;
 use baton_ports::vote_store::ThirdVote;
 use baton_ports::world::World;
 use baton_storage::Store;
@@ -18,7 +19,6 @@ use baton_storage::Store;
 use super::{Config, Links, Metrics, Raft};
 use crate::consensus::members::history::ServedHistory;
 use crate::consensus::members::services::{Registered, da_reads};
-use crate::consensus::members::transport::Transport;
 
 /// Everything that a Raft actor needs.
 pub struct Setup {

@@ -22,6 +22,7 @@ use actix::{AsyncContext, Context, Handler, Message, WrapFuture};
 use baton_messages::cluster::{Condition, ConditionReceived};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Member, MemberId};
+use baton_ports::transport::Gone;
 use baton_storage::raft_types::TypeConfig;
 use baton_storage::{LogIdRecord, VoteRecord};
 use openraft::raft::{VoteRequest, VoteResponse};
@@ -31,7 +32,6 @@ use tracing::{debug, info};
 use super::{Openraft, Raft};
 use crate::consensus::members::question;
 use crate::consensus::members::shared::{ClusterState, View, is_quorum};
-use crate::consensus::members::transport::Gone;
 use crate::consensus::members::wire::Ballot;
 
 /// Delay between the early elections of successive voters, so that the first one usually has no rival.
@@ -268,10 +268,9 @@ impl Succession {
 
 #[cfg(test)]
 mod tests {
-    use baton_storage::raft_types::Membership;
     use std::collections::{BTreeMap, BTreeSet};
 
-    use baton_storage::raft_types::{Vote, log_id};
+    use baton_storage::raft_types::{Membership, Vote, log_id};
 
     use super::*;
 

@@ -54,7 +54,7 @@ impl Decoder {
 
     /// Sets the DA height of the first signed envelope, as found by an earlier run.
     #[must_use]
-    pub const fn remember(mut self, strict_from: Option<DaHeight>) -> Self {
+    pub(crate) const fn remember(mut self, strict_from: Option<DaHeight>) -> Self {
         self.strict_from = strict_from;
         self
     }
@@ -62,7 +62,7 @@ impl Decoder {
     /// Returns the DA height above which headers need an envelope signature, or `None` if no signed envelope
     /// has been found yet.
     #[must_use]
-    pub const fn strict_from(&self) -> Option<DaHeight> {
+    pub(crate) const fn strict_from(&self) -> Option<DaHeight> {
         self.strict_from
     }
 

@@ -19,7 +19,7 @@ use baton_messages::wire::validate::{Invalid, MAX_DRIFT};
 use super::network::MAX_ANSWER;
 
 /// An item that peers gossip and serve: a header or block data.
-pub trait Carried: Sized {
+pub(crate) trait Carried: Sized {
     /// Decodes an item.
     ///
     /// # Errors
@@ -128,7 +128,7 @@ impl Carried for P2pData {
 
 /// The reason why a reply is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Wrong {
+pub(crate) enum Wrong {
     /// The reply has more items than were requested.
     #[error("{found} items, but {asked} were requested")]
     TooMany {
@@ -170,14 +170,14 @@ pub enum Wrong {
 impl Wrong {
     /// Returns whether clock skew can explain the error, in which case the peer may be honest.
     #[must_use]
-    pub const fn is_excusable(&self) -> bool {
+    pub(crate) const fn is_excusable(&self) -> bool {
         matches!(self, Self::Invalid(Invalid::FromTheFuture { .. }))
     }
 }
 
 /// The context in which a reply is validated.
 #[derive(Clone, Copy, Debug)]
-pub struct Expected<'a> {
+pub(crate) struct Expected<'a> {
     pub chain_id: &'a str,
     /// The current time on this node.
     pub now: Timestamp,
@@ -194,7 +194,7 @@ impl Expected<'_> {
     /// # Errors
     ///
     /// Returns an error for the first check that fails.
-    pub fn range<T: Carried>(
+    pub(crate) fn range<T: Carried>(
         &self,
         from: Height,
         amount: u64,
@@ -245,7 +245,7 @@ impl Expected<'_> {
     /// # Errors
     ///
     /// Returns an error if the reply is not a single valid header of this chain.
-    pub fn head(&self, responses: &[HeaderResponse]) -> Result<Option<P2pSignedHeader>, Wrong> {
+    pub(crate) fn head(&self, responses: &[HeaderResponse]) -> Result<Option<P2pSignedHeader>, Wrong> {
         let Some(head) = single_response(responses)?.map(|response| self.decode::<P2pSignedHeader>(response))
         else {
             return Ok(None);
@@ -262,7 +262,7 @@ impl Expected<'_> {
     /// # Errors
     ///
     /// Returns an error if the reply is not a single valid item of this chain.
-    pub fn single<T: Carried>(&self, responses: &[HeaderResponse]) -> Result<Option<T>, Wrong> {
+    pub(crate) fn single<T: Carried>(&self, responses: &[HeaderResponse]) -> Result<Option<T>, Wrong> {
         let Some(response) = single_response(responses)? else { return Ok(None) };
         self.one(response)
     }
@@ -272,7 +272,7 @@ impl Expected<'_> {
     /// # Errors
     ///
     /// Returns an error if the reply is not a single valid item of this chain, or if the hash differs.
-    pub fn with_hash<T: Carried>(
+    pub(crate) fn with_hash<T: Carried>(
         &self,
         hash: &[u8],
         responses: &[HeaderResponse],

@@ -37,7 +37,7 @@ struct Seed {
 
 /// The peers to which this node stays connected.
 #[derive(Clone, Debug, Default)]
-pub struct Dialling {
+pub(crate) struct Dialling {
     seeds: BTreeMap<PeerId, Seed>,
 }
 
@@ -45,7 +45,7 @@ impl Dialling {
     /// Creates a schedule in which all given peers are due immediately. A peer may be listed several times
     /// with different addresses.
     #[must_use]
-    pub fn new(peers: &[(PeerId, String)], now: Instant) -> Self {
+    pub(crate) fn new(peers: &[(PeerId, String)], now: Instant) -> Self {
         let mut seeds: BTreeMap<PeerId, Seed> = BTreeMap::new();
         for (peer, address) in peers {
             let fresh = || Seed {
@@ -61,7 +61,7 @@ impl Dialling {
     }
 
     /// Replaces the set of cluster members to stay connected to. Configured peers are not affected.
-    pub fn meet(&mut self, peers: &[(PeerId, String)], now: Instant) {
+    pub(crate) fn meet(&mut self, peers: &[(PeerId, String)], now: Instant) {
         self.seeds.retain(|peer, seed| !seed.met || peers.iter().any(|(met, _)| met == peer));
         for (peer, address) in peers {
             let addresses = vec![address.clone()];
@@ -80,7 +80,7 @@ impl Dialling {
     }
 
     /// Returns the peers to dial now with their addresses, and marks them as being dialled.
-    pub fn due(&mut self, now: Instant) -> Vec<(PeerId, Vec<String>)> {
+    pub(crate) fn due(&mut self, now: Instant) -> Vec<(PeerId, Vec<String>)> {
         let mut due = vec![];
         for (peer, seed) in &mut self.seeds {
             let is_due = match seed.state {
@@ -97,7 +97,7 @@ impl Dialling {
     }
 
     /// Records a connection and resets the peer's backoff.
-    pub fn connected(&mut self, peer: &PeerId) {
+    pub(crate) fn connected(&mut self, peer: &PeerId) {
         if let Some(seed) = self.seeds.get_mut(peer) {
             seed.failures = 0;
             seed.unreachable_since = None;
@@ -107,7 +107,7 @@ impl Dialling {
 
     /// Records a disconnect or a failed dial. Returns the time until the next dial, or `None` if the peer is not
     /// in the schedule.
-    pub fn failed(&mut self, peer: &PeerId, now: Instant) -> Option<Duration> {
+    pub(crate) fn failed(&mut self, peer: &PeerId, now: Instant) -> Option<Duration> {
         let seed = self.seeds.get_mut(peer)?;
         if let State::Waiting { until } = seed.state {
             // Another network component has dialled. A burst of those would raise the backoff to its maximum
@@ -127,7 +127,7 @@ impl Dialling {
     ///
     /// The decision depends on the duration of the outage, not on the number of failed dials. Other network
     /// components dial the peer too, so many dials can fail in a short time.
-    pub fn is_worth_reporting(&mut self, peer: &PeerId, now: Instant) -> bool {
+    pub(crate) fn is_worth_reporting(&mut self, peer: &PeerId, now: Instant) -> bool {
         let seed = self.seeds.get_mut(peer);
         seed.is_some_and(|seed| {
             seed.unreachable_since.take_if(|since| *since + REPORTED_AFTER <= now).is_some()
@@ -136,13 +136,13 @@ impl Dialling {
 
     /// Returns whether the peer is a configured peer or a cluster member.
     #[must_use]
-    pub fn knows(&self, peer: &PeerId) -> bool {
+    pub(crate) fn knows(&self, peer: &PeerId) -> bool {
         self.seeds.contains_key(peer)
     }
 
     /// Returns the addresses of the scheduled peers that are not connected.
     #[must_use]
-    pub fn missing(&self) -> Vec<String> {
+    pub(crate) fn missing(&self) -> Vec<String> {
         let missing = self.seeds.iter().filter(|(_, seed)| !matches!(seed.state, State::Connected));
         missing.flat_map(|(_, seed)| seed.addresses.clone()).collect()
     }

@@ -22,7 +22,7 @@ use lru::LruCache;
 use super::answers::Carried;
 
 /// Identifies a gossiped item by its content, ignoring its DA height hint.
-pub type Key = (Service, Hash);
+pub(crate) type Key = (Service, Hash);
 
 /// The cached state of a previously received item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ enum Seen {
 
 /// The reason why a message is not processed further.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Stopped {
+pub(crate) enum Stopped {
     /// The message is a duplicate of an item that was accepted or is being validated. No peer is penalized.
     Copy,
     /// The timestamp is in the future. No peer is penalized, because this node's clock may be wrong.
@@ -51,7 +51,7 @@ pub enum Stopped {
 impl Stopped {
     /// Returns the verdict for the message.
     #[must_use]
-    pub const fn verdict(&self) -> Verdict {
+    pub(crate) const fn verdict(&self) -> Verdict {
         match self {
             Self::Copy | Self::Early => Verdict::Ignore,
             Self::Refused(_) | Self::Forged(_) => Verdict::Reject,
@@ -79,7 +79,12 @@ impl Intake {
     /// # Errors
     ///
     /// Returns an error if the message is a duplicate, has a future timestamp, or is invalid.
-    pub fn look(&mut self, service: Service, bytes: &[u8], now: Timestamp) -> Result<(Item, Key), Stopped> {
+    pub(crate) fn look(
+        &mut self,
+        service: Service,
+        bytes: &[u8],
+        now: Timestamp,
+    ) -> Result<(Item, Key), Stopped> {
         match service {
             Service::Headers => {
                 let item: P2pSignedHeader = self.decode(bytes)?;
@@ -168,7 +173,7 @@ impl Intake {
 
     /// Records the verdict on an item. An ignored item is removed from the cache, so it is validated again if
     /// it arrives again.
-    pub fn settled(&mut self, key: Key, verdict: Verdict) {
+    pub(crate) fn settled(&mut self, key: Key, verdict: Verdict) {
         match verdict {
             Verdict::Accept | Verdict::Reject => self.seen.put(key, Seen::Settled(verdict)),
             Verdict::Ignore => self.seen.pop(&key),

@@ -108,7 +108,7 @@ impl ServedBlocks {
     /// Returns whether the public key of the tip's proposer is known. Headers contain their key and cannot be served
     /// without it.
     #[must_use]
-    pub fn knows_signer(&self) -> bool {
+    pub(crate) fn knows_signer(&self) -> bool {
         self.reader.tip_proposer().is_ok_and(|proposer| self.signer_of(&proposer).is_some())
     }
 

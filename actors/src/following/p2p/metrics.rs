@@ -9,7 +9,7 @@ use prometheus_client::metrics::gauge::Gauge;
 
 /// Labels for received gossip.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct Gossip {
+pub(crate) struct Gossip {
     /// `headers` or `data`.
     pub service: &'static str,
     /// `accept`, `ignore`, `reject`, `flood` (over the rate limit), or `unseen` (not validated, because the
@@ -26,7 +26,7 @@ pub struct ServiceLabel {
 
 /// Labels for requests to peers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct Question {
+pub(crate) struct Question {
     /// `headers`, `data` or `snapshots`.
     pub service: &'static str,
     /// `items`, `nothing`, `early` (future timestamp), `wrong`, `failed` or `refused`.

@@ -14,9 +14,9 @@ pub use baton_ports::p2p::PeerLimits as Config;
 use tokio::time::Instant;
 
 /// The minimum score, at which a peer is banned.
-pub const WORST: i32 = -100;
+pub(crate) const WORST: i32 = -100;
 /// The maximum score.
-pub const BEST: i32 = 100;
+pub(crate) const BEST: i32 = 100;
 
 /// The share of a request that a full range of small items counts as, and the largest size of such a reply. At the
 /// whole price, the default limit would hold a node that catches up to 3 200 blocks per second.
@@ -25,7 +25,7 @@ const SMALL_RANGE_BYTES: usize = 256 << 10;
 
 /// A peer behaviour that affects its score.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PeerBehaviour {
+pub(crate) enum PeerBehaviour {
     /// The peer gossiped a message, which received this verdict.
     Gossiped(Verdict),
     /// The peer exceeded the rate limit for gossip or requests.
@@ -99,7 +99,7 @@ struct Ban {
 
 /// The result of a score update.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Consequence {
+pub(crate) enum Consequence {
     /// No action is needed.
     None,
     /// The peer is now banned, and its connections must be closed.
@@ -116,7 +116,7 @@ const MAX_ADDRESSES: usize = 16;
 
 /// The table of connected and banned peers.
 #[derive(Debug)]
-pub struct Peers {
+pub(crate) struct Peers {
     config: Config,
     connected: BTreeMap<PeerId, Peer>,
     bans: BTreeMap<PeerId, Ban>,
@@ -125,12 +125,12 @@ pub struct Peers {
 impl Peers {
     /// Creates an empty table.
     #[must_use]
-    pub const fn new(config: Config) -> Self {
+    pub(crate) const fn new(config: Config) -> Self {
         Self { config, connected: BTreeMap::new(), bans: BTreeMap::new() }
     }
 
     /// Adds a connected peer. Returns `false` if it was already connected.
-    pub fn connected(&mut self, peer: &PeerId, address: String, outbound: bool, now: Instant) -> bool {
+    pub(crate) fn connected(&mut self, peer: &PeerId, address: String, outbound: bool, now: Instant) -> bool {
         if let Some(known) = self.connected.get_mut(peer) {
             known.add([address]);
             return false;
@@ -155,13 +155,19 @@ impl Peers {
     }
 
     /// Removes a disconnected peer. Returns `true` if it served this chain.
-    pub fn disconnected(&mut self, peer: &PeerId) -> bool {
+    pub(crate) fn disconnected(&mut self, peer: &PeerId) -> bool {
         self.connected.remove(peer).is_some_and(|peer| peer.serves)
     }
 
     /// Records what a peer reported about itself in libp2p's identify protocol. Returns `true` if the peer
     /// has just started to serve this chain.
-    pub fn identified(&mut self, peer: &PeerId, agent: String, addresses: Vec<String>, serves: bool) -> bool {
+    pub(crate) fn identified(
+        &mut self,
+        peer: &PeerId,
+        agent: String,
+        addresses: Vec<String>,
+        serves: bool,
+    ) -> bool {
         let Some(known) = self.connected.get_mut(peer) else { return false };
         known.agent = agent;
         known.add(addresses);
@@ -171,14 +177,14 @@ impl Peers {
     }
 
     /// Records that a peer does not support the exchange protocols.
-    pub fn does_not_serve(&mut self, peer: &PeerId) {
+    pub(crate) fn does_not_serve(&mut self, peer: &PeerId) {
         if let Some(known) = self.connected.get_mut(peer) {
             known.serves = false;
         }
     }
 
     /// Records that a peer subscribed to a topic or unsubscribed from it.
-    pub fn subscribed(&mut self, peer: &PeerId, service: Service, on: bool) {
+    pub(crate) fn subscribed(&mut self, peer: &PeerId, service: Service, on: bool) {
         let Some(known) = self.connected.get_mut(peer) else { return };
         if on {
             known.subscribed.insert(service);
@@ -190,13 +196,13 @@ impl Peers {
     /// Returns the peers that have been connected for longer than `after` but neither serve this chain nor
     /// subscribe to it. Such peers waste connection slots.
     #[must_use]
-    pub fn idlers(&self, after: Duration, now: Instant) -> Vec<PeerId> {
+    pub(crate) fn idlers(&self, after: Duration, now: Instant) -> Vec<PeerId> {
         let idles = |peer: &Peer| !peer.serves && peer.subscribed.is_empty() && now - peer.since > after;
         self.connected.iter().filter(|(_, peer)| idles(peer)).map(|(id, _)| id.clone()).collect()
     }
 
     /// Counts one gossip message against a peer's rate limit. Returns whether the message is allowed.
-    pub fn may_gossip(&mut self, peer: &PeerId, now: Instant) -> bool {
+    pub(crate) fn may_gossip(&mut self, peer: &PeerId, now: Instant) -> bool {
         let Config { messages_per_second, burst, .. } = self.config;
         let known = self.connected.get_mut(peer);
         known.is_some_and(|peer| peer.messages.take(messages_per_second, burst, now))
@@ -206,14 +212,14 @@ impl Peers {
     /// within its rate limit for forged messages.
     ///
     /// Forwarding a forged message does not lower the score, because ev-node peers cannot detect the forgery.
-    pub fn is_worth_a_look(&mut self, peer: &PeerId, now: Instant) -> bool {
+    pub(crate) fn is_worth_a_look(&mut self, peer: &PeerId, now: Instant) -> bool {
         let Config { forged_per_second, forged_burst, .. } = self.config;
         let known = self.connected.get_mut(peer);
         known.is_some_and(|peer| peer.forged.has(forged_per_second, forged_burst, now))
     }
 
     /// Records that a peer forwarded a forged message.
-    pub fn forwarded_forged(&mut self, peer: &PeerId, now: Instant) {
+    pub(crate) fn forwarded_forged(&mut self, peer: &PeerId, now: Instant) {
         let Config { forged_per_second, forged_burst, .. } = self.config;
         if let Some(known) = self.connected.get_mut(peer) {
             known.forged.take(forged_per_second, forged_burst, now);
@@ -221,7 +227,7 @@ impl Peers {
     }
 
     /// Counts one request against a peer's rate limit. Returns whether the request is allowed.
-    pub fn may_ask(&mut self, peer: &PeerId, now: Instant) -> bool {
+    pub(crate) fn may_ask(&mut self, peer: &PeerId, now: Instant) -> bool {
         let per_second = self.config.questions_per_second;
         let known = self.connected.get_mut(peer);
         known.is_some_and(|peer| peer.questions.take(per_second, per_second, now))
@@ -229,7 +235,7 @@ impl Peers {
 
     /// Charges a reply to the peer's rate limit. Each MiB counts as one more request, because reading a MiB
     /// takes about as long as serving a request.
-    pub fn was_answered(&mut self, peer: &PeerId, bytes: usize) {
+    pub(crate) fn was_answered(&mut self, peer: &PeerId, bytes: usize) {
         if let Some(known) = self.connected.get_mut(peer) {
             known.questions.left -= (bytes >> 20) as f64;
         }
@@ -250,7 +256,7 @@ impl Peers {
     ///
     /// Has no effect on a peer that is already banned. Messages that the peer sent earlier may still be in
     /// validation when the ban begins, and their verdicts must not extend the ban.
-    pub fn did(&mut self, peer: &PeerId, behaviour: PeerBehaviour, now: Instant) -> Consequence {
+    pub(crate) fn did(&mut self, peer: &PeerId, behaviour: PeerBehaviour, now: Instant) -> Consequence {
         if self.is_banned(peer, now) {
             return Consequence::None;
         }
@@ -296,12 +302,12 @@ impl Peers {
 
     /// Returns whether a peer is currently banned.
     #[must_use]
-    pub fn is_banned(&self, peer: &PeerId, now: Instant) -> bool {
+    pub(crate) fn is_banned(&self, peer: &PeerId, now: Instant) -> bool {
         self.bans.get(peer).is_some_and(|ban| ban.until > now)
     }
 
     /// Decays all scores towards zero and returns the peers whose bans have expired. Called periodically.
-    pub fn age(&mut self, now: Instant) -> Vec<PeerId> {
+    pub(crate) fn age(&mut self, now: Instant) -> Vec<PeerId> {
         for peer in self.connected.values_mut() {
             peer.score -= peer.score.signum() * (peer.score.abs() / 16).max(1).min(peer.score.abs());
         }
@@ -318,14 +324,14 @@ impl Peers {
     }
 
     /// Records that a request was sent to a peer.
-    pub fn asked(&mut self, peer: &PeerId) {
+    pub(crate) fn asked(&mut self, peer: &PeerId) {
         if let Some(known) = self.connected.get_mut(peer) {
             known.open += 1;
         }
     }
 
     /// Records that a request to a peer has ended.
-    pub fn answered(&mut self, peer: &PeerId) {
+    pub(crate) fn answered(&mut self, peer: &PeerId) {
         if let Some(known) = self.connected.get_mut(peer) {
             known.open = known.open.saturating_sub(1);
         }
@@ -336,7 +342,7 @@ impl Peers {
     /// Peers with a bad score come last. The rest are sorted by throughput, adjusted for their requests in
     /// flight. An untried peer ranks above slow peers.
     #[must_use]
-    pub fn to_ask(&self) -> Vec<(PeerId, usize)> {
+    pub(crate) fn to_ask(&self) -> Vec<(PeerId, usize)> {
         let mut fit: Vec<(&PeerId, &Peer)> = self.connected.iter().filter(|(_, peer)| peer.serves).collect();
         let rank = |peer: &Peer| {
             let speed = peer.speed.unwrap_or(1000.0) / (peer.open + 1) as f64;
@@ -355,55 +361,50 @@ impl Peers {
 
     /// Returns the number of peers that serve this chain.
     #[must_use]
-    pub fn serving(&self) -> usize {
+    pub(crate) fn serving(&self) -> usize {
         self.connected.values().filter(|peer| peer.serves).count()
     }
 
     /// Returns whether any peer subscribes to this chain's gossip.
     #[must_use]
-    pub fn has_subscriber(&self) -> bool {
+    pub(crate) fn has_subscriber(&self) -> bool {
         self.connected.values().any(|peer| !peer.subscribed.is_empty())
     }
 
     /// Returns whether any peer outside `peers` is connected.
     #[must_use]
-    pub fn has_other_than(&self, peers: &BTreeSet<PeerId>) -> bool {
+    pub(crate) fn has_other_than(&self, peers: &BTreeSet<PeerId>) -> bool {
         self.connected.keys().any(|peer| !peers.contains(peer))
     }
 
     /// Returns the number of connected peers.
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.connected.len()
-    }
-
-    /// Returns whether no peer is connected.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.connected.is_empty()
     }
 
     /// Returns whether a peer is connected.
     #[must_use]
-    pub fn is_connected(&self, peer: &PeerId) -> bool {
+    pub(crate) fn is_connected(&self, peer: &PeerId) -> bool {
         self.connected.contains_key(peer)
     }
 
     /// Returns the number of currently banned peers.
     #[must_use]
-    pub fn banned(&self, now: Instant) -> usize {
+    pub(crate) fn banned(&self, now: Instant) -> usize {
         self.bans.values().filter(|ban| ban.until > now).count()
     }
 
     /// Returns the score of a connected peer.
     #[must_use]
-    pub fn score(&self, peer: &PeerId) -> Option<i32> {
+    #[cfg(test)]
+    pub(crate) fn score(&self, peer: &PeerId) -> Option<i32> {
         self.connected.get(peer).map(|peer| peer.score)
     }
 
     /// Returns a view of each connected peer, sorted by peer ID.
     #[must_use]
-    pub fn views(&self) -> Vec<PeerView> {
+    pub(crate) fn views(&self) -> Vec<PeerView> {
         let view = |(id, peer): (&PeerId, &Peer)| PeerView {
             id: id.clone(),
             addresses: peer.addresses.iter().cloned().collect(),

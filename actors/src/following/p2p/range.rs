@@ -23,7 +23,7 @@ const LATE: &str = "no response in time";
 
 /// A request to send to a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Question {
+pub(crate) struct Question {
     /// The request ID.
     pub id: AskId,
     /// The peer to query.
@@ -61,7 +61,7 @@ struct Open {
 
 /// The state of one range fetch.
 #[derive(Debug)]
-pub struct Range<T> {
+pub(crate) struct Range<T> {
     config: Config,
     pieces: Vec<Piece<T>>,
     open: BTreeMap<AskId, Open>,
@@ -75,7 +75,7 @@ pub struct Range<T> {
 impl<T> Range<T> {
     /// Creates a fetch for `count` items starting at `from`. `count` must be at least one.
     #[must_use]
-    pub fn new(config: Config, from: Height, count: u64, now: Instant) -> Self {
+    pub(crate) fn new(config: Config, from: Height, count: u64, now: Instant) -> Self {
         let mut pieces = vec![];
         let mut next = from.0;
         let end = from.0.saturating_add(count);
@@ -119,7 +119,7 @@ impl<T> Range<T> {
     ///
     /// `peers` lists the serving peers, best first, each with its number of free request slots. `id`
     /// generates request IDs.
-    pub fn questions(
+    pub(crate) fn questions(
         &mut self,
         peers: &[(PeerId, usize)],
         now: Instant,
@@ -215,12 +215,12 @@ impl<T> Range<T> {
 
     /// Returns the peer, first height and item count of a request in flight.
     #[must_use]
-    pub fn asked(&self, id: AskId) -> Option<(PeerId, Height, u64)> {
+    pub(crate) fn asked(&self, id: AskId) -> Option<(PeerId, Height, u64)> {
         self.open.get(&id).map(|open| (open.peer.clone(), open.from, open.amount))
     }
 
     /// Records the reply to a request. `items` is empty if the peer had nothing.
-    pub fn answered(&mut self, id: AskId, items: Vec<Arc<T>>, bytes: usize) {
+    pub(crate) fn answered(&mut self, id: AskId, items: Vec<Arc<T>>, bytes: usize) {
         let Some(Open { piece, peer, from, .. }) = self.open.remove(&id) else { return };
         let tries = self.config.tries;
         let piece = &mut self.pieces[piece];
@@ -248,7 +248,7 @@ impl<T> Range<T> {
     }
 
     /// Records that a request failed, timed out or returned invalid items.
-    pub fn failed(&mut self, id: AskId, reason: &str) {
+    pub(crate) fn failed(&mut self, id: AskId, reason: &str) {
         let Some(Open { piece, peer, .. }) = self.open.remove(&id) else { return };
         let tries = self.config.tries;
         let piece = &mut self.pieces[piece];
@@ -258,7 +258,7 @@ impl<T> Range<T> {
     }
 
     /// Marks timed-out requests as failed, and returns them with their peers.
-    pub fn expired(&mut self, now: Instant) -> Vec<(AskId, PeerId)> {
+    pub(crate) fn expired(&mut self, now: Instant) -> Vec<(AskId, PeerId)> {
         if self.awaits_first_item(now) {
             return vec![];
         }
@@ -271,14 +271,9 @@ impl<T> Range<T> {
         late
     }
 
-    /// Returns the requests in flight.
-    pub fn open(&self) -> impl Iterator<Item = (AskId, &PeerId)> {
-        self.open.iter().map(|(id, open)| (*id, &open.peer))
-    }
-
     /// Returns whether the fetch is complete, has timed out, or can make no more progress.
     #[must_use]
-    pub fn is_over(&self, now: Instant) -> bool {
+    pub(crate) fn is_over(&self, now: Instant) -> bool {
         if self.began + self.config.end_after <= now && !self.awaits_first_item(now) {
             return true;
         }
@@ -296,7 +291,7 @@ impl<T> Range<T> {
     ///
     /// Returns an error if the first item was not received: there were no peers, a request failed, or no peer
     /// had the item.
-    pub fn end(self) -> Result<Vec<FromPeer<T>>, FetchError> {
+    pub(crate) fn end(self) -> Result<Vec<FromPeer<T>>, FetchError> {
         let mut run = vec![];
         for piece in self.pieces {
             run.extend(piece.items);

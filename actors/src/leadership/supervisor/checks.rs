@@ -4,11 +4,10 @@ use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::Kind;
 use baton_messages::signer::GetSignerView;
-use baton_ports::health::NOT_A_VOTER;
+use baton_ports::health::{NOT_A_VOTER, Part};
 use baton_storage::QueueStore;
 
 use super::Supervisor;
-use super::plan::Part;
 
 /// What determines the oldest block that a leader reads.
 #[derive(Debug)]

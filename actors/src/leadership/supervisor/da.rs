@@ -130,7 +130,7 @@ impl Stall {
 
 /// Measures the duration of a DA stall and schedules polls of the other members.
 #[derive(Debug)]
-pub struct DaWatch {
+pub(crate) struct DaWatch {
     limit: Duration,
     /// Minimum interval between polls.
     poll_interval: Duration,
@@ -143,20 +143,20 @@ pub struct DaWatch {
 impl DaWatch {
     /// Creates a watch that polls once a stall has lasted for `limit`, and then once per `poll_interval`.
     #[must_use]
-    pub const fn new(limit: Duration, poll_interval: Duration) -> Self {
+    pub(crate) const fn new(limit: Duration, poll_interval: Duration) -> Self {
         Self { limit, poll_interval, since: None, last_poll: None, poll_in_flight: false }
     }
 
     /// Returns whether the stall has reached the limit.
     #[must_use]
-    pub fn is_in_trouble(&self, now: Moment) -> bool {
+    pub(crate) fn is_in_trouble(&self, now: Moment) -> bool {
         self.since.is_some_and(|since| now.saturating_sub(since) >= self.limit)
     }
 
     /// Updates the watch and returns whether to poll the members now.
     ///
     /// `waits` is true if this node holds a grant and is stalled on DA.
-    pub fn look(&mut self, now: Moment, waits: bool) -> bool {
+    pub(crate) fn look(&mut self, now: Moment, waits: bool) -> bool {
         if !waits {
             self.since = None;
             return false;
@@ -175,7 +175,7 @@ impl DaWatch {
     }
 
     /// Records that the poll has completed or failed.
-    pub fn answered(&mut self) {
+    pub(crate) fn answered(&mut self) {
         self.poll_in_flight = false;
     }
 }

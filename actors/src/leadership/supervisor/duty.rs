@@ -11,9 +11,9 @@ use std::time::Duration;
 use actix::Context;
 use baton_messages::reason::{Effect, Kind};
 use baton_messages::types::Height;
+use baton_ports::health::Part;
 
 use super::peers::Moment;
-use super::plan::Part;
 use super::watchdog::{ABDICATION_PAUSE, StallWatch, Stuck};
 use super::{Config, Supervisor};
 

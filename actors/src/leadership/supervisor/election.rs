@@ -12,7 +12,7 @@ use super::peers::{Moment, Peers, Position, Times};
 
 /// A command for Raft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Action {
+pub(crate) enum Action {
     /// Sets whether an election timeout makes this node a candidate.
     Campaign(bool),
     /// Starts an election immediately.
@@ -21,7 +21,7 @@ pub enum Action {
 
 /// This node's state at the time of a decision.
 #[derive(Clone, Copy, Debug)]
-pub struct View<'a> {
+pub(crate) struct View<'a> {
     pub now: Moment,
     /// The membership and the other members' status reports.
     pub peers: &'a Peers,
@@ -37,7 +37,7 @@ pub struct View<'a> {
 
 /// Controls this node's candidacy, based on its eligibility and the time without a leader.
 #[derive(Debug)]
-pub struct Gate {
+pub(crate) struct Gate {
     times: Times,
     campaign_allowed: Option<bool>,
     leader: Option<MemberId>,
@@ -59,7 +59,7 @@ const MAX_BACKOFF_DOUBLINGS: u32 = 4;
 impl Gate {
     /// Creates a gate whose clock starts at zero.
     #[must_use]
-    pub const fn new(times: Times) -> Self {
+    pub(crate) const fn new(times: Times) -> Self {
         Self {
             times,
             campaign_allowed: None,
@@ -71,7 +71,7 @@ impl Gate {
     }
 
     /// Records a leader change. The election of a new leader counts as leader activity.
-    pub fn leader_changed(&mut self, leader: Option<MemberId>, now: Moment) {
+    pub(crate) fn leader_changed(&mut self, leader: Option<MemberId>, now: Moment) {
         if self.leader != leader && leader.is_some() {
             self.led_at = now;
             self.forced_elections = 0;
@@ -84,29 +84,25 @@ impl Gate {
     /// Call this only if Raft is also receiving leader messages from that member. A status report alone is
     /// not enough, because the member may have restarted and lost its leadership. After such a restart,
     /// openraft still names the member as the leader, based on the stored vote.
-    pub fn on_leader_activity(&mut self, leader: MemberId, now: Moment) {
+    pub(crate) fn on_leader_activity(&mut self, leader: MemberId, now: Moment) {
         if self.leader == Some(leader) {
             self.led_at = self.led_at.max(now);
         }
     }
 
-    pub fn heard(&mut self, leader: MemberId, now: Moment) {
-        self.on_leader_activity(leader, now);
-    }
-
     /// Makes the next update send `Action::Campaign` again. Raft loses that setting when it restarts.
-    pub fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         self.campaign_allowed = None;
     }
 
     /// Returns whether a leader was active within the maximum election timeout.
     #[must_use]
-    pub fn is_led(&self, now: Moment) -> bool {
+    pub(crate) fn is_led(&self, now: Moment) -> bool {
         now.saturating_sub(self.led_at) < self.times.election_max
     }
 
     /// Updates the gate and returns the commands for Raft.
-    pub fn look(&mut self, view: &View<'_>) -> Vec<Action> {
+    pub(crate) fn look(&mut self, view: &View<'_>) -> Vec<Action> {
         let mut actions = Vec::new();
         if view.role == Role::Leader {
             self.led_at = view.now;

@@ -8,16 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use baton_messages::reason::Ends;
+use baton_ports::health::Part;
 
 use super::peers::Moment;
-use super::plan::Part;
 
 /// Minimum duration of a cause before it is logged.
 const MIN_LOGGED_DURATION: Duration = Duration::from_secs(3);
 
 /// An eligibility change to log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EligibilityChange {
+pub(crate) enum EligibilityChange {
     /// The node is ineligible.
     Unfit {
         /// Whether all causes will resolve without an operator. Examples are catching up and a rolling
@@ -30,7 +30,7 @@ pub enum EligibilityChange {
 
 /// Tracks the unhealthy components and which of them have been logged.
 #[derive(Debug, Default)]
-pub struct EligibilityLog {
+pub(crate) struct EligibilityLog {
     /// Time at which each component became unhealthy.
     since: BTreeMap<Part, Moment>,
     logged: BTreeSet<Part>,
@@ -38,7 +38,11 @@ pub struct EligibilityLog {
 
 impl EligibilityLog {
     /// Takes the currently unhealthy components and returns the change to log, if any.
-    pub fn look(&mut self, now: Moment, parts: impl Iterator<Item = Part>) -> Option<EligibilityChange> {
+    pub(crate) fn look(
+        &mut self,
+        now: Moment,
+        parts: impl Iterator<Item = Part>,
+    ) -> Option<EligibilityChange> {
         let parts: BTreeSet<Part> = parts.collect();
         // A witness is never eligible, so there is nothing to log.
         if parts.is_empty() || parts.contains(&Part::Witness) {

@@ -7,10 +7,10 @@ use baton_messages::raft::{Applied, TermApplied};
 use baton_messages::supervisor::IntegrityStop;
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
 use baton_messages::types::{Member, MemberId};
+use baton_ports::health::Part;
 use tracing::{debug, info};
 
 use super::Supervisor;
-use super::plan::Part;
 use crate::leadership::child::Child;
 
 impl Handler<TermApplied> for Supervisor {

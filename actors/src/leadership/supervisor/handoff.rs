@@ -22,7 +22,7 @@ const MAX_TARGET_LAG: u64 = 64;
 
 /// Reason for a hand-off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum HandOffCause {
+pub(crate) enum HandOffCause {
     /// An operator requested it.
     Operator,
     /// The node is shutting down.
@@ -36,7 +36,7 @@ pub enum HandOffCause {
 impl HandOffCause {
     /// Returns the label used in logs and metrics.
     #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Operator => "operator",
             Self::Shutdown => "shutdown",
@@ -48,7 +48,7 @@ impl HandOffCause {
 
 /// Reason why a hand-off ended without a leadership transfer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Abort {
+pub(crate) enum Abort {
     /// This node no longer leads the term of the hand-off.
     #[error("this node no longer leads term {0}")]
     NotLeading(Term),
@@ -73,7 +73,7 @@ pub enum Abort {
 
 /// An action for the supervisor to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action {
+pub(crate) enum Action {
     /// Lets the producers finish their last block, then stops them.
     Close,
     /// Requests the leadership transfer from Raft.
@@ -101,7 +101,7 @@ enum Step {
 
 /// This node's state at the time of a decision.
 #[derive(Clone, Copy, Debug)]
-pub struct View<'a> {
+pub(crate) struct View<'a> {
     pub now: Moment,
     /// The current term, if this node is the leader.
     pub leads: Option<Term>,
@@ -115,7 +115,7 @@ pub struct View<'a> {
 
 /// The state machine of one hand-off.
 #[derive(Clone, Debug)]
-pub struct HandOffMachine {
+pub(crate) struct HandOffMachine {
     /// The target.
     pub to: MemberId,
     pub name: String,
@@ -136,7 +136,7 @@ impl HandOffMachine {
     /// Starts a hand-off. `within` is the time limit for requesting the transfer. If the limit passes first,
     /// the hand-off aborts.
     #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         to: (MemberId, String),
         term: Term,
         why: HandOffCause,
@@ -160,7 +160,7 @@ impl HandOffMachine {
 
     /// Describes the current step for status output and logs.
     #[must_use]
-    pub fn waits_for(&self) -> String {
+    pub(crate) fn waits_for(&self) -> String {
         let Self { name, .. } = self;
         match self.step {
             Step::CatchingUp => format!("waiting for {name} to catch up"),
@@ -177,18 +177,18 @@ impl HandOffMachine {
 
     /// Returns whether the transfer was requested. From then on, only Raft's reply can end the hand-off.
     #[must_use]
-    pub fn is_transferring(&self) -> bool {
+    pub(crate) fn is_transferring(&self) -> bool {
         self.step == Step::Transferring
     }
 
     /// Returns whether the hand-off has stopped the producers or requested the transfer.
     #[must_use]
-    pub const fn was_tried(&self) -> bool {
+    pub(crate) const fn was_tried(&self) -> bool {
         self.tried
     }
 
     /// Advances the state machine and returns the actions to perform.
-    pub fn look(&mut self, view: &View<'_>) -> Vec<Action> {
+    pub(crate) fn look(&mut self, view: &View<'_>) -> Vec<Action> {
         if self.step == Step::Transferring {
             return vec![];
         }
@@ -220,7 +220,7 @@ impl HandOffMachine {
 
     /// Records that the producers have stopped. `finished` is false if any of them did not complete its last
     /// block.
-    pub fn closed(&mut self, finished: bool, now: Moment) -> Vec<Action> {
+    pub(crate) fn closed(&mut self, finished: bool, now: Moment) -> Vec<Action> {
         if self.step != Step::Closing {
             return vec![];
         }
@@ -247,12 +247,12 @@ impl HandOffMachine {
 
     /// Returns the retry delay after Raft rejected the transfer because the target was behind.
     #[must_use]
-    pub fn rest(&self) -> Duration {
+    pub(crate) fn rest(&self) -> Duration {
         (self.times.heartbeat / 10).max(Duration::from_millis(1))
     }
 
     /// Handles Raft's reply to the transfer request. `answer` is `None` after a timeout.
-    pub fn transferred(
+    pub(crate) fn transferred(
         &mut self,
         now: Moment,
         answer: Option<Result<(Term, MemberId), TransferError>>,

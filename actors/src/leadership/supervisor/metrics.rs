@@ -46,14 +46,14 @@ baton_ports::metrics! {
 
 /// Label for a leader change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct ByCause {
+pub(crate) struct ByCause {
     /// Cause of the leader change.
     pub cause: &'static str,
 }
 
 /// Labels for a failover stage.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct ByStage {
+pub(crate) struct ByStage {
     /// Name of the stage.
     pub stage: &'static str,
     /// Cause of the leader change.
@@ -69,7 +69,7 @@ pub struct ByPart {
 
 /// Labels for a hand-off.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct ByOutcome {
+pub(crate) struct ByOutcome {
     /// Reason for the hand-off.
     pub why: &'static str,
     /// `done`, `aborted` or `failed`.
@@ -78,7 +78,7 @@ pub struct ByOutcome {
 
 /// Label for a member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct ByMember {
+pub(crate) struct ByMember {
     /// Name of the member.
     pub member: String,
 }

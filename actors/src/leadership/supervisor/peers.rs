@@ -12,7 +12,7 @@ use super::policy::{self, Leader, Trigger};
 use crate::support::tally::Tally;
 
 /// A point in time, measured from the start of the supervisor.
-pub type Moment = Duration;
+pub(crate) type Moment = Duration;
 
 /// Raft's timing parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl Default for Times {
 
 /// The end of this node's log and chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Position {
+pub(crate) struct Position {
     /// Term and index of the last log entry. The term comes first, so tuples compare as logs do in a Raft
     /// election.
     pub last_log: (Term, LogIndex),
@@ -53,7 +53,7 @@ impl Position {
 
     /// Returns whether the reporting member's log is at least as recent as this node's.
     #[must_use]
-    pub fn is_matched_by(&self, condition: &Condition) -> bool {
+    pub(crate) fn is_matched_by(&self, condition: &Condition) -> bool {
         (condition.last_log_term, condition.last_log) >= self.last_log
     }
 }
@@ -102,11 +102,11 @@ pub enum Unfit {
 }
 
 /// Reason why a cluster with a single voter cannot hand off.
-pub const NO_OTHER_VOTER: &str = "there is no other voter";
+pub(crate) const NO_OTHER_VOTER: &str = "there is no other voter";
 
 /// The membership and the latest status report of each other member.
 #[derive(Debug, Default)]
-pub struct Peers {
+pub(crate) struct Peers {
     own: MemberId,
     voters: BTreeMap<MemberId, Member>,
     learners: BTreeMap<MemberId, Member>,
@@ -121,7 +121,7 @@ pub struct Peers {
 
 impl Peers {
     /// Replaces the membership and forgets removed members.
-    pub fn changed(&mut self, members: MembersChanged) {
+    pub(crate) fn changed(&mut self, members: MembersChanged) {
         self.own = members.own;
         self.voters = members.voters.into_iter().collect();
         self.learners = members.learners.into_iter().collect();
@@ -133,7 +133,7 @@ impl Peers {
 
     /// Stores a member's status report. The report is ignored if it was sent before the member's last known
     /// restart.
-    pub fn on_status(&mut self, condition: Condition, now: Moment) {
+    pub(crate) fn on_status(&mut self, condition: Condition, now: Moment) {
         let id = condition.member;
         let is_member = self.voters.contains_key(&id) || self.learners.contains_key(&id);
         if id == self.own || !is_member {
@@ -155,19 +155,15 @@ impl Peers {
     }
 
     /// Records that a member's process has ended. Its next report replaces that.
-    pub fn on_end(&mut self, member: MemberId) {
+    pub(crate) fn on_end(&mut self, member: MemberId) {
         if let Some(report) = self.reports.get_mut(&member) {
             report.condition.has_ended = true;
         }
     }
 
-    pub fn told(&mut self, condition: Condition, now: Moment) {
-        self.on_status(condition, now);
-    }
-
     /// Returns this node's ID once the membership is known.
     #[must_use]
-    pub fn own(&self) -> Option<MemberId> {
+    pub(crate) fn own(&self) -> Option<MemberId> {
         (!self.voters.is_empty()).then_some(self.own)
     }
 
@@ -179,38 +175,38 @@ impl Peers {
 
     /// Returns whether this node is a voter.
     #[must_use]
-    pub fn is_voter(&self) -> bool {
+    pub(crate) fn is_voter(&self) -> bool {
         self.voters.contains_key(&self.own)
     }
 
     /// Returns whether this node is the sole voter.
     #[must_use]
-    pub fn is_sole_voter(&self) -> bool {
+    pub(crate) fn is_sole_voter(&self) -> bool {
         self.is_voter() && self.voters.len() == 1
     }
 
     /// Returns the number of voters in a quorum.
     #[must_use]
-    pub fn quorum(&self) -> usize {
+    pub(crate) fn quorum(&self) -> usize {
         self.voters.len() / 2 + 1
     }
 
     /// Returns this node's zero-based index among the voters, ordered by ID.
     #[must_use]
-    pub fn rank(&self) -> u32 {
+    pub(crate) fn rank(&self) -> u32 {
         u32::try_from(self.voters.keys().take_while(|id| **id != self.own).count()).unwrap_or(u32::MAX)
     }
 
     /// Returns a member's name, or the ID if the member is unknown.
     #[must_use]
-    pub fn name(&self, id: MemberId) -> String {
+    pub(crate) fn name(&self, id: MemberId) -> String {
         let member = self.voters.get(&id).or_else(|| self.learners.get(&id));
         member.map_or_else(|| id.to_string(), |member| member.name.clone())
     }
 
     /// Returns the name and addresses that clients and operators need to reach a leader.
     #[must_use]
-    pub fn hint(&self, id: MemberId, term: Term) -> LeaderHint {
+    pub(crate) fn hint(&self, id: MemberId, term: Term) -> LeaderHint {
         let member = self.voters.get(&id).or_else(|| self.learners.get(&id)).cloned().unwrap_or_default();
         let condition = self.reports.get(&id).map(|report| report.condition.clone()).unwrap_or_default();
         let rpc = condition.rpc;
@@ -220,20 +216,26 @@ impl Peers {
 
     /// Returns a member's status report if it is no older than `within`.
     #[must_use]
-    pub fn recent(&self, id: MemberId, now: Moment, within: Duration) -> Option<&Condition> {
+    pub(crate) fn recent(&self, id: MemberId, now: Moment, within: Duration) -> Option<&Condition> {
         let report = self.reports.get(&id)?;
         (now.saturating_sub(report.at) <= within).then_some(&report.condition)
     }
 
     /// Returns whether the leader of `term` is alive but has stopped producing, as happens during a hand-off.
     #[must_use]
-    pub fn has_stopped_producing(&self, id: MemberId, term: Term, now: Moment, within: Duration) -> bool {
+    pub(crate) fn has_stopped_producing(
+        &self,
+        id: MemberId,
+        term: Term,
+        now: Moment,
+        within: Duration,
+    ) -> bool {
         let report = self.reports.get(&id).filter(|report| now.saturating_sub(report.at) <= within);
         report.is_some_and(|report| !report.condition.producing && report.granted_in == Some(term))
     }
 
     /// Returns the name of each other member and the age of its last status report.
-    pub fn ages(&self, now: Moment) -> impl Iterator<Item = (String, Option<Duration>)> + '_ {
+    pub(crate) fn ages(&self, now: Moment) -> impl Iterator<Item = (String, Option<Duration>)> + '_ {
         self.voters.iter().chain(&self.learners).filter(|(id, _)| **id != self.own).map(
             move |(id, member)| {
                 let age = self.reports.get(id).map(|report| now.saturating_sub(report.at));
@@ -243,13 +245,13 @@ impl Peers {
     }
 
     /// Returns the other voters' status reports that are no older than `within`.
-    pub fn recent_voters(&self, now: Moment, within: Duration) -> impl Iterator<Item = &Condition> {
+    pub(crate) fn recent_voters(&self, now: Moment, within: Duration) -> impl Iterator<Item = &Condition> {
         self.voters.keys().filter(|id| **id != self.own).filter_map(move |id| self.recent(*id, now, within))
     }
 
     /// Counts the settings hashes of the voters with an engine. `own` is this node's hash.
     #[must_use]
-    pub fn tally(&self, own: Hash, now: Moment, within: Duration) -> Tally {
+    pub(crate) fn tally(&self, own: Hash, now: Moment, within: Duration) -> Tally {
         let hash = |(id, _): (&MemberId, &Member)| {
             if *id == self.own {
                 Some(own)
@@ -265,21 +267,16 @@ impl Peers {
     /// Two conditions must hold. At least one other voter is reachable, and a non-witness voter is
     /// unreachable. The reachable voters may still be able to reach the unreachable one.
     #[must_use]
-    pub fn has_unreachable_voter(&self, now: Moment, within: Duration) -> bool {
+    pub(crate) fn has_unreachable_voter(&self, now: Moment, within: Duration) -> bool {
         let is_reachable = |id: &MemberId| self.recent(*id, now, within).is_some();
         let others = || self.voters.iter().filter(|(id, _)| **id != self.own);
         others().any(|(id, _)| is_reachable(id))
             && others().any(|(id, member)| !member.witness && !is_reachable(id))
     }
 
-    #[must_use]
-    pub fn misses_somebody(&self, now: Moment, within: Duration) -> bool {
-        self.has_unreachable_voter(now, within)
-    }
-
     /// Looks up a voter by name.
     #[must_use]
-    pub fn voter_named(&self, name: &str) -> Option<MemberId> {
+    pub(crate) fn voter_named(&self, name: &str) -> Option<MemberId> {
         self.voters.iter().find(|(_, member)| member.name == name).map(|(id, _)| *id)
     }
 
@@ -290,7 +287,7 @@ impl Peers {
     /// # Errors
     ///
     /// Returns the reason why the member cannot take over.
-    pub fn fitness(
+    pub(crate) fn fitness(
         &self,
         id: MemberId,
         cluster_config: Option<Hash>,
@@ -327,14 +324,15 @@ impl Peers {
     /// A leader may hand off to such a voter if the leader is shutting down or produces no blocks. The voter
     /// would win the next election anyway (hazard D11).
     #[must_use]
-    pub fn but_for_settings(&self, id: MemberId, now: Moment, within: Duration) -> Option<&Condition> {
+    pub(crate) fn but_for_settings(&self, id: MemberId, now: Moment, within: Duration) -> Option<&Condition> {
         let member = self.voters.get(&id).filter(|member| id != self.own && !member.witness);
         member.and_then(|_| self.recent(id, now, within)).filter(|report| can_produce(report))
     }
 
     /// Returns the best voter among those that are eligible apart from their settings.
     #[must_use]
-    pub fn best_with_other_settings(
+    #[cfg(test)]
+    pub(crate) fn best_with_other_settings(
         &self,
         position: &Position,
         now: Moment,
@@ -350,7 +348,7 @@ impl Peers {
     ///
     /// Returns an error if the remaining healthy voters are not a quorum, or if only this node can produce
     /// blocks.
-    pub fn can_spare_own(
+    pub(crate) fn can_spare_own(
         &self,
         position: &Position,
         cluster_config: Option<Hash>,
@@ -407,7 +405,8 @@ impl Peers {
     /// # Errors
     ///
     /// Returns an error if no voter can take over. The text lists the reason for each voter.
-    pub fn best(
+    #[cfg(test)]
+    pub(crate) fn best(
         &self,
         position: &Position,
         cluster_config: Option<Hash>,
@@ -422,7 +421,7 @@ impl Peers {
     /// # Errors
     ///
     /// Returns an error if no voter qualifies. The text lists the reason for each voter.
-    pub fn best_of(
+    pub(crate) fn best_of(
         &self,
         position: &Position,
         cluster_config: Option<Hash>,
@@ -448,18 +447,18 @@ impl Peers {
     }
 
     /// Records the target of a new hand-off, for round-robin selection.
-    pub fn chosen(&mut self, target: MemberId) {
+    pub(crate) fn chosen(&mut self, target: MemberId) {
         self.last_target = Some(target);
     }
 
     /// Records a failed hand-off. Other voters are preferred until the given time.
-    pub fn failed(&mut self, target: MemberId, until: Moment) {
+    pub(crate) fn failed(&mut self, target: MemberId, until: Moment) {
         self.cooling.insert(target, until);
     }
 
     /// Returns whether the member is in the cooldown after a failed hand-off.
     #[must_use]
-    pub fn is_cooling(&self, target: MemberId, now: Moment) -> bool {
+    pub(crate) fn is_cooling(&self, target: MemberId, now: Moment) -> bool {
         self.cooling.get(&target).is_some_and(|until| now < *until)
     }
 }
@@ -470,14 +469,14 @@ const MAX_CAUGHT_UP_LAG: u64 = 64;
 
 /// Returns whether a member can produce blocks, if only as a last resort.
 #[must_use]
-pub fn can_produce(condition: &Condition) -> bool {
+pub(crate) fn can_produce(condition: &Condition) -> bool {
     let is_absent = condition.closing || condition.has_ended;
     !condition.witness && !is_absent && !condition.kinds().any(|kind| kind.has(Effect::Produces))
 }
 
 /// Returns whether a member reports stalled storage, which prevents it from voting or leading.
 #[must_use]
-pub fn hangs(condition: &Condition) -> bool {
+pub(crate) fn hangs(condition: &Condition) -> bool {
     condition.kinds().any(|kind| kind == Kind::Storage)
 }
 
@@ -486,20 +485,20 @@ pub(super) mod tests {
 
     use super::*;
 
-    pub const WITHIN: Duration = Duration::from_millis(150);
+    pub(crate) const WITHIN: Duration = Duration::from_millis(150);
 
-    pub const fn at(ms: u64) -> Moment {
+    pub(crate) const fn at(ms: u64) -> Moment {
         Duration::from_millis(ms)
     }
 
-    pub fn member(id: u64) -> (MemberId, Member) {
+    pub(crate) fn member(id: u64) -> (MemberId, Member) {
         let names = ["zero", "one", "two", "three", "four", "five"];
         let name = names[usize::try_from(id).expect("small")].to_owned();
         (MemberId(id), Member { name, ..Member::default() })
     }
 
     /// Returns a cluster of voters `1..=count`, in which this node is voter 1.
-    pub fn cluster(count: u64) -> Peers {
+    pub(crate) fn cluster(count: u64) -> Peers {
         let mut peers = Peers::default();
         let voters = (1..=count).map(member).collect();
         peers.changed(MembersChanged { own: MemberId(1), voters, ..MembersChanged::default() });
@@ -508,7 +507,7 @@ pub(super) mod tests {
 
     /// Returns the report of an eligible member in term 1. Its last log index, its tip and its executed
     /// height are all `index`.
-    pub fn fit(id: u64, index: u64) -> Condition {
+    pub(crate) fn fit(id: u64, index: u64) -> Condition {
         Condition {
             member: MemberId(id),
             last_log: LogIndex(index),
@@ -519,11 +518,11 @@ pub(super) mod tests {
         }
     }
 
-    pub fn unfit(id: u64, index: u64, reason: &str) -> Condition {
+    pub(crate) fn unfit(id: u64, index: u64, reason: &str) -> Condition {
         Condition { reasons: vec![reason.to_owned().into()], ..fit(id, index) }
     }
 
-    pub fn position(index: u64) -> Position {
+    pub(crate) fn position(index: u64) -> Position {
         Position { last_log: (Term(1), LogIndex(index)), tip: Height(index) }
     }
 

@@ -14,7 +14,7 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::pause::Pause;
 use baton_messages::reason::{Effect, Kind, Reason};
 use baton_messages::types::{Grant, Height, Role, Term};
-pub use baton_ports::health::Part;
+use baton_ports::health::Part;
 
 /// Reason why a node produces no blocks.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -126,7 +126,7 @@ impl Plan {
 
     /// Returns this node's term and role.
     #[must_use]
-    pub const fn role(&self) -> (Term, Role) {
+    pub(crate) const fn role(&self) -> (Term, Role) {
         (self.term, self.role)
     }
 
@@ -138,13 +138,13 @@ impl Plan {
 
     /// Returns whether the previous grant's producers are still stopping.
     #[must_use]
-    pub const fn is_stopping(&self) -> bool {
+    pub(crate) const fn is_stopping(&self) -> bool {
         self.stopping
     }
 
     /// Returns the reported problem of a component, if any.
     #[must_use]
-    pub fn trouble(&self, part: Part) -> Option<&str> {
+    pub(crate) fn trouble(&self, part: Part) -> Option<&str> {
         self.reasons_of(part.kind()).first().map(|reason| reason.text.as_str())
     }
 
@@ -195,7 +195,7 @@ impl Plan {
     /// Returns the reason why this node produces no blocks: an unmet requirement for a grant, or an
     /// operator's pause.
     #[must_use]
-    pub fn waiting_for(&self) -> Option<Halt> {
+    pub(crate) fn waiting_for(&self) -> Option<Halt> {
         if self.grant.is_some() {
             return self.pause.as_ref().map(|pause| Halt::Paused(pause.to_string()));
         }
@@ -251,37 +251,37 @@ impl Plan {
 
     /// Records the start of a hand-off. Running producers finish their last block, and no new grant is
     /// issued.
-    pub fn hand_over(&mut self, to: String) {
+    pub(crate) fn hand_over(&mut self, to: String) {
         self.handing_over = Some(Halt::HandingOver(to));
     }
 
     /// Records a transfer request to Raft, which blocks further grants in this term.
-    pub fn give_away(&mut self, term: Term) {
+    pub(crate) fn give_away(&mut self, term: Term) {
         self.given_away = Some(term);
     }
 
     /// Returns whether leadership may have been transferred in the current term.
     #[must_use]
-    pub fn is_given_away(&self) -> bool {
+    pub(crate) fn is_given_away(&self) -> bool {
         self.given_away == Some(self.term)
     }
 
     /// Ends a hand-off that had no effect, so that production resumes in the same term immediately (hazard
     /// F4).
-    pub fn keep(&mut self) -> Vec<Action> {
+    pub(crate) fn keep(&mut self) -> Vec<Action> {
         self.given_away = None;
         self.handing_over = None;
         self.decide()
     }
 
     /// Ends a hand-off whose transfer succeeded or has an unknown outcome.
-    pub fn handed_over(&mut self) -> Vec<Action> {
+    pub(crate) fn handed_over(&mut self) -> Vec<Action> {
         self.handing_over = None;
         self.decide()
     }
 
     /// Revokes the grant and records that the producers are stopping.
-    pub fn producers_stopping(&mut self) {
+    pub(crate) fn producers_stopping(&mut self) {
         self.stopping = true;
         self.grant = None;
     }
@@ -291,7 +291,7 @@ impl Plan {
     ///
     /// The notification is ignored until the syncer has reported a first height. Before that, the syncer has
     /// not yet verified that the engine's state matches the chain.
-    pub fn block_executed(&mut self, height: Height) -> Vec<Action> {
+    pub(crate) fn block_executed(&mut self, height: Height) -> Vec<Action> {
         match self.executed {
             Some(executed) if executed < height => self.executed_to(height),
             Some(_) | None => vec![],
@@ -299,7 +299,7 @@ impl Plan {
     }
 
     /// Records a component's problem, or its recovery if `trouble` is `None`.
-    pub fn health_changed(&mut self, part: Part, trouble: Option<String>) -> Vec<Action> {
+    pub(crate) fn health_changed(&mut self, part: Part, trouble: Option<String>) -> Vec<Action> {
         self.set_reasons(part.kind(), Vec::from_iter(trouble.map(|text| part.kind().because(text))))
     }
 
@@ -314,7 +314,7 @@ impl Plan {
     }
 
     /// Updates the text of an existing problem, such as a count, without re-evaluating the grant.
-    pub fn describe(&mut self, part: Part, trouble: &str) {
+    pub(crate) fn describe(&mut self, part: Part, trouble: &str) {
         if let Some(known) = self.problems.get_mut(&part.kind()) {
             *known = vec![part.kind().because(trouble)];
         }
@@ -324,12 +324,12 @@ impl Plan {
     ///
     /// Grants are unaffected. The executor builds no blocks, but committed blocks are still signed, published
     /// and posted to DA.
-    pub fn pause_changed(&mut self, pause: Option<Pause>) {
+    pub(crate) fn pause_changed(&mut self, pause: Option<Pause>) {
         self.pause = pause;
     }
 
     /// Ends the grant and blocks all future grants, for shutdown.
-    pub fn close(&mut self) -> Vec<Action> {
+    pub(crate) fn close(&mut self) -> Vec<Action> {
         self.closing = true;
         self.decide()
     }

@@ -5,11 +5,12 @@ use baton_messages::cluster::{BroadcastCondition, Condition, DiskSpace};
 use baton_messages::reason::{self, Kind, Reason};
 use baton_messages::supervisor::{DiskHealthChanged, Eligibility, GetSupervisorView, SupervisorView};
 use baton_messages::types::LogIndex;
+use baton_ports::health::Part;
 use tracing::{info, warn};
 
 use super::eligibility_log::{EligibilityChange, EligibilityLog};
 use super::peers::Moment;
-use super::plan::{Halt, Part};
+use super::plan::Halt;
 use super::{Supervisor, log_target};
 
 /// Maximum number of reasons in a status report.

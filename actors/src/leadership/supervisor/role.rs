@@ -4,11 +4,11 @@ use actix::{Context, Handler};
 use baton_messages::cluster::{Campaign, MembershipDenialChanged, StartElection};
 use baton_messages::raft::{LeadershipChanged, LeaseChanged, RaftHealthChanged};
 use baton_messages::types::{MemberId, Role, Term};
+use baton_ports::health::Part;
 use tracing::{debug, info};
 
 use super::election::Gate;
 use super::peers::{Moment, Times};
-use super::plan::Part;
 use super::{Supervisor, election, log_target};
 
 /// Raft's last reports about leadership and membership.

@@ -9,9 +9,9 @@ use baton_messages::clock::ClockHealthChanged;
 use baton_messages::reason::Kind;
 use baton_messages::settings::{ClusterSettings, Conflict};
 use baton_messages::types::{Hash, Height, Timestamp};
+use baton_ports::health::Part;
 use tracing::{info, warn};
 
-use super::plan::Part;
 use super::{DIFFERS, Supervisor};
 use crate::support::tally::{self, Tally};
 

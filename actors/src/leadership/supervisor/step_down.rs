@@ -5,11 +5,11 @@ use std::time::Duration;
 use actix::Context;
 use baton_messages::cluster::Heartbeats;
 use baton_messages::reason::{self, Effect};
+use baton_ports::health::Part;
 use tracing::{debug, info, warn};
 
 use super::handoff::HandOffCause;
 use super::peers::{Moment, Times, Unfit};
-use super::plan::Part;
 use super::policy::Impairment;
 use super::watchdog::{HeartbeatPause, PauseInputs, StorageWatch, others_can_elect};
 use super::{Supervisor, log_target};

@@ -3,10 +3,10 @@
 use actix::{Context, Handler};
 use baton_messages::tips::TipDoubted;
 use baton_messages::types::{Hash, Height};
+use baton_ports::health::Part;
 use baton_storage::Reader;
 
 use super::Supervisor;
-use super::plan::Part;
 
 /// Reason why this node cannot continue an imported chain yet (hazard M3).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -9,7 +9,7 @@ use super::peers::Moment;
 
 /// Cause of a leader change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
+pub(crate) enum Cause {
     /// No previous leader was known.
     Start,
     /// The previous leader handed off.
@@ -23,7 +23,7 @@ pub enum Cause {
 impl Cause {
     /// Returns the label used in logs, metrics and the audit log.
     #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Start => "start",
             Self::HandOff => "hand-off",
@@ -62,7 +62,7 @@ impl Stage {
 
 /// A completed stage and its duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Ended {
+pub(crate) struct Ended {
     pub stage: Stage,
     /// The term in which the stage ended.
     pub term: Term,
@@ -74,7 +74,7 @@ pub struct Ended {
 
 /// Tracks the failover in progress and remembers the last completed one.
 #[derive(Debug, Default)]
-pub struct Timeline {
+pub(crate) struct Timeline {
     known: Option<(Term, MemberId)>,
     /// Time of the last leader activity.
     sign: Moment,
@@ -88,7 +88,7 @@ pub struct Timeline {
 
 impl Timeline {
     /// Records leader activity: a status report, a heartbeat or a block.
-    pub fn sign(&mut self, now: Moment) {
+    pub(crate) fn sign(&mut self, now: Moment) {
         if self.since.is_none() {
             self.sign = now;
         }
@@ -101,24 +101,24 @@ impl Timeline {
 
     /// Returns the last known leader and its term.
     #[must_use]
-    pub const fn known(&self) -> Option<(Term, MemberId)> {
+    pub(crate) const fn known(&self) -> Option<(Term, MemberId)> {
         self.known
     }
 
     /// Returns the cause of the current or most recent leader change.
     #[must_use]
-    pub fn cause(&self) -> Cause {
+    pub(crate) fn cause(&self) -> Cause {
         self.cause.unwrap_or(Cause::Start)
     }
 
     /// Returns the last failover that completed with a block.
     #[must_use]
-    pub const fn last(&self) -> Option<&Failover> {
+    pub(crate) const fn last(&self) -> Option<&Failover> {
         self.last.as_ref()
     }
 
     /// Handles a change of role, term or leader, and returns the stages that it completes.
-    pub fn leadership_changed(
+    pub(crate) fn leadership_changed(
         &mut self,
         now: Moment,
         term: Term,
@@ -155,7 +155,7 @@ impl Timeline {
     }
 
     /// Records that this node received a grant.
-    pub fn granted(&mut self, now: Moment, term: Term) -> Option<Ended> {
+    pub(crate) fn granted(&mut self, now: Moment, term: Term) -> Option<Ended> {
         if !self.elected {
             return None;
         }
@@ -163,7 +163,7 @@ impl Timeline {
     }
 
     /// Records an applied block of `term`. The new leader's first block completes the failover.
-    pub fn applied(&mut self, now: Moment, term: Term) -> Option<Ended> {
+    pub(crate) fn applied(&mut self, now: Moment, term: Term) -> Option<Ended> {
         if !self.elected || self.known.is_none_or(|(known, _)| term != known) {
             self.sign(now);
             return None;
@@ -181,7 +181,7 @@ impl Timeline {
     /// whether a failover was ended.
     ///
     /// Called while an operator has paused production, so that the pause does not count as failover time.
-    pub fn expects_no_block(&mut self) -> bool {
+    pub(crate) fn expects_no_block(&mut self) -> bool {
         let ended = self.elected && self.since.is_some();
         if ended {
             self.since = None;

@@ -23,11 +23,11 @@ pub enum Stuck {
 
 /// A watchdog's result: `None` for no change, `Some(Some(_))` for a new stall, and `Some(None)` for a
 /// recovery.
-pub type Change = Option<Option<Stuck>>;
+pub(crate) type Change = Option<Option<Stuck>>;
 
 /// Detects a storage thread that is blocked on the disk.
 #[derive(Debug)]
-pub struct StorageWatch {
+pub(crate) struct StorageWatch {
     limit: Duration,
     is_stalled: bool,
     healthy_since: Option<Moment>,
@@ -39,18 +39,18 @@ const RECOVERY_FACTOR: u32 = 4;
 impl StorageWatch {
     /// Creates a watch that reports operations taking longer than `limit`.
     #[must_use]
-    pub const fn new(limit: Duration) -> Self {
+    pub(crate) const fn new(limit: Duration) -> Self {
         Self { limit, is_stalled: false, healthy_since: None }
     }
 
     /// Returns whether storage is stalled or has not been responsive long enough since a stall.
     #[must_use]
-    pub const fn is_in_trouble(&self) -> bool {
+    pub(crate) const fn is_in_trouble(&self) -> bool {
         self.is_stalled
     }
 
     /// Updates the watch with the duration of the storage thread's current operation.
-    pub fn look(&mut self, now: Moment, busy_for: Option<Duration>) -> Change {
+    pub(crate) fn look(&mut self, now: Moment, busy_for: Option<Duration>) -> Change {
         let busy_for = busy_for.unwrap_or_default();
         if busy_for > self.limit && !planted(Mutation::SpeakWhileDiskHangs) {
             self.healthy_since = None;
@@ -76,7 +76,7 @@ impl StorageWatch {
     ///
     /// Used when no other member can take over. In that case the chain is halted for the whole recovery
     /// period. The period may never end if clients keep a slow disk busy.
-    pub fn answers(&mut self, busy_for: Option<Duration>) -> Change {
+    pub(crate) fn answers(&mut self, busy_for: Option<Duration>) -> Change {
         let passed = self.is_stalled && busy_for.unwrap_or_default() <= self.limit;
         if !passed {
             return None;
@@ -89,7 +89,7 @@ impl StorageWatch {
 
 /// Detects that blocks are due but not produced.
 #[derive(Debug)]
-pub struct StallWatch {
+pub(crate) struct StallWatch {
     limit: Duration,
     /// Time for which a stall is still reported after this node stops producing.
     hold: Duration,
@@ -102,18 +102,18 @@ pub struct StallWatch {
 impl StallWatch {
     /// Creates a watch that reports a stall after `limit` without a block.
     #[must_use]
-    pub const fn new(limit: Duration, hold: Duration) -> Self {
+    pub(crate) const fn new(limit: Duration, hold: Duration) -> Self {
         Self { limit, hold, tip: Height(0), due_since: None, is_stalled: false, released: None }
     }
 
     /// Returns whether production is stalled or was stalled recently.
     #[must_use]
-    pub const fn is_in_trouble(&self) -> bool {
+    pub(crate) const fn is_in_trouble(&self) -> bool {
         self.is_stalled
     }
 
     /// Updates the watch. `due` is true if this node holds a grant and should produce a block.
-    pub fn look(&mut self, now: Moment, due: bool, tip: Height) -> Change {
+    pub(crate) fn look(&mut self, now: Moment, due: bool, tip: Height) -> Change {
         let grew = std::mem::replace(&mut self.tip, tip) < tip;
         if !due {
             self.due_since = None;
@@ -150,38 +150,8 @@ impl StallWatch {
     }
 }
 
-/// Rate limit for hand-offs caused by stalled production. The supervisor reports `Kind::Stalled` instead.
-#[derive(Debug)]
-pub struct Abdication {
-    pause: Duration,
-    last: Option<Moment>,
-}
-
 /// Pause after a stall, a failed hand-off or paused heartbeats, in maximum election timeouts.
-pub const ABDICATION_PAUSE: u32 = 10;
-
-impl Abdication {
-    /// Creates a rate limit that allows the first hand-off immediately.
-    #[must_use]
-    pub fn new(times: Times) -> Self {
-        Self { pause: times.election_max * ABDICATION_PAUSE, last: None }
-    }
-
-    /// Returns whether a hand-off is allowed now.
-    ///
-    /// The rate limit applies when the target may have the same problem as this node (hazard S6).
-    /// `strictly_better` means that the target's status report shows it to be healthier. A hand-off is then
-    /// always allowed.
-    #[must_use]
-    pub fn may(&self, now: Moment, strictly_better: bool) -> bool {
-        strictly_better || self.last.is_none_or(|last| now.saturating_sub(last) >= self.pause)
-    }
-
-    /// Records the start of a hand-off.
-    pub fn begun(&mut self, now: Moment) {
-        self.last = Some(now);
-    }
-}
+pub(crate) const ABDICATION_PAUSE: u32 = 10;
 
 /// Time for which a voter must be unreachable before the leader first pauses heartbeats because of that
 /// voter. The unit is the duration of one pause.
@@ -191,7 +161,7 @@ const MAX_PROBE_DOUBLINGS: u32 = 5;
 
 /// Inputs to the decision whether to pause heartbeats.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PauseInputs {
+pub(crate) struct PauseInputs {
     pub leads: bool,
     /// Whether this node's storage is stalled.
     pub hangs: bool,
@@ -219,7 +189,7 @@ pub struct PauseInputs {
 /// their link while both still reach a witness. But the voter may also be dead, in which case the pauses are
 /// useless. The wait between the pauses therefore doubles each time, until a block is produced (hazard S5).
 #[derive(Debug)]
-pub struct HeartbeatPause {
+pub(crate) struct HeartbeatPause {
     longest: Duration,
     on: bool,
     /// Time since which a voter has been unreachable.
@@ -234,7 +204,7 @@ pub struct HeartbeatPause {
 impl HeartbeatPause {
     /// Creates the state with heartbeats enabled.
     #[must_use]
-    pub fn new(times: Times) -> Self {
+    pub(crate) fn new(times: Times) -> Self {
         Self {
             longest: times.election_max * ABDICATION_PAUSE,
             on: false,
@@ -246,13 +216,13 @@ impl HeartbeatPause {
 
     /// Returns whether heartbeats are paused.
     #[must_use]
-    pub const fn is_on(&self) -> bool {
+    pub(crate) const fn is_on(&self) -> bool {
         self.on
     }
 
     /// Updates the state. Returns `Some(false)` to pause heartbeats, `Some(true)` to resume them, or `None`
     /// for no change.
-    pub fn look(&mut self, now: Moment, inputs: PauseInputs) -> Option<bool> {
+    pub(crate) fn look(&mut self, now: Moment, inputs: PauseInputs) -> Option<bool> {
         let is_stalled = inputs.leads && (inputs.hangs || inputs.stalls);
         let misses = inputs.leads && inputs.transfer_is_vain && inputs.misses_somebody;
         if inputs.tip > self.probes.1 {
@@ -287,7 +257,7 @@ impl HeartbeatPause {
 /// If this node's disk hangs, any of them counts as better. Otherwise a voter counts as better only if it is
 /// eligible, ignoring differences in settings.
 #[must_use]
-pub fn others_can_elect(peers: &Peers, now: Moment, times: Times, own_disk_hangs: bool) -> bool {
+pub(crate) fn others_can_elect(peers: &Peers, now: Moment, times: Times, own_disk_hangs: bool) -> bool {
     let able: Vec<_> = peers
         .recent_voters(now, times.election_max)
         .filter(|report| !hangs(report) && !report.closing && !report.silent)
@@ -358,16 +328,6 @@ mod tests {
         assert_eq!(watch.look(at(2_000), false, Height(9)), None, "those are another leader's blocks");
         assert!(watch.is_in_trouble());
         assert_eq!(watch.look(at(2_600), false, Height(9)), Some(None));
-    }
-
-    #[test]
-    fn hand_offs_for_stalled_production_are_rate_limited() {
-        let mut abdication = Abdication::new(Times::default());
-        assert!(abdication.may(at(0), false));
-        abdication.begun(at(0));
-        assert!(!abdication.may(at(1_499), false));
-        assert!(abdication.may(at(1_499), true), "to somebody strictly better always");
-        assert!(abdication.may(at(1_500), false));
     }
 
     const HANGS: PauseInputs = PauseInputs {

@@ -9,7 +9,7 @@ const CHECKS_TO_REPEAT: u32 = 60;
 
 /// The kind and size of a clock skew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Skew {
+pub(crate) enum Skew {
     /// Another clock disputes this node's, or none confirms a long step of the chain's time.
     Doubted(Duration),
     /// This node's clock jumped ahead, so the node keeps its block timestamps behind its clock.
@@ -30,7 +30,7 @@ impl Skew {
 
 /// The message to log after a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AlarmEvent {
+pub(crate) enum AlarmEvent {
     /// There is nothing to log.
     Nothing,
     /// The skew exceeds the limit.
@@ -46,7 +46,7 @@ pub enum AlarmEvent {
 
 /// Debounces clock checks into one alarm with periodic reminders.
 #[derive(Clone, Copy, Debug)]
-pub struct Alarm {
+pub(crate) struct Alarm {
     limit: Duration,
     raised: bool,
     checks: u32,
@@ -55,13 +55,13 @@ pub struct Alarm {
 impl Alarm {
     /// Creates an alarm for skew greater than `limit`.
     #[must_use]
-    pub const fn new(limit: Duration) -> Self {
+    pub(crate) const fn new(limit: Duration) -> Self {
         Self { limit, raised: false, checks: 0 }
     }
 
     /// Processes one check. To avoid flapping, a raised alarm ends only when the skew falls to half the
     /// limit.
-    pub fn look(&mut self, off: Option<Skew>) -> AlarmEvent {
+    pub(crate) fn look(&mut self, off: Option<Skew>) -> AlarmEvent {
         let enough = if self.raised { self.limit / 2 } else { self.limit };
         let Some(off) = off.filter(|off| off.by() > enough) else {
             self.checks = 0;

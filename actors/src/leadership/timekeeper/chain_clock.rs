@@ -20,11 +20,11 @@ const MAX_LIVE_RATIO: u32 = 3;
 
 /// Recent samples, each a block's timestamp and its arrival time.
 #[derive(Clone, Debug, Default)]
-pub struct ChainClock(VecDeque<(Timestamp, Duration)>);
+pub(crate) struct ChainClock(VecDeque<(Timestamp, Duration)>);
 
 impl ChainClock {
     /// Records that a block with timestamp `time` arrived at the monotonic time `elapsed`.
-    pub fn saw(&mut self, time: Timestamp, elapsed: Duration) {
+    pub(crate) fn saw(&mut self, time: Timestamp, elapsed: Duration) {
         match self.0.back() {
             Some((last, at)) if time <= *last || elapsed < *at + MIN_SAMPLE_INTERVAL => return,
             Some(_) | None => self.0.push_back((time, elapsed)),
@@ -39,7 +39,7 @@ impl ChainClock {
     ///
     /// Blocks arrive with a delay, so the estimate uses the sample with the smallest delay.
     #[must_use]
-    pub fn time(&self, elapsed: Duration) -> Option<Timestamp> {
+    pub(crate) fn time(&self, elapsed: Duration) -> Option<Timestamp> {
         let (first, began) = self.0.front()?;
         let (last, ended) = self.0.back()?;
         let arrival_span = *ended - *began;

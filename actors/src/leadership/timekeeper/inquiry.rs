@@ -249,7 +249,7 @@ impl Handler<CheckClock> for Timekeeper {
 async fn read(links: Links, world: World) -> Round {
     let members = async {
         let began = world.elapsed();
-        let readings = links.read_clocks.send(ReadClocks::default()).timeout(MAX_READING_ERROR).await;
+        let readings = links.read_clocks.send(ReadClocks).timeout(MAX_READING_ERROR).await;
         // A suspended process can receive old readings without a timeout.
         let at = world.elapsed();
         match readings {

@@ -18,7 +18,7 @@ impl Executor {
         if self.world.now() <= last.plus(MAX_UNCHECKED_STEP) {
             return self.begin_first_round(ctx);
         }
-        let checked = self.check_clock.send(CheckClock::default()).timeout(CHECK_TIMEOUT).into_actor(self);
+        let checked = self.check_clock.send(CheckClock).timeout(CHECK_TIMEOUT).into_actor(self);
         // No block is due, because another leader would have to check its clock too.
         self.report_pause(
             Some("comparing the clock with the other members and the DA layer".to_owned()),

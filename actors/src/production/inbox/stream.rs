@@ -51,7 +51,7 @@ impl Stream {
 
     /// Returns the total size of buffered transactions, in bytes.
     #[must_use]
-    pub const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }
 
@@ -148,7 +148,7 @@ impl Stream {
     /// Returns the first epoch that is not available yet. An epoch is available once this node has fully read
     /// it, and `head` has reached its last DA height.
     #[must_use]
-    pub fn waits_for(&self, head: DaHeight) -> Epoch {
+    pub(crate) fn waits_for(&self, head: DaHeight) -> Epoch {
         let next = if self.next <= head { self.next } else { DaHeight(head.0 + 1) };
         self.epochs.at(next)
     }

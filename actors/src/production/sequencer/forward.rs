@@ -52,7 +52,7 @@ const MAX_HALVINGS: u32 = 20;
 
 /// The forwarder's next action.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Next {
+pub(crate) enum Next {
     Send(Batch),
     /// Call `next` again at this time.
     Wait(Instant),
@@ -62,7 +62,7 @@ pub enum Next {
 
 /// A batch of transactions for the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Batch {
+pub(crate) struct Batch {
     /// The value of `Forwarder::generation` when the batch was created.
     generation: u64,
     /// The leader for which the batch was created. The batch must not go to another leader, which may not
@@ -78,7 +78,7 @@ pub struct Batch {
 
 /// Forwarding state. Its size does not depend on the queue length.
 #[derive(Debug)]
-pub struct Forwarder {
+pub(crate) struct Forwarder {
     config: Config,
     /// Term and ID of the leader, if another member leads.
     leader: Option<(Term, MemberId)>,
@@ -104,7 +104,7 @@ pub struct Forwarder {
 impl Forwarder {
     /// Creates a forwarder without a known leader.
     #[must_use]
-    pub const fn new(config: Config) -> Self {
+    pub(crate) const fn new(config: Config) -> Self {
         Self {
             config,
             leader: None,
@@ -120,28 +120,22 @@ impl Forwarder {
         }
     }
 
-    /// Returns the timeout for the leader's reply.
-    #[must_use]
-    pub const fn reply_within(&self) -> Duration {
-        self.config.reply_within
-    }
-
     /// Returns whether another member is the leader.
     #[must_use]
-    pub const fn is_led(&self) -> bool {
+    pub(crate) const fn is_led(&self) -> bool {
         self.leader.is_some()
     }
 
     /// Returns the sequence number below which the current leader has received all transactions.
     #[must_use]
-    pub const fn taken(&self) -> u64 {
+    pub(crate) const fn taken(&self) -> u64 {
         self.taken
     }
 
     /// Sets the leader. `None` means that no leader is known or that this node leads.
     ///
     /// After a change, forwarding restarts immediately from the front of the queue.
-    pub fn led_by(&mut self, term: Term, leader: Option<MemberId>) {
+    pub(crate) fn led_by(&mut self, term: Term, leader: Option<MemberId>) {
         let leader = leader.map(|id| (term, id));
         if self.leader == leader {
             return;
@@ -152,7 +146,7 @@ impl Forwarder {
     }
 
     /// Restarts from the front after a queue reload, which invalidates the tracked sequence numbers.
-    pub fn start_over(&mut self) {
+    pub(crate) fn start_over(&mut self) {
         let config = self.config.clone();
         let leader = self.leader;
         let generation = self.generation + 1;
@@ -160,7 +154,7 @@ impl Forwarder {
     }
 
     /// Returns the next action. A returned batch is marked as in flight.
-    pub fn next(&mut self, now: Instant, queue: &Queue) -> Next {
+    pub(crate) fn next(&mut self, now: Instant, queue: &Queue) -> Next {
         let Some((_, leader)) = self.leader else { return Next::Idle };
         if self.in_flight || !queue.has_local() {
             return Next::Idle;
@@ -199,7 +193,7 @@ impl Forwarder {
     /// Records that the leader accepted a batch. Returns `false` if the reply is stale.
     ///
     /// `learned` is true if the receipts reported a queued transaction as rejected.
-    pub fn taken_over(&mut self, batch: &Batch, now: Instant, learned: bool) -> bool {
+    pub(crate) fn taken_over(&mut self, batch: &Batch, now: Instant, learned: bool) -> bool {
         if batch.generation != self.generation {
             return false;
         }
@@ -215,7 +209,7 @@ impl Forwarder {
     ///
     /// `jitter` is a random number between 0 and 1. It adds jitter to the backoff, so that members do not
     /// retry in lockstep (S20).
-    pub fn failed(&mut self, batch: &Batch, error: &ForwardError, now: Instant, jitter: f64) -> bool {
+    pub(crate) fn failed(&mut self, batch: &Batch, error: &ForwardError, now: Instant, jitter: f64) -> bool {
         if batch.generation != self.generation {
             return false;
         }
@@ -258,7 +252,7 @@ impl Forwarder {
 
 /// Returns the metric label for a forwarding error.
 #[must_use]
-pub const fn cause(error: &ForwardError) -> &'static str {
+pub(crate) const fn cause(error: &ForwardError) -> &'static str {
     match error {
         ForwardError::NoLeader(_) => "no_leader",
         ForwardError::Full => "full",

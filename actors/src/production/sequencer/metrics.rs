@@ -7,7 +7,7 @@ use prometheus_client::metrics::gauge::Gauge;
 
 /// Label for a failed forwarding attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct Cause {
+pub(crate) struct Cause {
     /// Short name of the cause.
     pub cause: &'static str,
 }

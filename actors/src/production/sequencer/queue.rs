@@ -35,7 +35,7 @@ impl Slot {
 
 /// In-memory copy of the queue on disk.
 #[derive(Debug, Default)]
-pub struct Queue {
+pub(crate) struct Queue {
     by_order: Entries,
     by_hash: HashTable<Slot>,
     hasher: DefaultHashBuilder,
@@ -52,19 +52,19 @@ pub struct Queue {
 impl Queue {
     /// Returns the number of queued transactions.
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.by_order.len()
     }
 
     /// Returns whether the queue is empty.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.by_hash.is_empty()
     }
 
     /// Returns the total size of queued transactions, in bytes.
     #[must_use]
-    pub const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }
 
@@ -74,13 +74,13 @@ impl Queue {
 
     /// Returns whether the transaction is queued.
     #[must_use]
-    pub fn contains(&self, hash: &Hash) -> bool {
+    pub(crate) fn contains(&self, hash: &Hash) -> bool {
         self.order(hash).is_some()
     }
 
     /// Returns the sequence number of a queued transaction.
     #[must_use]
-    pub fn order(&self, hash: &Hash) -> Option<u64> {
+    pub(crate) fn order(&self, hash: &Hash) -> Option<u64> {
         let tag = self.hasher.hash_one(hash);
         Some(self.by_hash.find(tag, |slot| slot.holds(tag, hash, &self.by_order))?.order)
     }
@@ -92,41 +92,41 @@ impl Queue {
 
     /// Returns the lowest sequence number in the queue.
     #[must_use]
-    pub fn first_order(&self) -> Option<u64> {
+    pub(crate) fn first_order(&self) -> Option<u64> {
         self.first_order_from(0)
     }
 
     /// Returns the lowest sequence number that is at least `from`.
     #[must_use]
-    pub fn first_order_from(&self, from: u64) -> Option<u64> {
+    pub(crate) fn first_order_from(&self, from: u64) -> Option<u64> {
         self.by_order.from(from).next().map(|(order, _)| order)
     }
 
     /// Counts the local transactions whose sequence number is at least `from`.
     #[must_use]
-    pub fn count_from(&self, from: u64) -> usize {
+    pub(crate) fn count_from(&self, from: u64) -> usize {
         self.by_order.from(from).take_while(|(order, _)| *order < FIRST_SHARED).count()
     }
 
     /// Iterates over the local transactions, in arrival order.
-    pub fn local(&self) -> impl Iterator<Item = &Tx> {
+    pub(crate) fn local(&self) -> impl Iterator<Item = &Tx> {
         self.by_order.from(0).take_while(|(order, _)| *order < FIRST_SHARED).map(|(_, queued)| &queued.tx)
     }
 
     /// Returns whether any transaction is local.
     #[must_use]
-    pub fn has_local(&self) -> bool {
+    pub(crate) fn has_local(&self) -> bool {
         self.local().next().is_some()
     }
 
     /// Returns a shared transaction with its sequence number.
     #[must_use]
-    pub fn shared(&self, hash: &Hash) -> Option<(u64, Tx)> {
+    pub(crate) fn shared(&self, hash: &Hash) -> Option<(u64, Tx)> {
         self.order(hash).filter(|order| *order >= FIRST_SHARED).map(|order| (order, self.tx(order).clone()))
     }
 
     /// Removes all shared transactions.
-    pub fn clear_shared(&mut self) {
+    pub(crate) fn clear_shared(&mut self) {
         let shared: Vec<Hash> = self.by_order.from(FIRST_SHARED).map(|(_, queued)| queued.hash).collect();
         shared.iter().for_each(|hash| _ = self.remove(hash));
     }
@@ -134,12 +134,12 @@ impl Queue {
     /// Returns the arrival time of the oldest transaction. For a transaction loaded from disk, this is the
     /// load time.
     #[must_use]
-    pub fn oldest(&self) -> Option<Instant> {
+    pub(crate) fn oldest(&self) -> Option<Instant> {
         self.by_order.from(0).next().map(|(_, queued)| queued.since)
     }
 
     /// Adds a transaction that is already on disk. Returns `false` if it is already queued.
-    pub fn insert(&mut self, order: u64, hash: Hash, tx: Tx, now: Instant) -> bool {
+    pub(crate) fn insert(&mut self, order: u64, hash: Hash, tx: Tx, now: Instant) -> bool {
         let tag = self.hasher.hash_one(hash);
         let is_same = |slot: &Slot| slot.holds(tag, &hash, &self.by_order);
         let Entry::Vacant(free) = self.by_hash.entry(tag, is_same, |slot| slot.tag) else { return false };
@@ -151,7 +151,7 @@ impl Queue {
     }
 
     /// Removes a transaction and returns its sequence number.
-    pub fn remove(&mut self, hash: &Hash) -> Option<u64> {
+    pub(crate) fn remove(&mut self, hash: &Hash) -> Option<u64> {
         let tag = self.hasher.hash_one(hash);
         let found = self.by_hash.find_entry(tag, |slot| slot.holds(tag, hash, &self.by_order));
         let (Slot { order, .. }, _) = found.ok()?.remove();
@@ -167,7 +167,7 @@ impl Queue {
     /// Removes a committed block's transactions.
     ///
     /// Returns the hashes of all its transactions, and the sequence numbers of those that were queued.
-    pub fn committed(&mut self, txs: &[Tx]) -> (Vec<Hash>, Vec<u64>) {
+    pub(crate) fn committed(&mut self, txs: &[Tx]) -> (Vec<Hash>, Vec<u64>) {
         // A block's transactions are usually in queue order. If a transaction equals the next queued one,
         // reuse the stored hash, because comparing bytes is cheaper than hashing them.
         let mut queued = self.by_order.from(0).map(|(_, queued)| queued).peekable();
@@ -180,7 +180,7 @@ impl Queue {
 
     /// Returns all transactions, in arrival order.
     #[must_use]
-    pub fn all(&self) -> Vec<Tx> {
+    pub(crate) fn all(&self) -> Vec<Tx> {
         self.by_order.from(0).map(|(_, queued)| queued.tx.clone()).collect()
     }
 
@@ -198,7 +198,7 @@ impl Queue {
     }
 
     /// Marks transactions as held.
-    pub fn hold(&mut self, hashes: &[Hash]) {
+    pub(crate) fn hold(&mut self, hashes: &[Hash]) {
         for hash in hashes {
             if let Some(order) = self.order(hash)
                 && self.held.insert(order)
@@ -220,7 +220,7 @@ impl Queue {
     ///
     /// Up to a quarter of the space is reserved for held transactions. They also get any space that the other
     /// transactions leave unused. Held transactions are selected round-robin, so none of them starves.
-    pub fn next(&mut self, max_bytes: usize) -> Vec<Tx> {
+    pub(crate) fn next(&mut self, max_bytes: usize) -> Vec<Tx> {
         if self.held.is_empty() {
             return self.first(max_bytes);
         }
@@ -257,7 +257,7 @@ impl Queue {
     /// The first transaction that does not fit ends the batch, so that no later one overtakes it. The batch
     /// never exceeds `MAX_TXS`, the most that peers accept in one block.
     #[must_use]
-    pub fn first(&self, max_bytes: usize) -> Vec<Tx> {
+    pub(crate) fn first(&self, max_bytes: usize) -> Vec<Tx> {
         let mut room = max_bytes;
         self.by_order
             .from(self.first_candidate())
@@ -275,7 +275,13 @@ impl Queue {
     /// The result is limited by count and size, but has at least one transaction. Returns `None` if the range
     /// is empty.
     #[must_use]
-    pub fn some(&self, from: u64, below: u64, max_txs: usize, max_bytes: usize) -> Option<(u64, Vec<Tx>)> {
+    pub(crate) fn some(
+        &self,
+        from: u64,
+        below: u64,
+        max_txs: usize,
+        max_bytes: usize,
+    ) -> Option<(u64, Vec<Tx>)> {
         let mut room = max_bytes;
         let mut last = None;
         let mut txs = Vec::new();

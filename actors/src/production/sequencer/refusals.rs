@@ -18,7 +18,7 @@ pub(super) fn shortened(reason: &str) -> &str {
 
 /// Rejection reasons by transaction hash.
 #[derive(Debug)]
-pub struct Refusals {
+pub(crate) struct Refusals {
     by_hash: lru::LruCache<Hash, Refusal>,
 }
 
@@ -36,20 +36,20 @@ impl Refusals {
     /// resends its queue in a cycle, so the leader must keep the rejection cached for a whole cycle.
     /// Otherwise the follower would never drop the transaction.
     #[must_use]
-    pub fn new(queue: usize) -> Self {
+    pub(crate) fn new(queue: usize) -> Self {
         let capacity = NonZeroUsize::new(queue.saturating_mul(2))
             .map_or(MIN_CAPACITY, |capacity| capacity.clamp(MIN_CAPACITY, MAX_CAPACITY));
         Self { by_hash: lru::LruCache::new(capacity) }
     }
 
     /// Records that the engine rejected a transaction.
-    pub fn insert(&mut self, hash: Hash, reason: &str) {
+    pub(crate) fn insert(&mut self, hash: Hash, reason: &str) {
         let reason = shortened(reason).to_owned();
         self.by_hash.put(hash, Refusal { reason, reported: false });
     }
 
     /// Returns the reason why a transaction was rejected.
-    pub fn reason(&mut self, hash: &Hash) -> Option<String> {
+    pub(crate) fn reason(&mut self, hash: &Hash) -> Option<String> {
         self.by_hash.get(hash).map(|refusal| refusal.reason.clone())
     }
 
@@ -58,13 +58,13 @@ impl Refusals {
     ///
     /// A transaction is forwarded again after its rejection if a client has resubmitted it or if the first
     /// reply was lost. In both cases, `None` lets the engine evaluate the transaction again.
-    pub fn tell(&mut self, hash: &Hash) -> Option<String> {
+    pub(crate) fn tell(&mut self, hash: &Hash) -> Option<String> {
         let refusal = self.by_hash.get_mut(hash)?;
         (!std::mem::replace(&mut refusal.reported, true)).then(|| refusal.reason.clone())
     }
 
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.by_hash.is_empty()
     }
 }

@@ -18,7 +18,7 @@ const MAX_CACHED_TXS: usize = 200_000;
 
 /// Pending requests, and the execution results of recent blocks.
 #[derive(Debug, Default)]
-pub struct Waiters {
+pub(crate) struct Waiters {
     for_commit: HashMap<Hash, Vec<(Level, Reply)>>,
     for_execution: BTreeMap<Height, Vec<(Place, Reply)>>,
     results: VecDeque<(Height, Results)>,
@@ -29,24 +29,24 @@ pub struct Waiters {
 impl Waiters {
     /// Returns the number of pending requests.
     #[must_use]
-    pub const fn len(&self) -> usize {
+    pub(crate) const fn len(&self) -> usize {
         self.count
     }
 
     /// Returns whether no request is pending.
     #[must_use]
-    pub const fn is_empty(&self) -> bool {
+    pub(crate) const fn is_empty(&self) -> bool {
         self.count == 0
     }
 
     /// Registers a request for a transaction that is not committed yet.
-    pub fn wait_for_commit(&mut self, hash: Hash, level: Level, reply: Reply) {
+    pub(crate) fn wait_for_commit(&mut self, hash: Hash, level: Level, reply: Reply) {
         self.count += 1;
         self.for_commit.entry(hash).or_default().push((level, reply));
     }
 
     /// Registers a request for a committed transaction, or replies immediately if it is already executed.
-    pub fn wait_for_execution(&mut self, place: Place, reply: Reply) {
+    pub(crate) fn wait_for_execution(&mut self, place: Place, reply: Reply) {
         if self.is_executed(place.height) {
             let _ = reply.send(Ok(Outcome { place, result: self.result(place) }));
             return;
@@ -57,7 +57,7 @@ impl Waiters {
 
     /// Handles the commit of a transaction: each request either gets its reply or continues to wait for
     /// execution.
-    pub fn committed(&mut self, hash: &Hash, place: Place) {
+    pub(crate) fn committed(&mut self, hash: &Hash, place: Place) {
         for (level, reply) in self.for_commit.remove(hash).unwrap_or_default() {
             self.count -= 1;
             match level {
@@ -72,7 +72,7 @@ impl Waiters {
     }
 
     /// Fails the requests for a transaction that the engine has permanently rejected.
-    pub fn dropped(&mut self, hash: &Hash, reason: &str) {
+    pub(crate) fn dropped(&mut self, hash: &Hash, reason: &str) {
         for (_, reply) in self.for_commit.remove(hash).unwrap_or_default() {
             self.count -= 1;
             let _ = reply.send(Err(AwaitError::Dropped(reason.to_owned())));
@@ -80,7 +80,7 @@ impl Waiters {
     }
 
     /// Fails the requests for transactions that are no longer pending, although no block or drop was seen for them.
-    pub fn fail_unless(&mut self, is_pending: impl Fn(&Hash) -> bool) {
+    pub(crate) fn fail_unless(&mut self, is_pending: impl Fn(&Hash) -> bool) {
         let mut gone: Vec<Hash> = self.for_commit.keys().filter(|hash| !is_pending(hash)).copied().collect();
         // The map's order is random, and a simulation must be repeatable.
         gone.sort_unstable();
@@ -91,19 +91,19 @@ impl Waiters {
     }
 
     /// Records that all blocks up to `height` are executed, without results for their transactions.
-    pub fn followed(&mut self, height: Height) {
+    pub(crate) fn followed(&mut self, height: Height) {
         self.executed(height, Results::default());
     }
 
     /// Returns whether the block is executed.
     #[must_use]
-    pub fn is_executed(&self, height: Height) -> bool {
+    pub(crate) fn is_executed(&self, height: Height) -> bool {
         height <= self.executed
     }
 
     /// Caches an executed block's results, and replies to all requests that wait for this block or an earlier
     /// one.
-    pub fn executed(&mut self, height: Height, results: Results) {
+    pub(crate) fn executed(&mut self, height: Height, results: Results) {
         self.executed = self.executed.max(height);
         if !results.is_empty() {
             self.results.push_back((height, results));
@@ -121,7 +121,7 @@ impl Waiters {
     }
 
     /// Fails all requests at shutdown. Returns the number of callers that were still waiting.
-    pub fn stop(&mut self) -> usize {
+    pub(crate) fn stop(&mut self) -> usize {
         let for_commit = std::mem::take(&mut self.for_commit).into_values().flatten();
         let for_execution = std::mem::take(&mut self.for_execution).into_values().flatten();
         let replies = for_commit.map(|(_, reply)| reply).chain(for_execution.map(|(_, reply)| reply));
@@ -134,7 +134,7 @@ impl Waiters {
     }
 
     /// Removes requests whose callers have gone away.
-    pub fn forget_absent(&mut self) {
+    pub(crate) fn forget_absent(&mut self) {
         for waiting in self.for_commit.values_mut() {
             waiting.retain(|(_, reply)| !reply.is_closed());
         }

@@ -55,7 +55,7 @@ const fn spread(tag: u32) -> u64 {
 
 /// An index of the transactions in the most recent blocks.
 #[derive(Debug)]
-pub struct Window {
+pub(crate) struct Window {
     max_blocks: usize,
     max_txs: usize,
     remembered: VecDeque<WindowBlock>,
@@ -72,7 +72,7 @@ impl Window {
     /// Creates an empty window for up to `blocks` blocks and `max_txs` transactions. The transaction limit
     /// never evicts the newest block.
     #[must_use]
-    pub fn new(blocks: usize, max_txs: usize) -> Self {
+    pub(crate) fn new(blocks: usize, max_txs: usize) -> Self {
         Self {
             max_blocks: blocks,
             max_txs,
@@ -85,25 +85,19 @@ impl Window {
 
     /// Returns the number of distinct transactions in the window.
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.places.len()
     }
 
     /// Returns the number of blocks in the window.
     #[must_use]
-    pub fn blocks(&self) -> usize {
+    pub(crate) fn blocks(&self) -> usize {
         self.remembered.len()
-    }
-
-    /// Returns whether the window has no transactions.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.places.is_empty()
     }
 
     /// Returns the lowest height in the window, or `None` if it has no blocks.
     #[must_use]
-    pub fn first(&self) -> Option<Height> {
+    pub(crate) fn first(&self) -> Option<Height> {
         self.remembered.front().map(|block| block.height)
     }
 
@@ -113,7 +107,7 @@ impl Window {
 
     /// Returns the position of a transaction in the chain.
     #[must_use]
-    pub fn place(&self, hash: &Hash) -> Option<Place> {
+    pub(crate) fn place(&self, hash: &Hash) -> Option<Place> {
         let tag = self.tag(hash);
         let slot = self.places.find(spread(tag), |slot| slot.holds(tag, hash, &self.remembered))?;
         let block = slot.block(&self.remembered);
@@ -123,7 +117,7 @@ impl Window {
     /// Adds the next block with its transaction hashes, and evicts the oldest blocks as needed.
     ///
     /// Returns whether the transaction limit caused an eviction.
-    pub fn push(&mut self, block: &Block, txs: Vec<Hash>) -> bool {
+    pub(crate) fn push(&mut self, block: &Block, txs: Vec<Hash>) -> bool {
         let height = block.height();
         let header_hash = block.hash();
         self.remembered.push_back(WindowBlock { height, header_hash, txs });

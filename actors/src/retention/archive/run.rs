@@ -41,7 +41,7 @@ impl Run {
 
     /// Returns the height after the last block.
     #[must_use]
-    pub const fn end(&self) -> Height {
+    pub(crate) const fn end(&self) -> Height {
         Height(self.first.0 + self.blocks.len() as u64)
     }
 

@@ -11,13 +11,15 @@ use crate::retention::archive::Head;
 impl Archiver {
     pub(super) fn view(&self) -> ArchiveView {
         let reader = &self.task.reader;
-        let mut view = ArchiveView::default();
-        view.height = self.head.as_ref().map(|head| head.last);
-        view.snapshot = self.head.as_ref().and_then(|head| head.snapshots.last()).map(|listed| listed.height);
-        view.trouble = [&self.round_error, &self.chore_error, &self.reading_error]
-            .iter()
-            .find_map(|error| error.message.clone());
-        view.lost = self.head.as_ref().and_then(Head::lost);
+        let mut view = ArchiveView {
+            height: self.head.as_ref().map(|head| head.last),
+            snapshot: self.head.as_ref().and_then(|head| head.snapshots.last()).map(|listed| listed.height),
+            trouble: [&self.round_error, &self.chore_error, &self.reading_error]
+                .iter()
+                .find_map(|error| error.message.clone()),
+            lost: self.head.as_ref().and_then(Head::lost),
+            ..ArchiveView::default()
+        };
         let completed = self.head.as_ref().and_then(|head| head.check.completed);
         view.check_age_seconds = completed.map(|began| self.world.now().distance(began).as_secs());
         if view.height.unwrap_or_default() < reader.tip().height {

@@ -248,10 +248,11 @@ impl Task {
 
     /// Returns the state at the tip, unless a block changes it meanwhile.
     fn restore_point(&self) -> Option<RestorePoint> {
-        let mut point = RestorePoint::default();
-        point.forced = self.reader.forced();
-        point.height = self.reader.tip().height;
-        point.pause = self.reader.pause().map(|_| "it was paused before the restore".to_owned());
+        let mut point = RestorePoint {
+            forced: self.reader.forced(),
+            height: self.reader.tip().height,
+            pause: self.reader.pause().map(|_| "it was paused before the restore".to_owned()),
+        };
         (point.forced == self.reader.forced()).then_some(point)
     }
 

@@ -79,7 +79,7 @@ impl From<MailboxError> for Error {
 
 /// Label for the cause of a failed round.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct Cause {
+pub(crate) struct Cause {
     /// `no_source`, `other_block`, `invalid`, `forged_snapshot` or `local`.
     pub cause: &'static str,
 }

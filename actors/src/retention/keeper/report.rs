@@ -62,15 +62,17 @@ impl Keeper {
         let strands_members = is_member && plan.is_some() && holds::lacks_snapshot(newest, pruned);
         let final_height = self.setup.reader.da_progress().included;
 
-        let mut view = RetentionView::default();
-        view.floor = is_member.then(|| self.setup.reader.floor());
-        view.first_block = self.setup.reader.first_height_with_body();
-        view.limit = holds.limit();
-        view.held_blocks = holds.held_blocks();
-        view.snapshot = newest;
-        view.import = self.sync.import;
-        view.missing = self.sync.missing.map(|missing| missing.to_string());
-        view.snapshot_age_seconds = newest.and_then(|height| self.snapshot_age_seconds(height));
+        let mut view = RetentionView {
+            floor: is_member.then(|| self.setup.reader.floor()),
+            first_block: self.setup.reader.first_height_with_body(),
+            limit: holds.limit(),
+            held_blocks: holds.held_blocks(),
+            snapshot: newest,
+            import: self.sync.import,
+            missing: self.sync.missing.map(|missing| missing.to_string()),
+            snapshot_age_seconds: newest.and_then(|height| self.snapshot_age_seconds(height)),
+            ..RetentionView::default()
+        };
 
         let state = &mut self.report;
         let first_final = *state.first_final.get_or_insert(final_height);

@@ -11,7 +11,7 @@ use std::fmt;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::signer::SignError;
 use baton_messages::types::{Grant, Hash, Height, Term};
-pub use baton_ports::signer::guard::{GuardIo, GuardStore};
+use baton_ports::signer::guard::{GuardIo, GuardStore};
 use bytes::Bytes;
 
 use super::slot::{self, ChainId, MAX_CHAIN_ID, Record, Slots, Verdict};
@@ -106,7 +106,7 @@ impl fmt::Display for Named {
 
 /// The guard's decision on a request to sign a header.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Decision {
+pub(crate) enum Decision {
     /// Write this record to disk and call `Guard::written` before signing.
     Guard(Box<Record>),
     /// Sign without a write. The guard already holds this header, but not its signature.
@@ -228,7 +228,7 @@ impl Guard {
     /// Only one header is signed per height. Heights must be consecutive, and each header must extend the
     /// guarded one. A grant from an outdated term is refused.
     #[must_use]
-    pub fn authorize(&mut self, grant: Grant, height: Height, hash: Hash, parent: &[u8]) -> Decision {
+    pub(crate) fn authorize(&mut self, grant: Grant, height: Height, hash: Hash, parent: &[u8]) -> Decision {
         let guarded = self.record.height;
         let seen = self.seen;
         if let Err(stale) = self.check_grant(grant) {
@@ -272,7 +272,12 @@ impl Guard {
     /// # Errors
     ///
     /// Returns `DoubleSign` if the guard holds a different header at that height.
-    pub fn note(&self, height: Height, hash: Hash, signature: &Bytes) -> Result<Option<Record>, SignError> {
+    pub(crate) fn note(
+        &self,
+        height: Height,
+        hash: Hash,
+        signature: &Bytes,
+    ) -> Result<Option<Record>, SignError> {
         let guarded = self.record.height;
         if height == guarded && hash != self.record.hash {
             let guarded = self.record.hash;

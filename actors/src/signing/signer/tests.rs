@@ -10,12 +10,12 @@ use baton_messages::chain::{self, Data, Metadata};
 use baton_messages::signer::{SignData, SignEnvelope, SignHeader};
 use baton_messages::sync::Mutex;
 use baton_messages::types::{StateRoot, Term, Tx};
+use baton_ports::signer::guard::GuardIo;
 use futures::FutureExt;
 use proptest::prelude::*;
 use tokio::task::LocalSet;
 
 use super::audit::{AuditIo, MemoryAudit};
-use super::guard::GuardIo;
 use super::held_key::is_sound;
 use super::key::{FileKey, KeyFailure, Urgency};
 use super::slot::{SLOT_BYTES, Slots, Verdict, judge};

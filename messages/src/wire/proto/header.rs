@@ -14,9 +14,9 @@ use crate::chain::LegacyHeaderFields;
 use crate::wire::json;
 
 /// Maximum length of a legacy field in a decoded header, in bytes.
-pub const MAX_LEGACY_FIELD: usize = 1024;
+pub(crate) const MAX_LEGACY_FIELD: usize = 1024;
 /// Maximum total size of the unknown fields in a decoded header, in bytes.
-pub const MAX_UNKNOWN_HEADER_BYTES: usize = 1024 * 1024;
+pub(crate) const MAX_UNKNOWN_HEADER_BYTES: usize = 1024 * 1024;
 
 /// The number of bytes in unknown fields. `PartialEq` always returns true, so that the count does not affect
 /// the comparison of headers.

@@ -11,28 +11,28 @@ use super::frame::StoredBlob;
 use super::rpc::RpcError;
 
 /// The account that pays if a submission names no address.
-pub const DEFAULT_ACCOUNT: &str = "";
+pub(crate) const DEFAULT_ACCOUNT: &str = "";
 const MAX_ACCOUNTS: usize = 65_536;
 
-pub struct Bank {
+pub(crate) struct Bank {
     initial_utia: u64,
     /// Balances of the accounts that have paid, by the hash of their address.
     balances: Mutex<BTreeMap<Hash, u64>>,
 }
 
 impl Bank {
-    pub fn new(initial_utia: u64) -> Self {
+    pub(crate) fn new(initial_utia: u64) -> Self {
         Self { initial_utia, balances: Mutex::default() }
     }
 
     /// Returns an account's balance in the JSON format of celestia-node.
-    pub fn balance_json(&self, address: &str) -> String {
+    pub(crate) fn balance_json(&self, address: &str) -> String {
         let utia = self.lock().get(&Hash::of(address.as_bytes())).copied().unwrap_or(self.initial_utia);
         json!({ "denom": "utia", "amount": utia.to_string() }).to_string()
     }
 
     /// Takes Celestia's fee for a submission from the fee granter, or else from the signer.
-    pub fn charge(&self, options: &SubmitOptions, blobs: &[StoredBlob]) -> Result<(), RpcError> {
+    pub(crate) fn charge(&self, options: &SubmitOptions, blobs: &[StoredBlob]) -> Result<(), RpcError> {
         let fee = options.pricing().fee(blobs.iter().map(|blob| blob.data.len()));
         let SubmitOptions { fee_granter_address: granter, signer_address: signer, .. } = options;
         let payer = Hash::of(if granter.is_empty() { signer } else { granter }.as_bytes());

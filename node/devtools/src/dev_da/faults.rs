@@ -8,7 +8,7 @@ use rand::{RngExt, SeedableRng};
 
 /// The faults injected into one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct InjectedFaults {
+pub(crate) struct InjectedFaults {
     /// The delay before the request is executed.
     pub delay: Duration,
     /// The failure to report after the delay, if any.
@@ -17,7 +17,7 @@ pub struct InjectedFaults {
 
 /// An injected failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Failure {
+pub(crate) struct Failure {
     /// The error message of the reply.
     pub message: &'static str,
     /// Whether the request takes effect despite the error (hazard D4).
@@ -35,7 +35,7 @@ const SUBMIT_FAILURES: [(&str, bool); 4] = [
 const READ_FAILURE: &str = "context deadline exceeded";
 
 /// A seeded generator of delays and failures.
-pub struct Faults {
+pub(crate) struct Faults {
     latency: Duration,
     error_rate: f64,
     random: Mutex<StdRng>,
@@ -44,13 +44,13 @@ pub struct Faults {
 impl Faults {
     /// Creates a generator. Delays are 0.5 to 1.5 times `latency`, and `error_rate` is the fraction of
     /// failing requests, from 0 to 1.
-    pub fn new(latency: Duration, error_rate: f64, seed: u64) -> Self {
+    pub(crate) fn new(latency: Duration, error_rate: f64, seed: u64) -> Self {
         Self { latency, error_rate, random: Mutex::new(StdRng::seed_from_u64(seed)) }
     }
 
     /// Draws the faults for the next request. `submits` is true if the request submits blobs. Submissions
     /// fail with different errors than reads.
-    pub fn draw(&self, submits: bool) -> InjectedFaults {
+    pub(crate) fn draw(&self, submits: bool) -> InjectedFaults {
         let mut random = self.random.lock();
         let delay = self.latency.mul_f64(random.random_range(0.5..1.5));
         let fails = random.random_bool(self.error_rate);

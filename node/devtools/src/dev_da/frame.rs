@@ -10,14 +10,14 @@ use std::io;
 const PREFIX: usize = 8;
 /// Size of a frame's fixed header, in bytes. The header holds the length, the checksum, the height, the time
 /// and the number of blobs.
-pub const START: usize = PREFIX + 8 + 8 + 4;
+pub(crate) const START: usize = PREFIX + 8 + 8 + 4;
 /// Maximum payload size, in bytes. It is large enough for all blobs of the largest request, which is 100 MiB
 /// of base64.
 const MAX_PAYLOAD_BYTES: usize = 128 << 20;
 
 /// A submitted blob.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoredBlob {
+pub(crate) struct StoredBlob {
     pub namespace: [u8; 29],
     pub data: Vec<u8>,
     /// The version of Celestia's share format: 1 if the blob has a signer, otherwise 0.
@@ -29,7 +29,7 @@ pub struct StoredBlob {
 }
 
 /// Encodes a block as a frame.
-pub fn encode(height: u64, time: u64, blobs: &[StoredBlob]) -> io::Result<Vec<u8>> {
+pub(crate) fn encode(height: u64, time: u64, blobs: &[StoredBlob]) -> io::Result<Vec<u8>> {
     let data: usize = blobs.iter().map(|blob| blob.data.len() + 128).sum();
     if START + data > MAX_PAYLOAD_BYTES {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, "the block would be over 128 MiB"));
@@ -60,14 +60,14 @@ fn bounded(length: usize) -> u32 {
 }
 
 /// Returns the total length of a frame from its header, or `None` if the length is out of range.
-pub fn length(start: &[u8]) -> Option<usize> {
+pub(crate) fn length(start: &[u8]) -> Option<usize> {
     let mut start = start;
     let payload = number(take(&mut start)?) as usize;
     (START - PREFIX..=MAX_PAYLOAD_BYTES).contains(&payload).then_some(PREFIX + payload)
 }
 
 /// Returns the block time from a frame's header.
-pub fn time(start: &[u8; START]) -> u64 {
+pub(crate) fn time(start: &[u8; START]) -> u64 {
     let mut rest = &start[PREFIX + 8..];
     take(&mut rest).map(u64::from_le_bytes).expect("the start of a frame holds a time")
 }
@@ -76,7 +76,7 @@ pub fn time(start: &[u8; START]) -> u64 {
 ///
 /// Returns `None` if a check fails. Otherwise returns `Some(true)` for a block without blobs, and
 /// `Some(false)` for a block with blobs.
-pub fn check(frame: &[u8], height: Option<u64>) -> Option<bool> {
+pub(crate) fn check(frame: &[u8], height: Option<u64>) -> Option<bool> {
     let mut rest = frame;
     take::<4>(&mut rest)?;
     let checksum = number(take(&mut rest)?);
@@ -90,7 +90,7 @@ pub fn check(frame: &[u8], height: Option<u64>) -> Option<bool> {
 }
 
 /// Decodes the blobs of a frame. Returns `None` if the frame is corrupt.
-pub fn decode(frame: &[u8]) -> Option<Vec<StoredBlob>> {
+pub(crate) fn decode(frame: &[u8]) -> Option<Vec<StoredBlob>> {
     check(frame, None)?;
     let mut rest = frame.get(START - 4..)?;
     let count = number(take(&mut rest)?);

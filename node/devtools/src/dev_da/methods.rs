@@ -14,17 +14,17 @@ use super::frame::StoredBlob;
 use super::rpc::{self, Request, RpcError};
 use super::store::{NewBlock, Store};
 
-pub const NOT_FOUND: &str = "blob: not found";
+pub(crate) const NOT_FOUND: &str = "blob: not found";
 const FROM_THE_FUTURE: &str = "given height is from the future";
 const OVER_SIZE_LIMIT: &str = "blob: over size limit";
 
 /// Returns whether `method` submits blobs.
-pub fn submits(method: &str) -> bool {
+pub(crate) fn submits(method: &str) -> bool {
     method == "blob.Submit"
 }
 
 /// Executes a request and returns the result as JSON. Blocks on file I/O.
-pub fn call(
+pub(crate) fn call(
     store: &Store,
     bank: &Bank,
     max_blob_size: usize,
@@ -74,7 +74,7 @@ pub fn call(
 
 /// Returns the JSON event that announces a new block to a subscriber. The event contains only the blobs in
 /// `namespace`.
-pub fn event(store: &Store, block: &NewBlock, namespace: [u8; 29]) -> String {
+pub(crate) fn event(store: &Store, block: &NewBlock, namespace: [u8; 29]) -> String {
     let blobs = if block.namespaces.contains(&namespace) {
         store
             .blobs(block.height)
@@ -112,7 +112,7 @@ fn submit(
 }
 
 /// Validates a blob as strictly as a real DA node, so that client bugs show up during development.
-pub fn admit(blob: BlobJson, max_blob_size: usize) -> Result<StoredBlob, RpcError> {
+pub(crate) fn admit(blob: BlobJson, max_blob_size: usize) -> Result<StoredBlob, RpcError> {
     let data = blob.data.filter(|data| !data.is_empty());
     let data = data.ok_or_else(|| RpcError::application("blob: data must not be empty"))?;
     if data.len() > max_blob_size {
@@ -171,12 +171,12 @@ fn blobs_at(store: &Store, height: u64) -> Result<Vec<StoredBlob>, RpcError> {
     store.blobs(height).map_err(|error| failed(&error))
 }
 
-pub fn failed(error: &io::Error) -> RpcError {
+pub(crate) fn failed(error: &io::Error) -> RpcError {
     warn!(%error, "cannot use the block file");
     RpcError::application(format!("the dev DA layer cannot use its block file: {error}"))
 }
 
-pub fn blob_json(blob: StoredBlob) -> BlobJson {
+pub(crate) fn blob_json(blob: StoredBlob) -> BlobJson {
     BlobJson {
         namespace: NamespaceJson(blob.namespace),
         data: Some(blob.data),

@@ -9,7 +9,7 @@ use serde_json::error::Category;
 
 /// A JSON-RPC error object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct RpcError {
+pub(crate) struct RpcError {
     /// The error code: 1 for application errors, negative for protocol errors.
     pub code: i32,
     /// The error message. Clients classify errors by this text.
@@ -18,22 +18,22 @@ pub struct RpcError {
 
 impl RpcError {
     /// Creates an application error, reported by the DA layer itself.
-    pub fn application(message: impl Into<String>) -> Self {
+    pub(crate) fn application(message: impl Into<String>) -> Self {
         Self { code: 1, message: message.into() }
     }
 
     /// Creates the error for invalid JSON or a parameter of the wrong type.
-    pub fn parse(message: impl Into<String>) -> Self {
+    pub(crate) fn parse(message: impl Into<String>) -> Self {
         Self { code: -32700, message: message.into() }
     }
 
     /// Creates the error for valid JSON that is not a request.
-    pub fn invalid_request(message: impl Into<String>) -> Self {
+    pub(crate) fn invalid_request(message: impl Into<String>) -> Self {
         Self { code: -32600, message: message.into() }
     }
 
     /// Creates the error for an unknown method.
-    pub fn method_not_found(method: &str) -> Self {
+    pub(crate) fn method_not_found(method: &str) -> Self {
         Self { code: -32601, message: format!("method '{}' not found", shorten(method)) }
     }
 
@@ -42,7 +42,7 @@ impl RpcError {
     }
 
     /// Returns the HTTP status for this error.
-    pub const fn status(&self) -> u16 {
+    pub(crate) const fn status(&self) -> u16 {
         match self.code {
             1 => 200,
             -32600 => 400,
@@ -53,7 +53,7 @@ impl RpcError {
 
 /// A request whose parameters have not been parsed yet.
 #[derive(Debug)]
-pub struct Request<'a> {
+pub(crate) struct Request<'a> {
     /// The request id, or `None` for a notification, which needs no reply.
     pub id: Option<Value>,
     /// The method name.
@@ -64,7 +64,7 @@ pub struct Request<'a> {
 
 impl<'a> Request<'a> {
     /// Parses a request's id and method, and counts its parameters.
-    pub fn read(text: &'a [u8]) -> Result<Self, RpcError> {
+    pub(crate) fn read(text: &'a [u8]) -> Result<Self, RpcError> {
         #[derive(Deserialize)]
         struct Envelope {
             #[serde(default)]
@@ -92,7 +92,7 @@ impl<'a> Request<'a> {
     }
 
     /// Parses the parameters as a tuple of exactly `expected` elements.
-    pub fn params<T: DeserializeOwned>(&self, expected: usize) -> Result<T, RpcError> {
+    pub(crate) fn params<T: DeserializeOwned>(&self, expected: usize) -> Result<T, RpcError> {
         #[derive(Deserialize)]
         struct WithParams<T> {
             params: T,
@@ -107,18 +107,18 @@ impl<'a> Request<'a> {
     }
 
     /// Checks that the parameter list is empty or absent.
-    pub fn no_params(&self) -> Result<(), RpcError> {
+    pub(crate) fn no_params(&self) -> Result<(), RpcError> {
         if self.count == 0 { Ok(()) } else { Err(RpcError::wrong_count(0, self.count)) }
     }
 
     /// Parses the namespace parameter of a subscription request.
-    pub fn namespace(&self) -> Result<[u8; 29], RpcError> {
+    pub(crate) fn namespace(&self) -> Result<[u8; 29], RpcError> {
         self.params::<(NamespaceJson,)>(1).map(|(namespace,)| namespace.0)
     }
 }
 
 /// Encodes a response. A successful `answer` must already be JSON.
-pub fn response(id: Option<&Value>, answer: &Result<String, RpcError>) -> String {
+pub(crate) fn response(id: Option<&Value>, answer: &Result<String, RpcError>) -> String {
     let id = id.unwrap_or(&Value::Null);
     match answer {
         Ok(result) => format!(r#"{{"id":{id},"jsonrpc":"2.0","result":{result}}}"#),
@@ -127,7 +127,7 @@ pub fn response(id: Option<&Value>, answer: &Result<String, RpcError>) -> String
 }
 
 /// Serialises a value whose serialisation cannot fail.
-pub fn json(value: &impl Serialize) -> String {
+pub(crate) fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("strings, numbers and lists are always JSON")
 }
 

@@ -29,7 +29,7 @@ const EVENTS: usize = 64;
 
 /// The notification of a new block.
 #[derive(Clone, Debug)]
-pub struct NewBlock {
+pub(crate) struct NewBlock {
     pub height: u64,
     /// The namespaces of the block's blobs.
     pub namespaces: Vec<[u8; 29]>,
@@ -43,7 +43,7 @@ struct FramePosition {
 }
 
 /// The block file and an index of its frames.
-pub struct Store {
+pub(crate) struct Store {
     /// The chain id in headers. Each new block file gets its own, so that nodes can tell servers apart.
     pub network: String,
     file: File,
@@ -66,7 +66,7 @@ impl Drop for Store {
 impl Store {
     /// Opens the block file in `home`, creating the directory and the file if needed. Without `home`, uses a
     /// temporary file that disappears when the process exits.
-    pub fn open(home: Option<&Path>) -> Result<Self, DevDaError> {
+    pub(crate) fn open(home: Option<&Path>) -> Result<Self, DevDaError> {
         let (path, temporary) = match home {
             Some(home) => (home.join(FILE), false),
             None => (std::env::temp_dir().join(format!("{FILE}-{}", uuid::Uuid::new_v4())), true),
@@ -99,12 +99,12 @@ impl Store {
     }
 
     /// Returns the height of the latest block, or zero if there is none.
-    pub fn height(&self) -> u64 {
+    pub(crate) fn height(&self) -> u64 {
         self.places.read().len() as u64
     }
 
     /// Subscribes to new blocks.
-    pub fn subscribe(&self) -> broadcast::Receiver<NewBlock> {
+    pub(crate) fn subscribe(&self) -> broadcast::Receiver<NewBlock> {
         self.blocks.subscribe()
     }
 
@@ -112,7 +112,7 @@ impl Store {
     ///
     /// A block with blobs is synced to disk before this returns. An empty block is not synced, so a machine
     /// crash may lose it.
-    pub fn append(&self, now: u64, blobs: &[StoredBlob]) -> io::Result<u64> {
+    pub(crate) fn append(&self, now: u64, blobs: &[StoredBlob]) -> io::Result<u64> {
         let mut end = self.lock_end();
         let height = self.height() + 1;
         let newest = self.time(height - 1)?.unwrap_or(0);
@@ -137,7 +137,7 @@ impl Store {
     }
 
     /// Returns a block's time in nanoseconds since the Unix epoch, or `None` if the block does not exist.
-    pub fn time(&self, height: u64) -> io::Result<Option<u64>> {
+    pub(crate) fn time(&self, height: u64) -> io::Result<Option<u64>> {
         let Some(place) = self.place(height) else { return Ok(None) };
         let mut start = [0; frame::START];
         self.file.read_exact_at(&mut start, place.offset)?;
@@ -145,7 +145,7 @@ impl Store {
     }
 
     /// Returns a block's blobs in submission order. The list is empty if the block does not exist.
-    pub fn blobs(&self, height: u64) -> io::Result<Vec<StoredBlob>> {
+    pub(crate) fn blobs(&self, height: u64) -> io::Result<Vec<StoredBlob>> {
         let Some(place) = self.place(height).filter(|place| !place.empty) else { return Ok(Vec::new()) };
         let mut bytes = vec![0; place.length as usize];
         self.file.read_exact_at(&mut bytes, place.offset)?;

@@ -61,7 +61,7 @@ pub async fn make(executable: &Path, member: &Member) -> Result<bool, Error> {
 }
 
 /// Returns the Ethereum chain id in a node's home, or `None` if the home has no readable Ethereum genesis.
-pub fn eth_chain_id(member: &Member) -> Option<u64> {
+pub(crate) fn eth_chain_id(member: &Member) -> Option<u64> {
     let text = fs::read(member.home.join("config/eth-genesis.json")).ok()?;
     serde_json::from_slice::<serde_json::Value>(&text).ok()?["config"]["chainId"].as_u64()
 }
@@ -74,7 +74,7 @@ pub(super) fn write_start_script(executable: &Path, member: &Member) -> std::io:
 }
 
 /// Creates the CA and the node's certificate if they are missing. Does nothing without TLS.
-pub async fn certify(executable: &Path, member: &Member) -> Result<(), Error> {
+pub(crate) async fn certify(executable: &Path, member: &Member) -> Result<(), Error> {
     let Some(TlsPlace { authority, own }) = &member.tls else { return Ok(()) };
     let text = |path: &Path| path.display().to_string();
     if is_half_made(authority, &["ca.pem", "ca.key"]).map_err(at(authority))? {

@@ -25,7 +25,7 @@ impl From<ExitStatus> for Ending {
 
 /// The result of polling a process once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Seen {
+pub(crate) struct Seen {
     /// The exit status, if the child process has exited.
     pub ended: Option<Ending>,
     /// Whether its HTTP ports accept connections.
@@ -37,7 +37,7 @@ pub struct Seen {
 
 /// A state change to report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Change {
+pub(crate) enum Change {
     /// The process has started listening.
     Listens {
         pid: u32,
@@ -57,7 +57,7 @@ pub enum Change {
 
 /// The known state of a process. Variants hold the process id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub(crate) enum State {
     /// A child process that is not listening yet.
     Starting(u32),
     /// A child process that is listening.
@@ -70,7 +70,7 @@ pub enum State {
 
 impl State {
     /// Returns the process id, unless the process is down.
-    pub fn pid(self) -> Option<u32> {
+    pub(crate) fn pid(self) -> Option<u32> {
         match self {
             Self::Starting(pid) | Self::Up(pid) | Self::Adopted(pid) => Some(pid),
             Self::Down => None,
@@ -78,7 +78,7 @@ impl State {
     }
 
     /// Applies an observation and returns the resulting change, if any.
-    pub fn see(&mut self, seen: Seen) -> Option<Change> {
+    pub(crate) fn see(&mut self, seen: Seen) -> Option<Change> {
         let (next, change) = match (*self, seen) {
             (Self::Starting(pid), Seen { ended: Some(ending), .. }) => {
                 (Self::Down, Change::NeverListened { pid, ending })

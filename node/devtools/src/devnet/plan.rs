@@ -11,10 +11,10 @@ use serde::Serialize;
 const PORTS_PER_PROCESS: u16 = 10;
 
 /// The DA namespace of every devnet. A fixed name is safe, because each devnet has its own DA server.
-pub const NAMESPACE: &str = "baton-devnet";
+pub(crate) const NAMESPACE: &str = "baton-devnet";
 
 /// The chain id of a devnet.
-pub const CHAIN_ID: &str = "baton-devnet";
+pub(crate) const CHAIN_ID: &str = "baton-devnet";
 
 /// The role of a devnet process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -88,19 +88,19 @@ pub struct TlsPlace {
 
 impl Member {
     /// Makes an Ethereum node's page offer `url` to wallets, unless the user's flags name another URL.
-    pub fn offer_to_wallets(&mut self, url: &str) {
+    pub(crate) fn offer_to_wallets(&mut self, url: &str) {
         if self.ports.eth.is_some() {
             self.args.splice(1..1, ["--eth.public_url", url].map(str::to_owned));
         }
     }
 
     /// Returns a shell command that starts this process.
-    pub fn command_line(&self, executable: &Path) -> String {
+    pub(crate) fn command_line(&self, executable: &Path) -> String {
         command_line(executable, &self.args)
     }
 
     /// Returns the path of the file with the passphrase of the node's key.
-    pub fn passphrase(&self) -> PathBuf {
+    pub(crate) fn passphrase(&self) -> PathBuf {
         passphrase_file(&self.home)
     }
 }
@@ -154,7 +154,7 @@ pub struct NoRoom {
 ///
 /// The DA server uses the base port. Node `i`, counted from one, uses `base + 10 * i` for RPC, and the next
 /// three ports for the key-value app, p2p and Raft. On an Ethereum chain, a fifth port serves JSON-RPC.
-pub fn ports(base: u16, nodes: u16, engine: &str) -> Result<(Ports, Vec<Ports>), NoRoom> {
+pub(crate) fn ports(base: u16, nodes: u16, engine: &str) -> Result<(Ports, Vec<Ports>), NoRoom> {
     let node = |number: u16| {
         let rpc = number.checked_mul(PORTS_PER_PROCESS)?.checked_add(base)?;
         rpc.checked_add(4)?;
@@ -322,7 +322,7 @@ fn init_args(home: &Path, key_of: Option<&Path>, wish: &Options) -> Vec<String> 
 }
 
 /// Returns the URL of a loopback port.
-pub fn http_url(port: u16) -> String {
+pub(crate) fn http_url(port: u16) -> String {
     format!("http://{}", loopback(port))
 }
 
@@ -332,19 +332,19 @@ fn multiaddr(port: Option<u16>) -> String {
 }
 
 /// Returns the loopback socket address for `port`.
-pub fn loopback(port: u16) -> SocketAddr {
+pub(crate) fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }
 
 /// Quotes a command line so that a shell parses it back into the same arguments.
-pub fn command_line(executable: &Path, args: &[String]) -> String {
+pub(crate) fn command_line(executable: &Path, args: &[String]) -> String {
     let program = executable.display().to_string();
     let words = std::iter::once(program.as_str()).chain(args.iter().map(String::as_str));
     shlex::try_join(words).expect("an argument of a process holds no NUL byte")
 }
 
 /// Returns the path of the passphrase file in `home`.
-pub fn passphrase_file(home: &Path) -> PathBuf {
+pub(crate) fn passphrase_file(home: &Path) -> PathBuf {
     home.join("passphrase")
 }
 

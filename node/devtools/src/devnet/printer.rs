@@ -19,7 +19,7 @@ enum Style {
 /// Prints events. In JSON mode, the output must start with one description per process. Events are therefore
 /// buffered until all processes are listening.
 #[derive(Debug)]
-pub struct Printer<W: Write = Stdout> {
+pub(crate) struct Printer<W: Write = Stdout> {
     out: W,
     style: Style,
     held: Option<Vec<String>>,
@@ -29,7 +29,7 @@ pub struct Printer<W: Write = Stdout> {
 
 impl Printer {
     /// Creates a printer for stdout.
-    pub fn new(json: bool) -> Self {
+    pub(crate) fn new(json: bool) -> Self {
         let style = if json {
             Style::Json
         } else if stdout().is_terminal() {
@@ -48,7 +48,7 @@ impl<W: Write> Printer<W> {
     }
 
     /// Returns whether a write has failed, usually because the reader closed the pipe.
-    pub fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.closed
     }
 
@@ -57,7 +57,7 @@ impl<W: Write> Printer<W> {
     }
 
     /// Prints that a process is listening.
-    pub fn listening(&mut self, listening: &Listening) {
+    pub(crate) fn listening(&mut self, listening: &Listening) {
         match self.style {
             Style::Json => self.line(&json(listening)),
             Style::Text | Style::Terminal => self.line(&listening_text(listening)),
@@ -65,12 +65,12 @@ impl<W: Write> Printer<W> {
     }
 
     /// Prints an event with the current time.
-    pub fn event(&mut self, event: &'static str, name: &str, detail: Detail) {
+    pub(crate) fn event(&mut self, event: &'static str, name: &str, detail: Detail) {
         self.print(&Event { event, time: now(), name: name.to_owned(), detail });
     }
 
     /// Prints an event, or buffers it during startup in JSON mode.
-    pub fn print(&mut self, event: &Event) {
+    pub(crate) fn print(&mut self, event: &Event) {
         match (self.style, &mut self.held) {
             (Style::Json, Some(held)) => held.push(json(event)),
             (Style::Json, None) => self.line(&json(event)),
@@ -87,14 +87,14 @@ impl<W: Write> Printer<W> {
     }
 
     /// Prints the buffered events and stops buffering. Call this once startup has finished or failed.
-    pub fn release(&mut self) {
+    pub(crate) fn release(&mut self) {
         for line in self.held.take().unwrap_or_default() {
             self.line(&line);
         }
     }
 
     /// Redraws the table if stdout is a terminal and the content has changed.
-    pub fn table(&mut self, rows: impl FnOnce() -> Vec<Row>) {
+    pub(crate) fn table(&mut self, rows: impl FnOnce() -> Vec<Row>) {
         if self.style != Style::Terminal {
             return;
         }
@@ -121,7 +121,7 @@ impl<W: Write> Printer<W> {
 
 /// Returns the current time in RFC 3339 format, in UTC with milliseconds.
 #[allow(clippy::disallowed_methods, reason = "the devnet tells people when something happened")]
-pub fn now() -> String {
+pub(crate) fn now() -> String {
     format!("{:.3}", Timestamp::now())
 }
 

@@ -35,25 +35,25 @@ pub struct NodeView {
 
 /// An HTTP client for polling nodes.
 #[derive(Clone, Debug)]
-pub struct Probe {
+pub(crate) struct Probe {
     client: reqwest::Client,
 }
 
 impl Probe {
     /// Creates a client with a short timeout.
-    pub fn new() -> reqwest::Result<Self> {
+    pub(crate) fn new() -> reqwest::Result<Self> {
         Ok(Self { client: http::for_tool(REQUEST_TIMEOUT).build()? })
     }
 
     /// Requests a node's status. Returns `None` if the request fails or the reply is not JSON.
-    pub async fn ask(&self, member: &Member) -> Option<NodeView> {
+    pub(crate) async fn ask(&self, member: &Member) -> Option<NodeView> {
         let url = format!("{}/status", http_url(member.ports.rpc));
         let answer = self.client.get(url).send().await.ok()?;
         Some(view(&answer.json().await.ok()?))
     }
 
     /// Returns the time in a block's header, in nanoseconds since the Unix epoch.
-    pub async fn time_of(&self, member: &Member, height: u64) -> Option<u64> {
+    pub(crate) async fn time_of(&self, member: &Member, height: u64) -> Option<u64> {
         let url = format!("{}/evnode.v1.StoreService/GetBlock", http_url(member.ports.rpc));
         let answer =
             self.client.post(url).json(&json!({ "height": height.to_string() })).send().await.ok()?;

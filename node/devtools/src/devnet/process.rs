@@ -70,7 +70,7 @@ pub fn die_with_parent() {
 }
 
 /// Returns whether all HTTP ports of a member accept connections.
-pub async fn listens(member: &Member) -> bool {
+pub(crate) async fn listens(member: &Member) -> bool {
     for port in member.ports.served() {
         let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(loopback(port))).await;
         if !matches!(connected, Ok(Ok(_))) {
@@ -83,7 +83,7 @@ pub async fn listens(member: &Member) -> bool {
 /// Finds a process other than `child` that has the member's command line.
 ///
 /// The search uses the command line and not the member's ports, because any process could hold a port.
-pub fn find(executable: &Path, member: &Member, child: Option<u32>) -> Option<u32> {
+pub(crate) fn find(executable: &Path, member: &Member, child: Option<u32>) -> Option<u32> {
     let entries = fs::read_dir("/proc").ok()?;
     let pids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<u32>().ok());
     pids.filter(|pid| Some(*pid) != child).find(|pid| is_member(*pid, executable, member))
@@ -91,7 +91,7 @@ pub fn find(executable: &Path, member: &Member, child: Option<u32>) -> Option<u3
 
 /// Returns whether process `pid` runs `executable` with the member's arguments. A zombie process has no
 /// command line and never matches.
-pub fn is_member(pid: u32, executable: &Path, member: &Member) -> bool {
+pub(crate) fn is_member(pid: u32, executable: &Path, member: &Member) -> bool {
     let Ok(bytes) = fs::read(format!("/proc/{pid}/cmdline")) else { return false };
     let same_program = || {
         let running = fs::read_link(format!("/proc/{pid}/exe"));
@@ -112,7 +112,7 @@ fn same_args(cmdline: &[u8], args: &[String]) -> bool {
 }
 
 /// Sends a signal. Errors are ignored, because the process may already have exited.
-pub fn signal(pid: u32, signal: Signal) {
+pub(crate) fn signal(pid: u32, signal: Signal) {
     let pid = i32::try_from(pid).ok().and_then(Pid::from_raw);
     if let Some(pid) = pid {
         let _gone = rustix::process::kill_process(pid, signal);
@@ -120,7 +120,7 @@ pub fn signal(pid: u32, signal: Signal) {
 }
 
 /// Returns the last lines of a log, or an empty list if it cannot be read.
-pub fn tail(log: &Path, lines: usize) -> Vec<String> {
+pub(crate) fn tail(log: &Path, lines: usize) -> Vec<String> {
     let text = read_end(log).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let all: Vec<&str> = text.lines().collect();

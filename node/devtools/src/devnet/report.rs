@@ -11,7 +11,7 @@ use crate::devnet::plan::{Member, Role, http_url, loopback};
 
 /// The addresses of a listening process. Its JSON record has no `event` field.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Listening {
+pub(crate) struct Listening {
     /// The name of the process.
     pub name: String,
     /// Whether the process is a node or the DA server.
@@ -35,7 +35,7 @@ pub struct Listening {
 
 impl Listening {
     /// Returns the addresses of a process that has started listening.
-    pub fn of(member: &Member, pid: u32) -> Self {
+    pub(crate) fn of(member: &Member, pid: u32) -> Self {
         let tcp = |port| format!("tcp://{}", loopback(port));
         Self {
             name: member.name.clone(),
@@ -54,7 +54,7 @@ impl Listening {
 
 /// An event in the devnet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Event {
+pub(crate) struct Event {
     /// The event type.
     pub event: &'static str,
     /// The time in RFC 3339 format, in UTC.
@@ -147,7 +147,7 @@ pub enum Detail {
 
 impl Event {
     /// Creates the event for an exited process, including its restart command.
-    pub fn ended(
+    pub(crate) fn ended(
         time: String,
         member: &Member,
         executable: &Path,
@@ -167,7 +167,7 @@ impl Event {
 }
 
 /// Formats a listening process as text.
-pub fn listening_text(listening: &Listening) -> String {
+pub(crate) fn listening_text(listening: &Listening) -> String {
     format!("{} is listening: pid {}  rpc {}", listening.name, listening.pid, listening.rpc)
 }
 
@@ -197,7 +197,7 @@ pub(super) fn is_routine(event: &Event) -> bool {
 }
 
 /// Formats an event as text. Exits and the sample transaction take several lines.
-pub fn event_text(event: &Event) -> String {
+pub(crate) fn event_text(event: &Event) -> String {
     let name = &event.name;
     match &event.detail {
         Detail::Url { url, ws } => {

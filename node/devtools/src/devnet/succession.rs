@@ -4,7 +4,7 @@ use crate::devnet::probe::NodeView;
 
 /// A leader change. Block production was interrupted somewhere between the heights `last` and `first`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TakenOver {
+pub(crate) struct TakenOver {
     /// The name of the previous leader.
     pub from: String,
     /// The name of the new leader.
@@ -20,7 +20,7 @@ pub struct TakenOver {
 
 /// Tracks the current leader and a leader change in progress.
 #[derive(Clone, Debug, Default)]
-pub struct Succession {
+pub(crate) struct Succession {
     /// The name and term of the latest leader.
     leader: Option<(String, u64)>,
     /// The previous leader while a leader change is in progress, and otherwise `None`.
@@ -37,7 +37,7 @@ impl Succession {
     ///
     /// The second block is needed because it carries the signature of the first, and nodes serve a block only
     /// once its signature is in the log.
-    pub fn see(&mut self, name: &str, view: &NodeView) -> Option<TakenOver> {
+    pub(crate) fn see(&mut self, name: &str, view: &NodeView) -> Option<TakenOver> {
         let known = self.leader.as_ref().map_or(0, |(_, term)| *term);
         if let Some(term) = view.term.filter(|term| view.role == "leader" && *term > known) {
             let before = self.leader.replace((name.to_owned(), term));
@@ -72,7 +72,7 @@ impl Succession {
 
 /// Returns the longest gap between consecutive blocks in milliseconds, and the height of the block that ended
 /// that gap. Each element of `times` is a block's height and its time in nanoseconds.
-pub fn longest(times: &[(u64, u64)]) -> Option<(u64, u64)> {
+pub(crate) fn longest(times: &[(u64, u64)]) -> Option<(u64, u64)> {
     let gaps = times.windows(2).map(|pair| (pair[1].1.saturating_sub(pair[0].1) / 1_000_000, pair[1].0));
     gaps.max_by_key(|(gap, _)| *gap)
 }

@@ -3,7 +3,7 @@
 use crate::devnet::probe::NodeView;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Row {
+pub(crate) struct Row {
     /// The name of the process.
     pub name: String,
     /// The node's Raft role, or a status such as `starting` or `down`.
@@ -27,7 +27,7 @@ pub struct Row {
 
 impl Row {
     /// Creates the row of a running node. `view` is `None` if the node did not reply.
-    pub fn of_node(name: &str, pid: Option<u32>, view: Option<&NodeView>) -> Self {
+    pub(crate) fn of_node(name: &str, pid: Option<u32>, view: Option<&NodeView>) -> Self {
         let Some(view) = view else { return Self::of_other(name, pid, NO_REPLY) };
         Self {
             name: name.to_owned(),
@@ -43,13 +43,13 @@ impl Row {
     }
 
     /// Creates a row that shows only the name, the process id and a status word.
-    pub fn of_other(name: &str, pid: Option<u32>, role: &str) -> Self {
+    pub(crate) fn of_other(name: &str, pid: Option<u32>, role: &str) -> Self {
         Self { name: name.to_owned(), role: role.to_owned(), pid, ..Self::default() }
     }
 }
 
 /// Sets each row's lag relative to the highest node.
-pub fn compare(rows: &mut [Row]) {
+pub(crate) fn compare(rows: &mut [Row]) {
     let highest = rows.iter().filter_map(|row| row.height).max();
     for row in rows {
         row.lag = row.height.and_then(|height| Some(highest? - height));
@@ -65,7 +65,7 @@ const HEADINGS: [&str; COLUMNS] =
     ["NAME", "ROLE", "TERM", "HEIGHT", "EXECUTED", "LAG", "INCLUDED", "QUEUE", "FAILOVER", "PID"];
 
 /// Formats the table as one string per line.
-pub fn lines(rows: &[Row]) -> Vec<String> {
+pub(crate) fn lines(rows: &[Row]) -> Vec<String> {
     let cells: Vec<[String; COLUMNS]> = rows.iter().map(cells).collect();
     let width = |column: usize| {
         let content = cells.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
@@ -80,7 +80,7 @@ pub fn lines(rows: &[Row]) -> Vec<String> {
 /// the number of lines in the previous table.
 ///
 /// `\x1b[nF` moves the cursor up n lines, and `\x1b[J` clears the screen from the cursor down.
-pub fn redraw(before: usize, lines: &[String]) -> String {
+pub(crate) fn redraw(before: usize, lines: &[String]) -> String {
     let up = if before == 0 { String::new() } else { format!("\x1b[{before}F") };
     let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
     format!("{up}\x1b[J{text}")

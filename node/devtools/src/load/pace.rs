@@ -4,19 +4,19 @@ use std::time::Duration;
 
 /// A constant transaction rate, or no rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pace {
+pub(crate) struct Pace {
     per_second: Option<u64>,
 }
 
 impl Pace {
     /// Creates a schedule. Without a rate, every transaction is due immediately.
-    pub fn new(per_second: Option<u64>) -> Self {
+    pub(crate) fn new(per_second: Option<u64>) -> Self {
         Self { per_second }
     }
 
     /// Returns when transaction `number` is due, measured from the start of the run. Rounding errors do not
     /// accumulate: transaction `n * rate` is due after exactly `n` seconds.
-    pub fn due(&self, number: u64) -> Duration {
+    pub(crate) fn due(&self, number: u64) -> Duration {
         let Some(rate) = self.per_second else { return Duration::ZERO };
         let within = u128::from(number % rate) * 1_000_000_000 / u128::from(rate);
         let within = u64::try_from(within).expect("less than a second in nanoseconds");

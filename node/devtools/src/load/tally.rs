@@ -14,7 +14,7 @@ const MAX_LATENCY_MICROS: u64 = 120_000_000;
 
 /// The numbers of executed transactions and of blocks, as a node reports them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counters {
+pub(crate) struct Counters {
     /// Number of executed transactions.
     pub executed: u64,
     pub blocks: u64,
@@ -23,7 +23,7 @@ pub struct Counters {
 impl Counters {
     /// Returns the difference between two readings. It saturates at zero, because a restart may reset the
     /// node's counters.
-    pub fn between(before: Self, after: Self) -> Self {
+    pub(crate) fn between(before: Self, after: Self) -> Self {
         Self {
             executed: after.executed.saturating_sub(before.executed),
             blocks: after.blocks.saturating_sub(before.blocks),
@@ -34,7 +34,7 @@ impl Counters {
 /// The outcome counts and the latency histogram of a run. Memory use is independent of the number of
 /// requests.
 #[derive(Clone, Debug)]
-pub struct Tally {
+pub(crate) struct Tally {
     accepted: u64,
     committed: u64,
     executed: u64,
@@ -62,7 +62,7 @@ impl Default for Tally {
 
 impl Tally {
     /// Records one outcome. An executed transaction also counts as committed and accepted.
-    pub fn record(&mut self, outcome: Outcome, latency: Duration) {
+    pub(crate) fn record(&mut self, outcome: Outcome, latency: Duration) {
         match outcome {
             Outcome::Refused(status) => *self.refused.entry(status).or_default() += 1,
             Outcome::Failed => self.failed += 1,
@@ -77,13 +77,13 @@ impl Tally {
     }
 
     /// Records that a transaction was retried on another node.
-    pub fn posted_again(&mut self) {
+    pub(crate) fn posted_again(&mut self) {
         self.again += 1;
     }
 
     /// Formats a progress line with the changes during the past second. `last` is the tally as it was one
     /// second ago.
-    pub fn progress(&self, last: &Self, second: u64) -> String {
+    pub(crate) fn progress(&self, last: &Self, second: u64) -> String {
         let accepted = self.accepted - last.accepted;
         let refused = self.all_refused() - last.all_refused();
         let failed = self.failed - last.failed;
@@ -106,7 +106,7 @@ impl Tally {
 /// The result of a run. Rates are per second and latencies are in milliseconds. Values that were not observed
 /// are `null` in JSON.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Summary {
+pub(crate) struct Summary {
     /// The duration of the run.
     pub seconds: f64,
     /// The seed, which reproduces the same transactions.
@@ -141,7 +141,7 @@ pub struct Summary {
 
 impl Summary {
     /// Builds the summary from the tally and, if available, the change in the node's counters.
-    pub fn new(tally: &Tally, took: Duration, seed: u64, node: Option<Counters>) -> Self {
+    pub(crate) fn new(tally: &Tally, took: Duration, seed: u64, node: Option<Counters>) -> Self {
         let seconds = took.as_secs_f64().max(f64::MIN_POSITIVE);
         let rate = |count: u64| count as f64 / seconds;
         let seen = |count: u64| (count > 0).then(|| rate(count));

@@ -34,7 +34,7 @@ pub enum Wait {
 
 /// The outcome of posting one transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub(crate) enum Outcome {
     /// The transaction is in the node's durable queue.
     Accepted,
     /// The transaction is in a committed block.
@@ -50,7 +50,7 @@ pub enum Outcome {
 impl Outcome {
     /// Returns whether the failure is temporary, so that a retry later or on another node may succeed.
     #[must_use]
-    pub const fn is_passing(self) -> bool {
+    pub(crate) const fn is_passing(self) -> bool {
         matches!(self, Self::Refused(429 | 503 | 504) | Self::Failed)
     }
 }
@@ -113,19 +113,19 @@ impl Target {
     }
 
     /// Returns whether only one node is configured.
-    pub fn is_single(&self) -> bool {
+    pub(crate) fn is_single(&self) -> bool {
         self.nodes.len() == 1
     }
 
     /// Switches to the next node, unless another task has already switched away from `node_index`.
-    pub fn turn_from(&self, node_index: usize) {
+    pub(crate) fn turn_from(&self, node_index: usize) {
         let next = (node_index + 1) % self.nodes.len();
         let _turned =
             self.current_node.compare_exchange(node_index, next, Ordering::Relaxed, Ordering::Relaxed);
     }
 
     /// Posts one transaction to the current node, and returns the outcome and the node's index.
-    pub async fn post(&self, number: u64) -> (Outcome, usize) {
+    pub(crate) async fn post(&self, number: u64) -> (Outcome, usize) {
         let node_index = self.current_node.load(Ordering::Relaxed);
         (self.post_to(&self.nodes[node_index], number).await, node_index)
     }
@@ -165,7 +165,7 @@ impl Target {
     }
 
     /// Reads the progress counters from the first node that replies.
-    pub async fn counters(&self) -> Result<Counters, Error> {
+    pub(crate) async fn counters(&self) -> Result<Counters, Error> {
         let mut stats = Err(None);
         for node in &self.nodes {
             match self.get::<Stats>(&node.stats).await {

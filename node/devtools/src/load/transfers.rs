@@ -51,7 +51,7 @@ const FUNDING_GAS: u64 = 250_000;
 
 /// The result of a run.
 #[derive(Clone, Debug, Serialize)]
-pub struct Summary {
+pub(crate) struct Summary {
     /// Number of transfers that a node accepted.
     pub sent: u64,
     /// Number of transfers found in a block.

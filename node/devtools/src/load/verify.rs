@@ -26,7 +26,7 @@ pub struct Numbers {
 
 impl Numbers {
     /// Adds `number` to the set if `taken` is true, which means that a node acknowledged the transaction.
-    pub fn note(&mut self, number: u64, taken: bool) {
+    pub(crate) fn note(&mut self, number: u64, taken: bool) {
         let Ok(word) = usize::try_from(number / 64) else { return };
         if !taken {
             return;
@@ -52,7 +52,7 @@ impl Numbers {
     }
 
     /// Iterates over the numbers in ascending order.
-    pub fn iter(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = u64> {
         let bits = |(word, bits): (usize, &u64)| {
             let (word, bits) = (word as u64 * 64, *bits);
             (0..64).filter(move |bit| bits & (1 << bit) != 0).map(move |bit| word + bit)

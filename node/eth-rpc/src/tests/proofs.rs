@@ -80,8 +80,9 @@ async fn new_blocks_do_not_disturb_a_proof() {
     let mut node = Node::at(3);
     let (api, address) = (node.reads(), HISTORY_STORAGE_ADDRESS);
     let (header, slots) = (api.stored_header(1).unwrap(), [U256::ZERO]);
-    let calm =
-        crate::proof::prove(api.backend.as_ref(), &header, address, &slots, &|_| true).unwrap().unwrap();
+    let calm = api
+        .with_trees(&header, &api.budget(Work::Proof), |trees, allow| trees.prove(address, &slots, allow))
+        .unwrap();
     let disturbed = api.with_trees(&header, &api.budget(Work::Proof), |trees, allow| {
         let txs = node.next.next().unwrap().into_iter().map(|tx| Tx(tx.0)).collect();
         node.execute(txs);

@@ -7,6 +7,8 @@
 //!
 //! A layer imports only those to its left.
 
+#![warn(unreachable_pub)]
+
 pub mod dev;
 pub mod embedded;
 pub mod execution;

@@ -41,7 +41,7 @@ use actix::{Addr, Recipient};
 use alloy_primitives::{Address, B256};
 use baton_messages::cluster::SurveyKeys;
 use baton_messages::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use baton_messages::types::{Hash, Tx};
+use baton_messages::types::Hash;
 use tokio::sync::{broadcast, watch};
 
 pub use self::fate::Fate;
@@ -58,9 +58,6 @@ use crate::execution::pool_link::PoolLink;
 use crate::rules::envelope::Sent;
 use crate::rules::pending::PendingTx;
 use crate::rules::tx::Refusal;
-
-/// The filter of candidates for a block, with a pool's decoded transactions.
-pub type Filter<'a> = crate::execution::filter::Filter<'a, Pool>;
 
 /// Number of transactions that a slow subscriber may lag behind.
 const FEED_CAPACITY: usize = 4096;
@@ -315,12 +312,6 @@ impl Pool {
     #[must_use]
     pub fn get(&self, hash: &B256) -> Option<Arc<PendingTx>> {
         self.index().by_hash(hash).map(|entry| Arc::clone(&entry.tx))
-    }
-
-    /// Looks up transactions by their encoding.
-    #[must_use]
-    pub fn find(&self, txs: &[Tx]) -> Vec<Option<Arc<PendingTx>>> {
-        self.0.link.decoded.find(txs)
     }
 
     #[must_use]

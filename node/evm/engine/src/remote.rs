@@ -67,7 +67,7 @@ pub enum Dialect {
 
 impl Dialect {
     /// The dialect names accepted in the configuration.
-    pub const NAMES: &'static [&'static str] = &["evolve", "testing"];
+    pub(crate) const NAMES: &'static [&'static str] = &["evolve", "testing"];
 
     /// Returns whether each block's timestamp must be at least one second later than its parent's. ev-reth
     /// does not require this: it allows several blocks with the same timestamp.

@@ -80,7 +80,7 @@ pub(crate) fn slots(backend: &dyn Backend, address: Address) -> Result<Vec<U256>
 /// # Errors
 ///
 /// Returns an error if the store cannot be read.
-pub fn code(backend: &dyn Backend, hash: B256) -> Result<Option<Bytes>, StoreError> {
+pub(crate) fn code(backend: &dyn Backend, hash: B256) -> Result<Option<Bytes>, StoreError> {
     backend.get(Family::KvState, &Key::Code(hash).bytes())
 }
 
@@ -130,7 +130,7 @@ pub fn slot_at(backend: &dyn Backend, address: Address, slot: U256, number: u64)
 }
 
 /// Reader for the stored nodes of one trie.
-pub struct StoredNodes<'a> {
+pub(crate) struct StoredNodes<'a> {
     pub backend: &'a dyn Backend,
     /// The account that owns the storage trie, or `None` for the account trie.
     pub owner: Option<Address>,
@@ -149,7 +149,7 @@ pub(crate) fn slot_leaf(value: U256) -> Vec<u8> {
 
 /// The state writer. It caches its changes, so it must be recreated after an error or if a batch is not written.
 #[derive(Debug)]
-pub struct State {
+pub(crate) struct State {
     accounts: Trie,
     storage: StorageTries,
     pub(crate) values: Values,
@@ -163,7 +163,7 @@ pub struct State {
 impl State {
     /// Creates a writer for the state with the given root.
     #[must_use]
-    pub fn new(root: B256) -> Self {
+    pub(crate) fn new(root: B256) -> Self {
         Self {
             accounts: Trie::new(root),
             storage: StorageTries::default(),
@@ -179,7 +179,7 @@ impl State {
     /// # Errors
     ///
     /// Returns an error if the current state cannot be read.
-    pub fn change(
+    pub(crate) fn change(
         &mut self,
         backend: &dyn Backend,
         batch: &mut Batch,
@@ -216,7 +216,7 @@ impl State {
     /// # Errors
     ///
     /// Returns an error if the undo log or the current state cannot be read.
-    pub fn take_back(
+    pub(crate) fn take_back(
         &mut self,
         backend: &dyn Backend,
         batch: &mut Batch,
@@ -319,7 +319,7 @@ pub fn undo(backend: &dyn Backend, number: u64) -> Result<UndoRecord, StoreError
 }
 
 /// Deletes a block's undo log. Earlier states can then no longer be queried or restored.
-pub fn forget(batch: &mut Batch, number: u64, undo: &UndoRecord) {
+pub(crate) fn forget(batch: &mut Batch, number: u64, undo: &UndoRecord) {
     for address in &undo.accounts {
         batch.delete(Family::KvState, Key::AccountBefore(*address, number).bytes());
     }
@@ -332,7 +332,7 @@ pub fn forget(batch: &mut Batch, number: u64, undo: &UndoRecord) {
 impl Chain {
     /// Returns the genesis accounts, and their code by hash.
     #[must_use]
-    pub fn first_state(&self) -> (BTreeMap<Address, AccountChange>, BTreeMap<B256, Bytes>) {
+    pub(crate) fn first_state(&self) -> (BTreeMap<Address, AccountChange>, BTreeMap<B256, Bytes>) {
         let (mut accounts, mut codes) = (BTreeMap::new(), BTreeMap::new());
         for (address, account) in &self.genesis().alloc {
             let mut first =

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use baton_actors::signing::signer::files::read_public;
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_eth_rpc::gateway::Gateway;
@@ -19,6 +18,7 @@ use baton_evm_engine::rules::senders::Senders;
 use baton_messages::settings::Rules;
 use baton_messages::text::decode;
 use baton_messages::types::Tx;
+use baton_ports::signer::files::read_public;
 use baton_ports::world::Clock;
 
 use super::{App, EngineProbe, Opened, Serve, Site, pool};
@@ -39,7 +39,7 @@ const ADDRESS: &str = "127.0.0.1:8547";
 
 /// The app for `engine.kind: engine-api`.
 #[derive(Clone, Copy, Debug)]
-pub struct EngineApi;
+pub(crate) struct EngineApi;
 
 /// Parses a required setting. `what` describes the expected value in error messages.
 fn needed<T: FromStr>(settings: &Settings, key: TypedKey<String>, what: &str) -> Result<T, ExitError> {

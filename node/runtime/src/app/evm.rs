@@ -38,7 +38,7 @@ const WEI_PER_COIN: f64 = 1e18;
 
 /// The app for `engine.kind: evm`.
 #[derive(Clone, Copy, Debug)]
-pub struct EvmApp;
+pub(crate) struct EvmApp;
 
 impl App for EvmApp {
     fn name(&self) -> &'static str {

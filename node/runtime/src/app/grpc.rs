@@ -26,7 +26,7 @@ use crate::config::{Settings, table};
 
 /// The app for `engine.kind: grpc`.
 #[derive(Clone, Copy, Debug)]
-pub struct GrpcEngine;
+pub(crate) struct GrpcEngine;
 
 /// The name in `engine.kind`.
 pub const NAME: &str = baton_base::engines::GRPC;

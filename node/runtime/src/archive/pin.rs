@@ -7,12 +7,13 @@ use std::io;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use baton_actors::retention::archive::{Archive, Objects};
+use baton_actors::retention::archive::Archive;
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_messages::codec;
 use baton_messages::snapshot::Manifest;
 use baton_messages::types::Hash;
+use baton_ports::archive::Objects;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
-use baton_actors::retention::archive::Objects;
+use baton_ports::archive::Objects;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 

@@ -6,7 +6,8 @@
 use std::io;
 
 use async_trait::async_trait;
-use baton_actors::retention::archive::{HEAD, HEAD_COPY, MAX_TEXT_BYTES, Objects};
+use baton_actors::retention::archive::{HEAD, HEAD_COPY, MAX_TEXT_BYTES};
+use baton_ports::archive::Objects;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};

@@ -24,7 +24,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// Returns all addresses that are bound or dialled.
-    pub fn addresses(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = &str> {
         let others: Vec<&str> = match &self.first {
             BootstrapMode::Alone => vec![],
             BootstrapMode::Peers(peers) => peers.iter().map(|peer| peer.address.as_str()).collect(),
@@ -57,7 +57,7 @@ pub struct Peer {
 
 /// An error in a list of `name@host:port` entries.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum EntryError {
+pub(crate) enum EntryError {
     /// An entry is malformed.
     #[error("{0:?} must be name@host:port, like node2@10.0.0.2:5001")]
     Form(String),

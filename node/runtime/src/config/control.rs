@@ -11,7 +11,7 @@ use crate::config::{ConfigError, table};
 
 /// The listener of the control API.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Control {
+pub(crate) struct Control {
     /// `host:port` to bind.
     pub address: String,
     /// The file that assigns roles to certificates.
@@ -27,7 +27,7 @@ impl Control {
     /// # Errors
     ///
     /// Returns an error if a certificate file is not set, or if the node is a full or light node.
-    pub fn of(s: &Settings, home: &Path) -> Result<Option<Self>, ConfigError> {
+    pub(crate) fn of(s: &Settings, home: &Path) -> Result<Option<Self>, ConfigError> {
         let Some(address) = s.non_empty(table::CONTROL_ADDRESS) else { return Ok(None) };
         if !s.value(table::NODE_AGGREGATOR) {
             let rule = "a full or light node accepts no commands: unset control.address";

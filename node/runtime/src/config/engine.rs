@@ -4,8 +4,8 @@
 
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files::{self, FileError, Overwrite};
 use baton_base::engines::KV;
+use baton_ports::signer::files::{self, FileError, Overwrite};
 use baton_storage::Family;
 use baton_storage::rocks::Rocks;
 

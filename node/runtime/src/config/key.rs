@@ -160,7 +160,7 @@ impl Key {
 
     /// Returns whether the key's value affects the node's behaviour.
     #[must_use]
-    pub const fn has_effect(&self) -> bool {
+    pub(crate) const fn has_effect(&self) -> bool {
         matches!(self.treatment, Treatment::Own | Treatment::Same | Treatment::Translated(_))
     }
 

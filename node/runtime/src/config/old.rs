@@ -6,7 +6,7 @@ use crate::config::table;
 
 /// A legacy key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Old {
+pub(crate) struct Old {
     /// The key's path in the YAML file.
     pub name: &'static str,
     /// The key's former default. A file that sets the key to this value causes no warning.
@@ -17,7 +17,7 @@ pub struct Old {
 
 /// The current status of a legacy key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Now {
+pub(crate) enum Now {
     /// The key was renamed. Its value applies unless the file also sets the new name.
     Called(&'static str),
     /// The key has no effect, for the given reason.
@@ -35,7 +35,7 @@ impl Old {
 }
 
 /// All legacy keys.
-pub const OLD: &[Old] = &[
+pub(crate) const OLD: &[Old] = &[
     Old::gone("chain_id", "rollkit-test", "the genesis names the chain"),
     Old::called("node.lazy_aggregator", table::NODE_LAZY_MODE.name),
     Old::called("node.lazy_block_time", table::NODE_LAZY_BLOCK_INTERVAL.name),
@@ -54,7 +54,7 @@ pub const OLD: &[Old] = &[
 
 /// Returns the legacy key with this name.
 #[must_use]
-pub fn find(name: &str) -> Option<&'static Old> {
+pub(crate) fn find(name: &str) -> Option<&'static Old> {
     OLD.iter().find(|old| old.name == name)
 }
 

@@ -31,7 +31,7 @@ const FAST_POOL_BLOCKS: u64 = 117;
 const FAST_DA_BLOCKS_BELOW: Duration = Duration::from_secs(2);
 
 /// Maximum number of bytes that the block encoding adds to a transaction.
-pub const TX_FRAME: usize = 16;
+pub(crate) const TX_FRAME: usize = 16;
 
 /// Bytes of a blob that are reserved for data other than transactions.
 pub(crate) const BLOB_OVERHEAD: usize = 64 << 10;

@@ -103,7 +103,7 @@ impl SharedKey {
     }
 
     /// Returns whether the profile of a node with these settings lists this one.
-    pub fn is_published(&self, settings: &Settings) -> bool {
+    pub(crate) fn is_published(&self, settings: &Settings) -> bool {
         let setting = settings.get(self.name);
         self.publishes_default || setting.value != setting.key.default_value()
     }

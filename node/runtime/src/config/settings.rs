@@ -279,7 +279,7 @@ impl Settings {
 
     /// Returns the path of the configuration file if that file is empty.
     #[must_use]
-    pub fn empty_file(&self) -> Option<&Path> {
+    pub(crate) fn empty_file(&self) -> Option<&Path> {
         self.empty_file.as_deref()
     }
 
@@ -329,33 +329,9 @@ impl Settings {
         self.values.get(name).unwrap_or_else(|| panic!("{name} is not in the table of settings"))
     }
 
-    /// Returns whether a flag, the environment or the file sets this key.
-    #[must_use]
-    pub fn is_said(&self, name: &str) -> bool {
-        self.get(name).is_set()
-    }
-
-    /// Returns whether the setting has the boolean value `true`.
-    #[must_use]
-    pub fn bool(&self, name: &str) -> bool {
-        matches!(self.get(name).value, Value::Bool(true))
-    }
-
-    /// Returns the value of a numeric setting, and panics for any other type.
-    #[must_use]
-    pub fn number(&self, name: &str) -> u64 {
-        self.get(name).typed()
-    }
-
     /// Returns the value of a text setting, and panics for any other type.
     #[must_use]
     pub fn text(&self, name: &str) -> String {
-        self.get(name).typed()
-    }
-
-    /// Returns the value of a list setting, and panics for any other type.
-    #[must_use]
-    pub fn list(&self, name: &str) -> Vec<String> {
         self.get(name).typed()
     }
 }

@@ -231,7 +231,7 @@ settings! {
     // rpc
     RPC_ADDRESS = same("rpc.address", Text, "127.0.0.1:7331").rule(Rule::Listen).doc("Listen address of RPC, health, `/raft/node` and `/metrics`.");
     RPC_ADVERTISE = own("rpc.advertise", Text, "").rule(Rule::ListenOrOff).doc("Address to which members direct clients while this node leads; empty: `rpc.address`. A wildcard host in `rpc.address` is replaced by the host of `raft.advertise`.");
-    RPC_READS = own("rpc.reads", Text, "local").rule(Rule::OneOf(&["local", "consistent"])).doc("State that a member answers from, on all its ports: its own (`local`), or one that includes everything committed before the request (`consistent`). `consistent` begins when every voter supports it."),
+    RPC_READS = own("rpc.reads", Text, "local").rule(Rule::OneOf(&["local", "consistent"])).doc("State that a member answers from, on all its ports: its own (`local`), or one that includes everything committed before the request (`consistent`)."),
         scope(Shared, VOTERS),
         recommended("consistent", Nodes::Members, "no member answers from an older state than another has shown");
     RPC_IDLE_TIMEOUT = own("rpc.idle_timeout", Duration, "120s").rule(Rule::Positive).doc("Time after its last request at which an HTTP connection is closed, on all ports except `control.address`. It must exceed the idle timeout of a load balancer in front.");
@@ -326,7 +326,7 @@ settings! {
     QUEUE_MAX_TXS = own("queue.max_txs", Count, "100000").rule(Rule::Positive).doc("Maximum queued transactions; more get HTTP 429.");
     QUEUE_MAX_BYTES = own("queue.max_bytes", Bytes, "67108864").rule(Rule::Positive).doc("Maximum bytes of queued transactions; more get HTTP 429.");
     QUEUE_MAX_WAITING = own("queue.max_waiting", Count, "10000").rule(Rule::Positive).doc("Maximum requests waiting for a transaction's outcome.");
-    SEQUENCER_ACKNOWLEDGE = own("sequencer.acknowledge", Text, "local").rule(Rule::OneOf(&["local", "quorum"])).doc("When a transaction is acknowledged: once it is on this node's disk (`local`), or once a majority of the voters has it (`quorum`). `quorum` begins when every voter supports it."),
+    SEQUENCER_ACKNOWLEDGE = own("sequencer.acknowledge", Text, "local").rule(Rule::OneOf(&["local", "quorum"])).doc("When a transaction is acknowledged: once it is on this node's disk (`local`), or once a majority of the voters has it (`quorum`)."),
         scope(Shared, PRODUCERS),
         recommended("quorum", Nodes::Members, "an acknowledged transaction survives the loss of this machine");
     SEQUENCER_REPLAY_WINDOW = own("sequencer.replay_window", Count, "1000").rule(Rule::Positive).doc("Number of recent blocks in which a duplicate transaction is recognised. The window is shorter if these blocks hold over a million transactions."),
@@ -524,7 +524,7 @@ pub fn find(name: &str) -> Option<&'static Key> {
 
 /// Returns whether `path` is a section, that is, the parent path of at least one key.
 #[must_use]
-pub fn is_section(path: &str) -> bool {
+pub(crate) fn is_section(path: &str) -> bool {
     KEYS.iter().any(|key| key.name.strip_prefix(path).is_some_and(|rest| rest.starts_with('.')))
 }
 

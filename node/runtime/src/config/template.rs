@@ -60,7 +60,7 @@ fn is_written(settings: &Settings, setting: &Setting) -> bool {
 }
 
 /// Formats a value as YAML.
-pub fn yaml(value: &Value) -> String {
+pub(crate) fn yaml(value: &Value) -> String {
     let value = match value {
         Value::Bool(value) => Yaml::from(*value),
         Value::Number(value) => Yaml::from(*value),

@@ -36,7 +36,7 @@ pub enum Kind {
 impl Kind {
     /// Returns the name of this type in the documentation.
     #[must_use]
-    pub const fn unit(self) -> &'static str {
+    pub(crate) const fn unit(self) -> &'static str {
         match self {
             Self::Bool => "bool",
             Self::Duration => "duration",
@@ -203,7 +203,7 @@ impl Rule {
 
     /// Returns whether `value` satisfies the rule.
     #[must_use]
-    pub fn holds(self, value: &Value) -> bool {
+    pub(crate) fn holds(self, value: &Value) -> bool {
         match (self, value) {
             (Self::Positive, Value::Duration(value)) => !value.is_zero(),
             (Self::Positive, Value::Number(value)) => *value > 0,
@@ -315,7 +315,7 @@ fn parse_bytes(text: &str) -> Result<u64, String> {
 
 /// Returns whether `text` has the form `host:port`. As in Go, the host may be empty.
 #[must_use]
-pub fn is_host_port(text: &str) -> bool {
+pub(crate) fn is_host_port(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
     let bracketed = host.starts_with('[') && host.ends_with(']');
     let plain = !host.contains(['/', ' ', '[', ']', ':', ',', '@']);

@@ -6,10 +6,10 @@
 
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files::{self, FileError, Overwrite};
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_messages::types::{Hash, Height};
+use baton_ports::signer::files::{self, FileError, Overwrite};
 use serde::{Deserialize, Serialize};
 
 use crate::keys::KeysError;
@@ -138,7 +138,7 @@ impl Record {
 
 /// Parses a hash from 64 hex digits.
 #[must_use]
-pub fn parse_hash(text: &str) -> Option<Hash> {
+pub(crate) fn parse_hash(text: &str) -> Option<Hash> {
     let mut bytes = [0; 32];
     hex::decode_to_slice(text.trim(), &mut bytes).ok()?;
     Some(Hash(bytes))

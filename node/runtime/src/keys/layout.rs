@@ -13,12 +13,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use baton_actors::signing::key_tracker::StoredKeys;
-use baton_actors::signing::signer::files::{self, FileError, Overwrite};
 use baton_actors::signing::signer::key_file;
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_messages::text::decode;
 use baton_messages::types::Hash;
+use baton_ports::signer::files::{self, FileError, Overwrite};
 use serde::{Deserialize, Serialize};
 
 use super::{KeysError, is_external, parse_address};

@@ -6,7 +6,6 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use baton_actors::signing::signer::key::{Key, PROBE, chain_probe};
 use baton_actors::signing::signer::key_file::{self, Passphrase};
 use baton_base::exit::ExitError;
 use baton_base::genesis;
@@ -15,6 +14,7 @@ use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
 use baton_messages::wire::keys::PublicKey;
+use baton_ports::key::{Key, PROBE, chain_probe};
 use baton_signers::{Provider, Vault};
 use bytes::Bytes;
 use tokio::time::Instant;

@@ -3,8 +3,8 @@
 use std::os::unix::fs::PermissionsExt;
 
 use baton_actors::signing::signer::audit;
-use baton_actors::signing::signer::slot::{Record, SLOT_BYTES};
 use baton_messages::types::DaHeight;
+use baton_ports::signer::slot::{Record, SLOT_BYTES};
 
 use super::*;
 

@@ -9,8 +9,6 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use baton_actors::availability::da::DaLayer;
-use baton_actors::signing::signer::files::{Overwrite, read_public, write_private};
 use baton_actors::support::log_throttle::LogThrottle;
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
@@ -18,6 +16,8 @@ use baton_messages::chain::DaHeaderEnvelope;
 use baton_messages::command::Lane;
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::types::Height;
+use baton_ports::da::DaLayer;
+use baton_ports::signer::files::{Overwrite, read_public, write_private};
 use baton_storage::Store;
 use tracing::{info, warn};
 

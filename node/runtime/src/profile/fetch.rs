@@ -143,7 +143,7 @@ impl Session {
     /// # Errors
     ///
     /// Returns an error if the source does not send a valid profile.
-    pub async fn da_network(&mut self, genesis: &Genesis) -> Result<Option<String>, Error> {
+    pub(crate) async fn da_network(&mut self, genesis: &Genesis) -> Result<Option<String>, Error> {
         Ok(self.da_place(genesis).await?.da_network.filter(|id| id.len() <= MAX_NETWORK_ID_BYTES))
     }
 

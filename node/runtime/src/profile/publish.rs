@@ -4,10 +4,10 @@ mod copy;
 
 use std::sync::{Arc, OnceLock};
 
-use baton_actors::signing::signer::files::read_public;
 use baton_base::exit::ExitError;
 use baton_messages::genesis::Genesis;
 use baton_messages::settings::Rules;
+use baton_ports::signer::files::read_public;
 use baton_storage::{Snapshots, Store};
 use baton_transport::inquiry::{MAX_REPLY_BYTES, Responder};
 use baton_web::rpc::ProfileSource;

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use baton_actors::signing::signer::files::{FileError, read_public};
 use baton_messages::text::{NotText, decode};
+use baton_ports::signer::files::{FileError, read_public};
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -17,7 +17,7 @@ const MAX_FILE_BYTES: u64 = 4 << 20;
 
 /// Credentials that cannot be used. The messages name files and fields, but never quote their contents.
 #[derive(Debug, thiserror::Error)]
-pub enum CredentialsError {
+pub(crate) enum CredentialsError {
     /// A file cannot be read.
     #[error(transparent)]
     File(#[from] FileError),

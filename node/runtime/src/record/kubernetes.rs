@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 pub(super) use self::access::{Access, Source};
 use self::api::Api;
-pub use self::kubeconfig::KubeconfigError;
+pub(crate) use self::kubeconfig::KubeconfigError;
 use super::LeaseName;
 
 /// The annotation that holds the record.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use baton_actors::availability::da::DaLayer;
+use baton_ports::da::DaLayer;
 use baton_ports::da_cost::MAX_CELESTIA_BLOB_BYTES;
 use tokio::time::timeout;
 use tracing::warn;

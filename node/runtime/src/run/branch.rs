@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::availability::da::{DaLayer, Proof};
 use baton_actors::availability::da_reader::DaReader;
 use baton_base::exit::ExitError;
 use baton_messages::chain::{DaHeaderEnvelope, Header};
 use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash, Height};
 use baton_ports::da::signer::TxTracker;
+use baton_ports::da::{DaLayer, Proof};
 use baton_storage::Reader;
 use futures::StreamExt;
 use tracing::info;

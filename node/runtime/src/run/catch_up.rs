@@ -6,11 +6,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use baton_actors::availability::da_submitter::batching::Strategy;
-use baton_actors::signing::signer::FileGuard;
 use baton_base::exit::ExitError;
 use baton_messages::command::ForcedPosition;
 use baton_messages::follow::ProductionWaits;
 use baton_messages::types::Height;
+use baton_ports::signer::FileGuard;
 use baton_ports::world::World;
 use baton_storage::Store;
 use baton_wiring::catch_up::plan::Plan;

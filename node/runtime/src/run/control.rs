@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use actix::Recipient;
-use baton_actors::support::journal::Now;
 use baton_base::exit::ExitError;
 use baton_messages::cluster::HandshakeRefused;
+use baton_ports::journal::Now;
 use baton_transport::control::ServerTls;
 use baton_web::admin::answer::AdminService;
 use baton_web::control::{self, Metrics};

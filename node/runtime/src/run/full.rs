@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix::Actor;
-use baton_actors::availability::da::{self, DaLayer};
+use baton_actors::availability::da;
 use baton_actors::execution::engine;
 use baton_actors::execution::syncer::follow::forced;
 use baton_actors::execution::syncer::{self, follow};
@@ -14,6 +14,7 @@ use baton_base::exit::ExitError;
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::DaHeight;
+use baton_ports::da::DaLayer;
 use baton_web::admin;
 use baton_web::rpc::{self, Limits};
 use baton_web::status::following as board;

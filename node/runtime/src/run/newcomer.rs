@@ -7,9 +7,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::signing::signer::files::read_public;
 use baton_base::exit::{ExitCode, ExitError};
 use baton_messages::genesis::Genesis;
+use baton_ports::signer::files::read_public;
 use baton_storage::{Reader, Store};
 use baton_transport::inquiry::InquiryError;
 use futures::StreamExt;

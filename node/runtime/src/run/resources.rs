@@ -57,7 +57,7 @@ pub(super) struct Resources {
     /// The identity of the key that signs the chain.
     pub(super) signer: Signer,
     /// The wall clock.
-    pub(super) now: journal::Now,
+    pub(super) now: baton_ports::journal::Now,
     pub(super) journal: Addr<Journal>,
     /// The app that executes blocks. `None` if the node runs the built-in key-value app or has no engine.
     pub(super) app: Option<Opened>,
@@ -82,8 +82,8 @@ pub(super) struct Resources {
 /// The opened resources that are handed to the actors.
 pub(super) struct ForActors {
     pub(super) execution: Option<Make<Box<dyn Execution>>>,
-    pub(super) network: Option<baton_actors::following::p2p::Parts>,
-    pub(super) network_config: Option<baton_actors::following::p2p::Config>,
+    pub(super) network: Option<baton_ports::p2p::Parts>,
+    pub(super) network_config: Option<baton_ports::p2p::Config>,
     pub(super) snapshots: Option<SnapshotPlan>,
 }
 
@@ -115,7 +115,7 @@ impl Resources {
         let OpenHome { config, genesis, store, signer, world, engine, snapshots, publisher } = home;
         let Engine { execution, view, mut app, server_stop } = engine;
         let limits = Limits { idle: config.settings.value(table::RPC_IDLE_TIMEOUT), ..limits };
-        let now: journal::Now = Arc::new(move || world.wall());
+        let now: baton_ports::journal::Now = Arc::new(move || world.wall());
         let mut registry = metrics::Builder::new(&genesis.chain_id, &config.metrics_namespace);
         let (journal, journal_metrics) = open_journal(&config, store.reader(), now.clone())?;
         let snapshot_files = snapshots.as_ref().map(|plan| plan.snapshots.clone());
@@ -289,10 +289,7 @@ async fn open_network(
     signer: &Signer,
     metrics: p2p::Metrics,
     responder: Responder,
-) -> Result<
-    (Option<baton_actors::following::p2p::Parts>, Option<baton_actors::following::p2p::Config>),
-    ExitError,
-> {
+) -> Result<(Option<baton_ports::p2p::Parts>, Option<baton_ports::p2p::Config>), ExitError> {
     let Some(network) = p2p::Config::of(&config.p2p).map_err(ExitError::config)? else {
         info!("p2p is off: p2p.listen_address is empty");
         return Ok((None, None));
@@ -309,7 +306,7 @@ async fn open_network(
 fn open_journal(
     config: &Config,
     reader: Reader,
-    now: journal::Now,
+    now: baton_ports::journal::Now,
 ) -> Result<(Addr<Journal>, journal::Metrics), ExitError> {
     let (path, metrics) = (config.files.events(), journal::Metrics::default());
     let journal = Journal::open(&path, rotation(config), reader, now, metrics.clone());

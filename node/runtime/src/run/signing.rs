@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use baton_actors::signing::key_tracker::StoredKeys;
+use baton_actors::signing::signer;
 use baton_actors::signing::signer::audit::{FileAudit, RunAudit};
-use baton_actors::signing::signer::key::Key;
-use baton_actors::signing::signer::{self, FileGuard};
 use baton_actors::support::journal;
 use baton_base::exit::ExitError;
 use baton_messages::chain::Signer;
+use baton_ports::key::Key;
+use baton_ports::signer::FileGuard;
 use baton_storage::Store;
 use tracing::warn;
 
@@ -55,7 +56,7 @@ pub(super) fn stored_keys(config: &Config, parts: Option<&signer::Parts>) -> Opt
 pub(super) fn parts(
     config: &Config,
     keys: Vec<Box<dyn Key>>,
-    now: journal::Now,
+    now: baton_ports::journal::Now,
     metrics: signer::Metrics,
 ) -> Result<Option<signer::Parts>, ExitError> {
     let mut keys = keys.into_iter();

@@ -6,9 +6,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use baton_actors::availability::da::celestia::{BalanceError, Celestia};
-use baton_actors::availability::da_cost::{DEFAULT_GAS_PRICE, Meter, UTIA_PER_TIA};
+use baton_actors::availability::da_cost::Meter;
 use baton_messages::types::Height;
 use baton_ports::da::funds::Balance;
+use baton_ports::da_cost::{DEFAULT_GAS_PRICE, UTIA_PER_TIA};
 use baton_web::spending::{Metrics, Spending, SpendingFeed};
 use prometheus_client::metrics::gauge::Gauge;
 use serde_json::Number;

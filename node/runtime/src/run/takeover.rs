@@ -5,10 +5,10 @@ mod forced;
 pub mod network;
 mod proposers;
 
-use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_base::exit::ExitError;
 use baton_messages::command::ForcedPosition;
 use baton_messages::types::Member;
+use baton_ports::signer::files::{self, Overwrite};
 use baton_storage::{Continuation, Store, TakeOverError};
 use baton_web::admin::queue::export;
 use uuid::Uuid;

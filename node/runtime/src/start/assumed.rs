@@ -11,7 +11,7 @@ use crate::place::republished;
 
 /// Returns whether the next start creates the store. A sequencer's never does, because it could begin a second chain.
 #[must_use]
-pub fn creates_store(config: &Config) -> bool {
+pub(crate) fn creates_store(config: &Config) -> bool {
     !config.node.aggregator && config.files.bare_mark().exists() && !Rocks::exists(&config.files.store())
 }
 

@@ -19,7 +19,8 @@ use baton_ports::signer::guard::GuardIo;
 
 pub use self::format::Defect;
 use self::format::{Content, SLOT_BYTES, offset};
-pub use self::history::{HeaderId, History};
+pub(crate) use self::history::HeaderId;
+pub use self::history::History;
 
 /// Number of slots in a guard file. At least half as many headers are remembered.
 const SLOTS: usize = 1 << 17;

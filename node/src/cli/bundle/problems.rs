@@ -52,7 +52,7 @@ pub(super) fn lines(nodes: &[Node]) -> Vec<String> {
     lines
 }
 
-/// Returns a node's own list. For a full node, or a member of an earlier release, it derives one.
+/// Returns a node's own list. For a node whose `/status` has none, it derives one.
 fn listed_by(node: &Node) -> Vec<Listed> {
     if let Ok(listed) = Vec::deserialize(&node.status["problems"]) {
         return listed;

@@ -51,7 +51,7 @@ pub(super) fn text(now: u64, collection: &Collection, entries: &[Entry]) -> Stri
     if let Some((node, view)) = best_view(nodes) {
         let view = Status { differences: differences(&node.shared_settings), ..view.clone() };
         let retention = RetentionView::deserialize(&node.status["retention"]).ok();
-        let page = show::page_with(&view, &versions::of(&node.shared_settings), retention.as_ref());
+        let page = show::page(&view, &versions::of(&node.shared_settings), retention.as_ref());
         let title = format!("The cluster, as {} sees it", one_line(&node.name));
         section(&mut text, &title, page.lines().map(str::to_owned).collect());
     }

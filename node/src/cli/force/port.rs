@@ -6,7 +6,7 @@ use clap::Args;
 
 /// The flags of the port.
 #[derive(Clone, Debug, Default, Args)]
-pub struct PortArgs {
+pub(crate) struct PortArgs {
     /// Serve Ethereum's JSON-RPC here, such as 127.0.0.1:8547, and post each transaction that a wallet sends.
     #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["txs", "file"])]
     pub listen: Option<String>,
@@ -33,12 +33,12 @@ fn amount(text: &str) -> Result<f64, &'static str> {
 /// Serves wallets until SIGTERM or SIGINT.
 #[cfg(feature = "evm")]
 pub(in crate::cli) fn run(args: PortArgs, node: &NodeArgs) -> Result<(), ExitError> {
-    use baton_actors::availability::da::DaLayer;
     use baton_ports::address::Address;
+    use baton_ports::da::DaLayer;
     use baton_runtime::app::forced::{Flags, serve};
+    use baton_runtime::place::StoppedNode;
 
     use crate::cli::{ignore_hangup, run_client, stop_signal};
-    use baton_runtime::place::StoppedNode;
 
     let flags = Flags {
         listen: args.listen.unwrap_or_default(),

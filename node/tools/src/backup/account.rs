@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files;
 use baton_base::exit::ExitError;
 use baton_base::logging::note;
+use baton_ports::signer::files;
 use baton_runtime::backup::DA_ACCOUNT;
 use baton_runtime::config::{Settings, table};
 use baton_runtime::da_account;

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_base::exit::{ExitCode, ExitError};
 use baton_base::home::Home;
 use baton_base::logging::{note, print};
 use baton_messages::control::Options;
+use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::backup::{CheckpointLock, sources};
 use baton_runtime::config::template::template;
 use baton_runtime::config::{Env, Flags, Settings, table};

@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use baton_actors::signing::signer::files;
 use baton_actors::support::progress::Progress;
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_base::logging::{note, print};
 use baton_messages::holds::{ImportView, ImportWatch};
 use baton_messages::types::{Hash, Height};
+use baton_ports::signer::files;
 use baton_runtime::backup::{DRILL_MARK, failed};
 use baton_runtime::config::template::template;
 use baton_runtime::config::value::reachable;

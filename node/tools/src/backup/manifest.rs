@@ -3,9 +3,9 @@
 use std::fmt;
 use std::path::Path;
 
-use baton_actors::signing::signer::files::{self, FileError, Overwrite};
 use baton_base::exit::ExitError;
 use baton_messages::text::decode;
+use baton_ports::signer::files::{self, FileError, Overwrite};
 pub(super) use baton_runtime::backup::{CONFIG, GENESIS, GUARD, SETTINGS, SIGNER, STORE};
 use serde::{Deserialize, Serialize};
 

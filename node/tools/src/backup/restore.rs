@@ -6,27 +6,26 @@
 
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_actors::signing::signer::guard::Guard;
-use baton_actors::signing::signer::key::Key;
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_base::logging::{note, print};
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height, Member};
+use baton_ports::key::Key;
+use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::backup::{DA_ACCOUNT, MOVED};
 use baton_runtime::config::template::template;
 use baton_runtime::config::{Config, Env, Flags, Settings, signer};
 use baton_runtime::import::read_guard;
-use baton_runtime::keys;
 use baton_runtime::keys::{Keyring, layout};
 use baton_runtime::namespaces::signpost;
 use baton_runtime::place::{absolute_paths, home_to_write, open_options};
 use baton_runtime::profile::chain_file;
 use baton_runtime::run::rehearsal;
 use baton_runtime::run::takeover::QUEUE_FILE;
-use baton_runtime::this_thread;
+use baton_runtime::{keys, this_thread};
 use baton_storage::{OpenOptions, Store};
 use uuid::Uuid;
 

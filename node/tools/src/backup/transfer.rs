@@ -5,8 +5,8 @@ use std::io::{Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use baton_actors::signing::signer::files::create_directory;
 use baton_base::exit::ExitError;
+use baton_ports::signer::files::create_directory;
 pub(super) use baton_runtime::backup::{failed, names, remove};
 use sha2::{Digest as _, Sha256};
 

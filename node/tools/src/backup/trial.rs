@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
-use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
 use baton_base::exit::ExitError;
 use baton_base::genesis;
+use baton_ports::da::DaLayer;
 use baton_runtime::config::celestia::celestia_config;
 use baton_runtime::config::{Config, Env, Flags, table};
 use baton_runtime::place::NodeArgs;

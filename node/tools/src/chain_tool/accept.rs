@@ -5,13 +5,13 @@ use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
 use baton_evm_engine::rules::amendment::{self, Amended};
 use baton_evm_engine::rules::state_change::{self, StateChange};
 use baton_evm_engine::state::records;
 use baton_messages::text::decode;
+use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::app;
 use baton_runtime::backup::failed;
 use baton_runtime::config::{Flags, table};

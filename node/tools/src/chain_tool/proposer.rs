@@ -60,15 +60,6 @@ impl AdminKey {
     }
 }
 
-/// Prints the call that names `proposer` on a chain without `provenRotations`.
-///
-/// # Errors
-///
-/// Returns an error if stdout is not writable.
-pub fn print_call(proposer: Hash) -> Result<(), ExitError> {
-    set::print_call(PRECOMPILE, &proposer::set_next_proposer(proposer.0.into()))
-}
-
 /// Prints the call that names a key of a home, without a cluster: `baton keys prove`.
 ///
 /// # Errors

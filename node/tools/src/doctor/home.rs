@@ -2,13 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::FileGuard;
-use baton_actors::signing::signer::files::read_private;
 use baton_actors::signing::signer::guard::{Guard, Progress};
-use baton_actors::signing::signer::slot::{ChainId, Slots};
 use baton_base::exit::ExitError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
+use baton_ports::signer::FileGuard;
+use baton_ports::signer::files::read_private;
+use baton_ports::signer::slot::{ChainId, Slots};
 use baton_runtime::config::{Config, recommended};
 use baton_runtime::keys;
 use baton_runtime::profile::Role;

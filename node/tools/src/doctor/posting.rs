@@ -1,8 +1,8 @@
 //! Checks that a member could post to DA, with requests that cost nothing.
 
-use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::{BalanceError, Celestia};
 use baton_messages::da::{DaError, DaRefusal};
+use baton_ports::da::DaLayer;
 use baton_ports::da::funds::Balance;
 use baton_ports::da::json::SubmitOptions;
 use baton_ports::da_cost::{DEFAULT_GAS_PRICE, Pricing};

@@ -1,10 +1,10 @@
 //! Tries the path of a submission at the real size and gas price. Each probe is invalid, and so costs nothing (ADR 79).
 
-use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::{self, Celestia};
 use baton_celestia::endpoint::Endpoint;
 use baton_celestia::probe::{self, Obstacle};
 use baton_messages::da::{Blob, DaError, DaRefusal, Namespace};
+use baton_ports::da::DaLayer;
 use baton_ports::da::json::SubmitOptions;
 use baton_ports::da_cost::MAX_CELESTIA_BLOB_BYTES;
 use baton_runtime::config::Config;

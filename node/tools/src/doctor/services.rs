@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
+use baton_ports::da::DaLayer;
 use baton_runtime::app;
 use baton_runtime::config::celestia::celestia_config;
 use baton_runtime::config::text::quoted;

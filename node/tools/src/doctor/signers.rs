@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use baton_actors::signing::signer::key::Key;
 use baton_actors::signing::signer::key_file::Passphrase;
 use baton_base::exit::ExitError;
 use baton_base::genesis;
 use baton_messages::control::Options;
+use baton_ports::key::Key;
 use baton_runtime::config::{Config, Source, table};
 use baton_runtime::keys::{self, Entry, Keyring};
 use baton_runtime::{da_account, this_thread};

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
 
-use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_reader::DaReader;
 use baton_actors::following::da_retriever::decode::{Decoder, Found};
@@ -18,6 +17,7 @@ use baton_messages::da::{Blob, DaError, Namespace};
 use baton_messages::follow::Piece;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Hash, Height};
+use baton_ports::da::DaLayer;
 use baton_ports::http;
 use baton_runtime::config::Config;
 use futures::stream::{Stream, StreamExt};
@@ -36,7 +36,7 @@ const MAX_DA_BLOCKS: u64 = 2_000;
 /// Finds the first of `paths` that exists but is unreadable for this user, and returns an error message about
 /// it.
 #[must_use]
-pub fn hidden<'a>(mut paths: impl Iterator<Item = &'a PathBuf>) -> Option<String> {
+pub(crate) fn hidden<'a>(mut paths: impl Iterator<Item = &'a PathBuf>) -> Option<String> {
     paths.find_map(|path| match File::open(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             Some(format!("cannot read {}: {error}; run this as a user with access", path.display()))
@@ -50,7 +50,7 @@ pub fn hidden<'a>(mut paths: impl Iterator<Item = &'a PathBuf>) -> Option<String
 /// ev-node's database locks its directory, and Baton's store locks a `LOCK` file. This function tests both
 /// locks and writes nothing.
 #[must_use]
-pub fn in_use(databases: &[PathBuf]) -> Option<PathBuf> {
+pub(crate) fn in_use(databases: &[PathBuf]) -> Option<PathBuf> {
     databases.iter().find(|path| is_locked(path)).cloned()
 }
 
@@ -69,7 +69,7 @@ fn is_locked(path: &Path) -> bool {
 
 /// The state of the old sequencer, as seen at its RPC address.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Old {
+pub(crate) enum Old {
     /// A server replies, or at least accepts connections.
     Answers,
     /// The machine refuses connections.
@@ -80,7 +80,7 @@ pub enum Old {
 }
 
 /// Probes the health endpoint at the old sequencer's RPC address.
-pub async fn old_sequencer(address: &str) -> Old {
+pub(crate) async fn old_sequencer(address: &str) -> Old {
     // Separate timeouts distinguish an unreachable server from one that accepts a connection but never
     // replies. A redirect is not followed, because a refusal at its target would look like a stop.
     let client =
@@ -118,7 +118,7 @@ fn causes(error: &reqwest::Error) -> impl Iterator<Item = &(dyn Error + 'static)
 
 /// Scans DA for the chain's blocks, starting at DA height `from`. The result shows whether DA has any block
 /// above this node's last one.
-pub async fn seen_on_da(
+pub(crate) async fn seen_on_da(
     config: &Config,
     genesis: &Genesis,
     da: &Celestia,
@@ -143,7 +143,7 @@ fn limit(config: &Config) -> Duration {
 /// # Errors
 ///
 /// Returns `Gap::NoHead` if the DA node fails or does not reply.
-pub async fn newest(config: &Config, da: &Celestia) -> Result<DaHeight, Gap> {
+pub(crate) async fn newest(config: &Config, da: &Celestia) -> Result<DaHeight, Gap> {
     let head = tokio::time::timeout(limit(config), da.head()).await;
     let head = head.map_err(|_| Gap::NoHead(NO_REPLY.to_owned()))?;
     Ok(head.map_err(|error| Gap::NoHead(error.to_string()))?.height)
@@ -158,7 +158,7 @@ const MAX_UNREADABLE: u32 = 16;
 
 /// A reason why DA may hold later blocks than the scan found.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Gap {
+pub(crate) enum Gap {
     /// DA has a block's data but not its header. The key signs the header before the data, so a signed header
     /// for that block must exist, unless the data is a forgery under the data key.
     #[error("DA has the data of block {0}, but not its header")]
@@ -205,7 +205,7 @@ pub enum Gap {
 
 /// The result of a DA scan: the highest header and the highest data that the proposer has signed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Shown {
+pub(crate) struct Shown {
     /// The highest header.
     pub header: Option<(Height, Hash)>,
     /// The height of the highest signed data. It may exceed the height of `header`, because a block's data
@@ -217,13 +217,13 @@ pub struct Shown {
 
 impl Shown {
     /// Returns an empty result, with the reason why DA was not read.
-    pub fn nothing(why: Gap) -> Self {
+    pub(crate) fn nothing(why: Gap) -> Self {
         Self { unread: Some(why), ..Self::default() }
     }
 
     /// Returns the height of a block whose data is on DA but whose header is not. Only blocks above `last`
     /// count. Such a block was signed, but cannot be restored from DA.
-    pub fn headless(&self, last: Height) -> Option<Height> {
+    pub(crate) fn headless(&self, last: Height) -> Option<Height> {
         let seen = last.max(self.header.map_or(Height(0), |(height, _)| height));
         self.data.filter(|height| *height > seen)
     }
@@ -257,7 +257,7 @@ impl Shown {
 
 /// Scans the given DA blocks for signed headers and data. An unreadable block does not invalidate the
 /// findings from the other blocks.
-pub async fn shown_in(
+pub(crate) async fn shown_in(
     config: &Config,
     genesis: &Genesis,
     da: &Celestia,
@@ -327,7 +327,7 @@ fn unread(from: DaHeight, head: DaHeight) -> Result<RangeInclusive<u64>, Gap> {
 /// # Errors
 ///
 /// Returns an error if the store is not following a chain.
-pub fn cursor(reader: &baton_storage::Reader) -> Result<DaHeight, ExitError> {
+pub(crate) fn cursor(reader: &baton_storage::Reader) -> Result<DaHeight, ExitError> {
     reader.follow().map(|record| record.cursor).ok_or_else(|| {
         ExitError::config("this store follows no chain: it was not created by `baton import --from`")
     })

@@ -14,7 +14,6 @@ use std::path::{Path, PathBuf};
 
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network;
-use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_base::exit::ExitError;
 use baton_base::genesis;
 use baton_base::home::Home;
@@ -22,6 +21,7 @@ use baton_base::logging::{note, print};
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
+use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::config::celestia::celestia_config;
 use baton_runtime::config::cluster::is_loopback;
 use baton_runtime::config::template::template;

@@ -10,7 +10,7 @@ use baton_messages::types::{Hash, Height};
 
 /// The evidence that one source, such as DA, gives about the chain's last block.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Seen {
+pub(crate) enum Seen {
     /// The source is not configured. The text gives the reason.
     Nobody(String),
     /// The source could not be checked completely, so it may have later blocks. The text gives the reason.
@@ -22,7 +22,7 @@ pub enum Seen {
 
 /// The facts that are known when an operator takes over the chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Facts {
+pub(crate) struct Facts {
     /// The operator's `--at`.
     pub height: Height,
     /// The operator's `--hash`.
@@ -41,7 +41,7 @@ pub struct Facts {
 
 /// The checks that the operator has waived.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Waived {
+pub(crate) struct Waived {
     /// Whether the old home may keep its key.
     pub key_stays: bool,
     /// Whether to continue although a source may have later blocks.
@@ -110,7 +110,7 @@ pub enum Refusal {
 
 /// A warning for the operator about a takeover that is allowed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Note {
+pub(crate) enum Note {
     /// A source could not rule out later blocks.
     #[error("{origin} may have later blocks: {why}")]
     Silent {
@@ -197,7 +197,7 @@ impl fmt::Display for Refusal {
 /// # Errors
 ///
 /// Returns the most serious reason for refusing the takeover.
-pub fn judge(facts: &Facts, waived: Waived) -> Result<Vec<Note>, Refusal> {
+pub(crate) fn judge(facts: &Facts, waived: Waived) -> Result<Vec<Note>, Refusal> {
     if let Some(path) = &facts.in_use {
         return Err(Refusal::InUse(path.clone()));
     }

@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use baton_actors::execution::engine::Execution;
-use baton_actors::signing::signer::key::data_key;
 use baton_base::exit::ExitError;
 use baton_messages::chain::Header;
 use baton_messages::types::{Hash, Height};
+use baton_ports::key::data_key;
 use baton_runtime::config::{Config, Settings, table};
 use baton_runtime::keys::held;
 use baton_runtime::{app, this_thread};
@@ -21,7 +21,7 @@ const ENGINE_REPLIES_WITHIN: Duration = Duration::from_secs(10);
 
 /// The addresses that may sign at the end of a node's chain.
 #[derive(Clone, Debug, Default)]
-pub struct Proposers {
+pub(crate) struct Proposers {
     /// The node's last block, which may be uncommitted.
     pub(super) last: (Height, Hash),
     /// The proposer of the last committed block.
@@ -40,7 +40,7 @@ impl Proposers {
     /// # Errors
     ///
     /// Returns an error if the store or the keys cannot be read. An unavailable engine is not an error.
-    pub fn read(config: &Config, store: &Store, last: (Height, Hash)) -> Result<Self, ExitError> {
+    pub(crate) fn read(config: &Config, store: &Store, last: (Height, Hash)) -> Result<Self, ExitError> {
         let (Config { files, settings, .. }, reader) = (config, store.reader());
         let (genesis, of_tip) = (reader.genesis(), reader.tip_proposer()?);
         let next = if config.raft.witness {
@@ -65,7 +65,7 @@ impl Proposers {
     /// Returns the next proposer if the home lacks its key. Without the engine, assumes that the last block has not
     /// changed the proposer.
     #[must_use]
-    pub fn missing_key(&self) -> Option<&Bytes> {
+    pub(crate) fn missing_key(&self) -> Option<&Bytes> {
         Some(self.next.as_ref().unwrap_or(&self.of_tip)).filter(|next| !self.held.contains(next))
     }
 
@@ -98,7 +98,7 @@ pub(super) fn can_rotate(settings: &Settings) -> bool {
 }
 
 /// Returns the proposer of the block after the tip, or `None` if the engine is unavailable or not at the tip.
-pub async fn after_tip(engine: &mut dyn Execution, reader: &Reader) -> Option<Bytes> {
+pub(crate) async fn after_tip(engine: &mut dyn Execution, reader: &Reader) -> Option<Bytes> {
     let tip = reader.tip();
     let request = async {
         let at = engine.position().await.ok()?;

@@ -88,8 +88,8 @@ async fn of_peer(address: &str, next: Height) -> Result<Vec<SignedHeader>, fetch
 
 #[cfg(test)]
 mod tests {
-    use baton_actors::signing::signer::key::{FileKey, Key};
     use baton_messages::chain::{Header, Signer};
+    use baton_ports::key::{FileKey, Key};
 
     use super::*;
 

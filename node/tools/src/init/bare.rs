@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
+use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::config::{Config, Env, Flags, Settings, config_file, table};
 use baton_runtime::init::args::InitArgs;
 use baton_runtime::keys;

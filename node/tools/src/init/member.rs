@@ -5,16 +5,16 @@
 
 use std::path::Path;
 
-use baton_actors::signing::signer::FileGuard;
-use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_actors::signing::signer::guard::{Guard, Refusal};
-use baton_actors::signing::signer::slot::ChainId;
 use baton_base::exit::ExitError;
 use baton_base::genesis;
 use baton_base::home::Home;
 use baton_base::logging::note;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
+use baton_ports::signer::FileGuard;
+use baton_ports::signer::files::{self, Overwrite};
+use baton_ports::signer::slot::ChainId;
 use baton_runtime::config::Config;
 use baton_runtime::import::record::Record;
 use baton_runtime::init::args::InitArgs;

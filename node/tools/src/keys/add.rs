@@ -4,13 +4,13 @@ use std::fs::File;
 use std::path::PathBuf;
 
 use baton_actors::signing::signer::audit::Event;
-use baton_actors::signing::signer::files::{self, Overwrite};
-use baton_actors::signing::signer::key::{FileKey, Key};
 use baton_actors::signing::signer::key_file::{self, Kdf};
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_base::logging::{note, print};
 use baton_messages::types::Hash;
+use baton_ports::key::{FileKey, Key};
+use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::config::{Settings, signer, table};
 use baton_runtime::keys::layout::{self, KEY_FILE, PublicRecord, SETTINGS_FILE};
 use baton_runtime::keys::ring::{probe_for, service_error};

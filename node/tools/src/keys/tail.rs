@@ -2,11 +2,11 @@
 //! lacks the last ones, and a node that follows the chain needs them all.
 
 use baton_actors::signing::signer::audit::Event;
-use baton_actors::signing::signer::key::Key;
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_messages::command::HeaderSignature;
 use baton_messages::types::{Hash, Height};
+use baton_ports::key::Key;
 use baton_runtime::keys::ring::sign_verified;
 use baton_runtime::keys::{Committed, committed, guard_from_committed, record, show_guard};
 use baton_storage::Reader;

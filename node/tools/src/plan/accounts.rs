@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files;
 use baton_actors::signing::signer::key_file::{Kdf, Passphrase};
 use baton_base::exit::ExitError;
+use baton_ports::signer::files;
 use baton_runtime::backup::failed;
 use baton_runtime::config::table;
 use baton_runtime::config::tx_signer::poster_config;

@@ -5,9 +5,9 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files;
 use baton_base::exit::ExitError;
 use baton_messages::types::Hash;
+use baton_ports::signer::files;
 use baton_runtime::deadlines::OPERATORS_FILE;
 use baton_transport::cluster::issuing::{Pair, Validity, make_authority, make_client, make_node};
 use x509_parser::pem::Pem;

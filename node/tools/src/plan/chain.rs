@@ -6,24 +6,22 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_actors::signing::signer::key_file::Kdf;
 use baton_base::exit::ExitError;
 use baton_base::genesis;
 use baton_base::home::Home;
 use baton_base::logging::note;
-use baton_runtime::app;
+use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::backup::failed;
 use baton_runtime::config::recommended::RECOMMENDED;
 use baton_runtime::config::template::partial_template;
 use baton_runtime::config::{Config, Env, Flags, Settings, Source, rules, signer, table};
-use baton_runtime::init::args::FORCED_INCLUSION_EPOCH;
-use baton_runtime::init::args::InitArgs;
-use baton_runtime::keys;
+use baton_runtime::init::args::{FORCED_INCLUSION_EPOCH, InitArgs};
 use baton_runtime::keys::{Keyring, layout};
 use baton_runtime::place::NodeArgs;
 use baton_runtime::profile::keys::{Binding, KEYS, Values, effective, values};
 use baton_runtime::profile::{self, MAX_FILE_BYTES, chain_file};
+use baton_runtime::{app, keys};
 use zeroize::Zeroizing;
 
 use super::file::{Plan, Role};

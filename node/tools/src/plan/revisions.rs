@@ -8,9 +8,9 @@
 
 use std::path::Path;
 
-use baton_actors::signing::signer::files::{self, FileError};
 use baton_base::exit::ExitError;
 use baton_messages::types::Hash;
+use baton_ports::signer::files::{self, FileError};
 
 use super::nodes::Node;
 use super::{names_in, update};

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use baton_actors::signing::signer::files::{self, FileError, Overwrite};
 use baton_actors::signing::signer::key_file::{self, Kdf};
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_messages::types::Hash;
+use baton_ports::signer::files::{self, FileError, Overwrite};
 use baton_runtime::backup::failed;
 use baton_runtime::config::Settings;
 use baton_runtime::keys::{self, Keyring, KeysError, Source, layout};

@@ -4,9 +4,9 @@ use std::fmt::Write;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs, UdpSocket};
 use std::path::PathBuf;
 
-use baton_actors::signing::signer::files::{self, Overwrite};
 use baton_base::exit::ExitError;
 use baton_base::logging::note;
+use baton_ports::signer::files::{self, Overwrite};
 use clap::Args;
 use rand::RngExt;
 

@@ -3,14 +3,14 @@
 
 use std::path::Path;
 
-use baton_actors::signing::signer::FileGuard;
-use baton_actors::signing::signer::files::{self, Overwrite};
-use baton_actors::signing::signer::key::Key;
 use baton_actors::signing::signer::key_file::{self, Kdf};
-use baton_actors::signing::signer::slot::{self, Verdict};
 use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
 use baton_messages::types::{Hash, Height};
+use baton_ports::key::Key;
+use baton_ports::signer::FileGuard;
+use baton_ports::signer::files::{self, Overwrite};
+use baton_ports::signer::slot::{self, Verdict};
 use baton_runtime::config::template::partial_template;
 use baton_runtime::keys::{self, KeysError, Source};
 use baton_runtime::place::{StoppedNode, absolute_paths, put_file};

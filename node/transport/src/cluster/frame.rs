@@ -70,7 +70,7 @@ pub enum Frame {
 
 /// An error while reading a frame.
 #[derive(Debug, thiserror::Error)]
-pub enum FrameError {
+pub(crate) enum FrameError {
     /// The frame exceeds the connection's size limit.
     #[error("a frame has {bytes} bytes, the limit is {limit}")]
     TooLarge {
@@ -99,7 +99,7 @@ impl Frame {
 
     /// Decodes the bytes after the length prefix. Returns `None` if they are malformed.
     #[must_use]
-    pub fn decode(mut bytes: Bytes) -> Option<Self> {
+    pub(crate) fn decode(mut bytes: Bytes) -> Option<Self> {
         let kind = bytes.try_get_u8().ok()?;
         let text =
             |bytes: &Bytes| String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_REASON_BYTES)]).into_owned();
@@ -196,14 +196,14 @@ const RESERVE_STEP: usize = 64 << 10;
 
 /// A decoder that splits a byte stream into frames.
 #[derive(Clone, Copy, Debug)]
-pub struct Frames {
+pub(crate) struct Frames {
     limit: usize,
 }
 
 impl Frames {
     /// Creates a decoder that accepts bodies of up to `body` bytes.
     #[must_use]
-    pub const fn up_to(body: usize) -> Self {
+    pub(crate) const fn up_to(body: usize) -> Self {
         Self { limit: body.saturating_add(OVERHEAD) }
     }
 }

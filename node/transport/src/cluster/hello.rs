@@ -12,7 +12,7 @@ use uuid::Uuid;
 use crate::cluster::frame::{Frame, HELLO};
 
 /// The protocol version. It covers frames, hellos and the contents of calls.
-pub const PROTOCOL: u16 = 1;
+pub(crate) const PROTOCOL: u16 = 1;
 
 /// A node's identity, sent as the first frame in each direction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,7 +46,7 @@ impl Hello {
     /// # Errors
     ///
     /// Returns an error if the protocol version is unsupported or the body is malformed.
-    pub fn read(version: u16, body: &Bytes) -> Result<Self, Refusal> {
+    pub(crate) fn read(version: u16, body: &Bytes) -> Result<Self, Refusal> {
         if version != PROTOCOL {
             return Err(Refusal::new(
                 Cause::Version,
@@ -177,7 +177,7 @@ impl Cause {
     /// Returns whether the cause is relevant to an operator. Returns `false` for causes typical of port
     /// scans.
     #[must_use]
-    pub const fn is_reportable(self) -> bool {
+    pub(crate) const fn is_reportable(self) -> bool {
         !matches!(self, Self::Malformed | Self::Slow | Self::Closed)
     }
 }
@@ -205,7 +205,7 @@ impl Refusal {
 
     /// Parses the text of a refusal frame from the peer.
     #[must_use]
-    pub fn parse(text: &str) -> Self {
+    pub(crate) fn parse(text: &str) -> Self {
         let known = text.split_once(": ").and_then(|(word, reason)| {
             let cause = Cause::ALL.into_iter().find(|cause| cause.name() == word)?;
             Some(Self::new(cause, reason))

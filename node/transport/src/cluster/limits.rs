@@ -70,7 +70,7 @@ impl Limits {
     /// Returns the number of in-flight slots that a call of `bytes` bytes occupies. Weighting by size bounds
     /// the memory that one connection can use.
     #[must_use]
-    pub fn weight(bytes: usize, in_flight: usize) -> usize {
+    pub(crate) fn weight(bytes: usize, in_flight: usize) -> usize {
         (bytes / Self::BYTES_PER_SLOT + 1).min(in_flight.max(1))
     }
 }

@@ -13,14 +13,14 @@ use crate::cluster::hello::Cause;
 
 /// The label for a connection's traffic class: urgent, append or bulk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct ClassLabel {
+pub(crate) struct ClassLabel {
     /// The value of [`Class::name`].
     pub class: &'static str,
 }
 
 /// Labels for class and direction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct WayLabels {
+pub(crate) struct WayLabels {
     /// The value of [`Class::name`].
     pub class: &'static str,
     /// `out` or `in`.
@@ -29,7 +29,7 @@ pub struct WayLabels {
 
 /// Labels for a completed call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct CallLabels {
+pub(crate) struct CallLabels {
     /// The value of [`Class::name`].
     pub class: &'static str,
     /// `answered`, `unreachable`, `timed_out`, `refused`, `denied`, `too_large` or `dropped`.
@@ -38,7 +38,7 @@ pub struct CallLabels {
 
 /// Labels for a refused handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct RefusedLabels {
+pub(crate) struct RefusedLabels {
     /// The value of [`By::name`].
     pub by: &'static str,
     /// The value of [`Cause::name`].
@@ -47,7 +47,7 @@ pub struct RefusedLabels {
 
 /// The label for the outcome of a certificate reload.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct ReloadLabels {
+pub(crate) struct ReloadLabels {
     /// `loaded` or `refused`.
     pub outcome: &'static str,
 }

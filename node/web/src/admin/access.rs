@@ -6,7 +6,7 @@ use crate::admin::protocol::{Command, Kind, Refusal};
 
 /// Returns the lowest role that may run a command with these options.
 #[must_use]
-pub const fn required_role(command: &Command, options: &Options) -> AccessRole {
+pub(crate) const fn required_role(command: &Command, options: &Options) -> AccessRole {
     if options.force { AccessRole::BreakGlass } else { command.role() }
 }
 
@@ -15,7 +15,7 @@ pub const fn required_role(command: &Command, options: &Options) -> AccessRole {
 /// # Errors
 ///
 /// Returns a refusal if the role is too low, or if a remote caller forces a command without a reason.
-pub fn authorise(principal: &Principal, command: &Command, options: &Options) -> Result<(), Refusal> {
+pub(crate) fn authorise(principal: &Principal, command: &Command, options: &Options) -> Result<(), Refusal> {
     let (has, needs) = (principal.role(), required_role(command, options));
     if has < needs {
         let message =

@@ -100,7 +100,7 @@ impl AdminService {
     }
 
     /// Audits a connection attempt by an unauthorised user.
-    pub async fn turned_away(&self, principal: Principal, why: &str) {
+    pub(crate) async fn turned_away(&self, principal: Principal, why: &str) {
         let (command, outcome) = ("connect".to_owned(), format!("refused: {why}"));
         self.audit(CommandAudited { command, principal, via: None, requester: String::new(), outcome }).await;
     }

@@ -121,7 +121,7 @@ impl Command {
 
     /// Returns whether the command overrides a safety check.
     #[must_use]
-    pub const fn is_forced(&self) -> bool {
+    pub(crate) const fn is_forced(&self) -> bool {
         matches!(self.role(), BreakGlass)
     }
 

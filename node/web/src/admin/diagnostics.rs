@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 use crate::admin::protocol::{Kind, Refusal};
 
 /// The route on the control API. It requires the role `operator`.
-pub const PATH: &str = "/diagnostics";
+pub(crate) const PATH: &str = "/diagnostics";
 
 /// A process's report, without secrets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ pub struct Report {
 }
 
 /// Builds the report. It may block on a disk.
-pub type Source = Arc<dyn Fn() -> Report + Send + Sync>;
+pub(crate) type Source = Arc<dyn Fn() -> Report + Send + Sync>;
 
 /// Like the log, it belongs to the process.
 static SOURCE: OnceLock<Source> = OnceLock::new();

@@ -43,7 +43,7 @@ pub fn last_copy(all: &Histories, name: &str) -> Option<String> {
 
 /// Returns one line for each member that lacks history, and for a member that has the last copy.
 #[must_use]
-pub fn notes(all: &Histories) -> Vec<String> {
+pub(crate) fn notes(all: &Histories) -> Vec<String> {
     let lacking = all.iter().filter(|(_, view)| view.left() > 0);
     let lacking = lacking.map(|(name, view)| format!("{name} has history {}", describe(view)));
     lacking.chain(all.keys().filter_map(|name| last_copy(all, name))).collect()

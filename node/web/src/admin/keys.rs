@@ -16,7 +16,7 @@ use baton_messages::types::Height;
 use baton_storage::{Reader, StoreError};
 use serde::{Deserialize, Serialize};
 
-pub use self::majority::{NotReady, Unable};
+pub use self::majority::NotReady;
 use crate::admin::answer::ask;
 use crate::admin::protocol::{Kind, Refusal};
 use crate::admin::queue::Hex;

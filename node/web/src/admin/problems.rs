@@ -112,7 +112,7 @@ mod tests {
     use baton_messages::status::NodeStatus;
 
     use super::*;
-    use crate::admin::show::page;
+    use crate::admin::show::bare_page;
     use crate::admin::status::tests::node_status;
     use crate::admin::status::{SILENT_MS, status};
 
@@ -144,7 +144,7 @@ mod tests {
             let [problem] = &problems[..] else { panic!("{kind:?}: {problems:?}") };
             assert_eq!((problem.severity, problem.reason.as_ref()), (kind.severity(), Some(&reason)));
             assert!(problem.text.starts_with("n2") && problem.text.ends_with(": the cause"), "{problem:?}");
-            assert!(page(&status("n1", &node)).lines().any(|line| line == problem.text), "{kind:?}");
+            assert!(bare_page(&status("n1", &node)).lines().any(|line| line == problem.text), "{kind:?}");
         }
     }
 

@@ -19,7 +19,7 @@ use crate::admin::{diagnostics, retention, roster};
 
 /// The protocol version. The node rejects a request with a different version, and states its own version in
 /// the error.
-pub const VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = 1;
 
 /// Maximum length of a request line, in bytes.
 pub const MAX_LINE_BYTES: usize = 64 << 10;
@@ -27,7 +27,7 @@ pub const MAX_LINE_BYTES: usize = 64 << 10;
 /// A request from the CLI.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Request {
+pub(crate) struct Request {
     /// The protocol version.
     pub v: u32,
     pub command: Command,
@@ -196,7 +196,7 @@ impl From<Change> for MemberChange {
 
 /// A response from the node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Response {
+pub(crate) struct Response {
     /// The protocol version.
     pub v: u32,
     pub answer: Answer,

@@ -8,7 +8,7 @@ use crate::admin::answer::AdminService;
 use crate::admin::protocol::{Kind, Refusal};
 
 /// The route on the control API. Every role may use it.
-pub const PATH: &str = "/retention";
+pub(crate) const PATH: &str = "/retention";
 
 /// The syncer's latest report.
 pub type RetentionFeed = watch::Receiver<RetentionView>;
@@ -32,7 +32,7 @@ impl AdminService {
 
 /// Formats the lines `blocks`, `snapshot`, `import` and `missing` of the status.
 #[must_use]
-pub fn lines(view: &RetentionView) -> String {
+pub(crate) fn lines(view: &RetentionView) -> String {
     let floor = view.floor.map(|floor| format!(", floor {floor}")).unwrap_or_default();
     let limit = match view.limit.map(|hold| hold.holder) {
         None | Some(Holder::Retention) => "kept by the settings".to_owned(),

@@ -10,7 +10,7 @@ use crate::admin::call::Call;
 use crate::admin::protocol::{Command, Kind, Refusal};
 
 /// The route on the control API.
-pub const PATH: &str = "/roster";
+pub(crate) const PATH: &str = "/roster";
 
 /// Number of compare-and-set attempts for one edit.
 const ATTEMPTS: usize = 4;
@@ -43,7 +43,7 @@ pub struct Report {
 }
 
 /// The roster after an edit.
-pub type Reply = Result<Roster, Refusal>;
+pub(crate) type Reply = Result<Roster, Refusal>;
 
 /// An edit on its way to the leader.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -19,15 +19,16 @@ pub const HEADINGS: [&str; 9] =
 /// Number of leading text columns, which are left-aligned. The numeric columns after them are right-aligned.
 const TEXT_COLUMNS: usize = 4;
 
-/// Formats the full output: a cluster summary, the member table and any warnings.
+/// Formats the output without versions and holds.
 #[must_use]
-pub fn page(status: &Status) -> String {
-    page_with(status, &Versions::new(), None)
+#[cfg(test)]
+pub(crate) fn bare_page(status: &Status) -> String {
+    page(status, &Versions::new(), None)
 }
 
-/// Like [`page`], with a line for the members' versions if any is known, and the asked member's holds.
+/// Formats a cluster summary, the members' versions, the asked member's holds, the member table and any warnings.
 #[must_use]
-pub fn page_with(status: &Status, versions: &Versions, retention: Option<&RetentionView>) -> String {
+pub fn page(status: &Status, versions: &Versions, retention: Option<&RetentionView>) -> String {
     let mut page = head(status, retention);
     if !versions.is_empty() {
         let _ = writeln!(page, "version  {}", describe_versions(status, versions));
@@ -277,7 +278,7 @@ mod tests {
 
     #[test]
     fn the_output_shows_the_leader_and_the_state_of_each_member() {
-        let page = page(&status("n1", &node_status()));
+        let page = bare_page(&status("n1", &node_status()));
         let note = Note::TwoVoters;
         let wanted = format!(
             "\
@@ -302,7 +303,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
         let versions = Versions::from(
             [("n1", "0.5.0"), ("n2", "0.4.0")].map(|(name, version)| (name.to_owned(), version.to_owned())),
         );
-        let page = page_with(&status("n1", &node_status()), &versions, None);
+        let page = page(&status("n1", &node_status()), &versions, None);
         assert!(page.contains("\nversion  0.4.0 on n2, 0.5.0 on n1, unknown on n3\n"), "{page}");
     }
 
@@ -376,7 +377,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
     fn a_da_error_is_shown_in_the_summary() {
         let mut status = status("n1", &node_status());
         status.da = Da { included: 5, waiting: 4, trouble: Some("DA refuses connections".to_owned()) };
-        let page = page(&status);
+        let page = bare_page(&status);
         let line = page.lines().find(|line| line.starts_with("da ")).unwrap();
         assert!(["5", "4", "DA refuses connections"].iter().all(|part| line.contains(part)), "{line}");
     }
@@ -395,7 +396,11 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
         let mut status = status("n1", &node_status());
         for kind in [PauseKind::Ordinary, PauseKind::AwaitsDa, PauseKind::Refuted] {
             status.paused = Some(Pause::new(kind, "the chain stays paused for an hour"));
-            assert_eq!(page(&status).contains("`baton resume`"), kind == PauseKind::Ordinary, "{kind:?}");
+            assert_eq!(
+                bare_page(&status).contains("`baton resume`"),
+                kind == PauseKind::Ordinary,
+                "{kind:?}"
+            );
         }
     }
 
@@ -404,7 +409,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
         let mut status = status("n1", &node_status());
         status.members[1].producing = true;
         status.members[1].told_ms_ago = Some(5_000);
-        let page = page(&status);
+        let page = bare_page(&status);
         let row = page.lines().find(|line| line.starts_with("n2")).unwrap();
         assert!(row.contains("silent") && !row.contains("producing"), "{row}");
     }
@@ -412,7 +417,7 @@ n3    learner  h3:5001  unknown         -         -    -        -  never
     #[test]
     fn the_status_of_a_node_without_a_cluster_can_be_shown() {
         let status = Status { node: "n9".to_owned(), ..Status::default() };
-        let page = page(&status);
+        let page = bare_page(&status);
         assert!(page.lines().any(|line| line.starts_with("asked ") && line.ends_with("n9")), "{page}");
     }
 }

@@ -269,7 +269,7 @@ pub(crate) fn silent_after_ms(view: &ClusterView) -> u64 {
 
 /// Returns the number of voters if this node is a member and has no quorum.
 #[must_use]
-pub fn lost_quorum(status: &NodeStatus) -> Option<usize> {
+pub(crate) fn lost_quorum(status: &NodeStatus) -> Option<usize> {
     let view = status.cluster.as_ref()?;
     let voters = view.members.iter().filter(|member| member.voter).count();
     (voters > 0 && !view.has_quorum()).then_some(voters)
@@ -593,7 +593,7 @@ pub(crate) mod tests {
         leader.reasons = vec![Reason::decode("held_back: forced inclusion: unread")];
         let status = status("n1", &node);
         assert_eq!((status.members[1].producing, status.members[1].eligible), (false, Some(true)));
-        let page = crate::admin::show::page(&status);
+        let page = crate::admin::show::bare_page(&status);
         assert!(page.contains("n2 produces no blocks: forced inclusion: unread"), "{page}");
     }
 
@@ -714,7 +714,7 @@ pub(crate) mod tests {
             vec![Reason::decode(fork)];
         node.supervisor.as_mut().unwrap().eligibility.reasons = vec![Reason::decode(fork)];
         let status = status("n1", &node);
-        let page = crate::admin::show::page(&status);
+        let page = crate::admin::show::bare_page(&status);
         for line in &status.members[..2] {
             assert!(page.contains(&format!("{}: {fork}", line.name)), "{page}");
             assert_eq!((line.eligible, line.reasons.len()), (Some(true), 0));

@@ -10,7 +10,7 @@ use baton_messages::types::Term;
 use tokio::time::Instant;
 
 /// Time for which a ticket is valid.
-pub const TICKET_LIFETIME: Duration = Duration::from_secs(60);
+pub(crate) const TICKET_LIFETIME: Duration = Duration::from_secs(60);
 
 /// Maximum number of open tickets. A further ticket voids the oldest.
 const MAX_TICKETS: usize = 256;

@@ -25,7 +25,7 @@ pub enum AccessFileError {
 
 /// The reason why a trusted certificate has no role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Denial {
+pub(crate) enum Denial {
     #[error("it is valid for a server, as a member's certificate is: create one with `baton tls client`")]
     Member,
     #[error("it has expired")]
@@ -128,7 +128,7 @@ impl AccessList {
     /// # Errors
     ///
     /// Returns the reason if the certificate has no role.
-    pub fn role(&self, certificate: &ClientCertificate, now: i64) -> Result<AccessRole, Denial> {
+    pub(crate) fn role(&self, certificate: &ClientCertificate, now: i64) -> Result<AccessRole, Denial> {
         match certificate {
             ClientCertificate { can_serve: true, .. } => Err(Denial::Member),
             ClientCertificate { ends, .. } if now > *ends => Err(Denial::Expired),
@@ -155,7 +155,7 @@ mod tests {
             format!("\u{feff}admin Alice n1 # on call\r\n\r\nviewer alice bob\r\nrevoked {revoked}\r\n");
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
-        let list = AccessList::load(file.path()).unwrap(, false);
+        let list = AccessList::load(file.path(), false).unwrap();
         let of = |name: &str| ClientCertificate {
             name: name.to_owned(),
             fingerprint: Hash([1; 32]),

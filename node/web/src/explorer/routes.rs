@@ -25,7 +25,7 @@ struct ExplorerState {
 }
 
 /// Builds the explorer's routes.
-pub fn router(source: Source) -> Router {
+pub(crate) fn router(source: Source) -> Router {
     let state = ExplorerState {
         source,
         permits: Arc::new(Semaphore::new(MAX_CONCURRENT_SHEETS)),

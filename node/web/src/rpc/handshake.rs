@@ -13,7 +13,7 @@ pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// An encrypted connection, and the certificate of its client.
-pub type Authenticated = (Box<dyn Stream>, ClientCertificate);
+pub(crate) type Authenticated = (Box<dyn Stream>, ClientCertificate);
 
 /// Authenticates a new connection. The result is `None` if the client is refused.
 #[derive(Clone)]

@@ -155,7 +155,7 @@ fn unready(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -
 ///
 /// Returns `None` if the node leads, holds the grant for its term, and is acknowledged by a quorum.
 #[must_use]
-pub fn not_leading(status: &NodeStatus) -> Option<NotLeading> {
+pub(crate) fn not_leading(status: &NodeStatus) -> Option<NotLeading> {
     if status.follow.is_some() {
         return Some(NotLeading::Follows);
     }
@@ -221,7 +221,7 @@ impl<'a> From<&'a (MemberId, Member)> for Node<'a> {
 
 /// Returns whether this node could take over now.
 #[must_use]
-pub fn is_eligible(supervisor: &SupervisorView) -> bool {
+pub(crate) fn is_eligible(supervisor: &SupervisorView) -> bool {
     !supervisor.eligibility.reasons.iter().any(|reason| reason.kind.is_obstacle())
 }
 
@@ -234,7 +234,7 @@ fn nodes(members: &[(MemberId, Member)]) -> Vec<Node<'_>> {
 /// The fields `is_leader` and `node_id` come from ev-node. `is_leader` is false if the Raft actor does not
 /// reply.
 #[must_use]
-pub fn raft_node(node: &str, status: &NodeStatus, reasons: &[String]) -> Value {
+pub(crate) fn raft_node(node: &str, status: &NodeStatus, reasons: &[String]) -> Value {
     let supervisor = status.supervisor.as_ref();
     let cluster = status.cluster.as_ref();
     // A member that cannot post or sign is still ready, so readiness alone does not explain `eligible`.
@@ -302,7 +302,7 @@ fn raft_fields(raft: &RaftView, hint: Option<&LeaderHint>) -> Value {
 /// Builds the body of `/status` from the status board's reply. If an actor did not reply, its section is
 /// null.
 #[must_use]
-pub fn status(chain_id: &str, node: &str, status: &NodeStatus, reasons: &[String]) -> Value {
+pub(crate) fn status(chain_id: &str, node: &str, status: &NodeStatus, reasons: &[String]) -> Value {
     json!({
         "chain_id": chain_id,
         "node_id": node,

@@ -10,7 +10,7 @@ use baton_messages::types::{DaHeight, Hash, Height, Tip};
 
 /// A summary of the peers' latest headers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Heads {
+pub(crate) struct Heads {
     /// Number of peers that replied with a header signed by the proposer.
     pub answered: usize,
     /// The highest height among those headers.
@@ -21,7 +21,7 @@ pub struct Heads {
 
 /// An observation of the node and its sources at one point in time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Observation {
+pub(crate) struct Observation {
     /// The last stored block.
     pub tip: Tip,
     /// Whether the tip's signature is stored.
@@ -42,7 +42,7 @@ pub struct Observation {
 
 /// The double-sign guard, compared with the chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Guarded {
+pub(crate) struct Guarded {
     /// The height of the guard's last header.
     pub height: Height,
     /// The hash of the guard's last header.
@@ -53,7 +53,7 @@ pub struct Guarded {
 
 /// The result of a check.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Decision {
+pub(crate) enum Decision {
     /// The node may continue the chain.
     Ready,
     /// The node must keep waiting, for all of these reasons.
@@ -201,12 +201,12 @@ impl Plan {
     /// Returns whether `node.catchup_timeout` has passed. The node then logs an error but keeps waiting. Even
     /// after the timeout, the key may have signed blocks that this node has not seen (P2).
     #[must_use]
-    pub fn is_late(&self, now: Duration) -> bool {
+    pub(crate) fn is_late(&self, now: Duration) -> bool {
         now >= self.timeout
     }
 
     /// Checks all conditions. `now` is the time since catching up began.
-    pub fn look(&mut self, now: Duration, seen: &Observation) -> Decision {
+    pub(crate) fn look(&mut self, now: Duration, seen: &Observation) -> Decision {
         let end = seen.tip.height.max(seen.highest);
         let mut waits = source_waits(seen);
         // Time during which a source is unavailable does not count as idle.

@@ -9,7 +9,7 @@ use baton_actors::availability::da_network::{self, Gate};
 use baton_actors::availability::da_submitter::Tracking;
 use baton_actors::consensus::members::history::ServedHistory;
 use baton_actors::consensus::raft;
-use baton_actors::execution::barrier::{Barrier, Reads};
+use baton_actors::execution::barrier::Barrier;
 use baton_actors::execution::engine;
 use baton_actors::execution::syncer::{self, follow};
 use baton_actors::following::archive_source::{ArchiveSource, Purpose};
@@ -38,6 +38,7 @@ use baton_messages::key_proof::ProveKey;
 use baton_messages::relay::{Acknowledge, HoldQueue};
 use baton_messages::signer::GetSignerView;
 use baton_messages::types::{Hash, MemberId};
+use baton_ports::barrier::Reads;
 
 use super::addresses::{RaftAddress, SupervisorAddress, SyncerAddress};
 use super::factories::{Factories, ProducerFactories};

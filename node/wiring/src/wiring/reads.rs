@@ -1,7 +1,8 @@
 //! Starts a member's read barrier.
 
 use actix::{Addr, AsyncContext, Context};
-use baton_actors::execution::barrier::{self, Barrier, Gate, Reads};
+use baton_actors::execution::barrier::{self, Barrier};
+use baton_ports::barrier::{Gate, Reads};
 
 use super::addresses::RaftAddress;
 use super::start::context;

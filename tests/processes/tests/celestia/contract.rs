@@ -2,10 +2,10 @@
 
 use std::fmt::Debug;
 
-use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::{AuthToken, Celestia, Config};
 use baton_messages::da::{Blob, DaError, Namespace, blob_commitment};
 use baton_messages::types::DaHeight;
+use baton_ports::da::DaLayer;
 use serde_json::{Value, json};
 use sim::process::{DaNetwork, PATIENCE};
 use tokio::time::timeout;

@@ -1,8 +1,9 @@
 //! Tests operator actions: pauses, stops, address changes and settings changes.
 
-use baton_actors::support::journal::{self, Event};
+use baton_actors::support::journal;
 use baton_messages::cluster::StopRefused;
 use baton_messages::command::SHARED_VERSION;
+use baton_ports::journal::Event;
 
 use super::*;
 

@@ -20,7 +20,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use baton_actors::leadership::supervisor::plan::Part;
+use baton_ports::health::Part;
 use baton_transport::cluster::hello::Cause;
 use baton_web::rpc::NO_QUORUM;
 use rustix::process::Signal;

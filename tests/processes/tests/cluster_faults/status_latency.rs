@@ -1,6 +1,7 @@
 //! Tests how quickly a member's status reflects a change of leader.
 
-use baton_actors::support::journal::{self, Event};
+use baton_actors::support::journal;
+use baton_ports::journal::Event;
 use sim::process::Stalls;
 
 use super::*;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use baton_actors::signing::signer::key::Key;
 use baton_messages::chain::{Header, Signer};
 use baton_messages::types::{Hash, Height};
+use baton_ports::key::Key;
 
 use super::notes::Recorder;
 use crate::cluster::host::Host;

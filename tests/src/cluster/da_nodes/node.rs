@@ -6,10 +6,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use baton_actors::availability::da::{DaLayer, Proof, TxTracker};
-use baton_actors::availability::da_cost::Pricing;
 use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash};
+use baton_ports::da::signer::TxTracker;
+use baton_ports::da::{DaLayer, Proof};
+use baton_ports::da_cost::Pricing;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{DaCluster, Network};

@@ -143,7 +143,7 @@ fn an_earlier_proposal_is_settled_before_production_starts() {
             let genesis = committing.reader().genesis().clone();
             let root = root_of(Height(0));
             let now = Timestamp(0);
-            let block = executor::build::next_block(&genesis, None, &root, &signer, now, vec![]);
+            let block = baton_ports::build::next_block(&genesis, None, &root, &signer, now, vec![]);
             committing.committed(&Arc::new(block));
         })
         .0;

@@ -12,13 +12,13 @@ use std::sync::Arc;
 
 use baton_actors::execution::engine::Execution;
 use baton_actors::following::candidates::Limits;
-use baton_actors::production::executor::build::next_block;
-use baton_actors::signing::signer::key::Key;
 use baton_messages::chain::{Block, DaHeaderEnvelope, Data, Header, SignedData, SignedHeader, Signer};
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::engine::InitChain;
 use baton_messages::follow::{Candidate, Offer, Origin, Piece, PieceStatus};
 use baton_messages::types::{Hash, Height, StateRoot, Timestamp};
+use baton_ports::build::next_block;
+use baton_ports::key::Key;
 use baton_storage::memory::Keep;
 use baton_storage::{Base, Store};
 use futures::executor::block_on;

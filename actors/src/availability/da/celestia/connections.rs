@@ -8,6 +8,7 @@ use std::time::Duration;
 use baton_messages::da::DaError;
 use baton_messages::sync::Mutex;
 use baton_messages::types::DaHeight;
+use baton_ports::da::json::HeaderJson;
 use baton_ports::dial::Dialler;
 use baton_storage::Completion;
 use reqwest::header::HeaderValue;
@@ -16,7 +17,6 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::{Celestia, ConfigError, Purpose, http_client};
-use crate::availability::da::json::HeaderJson;
 use crate::support::blocking::blocking;
 
 /// Time without a higher head after which the connections count as stale: five blocks of Celestia or more.

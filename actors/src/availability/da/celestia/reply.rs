@@ -5,11 +5,11 @@
 
 use baton_messages::da::DaError;
 use baton_ports::address::Address;
+use baton_ports::da::credentials::{self, AuthToken};
 use baton_ports::jsonrpc;
 use reqwest::StatusCode;
 use serde::de::DeserializeOwned;
 
-use crate::availability::da::credentials::{self, AuthToken};
 use crate::availability::da::rpc;
 
 /// The body with which celestia-node refuses a request above its concurrency limit, before any handler runs.

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::MemberId;
+use baton_ports::transport::{CallError, Class};
 use baton_storage::{Head, LogIdRecord, Store, VoteRecord};
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
@@ -16,7 +17,6 @@ use uuid::Uuid;
 use super::duty::Response;
 use super::link::{Observation, RecordLink, VALID_FOR};
 use super::rules::{Change, RENEW_INTERVAL, RecordError, RecordState};
-use crate::consensus::members::transport::{CallError, Class};
 use crate::consensus::members::voter::{Pending, RemoteVoter, VoteReply};
 use crate::consensus::members::wire::{Append, Appended, Ballot, TransferRefusal};
 

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use baton_messages::app_calls::{AppCallError, AppHandler, CallApp};
 use baton_messages::control::{CallControl, ControlCallError};
+use baton_ports::transport::CallError;
 use bytes::Bytes;
 
 use crate::consensus::members::denial::Denial;
 use crate::consensus::members::question;
 use crate::consensus::members::shared::ClusterState;
-use crate::consensus::members::transport::CallError;
 
 /// Minimum time without a status report after which a member is considered lost. Requests to a lost member
 /// fail at once, so that they do not occupy the sender's slots.

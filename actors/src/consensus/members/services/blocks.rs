@@ -5,13 +5,13 @@ use std::sync::atomic::Ordering;
 use baton_messages::cluster::{FetchBlocks, FetchError, FetchedBlock};
 use baton_messages::codec::MAX_BLOCK_BYTES;
 use baton_messages::types::{Hash, Height};
+use baton_ports::transport::{Class, transfer_time};
 use baton_storage::{Reader, StoreError};
 use tracing::warn;
 
 use super::Services;
 use crate::consensus::members::denial::Denial;
 use crate::consensus::members::question;
-use crate::consensus::members::transport::{Class, transfer_time};
 
 /// Maximum size of the blocks in one reply, in bytes, regardless of the requested limit.
 const MAX_FETCH: u64 = 4 << 20;

@@ -2,12 +2,12 @@
 
 use baton_messages::cluster::{ForwardError, ForwardTxs, ForwardedTxs};
 use baton_messages::sequencer::Receipt;
+use baton_ports::transport::CallError;
 
 use super::Services;
 use crate::consensus::members::ask::LeaderError;
 use crate::consensus::members::question;
 use crate::consensus::members::shared::ClusterState;
-use crate::consensus::members::transport::CallError;
 
 pub(crate) async fn send(shared: &ClusterState, batch: ForwardTxs) -> Result<Vec<Receipt>, ForwardError> {
     let count = batch.txs.len() as u64;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use baton_messages::tips::{CollectFreshEvidence, DaEvidence, GetFreshEvidence};
 use baton_messages::types::{Hash, Member, MemberId};
+use baton_ports::transport::CallError;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
@@ -11,7 +12,6 @@ use super::Services;
 use crate::consensus::members::denial::Denial;
 use crate::consensus::members::question;
 use crate::consensus::members::shared::ClusterState;
-use crate::consensus::members::transport::CallError;
 
 const REPLY_WITHIN: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -39,8 +39,7 @@ async fn poll(shared: &ClusterState, member: &Member, request: CollectFreshEvide
         }
         sleep(POLL_INTERVAL).await;
     }
-    let mut unfinished = DaEvidence::default();
-    unfinished.is_pending = true;
+    let mut unfinished = DaEvidence { is_pending: true, ..DaEvidence::default() };
     Some(unfinished)
 }
 

@@ -8,12 +8,12 @@ use baton_messages::history::{
 };
 use baton_messages::snapshot::MAX_SNAPSHOT_ANSWER;
 use baton_messages::types::{Member, MemberId};
+use baton_ports::transport::transfer_time;
 use tracing::debug;
 
 use super::Services;
 use crate::consensus::members::question;
 use crate::consensus::members::shared::ClusterState;
-use crate::consensus::members::transport::transfer_time;
 use crate::support::history_pieces;
 
 /// Timeout for a member's view, kept short because an operator is waiting.

@@ -3,6 +3,7 @@
 use baton_messages::holds::Receiver;
 use baton_messages::snapshot::{FetchChunk, NoChunk, Offer};
 use baton_messages::types::{Hash, Height};
+use baton_ports::transport::transfer_time;
 use bytes::Bytes;
 use tracing::warn;
 
@@ -10,7 +11,6 @@ use super::Services;
 use crate::consensus::members::denial::Denial;
 use crate::consensus::members::question;
 use crate::consensus::members::shared::ClusterState;
-use crate::consensus::members::transport::transfer_time;
 
 /// Maximum number of snapshots offered in one reply.
 const MAX_OFFERS: usize = 4;

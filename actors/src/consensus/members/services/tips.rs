@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use baton_messages::tips::{DaEvidence, GetDaEvidence, MemberTip, TipReport, TipSurvey};
 use baton_messages::types::{Height, Member, MemberId};
+use baton_ports::transport::CallError;
 use baton_storage::LogIdRecord;
 use futures::future::join_all;
 use openraft::{Instant, ServerState};
@@ -14,7 +15,6 @@ use crate::consensus::members::admit::MemberStatus;
 use crate::consensus::members::denial::Denial;
 use crate::consensus::members::question;
 use crate::consensus::members::shared::{ClusterState, View, is_quorum};
-use crate::consensus::members::transport::CallError;
 
 const REPLY_WITHIN: Duration = Duration::from_millis(500);
 
@@ -86,9 +86,7 @@ pub(crate) async fn has_other_block(shared: &ClusterState, id: MemberId) -> bool
     if tip.height == Height(0) {
         return false;
     }
-    let mut own = TipReport::default();
-    own.tip = tip.height;
-    own.block = Some((tip.height, tip.hash));
+    let mut own = TipReport { tip: tip.height, block: Some((tip.height, tip.hash)), ..TipReport::default() };
     let Ok(Some(report)) = shared.ask(&member, &question::tip(own).within(REPLY_WITHIN)).await else {
         return false;
     };
@@ -122,9 +120,11 @@ pub(crate) async fn evidence(services: &Services) -> Result<DaEvidence, Denial> 
 }
 
 fn member_tip(name: &str, status: MemberStatus, report: TipReport) -> MemberTip {
-    let mut tip = MemberTip::default();
-    tip.name = name.to_owned();
-    tip.is_voter = status == MemberStatus::Voter;
-    tip.report = report;
+    let mut tip = MemberTip {
+        name: name.to_owned(),
+        is_voter: status == MemberStatus::Voter,
+        report,
+        ..MemberTip::default()
+    };
     tip
 }

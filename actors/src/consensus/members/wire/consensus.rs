@@ -70,7 +70,7 @@ impl Call {
 
     /// Returns the candidate or leader that the call claims to come from.
     #[must_use]
-    pub const fn speaker(&self) -> MemberId {
+    pub(crate) const fn speaker(&self) -> MemberId {
         match self {
             Self::Vote(ballot) | Self::PreVote(ballot) => ballot.vote.voted_for,
             Self::Append(append) => append.vote.voted_for,
@@ -174,7 +174,7 @@ pub struct Commit {
 
 /// Converts a log entry to its wire form.
 #[must_use]
-pub fn record_of(entry: Entry) -> Record {
+pub(crate) fn record_of(entry: Entry) -> Record {
     let content = match entry.payload {
         EntryPayload::Blank => Content::Blank,
         EntryPayload::Membership(membership) => Content::Membership((&membership).into()),
@@ -188,7 +188,7 @@ pub fn record_of(entry: Entry) -> Record {
 /// # Errors
 ///
 /// Returns an error if the entry contains an inconsistent membership.
-pub fn entry_of(record: Record) -> Result<Entry, String> {
+pub(crate) fn entry_of(record: Record) -> Result<Entry, String> {
     let payload: Payload = match record.content {
         Content::Blank => EntryPayload::Blank,
         Content::Membership(members) => {
@@ -297,6 +297,6 @@ impl From<TransferRefusal> for TransferLeaderError<TypeConfig> {
 
 /// Encodes a snapshot for sending.
 #[must_use]
-pub fn head_bytes(head: &Head) -> Bytes {
+pub(crate) fn head_bytes(head: &Head) -> Bytes {
     head.encode().into()
 }

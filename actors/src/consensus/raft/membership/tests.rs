@@ -29,7 +29,6 @@ fn situation(voters: u64, learners: u64) -> Situation {
         own: id(1),
         cluster: Some(Uuid::from_u128(1)),
         membership: Membership::new(vec![config], nodes.clone()).expect("coherent"),
-        version: LogIndex(1),
         last_log: 1000,
         matched: nodes.keys().map(|id| (*id, 1000)).collect(),
         reachable: nodes.keys().copied().collect(),

@@ -9,12 +9,12 @@ use baton_messages::command::{Command, MAX_PAUSE_REASON, Verdict};
 use baton_messages::pause::{Pause, PauseKind};
 use baton_messages::tips::CheckResume;
 use baton_messages::types::{LogIndex, Term};
+use baton_ports::transport::CallError;
 use tracing::warn;
 
 use crate::consensus::members::ask::LeaderError;
 use crate::consensus::members::question;
 use crate::consensus::members::shared::{ClusterState, Openraft};
-use crate::consensus::members::transport::CallError;
 use crate::consensus::raft::proposing::confirmed;
 use crate::consensus::raft::{change, settings_record};
 

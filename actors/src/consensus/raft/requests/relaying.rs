@@ -7,6 +7,7 @@ use baton_messages::command::{Command, QueueEntry, Refusal, SHARED_VERSION, Verd
 use baton_messages::raft::ProposeError;
 use baton_messages::relay::{AdmitPosts, Admitted, ProposeQueue, RelayError};
 use baton_messages::types::Term;
+use baton_ports::transport::CallError;
 use hashbrown::HashSet;
 use openraft::ServerState;
 use tokio::time::timeout;
@@ -14,7 +15,6 @@ use tokio::time::timeout;
 use crate::consensus::members::ask::LeaderError;
 use crate::consensus::members::question;
 use crate::consensus::members::services::Services;
-use crate::consensus::members::transport::CallError;
 use crate::consensus::raft::Raft;
 use crate::consensus::raft::proposing::write;
 

@@ -5,9 +5,8 @@
 
 use std::time::Duration;
 
+use baton_ports::transport::silence::Silence;
 use tokio::time::Instant;
-
-use crate::consensus::members::transport::silence::Silence;
 
 /// Factor by which the limit exceeds the longest recent delay.
 const MARGIN: u32 = 3;

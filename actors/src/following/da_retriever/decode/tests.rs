@@ -3,10 +3,10 @@
 use baton_messages::chain::{Data, Header, Metadata, Signer};
 use baton_messages::da::Namespace;
 use baton_messages::types::{Height, Timestamp, Tx};
+use baton_ports::key::{FileKey, Key};
 use proptest::prelude::*;
 
 use super::*;
-use crate::signing::signer::key::{FileKey, Key};
 
 /// The default DA height of the test blobs.
 const AT: DaHeight = DaHeight(7);

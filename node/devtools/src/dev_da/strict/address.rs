@@ -3,8 +3,8 @@
 use baton_celestia::address::Address;
 
 /// The account that pays if a submission names none.
-pub const DEFAULT: &str = "celestia1pppppppppppppppppppppppppppppppp5q7ged";
+pub(crate) const DEFAULT: &str = "celestia1pppppppppppppppppppppppppppppppp5q7ged";
 
-pub fn check(address: &str) -> Result<(), &'static str> {
+pub(crate) fn check(address: &str) -> Result<(), &'static str> {
     address.parse::<Address>().map(drop)
 }

@@ -1,6 +1,6 @@
 //! Accounts and pending submissions. A fee is reserved at admission, and paid at inclusion.
 
-pub mod signed;
+pub(crate) mod signed;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -42,7 +42,7 @@ enum Origin {
     Client(signed::Record),
 }
 
-pub struct Mempool {
+pub(crate) struct Mempool {
     /// Whether other users fill all blocks.
     pub is_congested: bool,
     pub ledger: signed::Ledger,
@@ -53,13 +53,13 @@ pub struct Mempool {
 }
 
 /// Returns the number of shares that a blob takes.
-pub fn shares(blob: &StoredBlob) -> u64 {
+pub(crate) fn shares(blob: &StoredBlob) -> u64 {
     (blob.data.len() as u64 + 4).div_ceil(482)
 }
 
 impl Mempool {
     /// With an initial balance of zero, an account does not exist until it is funded.
-    pub fn new(initial_utia: u64) -> Self {
+    pub(crate) fn new(initial_utia: u64) -> Self {
         Self {
             is_congested: false,
             ledger: signed::Ledger::default(),
@@ -70,15 +70,15 @@ impl Mempool {
         }
     }
 
-    pub fn balance(&self, address: &str) -> u64 {
+    pub(crate) fn balance(&self, address: &str) -> u64 {
         self.balances.get(address).copied().unwrap_or(self.initial_utia)
     }
 
-    pub fn fund(&mut self, address: &str, utia: u64) -> Result<(), String> {
+    pub(crate) fn fund(&mut self, address: &str, utia: u64) -> Result<(), String> {
         self.set_balance(address, self.balance(address).saturating_add(utia))
     }
 
-    pub fn set_balance(&mut self, address: &str, utia: u64) -> Result<(), String> {
+    pub(crate) fn set_balance(&mut self, address: &str, utia: u64) -> Result<(), String> {
         address::check(address)?;
         if self.balances.len() >= MAX_ACCOUNTS && !self.balances.contains_key(address) {
             return Err(format!("the limit is {MAX_ACCOUNTS} accounts"));
@@ -88,7 +88,7 @@ impl Mempool {
     }
 
     /// Admits a submission, and returns the receiver of its height. The error is celestia-node's text.
-    pub fn admit(
+    pub(crate) fn admit(
         &mut self,
         blobs: Vec<StoredBlob>,
         options: &SubmitOptions,
@@ -191,7 +191,10 @@ impl Mempool {
     }
 
     /// Passes the blobs of the next block to `store`, which returns its height.
-    pub fn make_block(&mut self, store: impl FnOnce(&[StoredBlob]) -> io::Result<u64>) -> io::Result<()> {
+    pub(crate) fn make_block(
+        &mut self,
+        store: impl FnOnce(&[StoredBlob]) -> io::Result<u64>,
+    ) -> io::Result<()> {
         let mut bytes = 0;
         let fits = |tx: &&Pending| {
             bytes += tx.bytes;

@@ -83,7 +83,7 @@ fn header(store: &Store, height: u64) -> Result<Value, RpcError> {
 }
 
 /// Returns the event that announces a block to a subscriber.
-pub fn event(store: &Store, height: u64, namespace: [u8; 29]) -> String {
+pub(crate) fn event(store: &Store, height: u64, namespace: [u8; 29]) -> String {
     let blobs = blobs(store, height, &[NamespaceJson(namespace)]).unwrap_or_default();
     let mut header = header(store, height).unwrap_or_default();
     header["height"] = height.into();

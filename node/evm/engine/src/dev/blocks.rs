@@ -25,7 +25,7 @@ const FEE: u128 = 50_000_000_000;
 ///
 /// The contract logs the result of the call. It also stores a hash of the result, using the called address as
 /// the storage key. The contract reverts if its input is empty.
-pub const CALLER: &[u8] = &hex!(
+pub(crate) const CALLER: &[u8] = &hex!(
     "36600957" "60006000fd" "5b" "60203603" "8060206000" "37" "60006000" "82" "6000" "600035" "5afa"
     "3d60006000" "3e" "3d600020" "01" "60003555" "600035" "3d6000a1" "5000"
 );

@@ -373,19 +373,19 @@ pub fn changes(bundle: BundleState) -> (BTreeMap<Address, AccountChange>, BTreeM
 
 impl ExecutionOutput {
     /// Returns the indices of the transactions that were not skipped.
-    pub fn included(&self) -> impl Iterator<Item = usize> + '_ {
+    pub(crate) fn included(&self) -> impl Iterator<Item = usize> + '_ {
         self.skipped.iter().enumerate().filter(|(_, skipped)| skipped.is_none()).map(|(index, _)| index)
     }
 
     /// Returns the number of the block.
     #[must_use]
-    pub fn number(&self) -> u64 {
+    pub(crate) fn number(&self) -> u64 {
         self.env.block_env.number.saturating_to()
     }
 
     /// Returns the receipts in their storage format.
     #[must_use]
-    pub fn receipt_records(&self) -> Vec<ReceiptRecord> {
+    pub(crate) fn receipt_records(&self) -> Vec<ReceiptRecord> {
         let record = |receipt: &Receipt| ReceiptRecord {
             kind: receipt.ty(),
             success: receipt.status(),

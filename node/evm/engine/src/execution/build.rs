@@ -3,17 +3,15 @@
 use std::borrow::Borrow;
 
 use alloy_consensus::Header;
-use alloy_evm::EvmEnv;
 use alloy_primitives::B256;
 use baton_storage::{Backend, Batch, Family, StoreError};
 use bytes::Bytes;
 
-use super::block::{self, Context, ExecutionOutput};
+use super::block::ExecutionOutput;
 use crate::rules::chain::Chain;
 use crate::rules::envelope::{Envelope, Sent};
 use crate::rules::tx::Refusal;
 use crate::state::State;
-use crate::state::database::StateAt;
 use crate::state::tables::{self, BlockRecord, Key, PlaceRecord, ReceiptRecord};
 use crate::workers;
 
@@ -21,7 +19,7 @@ use crate::workers;
 const MIN_PARALLEL_TXS: usize = 128;
 
 /// Builds the next block of a chain.
-pub struct Builder<'a> {
+pub(crate) struct Builder<'a> {
     pub chain: &'a Chain,
     /// The store. It must contain the parent block.
     pub backend: &'a dyn Backend,
@@ -38,7 +36,7 @@ impl Builder<'_> {
     /// # Errors
     ///
     /// Returns an error if the store cannot be read.
-    pub fn genesis(&mut self) -> Result<BlockRecord, StoreError> {
+    pub(crate) fn genesis(&mut self) -> Result<BlockRecord, StoreError> {
         let (accounts, codes) = self.chain.first_state();
         let root = self.state.change(self.backend, self.batch, 0, &accounts)?;
         for (hash, code) in codes {
@@ -54,14 +52,16 @@ impl Builder<'_> {
     /// # Errors
     ///
     /// Returns an error if the store cannot be read or a system contract call fails.
-    pub fn block(
+    #[cfg(test)]
+    pub(crate) fn block(
         &mut self,
-        env: EvmEnv,
-        context: Context,
+        env: alloy_evm::EvmEnv,
+        context: super::block::Context,
         chain_hash: B256,
         txs: &[Result<impl Borrow<Sent>, Refusal>],
     ) -> Result<(ExecutionOutput, BlockRecord), StoreError> {
-        let ran = block::run(self.chain, StateAt::cached(self.backend, self.state), env, context, txs)?;
+        let state = crate::state::database::StateAt::cached(self.backend, self.state);
+        let ran = super::block::run(self.chain, state, env, context, txs)?;
         let record = BlockRecord { chain_hash, ..self.seal(&ran, txs)? };
         store_block(self.batch, &record);
         Ok((ran, record))

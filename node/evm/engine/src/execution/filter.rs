@@ -20,7 +20,7 @@ use crate::state::tables::Account;
 
 /// The inputs for filtering one batch of transactions.
 #[derive(Debug)]
-pub struct Filter<'a, P = PoolLink> {
+pub(crate) struct Filter<'a, P = PoolLink> {
     pub chain: &'a Chain,
     /// Header of the last executed block.
     pub head: &'a Header,
@@ -84,7 +84,7 @@ impl<P: Borrow<PoolLink>> Filter<'_, P> {
     /// # Errors
     ///
     /// Returns an error if `account` fails.
-    pub fn judge<E>(
+    pub(crate) fn judge<E>(
         &self,
         request: &FilterTxs,
         account: impl Fn(Address) -> Result<Option<Account>, E>,

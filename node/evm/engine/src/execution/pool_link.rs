@@ -43,7 +43,7 @@ impl OfferConfirmations {
 
 /// The part of a pool that an engine uses.
 #[derive(Clone, Debug)]
-pub struct PoolLink {
+pub(crate) struct PoolLink {
     /// Whether a block ends at the first candidate that does not fit.
     pub(crate) is_strict: bool,
     pub(crate) decoded: DecodeCache,

@@ -16,7 +16,7 @@ const STUCK_AFTER: Duration = Duration::from_secs(60);
 
 /// The label of dropped transactions.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-pub struct Cause {
+pub(crate) struct Cause {
     /// See [`Fate::cause`].
     pub cause: &'static str,
 }

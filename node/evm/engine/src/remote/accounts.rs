@@ -13,7 +13,7 @@ const DELEGATED: [u8; 3] = hex!("ef0100");
 
 /// A sender's account as it is before the block whose transactions are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sender {
+pub(crate) struct Sender {
     /// Nonce, balance and code hash.
     pub account: Account,
     /// Whether the account has an EIP-7702 delegation, which lets contract code spend its balance.
@@ -23,7 +23,7 @@ pub struct Sender {
 impl Sender {
     /// Returns whether the account is a contract, which cannot send transactions.
     #[must_use]
-    pub fn is_contract(&self) -> bool {
+    pub(crate) fn is_contract(&self) -> bool {
         self.account.code_hash != Account::EMPTY.code_hash && !self.is_delegated
     }
 }
@@ -33,7 +33,7 @@ impl Sender {
 /// # Errors
 ///
 /// Returns an error if a request fails.
-pub async fn read(
+pub(crate) async fn read(
     eth: &Client,
     addresses: &BTreeSet<Address>,
     number: u64,
@@ -51,7 +51,7 @@ pub async fn read(
 /// # Errors
 ///
 /// Returns an error if a request fails.
-pub async fn read_with_code(
+pub(crate) async fn read_with_code(
     eth: &Client,
     addresses: &BTreeSet<Address>,
     number: u64,
@@ -79,7 +79,7 @@ struct FeeHistory {
 /// # Errors
 ///
 /// Returns an error if the request fails.
-pub async fn next_base_fee(eth: &Client) -> Result<u64, CallError> {
+pub(crate) async fn next_base_fee(eth: &Client) -> Result<u64, CallError> {
     let history: FeeHistory = eth.call("eth_feeHistory", (U64::from(1), "latest", [(); 0])).await?;
     Ok(history.base_fee_per_gas.last().map_or(0, U256::saturating_to))
 }

@@ -40,15 +40,15 @@ pub mod code {
     /// The client has failed internally.
     pub(crate) const INTERNAL: i64 = -32603;
     /// geth has given up on a request that outlasted its HTTP write timeout.
-    pub const TIMED_OUT: i64 = -32002;
+    pub(crate) const TIMED_OUT: i64 = -32002;
     /// A rate limit or quota is exceeded (EIP-1474).
     pub(crate) const LIMIT_EXCEEDED: i64 = -32005;
     /// The payload is unknown.
-    pub const UNKNOWN_PAYLOAD: i64 = -38001;
+    pub(crate) const UNKNOWN_PAYLOAD: i64 = -38001;
     /// The fork choice state is inconsistent.
-    pub const INVALID_FORKCHOICE: i64 = -38002;
+    pub(crate) const INVALID_FORKCHOICE: i64 = -38002;
     /// The method version does not match the payload's fork.
-    pub const UNSUPPORTED_FORK: i64 = -38005;
+    pub(crate) const UNSUPPORTED_FORK: i64 = -38005;
 }
 
 /// Reason why a request failed.
@@ -246,7 +246,7 @@ impl Client {
     /// # Errors
     ///
     /// Returns the first error if any call fails.
-    pub async fn call_each<P: Serialize, T: DeserializeOwned>(
+    pub(crate) async fn call_each<P: Serialize, T: DeserializeOwned>(
         &self,
         method: &str,
         params: &[P],
@@ -311,7 +311,11 @@ impl Client {
     /// # Errors
     ///
     /// Returns an error if there is no response, the response is too large, or it has an HTTP error status.
-    pub async fn exchange(&self, method: &str, body: impl Into<reqwest::Body>) -> Result<Vec<u8>, CallError> {
+    pub(crate) async fn exchange(
+        &self,
+        method: &str,
+        body: impl Into<reqwest::Body>,
+    ) -> Result<Vec<u8>, CallError> {
         self.exchange_within(method, body, |_| true).await
     }
 

@@ -207,7 +207,7 @@ impl Driver {
     ///
     /// Returns an error if the request fails. If the client's size limit is too low, the error names the flag
     /// that raises it.
-    pub async fn check_request_size(&self, block_bytes: usize) -> Result<(), CallError> {
+    pub(crate) async fn check_request_size(&self, block_bytes: usize) -> Result<(), CallError> {
         if self.dialect != Dialect::Testing {
             // No check is needed for ev-reth. It receives the transactions through the Engine API, which
             // accepts large requests.
@@ -240,7 +240,7 @@ impl Driver {
     /// # Errors
     ///
     /// Returns an error if a request fails, or the client does not know the block or keeps its old head.
-    pub async fn set_head(&self, head: B256, finalized: B256) -> Result<ClientBlock, Fault> {
+    pub(crate) async fn set_head(&self, head: B256, finalized: B256) -> Result<ClientBlock, Fault> {
         let state = json!({ "headBlockHash": head, "safeBlockHash": head, "finalizedBlockHash": finalized });
         let mut at = 0;
         for attempt in 0..2 {
@@ -270,7 +270,7 @@ impl Driver {
     /// # Errors
     ///
     /// Returns an error if the request fails or the client does not report `head` as valid.
-    pub async fn wake(&self, head: B256) -> Result<(), Fault> {
+    pub(crate) async fn wake(&self, head: B256) -> Result<(), Fault> {
         let unchanged = B256::ZERO;
         let state =
             json!({ "headBlockHash": head, "safeBlockHash": unchanged, "finalizedBlockHash": unchanged });
@@ -407,7 +407,7 @@ impl Driver {
     ///
     /// Returns an error if the request fails, the client rejects the payload as invalid, or the client is
     /// still syncing.
-    pub async fn accept(&self, payload: &Payload) -> Result<(), Fault> {
+    pub(crate) async fn accept(&self, payload: &Payload) -> Result<(), Fault> {
         let (raw, none, root) = (&payload.raw, [(); 0], B256::ZERO);
         let method = if payload.is_amsterdam { "engine_newPayloadV5" } else { "engine_newPayloadV4" };
         let answer = self.engine.call::<Status>(method, (raw, none, root, &payload.requests)).await;

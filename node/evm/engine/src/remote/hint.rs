@@ -53,7 +53,12 @@ pub fn write(payload: &Payload) -> Result<Bytes, serde_json::Error> {
 /// # Errors
 ///
 /// Returns an error if the hint is malformed or belongs to a different block.
-pub fn read(hint: &[u8], wanted: &BlockAttributes, txs: &[Raw], dialect: Dialect) -> Result<Payload, String> {
+pub(crate) fn read(
+    hint: &[u8],
+    wanted: &BlockAttributes,
+    txs: &[Raw],
+    dialect: Dialect,
+) -> Result<Payload, String> {
     let malformed = |error: serde_json::Error| format!("malformed: {error}");
     let Hint { payload: mut fields, requests } = serde_json::from_slice(hint).map_err(malformed)?;
     fields.insert(TXS.to_owned(), to_raw_value(txs).map_err(malformed)?);

@@ -41,7 +41,12 @@ impl BlockAttributes {
     /// Returns the attributes for the child of `parent`. The timestamp is `seconds`, or the earliest
     /// timestamp that the client allows, whichever is later.
     #[must_use]
-    pub fn after(parent: &ClientBlock, seconds: u64, dialect: Dialect, fee_recipient: Address) -> Self {
+    pub(crate) fn after(
+        parent: &ClientBlock,
+        seconds: u64,
+        dialect: Dialect,
+        fee_recipient: Address,
+    ) -> Self {
         let earliest = parent.header.timestamp + u64::from(dialect.needs_rising_seconds());
         Self {
             number: parent.header.number + 1,
@@ -153,7 +158,7 @@ impl Payload {
     /// # Errors
     ///
     /// Returns an error if a required field is missing or malformed.
-    pub fn read(answer: &RawValue) -> Result<Self, serde_json::Error> {
+    pub(crate) fn read(answer: &RawValue) -> Result<Self, serde_json::Error> {
         let Envelope { execution_payload, execution_requests } = serde_json::from_str(answer.get())?;
         Self::of(execution_payload, execution_requests.unwrap_or_default())
     }
@@ -177,7 +182,7 @@ impl Payload {
 /// Returns, for each item of `asked`, whether `block` includes it. Returns `None` if `block` is not a
 /// subsequence of `asked`.
 #[must_use]
-pub fn taken<T: PartialEq>(asked: &[T], block: &[T]) -> Option<Vec<bool>> {
+pub(crate) fn taken<T: PartialEq>(asked: &[T], block: &[T]) -> Option<Vec<bool>> {
     let mut left = block.iter().peekable();
     let taken = asked.iter().map(|item| left.next_if_eq(&item).is_some()).collect();
     left.next().is_none().then_some(taken)

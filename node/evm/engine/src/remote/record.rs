@@ -27,7 +27,7 @@ const RECORD: u8 = b'e';
 
 /// A block that the client has executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, RlpEncodable, RlpDecodable)]
-pub struct Record {
+pub(crate) struct Record {
     /// The hash of the Baton block.
     pub chain: B256,
     /// The hash of the client's block.
@@ -38,7 +38,7 @@ pub struct Record {
 
 /// The engine's position: the chain that it executes, and how far it has executed that chain.
 #[derive(Clone, Debug, PartialEq, Eq, RlpEncodable, RlpDecodable)]
-pub struct Head {
+pub(crate) struct Head {
     /// The chain id from Baton's genesis.
     pub chain_id: String,
     /// The hash of the client's block 0.
@@ -53,7 +53,7 @@ pub struct Head {
 
 /// A handle to the records in the node's store.
 #[derive(Clone)]
-pub struct Records(Arc<dyn Backend>);
+pub(crate) struct Records(Arc<dyn Backend>);
 
 fn key(number: u64) -> Bytes {
     let mut key = vec![RECORD];
@@ -63,7 +63,7 @@ fn key(number: u64) -> Bytes {
 
 impl Records {
     #[must_use]
-    pub const fn new(store: Arc<dyn Backend>) -> Self {
+    pub(crate) const fn new(store: Arc<dyn Backend>) -> Self {
         Self(store)
     }
 
@@ -72,7 +72,7 @@ impl Records {
     /// # Errors
     ///
     /// Returns an error if the store cannot be read.
-    pub fn head(&self) -> Result<Option<Head>, StoreError> {
+    pub(crate) fn head(&self) -> Result<Option<Head>, StoreError> {
         let bytes = self.0.get(Family::KvMeta, HEAD)?;
         bytes.map(|bytes| tables::decode("the engine's position", &bytes)).transpose()
     }
@@ -82,7 +82,7 @@ impl Records {
     /// # Errors
     ///
     /// Returns an error if the store cannot be read.
-    pub fn get(&self, number: u64) -> Result<Option<Record>, StoreError> {
+    pub(crate) fn get(&self, number: u64) -> Result<Option<Record>, StoreError> {
         let bytes = self.0.get(Family::KvState, &key(number))?;
         bytes.map(|bytes| tables::decode("the record of a block", &bytes)).transpose()
     }
@@ -109,7 +109,7 @@ impl Records {
     /// Returns the store generation, a number that changes whenever the store is reopened. Reopening can lose
     /// recent writes, so values that were read in an earlier generation may no longer be in the store.
     #[must_use]
-    pub fn generation(&self) -> u64 {
+    pub(crate) fn generation(&self) -> u64 {
         self.0.generation()
     }
 
@@ -118,7 +118,12 @@ impl Records {
     /// # Errors
     ///
     /// Returns an error if the write fails or `generation` is no longer the store's generation.
-    pub fn put(&self, generation: u64, head: &Head, record: Option<&Record>) -> Result<(), StoreError> {
+    pub(crate) fn put(
+        &self,
+        generation: u64,
+        head: &Head,
+        record: Option<&Record>,
+    ) -> Result<(), StoreError> {
         let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
         if let Some(record) = record {
             batch.put(Family::KvState, key(head.number), tables::encode(record));

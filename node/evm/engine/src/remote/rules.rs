@@ -18,7 +18,7 @@ const OSAKA: &str = "P256VERIFY";
 
 /// The response to `eth_config` (EIP-7910).
 #[derive(Clone, Debug, Default, Deserialize)]
-pub struct Forks {
+pub(crate) struct Forks {
     current: Option<Fork>,
     #[serde(default)]
     next: Option<Fork>,
@@ -72,7 +72,10 @@ impl Remote {
 /// # Errors
 ///
 /// Returns `Err` if a request fails, and `Ok(Err(_))` if Baton does not support the client's rules.
-pub async fn read(eth: &Client, first: &ClientBlock) -> Result<Result<Chain, GenesisError>, CallError> {
+pub(crate) async fn read(
+    eth: &Client,
+    first: &ClientBlock,
+) -> Result<Result<Chain, GenesisError>, CallError> {
     let id: U64 = eth.call("eth_chainId", [(); 0]).await?;
     let forks = match eth.call::<Forks>("eth_config", [(); 0]).await {
         Ok(forks) => forks,

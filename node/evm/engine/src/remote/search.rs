@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 ///
 /// The limit is not reached in practice, because the `verdict` module predicts which transactions are
 /// invalid. Most of them are therefore removed before the search.
-pub const MAX_INVALID_TXS: usize = 16;
+pub(crate) const MAX_INVALID_TXS: usize = 16;
 
 /// The result of a search.
 #[derive(Debug, PartialEq, Eq)]

@@ -47,7 +47,7 @@ impl Secret {
 
     /// Returns a token issued at `now`, in Unix seconds.
     #[must_use]
-    pub fn token(&self, now: u64) -> String {
+    pub(crate) fn token(&self, now: u64) -> String {
         let claims = Claims { iat: now, exp: now.saturating_add(TOKEN_LIFETIME_SECS) };
         jsonwebtoken::encode(&Header::new(Algorithm::HS256), &claims, &EncodingKey::from_secret(&self.0))
             .expect("the key suits HS256, and the claims are numbers")

@@ -18,11 +18,11 @@ use crate::rules::tx::Refusal;
 use crate::state::tables::Account;
 
 /// Maximum number of uncertain transactions per block. Further ones are skipped.
-pub const MAX_UNCERTAIN_TXS: usize = 8;
+pub(crate) const MAX_UNCERTAIN_TXS: usize = 8;
 
 /// The predicted validity of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub(crate) enum Verdict {
     Runs,
     /// Validity depends on the effects of earlier transactions in the block.
     Doubtful,
@@ -32,7 +32,7 @@ pub enum Verdict {
 
 /// The state before a block.
 #[derive(Debug)]
-pub struct Before<'a> {
+pub(crate) struct Before<'a> {
     pub chain: &'a Chain,
     /// The parent's header.
     pub head: &'a Header,
@@ -52,7 +52,7 @@ struct Projected {
 impl Before<'_> {
     /// Returns a verdict for each transaction, in order.
     #[must_use]
-    pub fn judge(&self, txs: &[Result<Sent, Refusal>]) -> Vec<Verdict> {
+    pub(crate) fn judge(&self, txs: &[Result<Sent, Refusal>]) -> Vec<Verdict> {
         let mut accounts: HashMap<Address, Projected> = HashMap::new();
         let (mut gas, mut authorizes, mut uncertain) = (self.head.gas_limit, false, 0);
         let judge = |tx: &Result<Sent, Refusal>| {

@@ -180,13 +180,13 @@ impl Chain {
 
     /// Returns the hash of the rules with which the block `header` is executed.
     #[must_use]
-    pub fn rules_of(&self, header: &Header) -> B256 {
+    pub(crate) fn rules_of(&self, header: &Header) -> B256 {
         self.rules_at(header.number, header.timestamp)
     }
 
     /// Returns a hash of the chain id, the deposit contract address and the forks active at `time`.
     #[must_use]
-    pub fn rules_until(&self, time: u64) -> B256 {
+    pub(crate) fn rules_until(&self, time: u64) -> B256 {
         let config = &self.genesis.config;
         let forks = [
             config.prague_time,

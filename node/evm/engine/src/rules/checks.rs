@@ -36,7 +36,7 @@ pub fn check(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
 /// # Errors
 ///
 /// Returns an error for the first check that fails.
-pub fn check_without_code_limit(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
+pub(crate) fn check_without_code_limit(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
     let mut env = env_after(chain, head);
     env.cfg_env.limit_contract_initcode_size = Some(usize::MAX);
     check_in(chain, head, tx, &env, Prices::EvReth)

@@ -57,7 +57,7 @@ impl Batch {
 
     /// Returns the transaction's [terms](ev_tx::EvTx::terms).
     #[must_use]
-    pub const fn terms(&self) -> &TxEip1559 {
+    pub(crate) const fn terms(&self) -> &TxEip1559 {
         &self.terms
     }
 
@@ -72,7 +72,7 @@ impl Batch {
 
     /// Returns the transaction with its sender.
     #[must_use]
-    pub fn into_sent(self: Arc<Self>) -> Sent {
+    pub(crate) fn into_sent(self: Arc<Self>) -> Sent {
         let sender = self.sender;
         Recovered::new_unchecked(Envelope::Batch(self), sender)
     }

@@ -26,7 +26,7 @@ use super::tx::{self, Refusal};
 mod tests;
 
 /// The EIP-2718 type.
-pub const TYPE: u8 = 0x76;
+pub(crate) const TYPE: u8 = 0x76;
 
 /// The first byte of the message that a sponsor signs.
 const SPONSOR_DOMAIN: u8 = 0x78;
@@ -84,13 +84,13 @@ impl EvTx {
 
     /// Returns the maximum cost of the gas.
     #[must_use]
-    pub fn gas_cost(&self) -> U256 {
+    pub(crate) fn gas_cost(&self) -> U256 {
         U256::from(self.max_fee_per_gas) * U256::from(self.gas_limit)
     }
 
     /// Returns the init code, if the transaction creates a contract.
     #[must_use]
-    pub fn init_code(&self) -> Option<&Bytes> {
+    pub(crate) fn init_code(&self) -> Option<&Bytes> {
         self.calls.first().filter(|call| call.to.is_create()).map(|call| &call.input)
     }
 

@@ -26,16 +26,16 @@ pub(crate) const ADMIN_SLOT: U256 = U256::from_limbs([1, 0, 0, 0]);
 pub(crate) const PENDING_ADMIN_SLOT: U256 = U256::from_limbs([2, 0, 0, 0]);
 
 /// The lowest gas limit. It has room for a multisig's transaction of 4 kB at the highest price per byte.
-pub const MIN_GAS_LIMIT: u64 = 5_000_000;
+pub(crate) const MIN_GAS_LIMIT: u64 = 5_000_000;
 
 /// The highest gas limit.
-pub const MAX_GAS_LIMIT: u64 = 4_000_000_000;
+pub(crate) const MAX_GAS_LIMIT: u64 = 4_000_000_000;
 
 /// The highest minimum base fee, in wei.
-pub const MAX_MIN_BASE_FEE: u64 = 100_000_000_000_000;
+pub(crate) const MAX_MIN_BASE_FEE: u64 = 100_000_000_000_000;
 
 /// The highest price of a byte, in gas.
-pub const MAX_GAS_PER_BYTE: u64 = 1_000;
+pub(crate) const MAX_GAS_PER_BYTE: u64 = 1_000;
 
 /// The price of a byte at which the 21 000 gas of a transfer pay for the largest possible envelope.
 pub const DEFAULT_GAS_PER_BYTE: u64 = 100;
@@ -124,7 +124,7 @@ impl Parameters {
     /// Encodes parameters that are within their bounds: 4 bytes of gas limit, 6 of minimum base fee, 2 of gas per
     /// byte and 20 of recipient, all big-endian. Some clients refuse a header with more than 32 bytes of extra data.
     #[must_use]
-    pub fn encode(&self) -> B256 {
+    pub(crate) fn encode(&self) -> B256 {
         B256::from_slice(
             &[
                 &self.gas_limit.to_be_bytes()[4..],
@@ -138,7 +138,7 @@ impl Parameters {
 
     /// Decodes parameters. Returns `None` unless there are 32 bytes with values within their bounds.
     #[must_use]
-    pub fn decode(bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let word = B256::try_from(bytes).ok()?;
         let number = |bytes: &[u8]| bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte));
         let (gas_limit, min_base_fee, gas_per_byte) =

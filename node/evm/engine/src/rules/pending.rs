@@ -59,7 +59,7 @@ impl PendingTx {
     /// # Errors
     ///
     /// Returns an error if the sponsor's signature is invalid.
-    pub fn of_batch(raw: Tx, batch: Arc<Batch>) -> Result<Self, Refusal> {
+    pub(crate) fn of_batch(raw: Tx, batch: Arc<Batch>) -> Result<Self, Refusal> {
         let (sponsor, value, cost) = (batch.sponsor()?, batch.terms().value, batch.signed().tx.gas_cost());
         let tx = Self::new(raw, batch.into_sent());
         Ok(match sponsor.filter(|sponsor| *sponsor != tx.sender) {
@@ -76,7 +76,7 @@ impl PendingTx {
 
     /// Returns whether this transaction pays enough to replace `old`.
     #[must_use]
-    pub fn replaces(&self, old: &Self) -> bool {
+    pub(crate) fn replaces(&self, old: &Self) -> bool {
         let enough = |new: u128, old: u128| new > old && new >= old.saturating_mul(100 + PRICE_BUMP) / 100;
         enough(self.max_fee, old.max_fee) && enough(self.tip, old.tip)
     }

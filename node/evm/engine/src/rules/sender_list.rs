@@ -144,7 +144,8 @@ pub fn may_send(account: Address) -> Bytes {
 
 /// Returns the call that reads whether the mode is [`Mode::Allow`].
 #[must_use]
-pub fn is_allow_list() -> Bytes {
+#[cfg(test)]
+pub(crate) fn is_allow_list() -> Bytes {
     ISenderList::isAllowListCall {}.abi_encode().into()
 }
 

@@ -89,7 +89,7 @@ impl Senders {
 
     /// Calls `read` on each transaction, in parallel, and returns the results in input order.
     #[must_use]
-    pub fn read_all(&self, txs: &[&Tx]) -> Vec<Result<Sent, Refusal>> {
+    pub(crate) fn read_all(&self, txs: &[&Tx]) -> Vec<Result<Sent, Refusal>> {
         let read = |txs: &[&Tx]| txs.iter().map(|tx| self.read(&tx.0)).collect::<Vec<_>>();
         let share = txs.len().div_ceil(self.threads.max(1)).max(MIN_TXS_PER_THREAD);
         crate::workers::each(txs.chunks(share), read).into_iter().flatten().collect()

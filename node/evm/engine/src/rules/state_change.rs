@@ -117,7 +117,7 @@ impl StateChange {
 
     /// Returns the change as an element of `config.evolve.stateChanges`. Large numbers are strings.
     #[must_use]
-    pub fn to_json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         let mut change = json!({ "height": self.height });
         for (address, patch) in &self.effects.accounts {
             let account = &mut change["accounts"][address.to_string()];

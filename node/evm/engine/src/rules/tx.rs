@@ -10,7 +10,7 @@ use secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
 use secp256k1::{Message, SECP256K1};
 
 /// Maximum size of a transaction submitted by a user.
-pub const MAX_TX_BYTES: usize = 128 * 1024;
+pub(crate) const MAX_TX_BYTES: usize = 128 * 1024;
 
 /// Returns the highest gas limit of a transaction. With EIP-8037, gas above Osaka's cap pays for new state.
 pub(crate) fn max_gas_limit(cfg: &CfgEnv) -> u64 {

@@ -27,12 +27,12 @@ impl DBErrorMarker for ReadError {}
 ///
 /// The EVM wraps database errors in its own types, so callers use this handle to get the original error.
 #[derive(Clone, Debug, Default)]
-pub struct Failure(Rc<RefCell<Option<StoreError>>>);
+pub(crate) struct Failure(Rc<RefCell<Option<StoreError>>>);
 
 impl Failure {
     /// Takes the recorded error, if any.
     #[must_use]
-    pub fn take(&self) -> Option<StoreError> {
+    pub(crate) fn take(&self) -> Option<StoreError> {
         self.0.borrow_mut().take()
     }
 }
@@ -59,7 +59,7 @@ impl<'a> StateAt<'a> {
     /// Creates a view of the current state. Only the task that writes the state may use this view. For any
     /// other task, the state could change between two reads.
     #[must_use]
-    pub fn now(backend: &'a dyn Backend) -> Self {
+    pub(crate) fn now(backend: &'a dyn Backend) -> Self {
         Self {
             backend,
             number: None,
@@ -93,7 +93,7 @@ impl<'a> StateAt<'a> {
 
     /// Returns a handle to the first store error.
     #[must_use]
-    pub fn failure(&self) -> Failure {
+    pub(crate) fn failure(&self) -> Failure {
         self.failure.clone()
     }
 

@@ -70,7 +70,7 @@ impl Key {
 /// Returns the key of a trie node in `Family::KvTree`. `owner` is the account whose storage trie holds the
 /// node, or `None` for a node of the account trie.
 #[must_use]
-pub fn node_key(owner: Option<Address>, path: &Nibbles) -> Bytes {
+pub(crate) fn node_key(owner: Option<Address>, path: &Nibbles) -> Bytes {
     let mut key = Vec::with_capacity(owner.map_or(1, |owner| 1 + owner.len()) + path.len());
     match owner {
         None => key.push(b'a'),
@@ -128,7 +128,7 @@ impl Account {
 
     /// Converts the account to Ethereum's standard trie representation.
     #[must_use]
-    pub const fn in_trie(&self) -> TrieAccount {
+    pub(crate) const fn in_trie(&self) -> TrieAccount {
         TrieAccount::new(self.nonce, self.balance, self.storage_root, self.code_hash)
     }
 
@@ -137,7 +137,7 @@ impl Account {
     /// # Errors
     ///
     /// Returns an error if the record is malformed.
-    pub fn read(bytes: &[u8]) -> Result<Option<Self>, StoreError> {
+    pub(crate) fn read(bytes: &[u8]) -> Result<Option<Self>, StoreError> {
         if bytes.is_empty() {
             return Ok(None);
         }
@@ -157,7 +157,7 @@ impl Account {
 
     /// Encodes the account for storage, omitting the hashes of empty storage and empty code.
     #[must_use]
-    pub fn bytes(&self) -> Bytes {
+    pub(crate) fn bytes(&self) -> Bytes {
         let hash = |hash: B256, empty: B256| {
             if hash == empty {
                 Default::default()
@@ -184,7 +184,7 @@ struct SlimAccount {
 
 /// Encodes a slot value without leading zeros. Zero becomes an empty byte string.
 #[must_use]
-pub fn slot_bytes(value: U256) -> Bytes {
+pub(crate) fn slot_bytes(value: U256) -> Bytes {
     Bytes::from(value.to_be_bytes_trimmed_vec())
 }
 
@@ -193,7 +193,7 @@ pub fn slot_bytes(value: U256) -> Bytes {
 /// # Errors
 ///
 /// Returns an error if the input is longer than 32 bytes.
-pub fn read_slot(bytes: &[u8]) -> Result<U256, StoreError> {
+pub(crate) fn read_slot(bytes: &[u8]) -> Result<U256, StoreError> {
     U256::try_from_be_slice(bytes).ok_or_else(|| damaged("a storage slot", &"it is too long"))
 }
 

@@ -16,7 +16,7 @@ mod tests;
 mod update;
 
 /// Source of the stored nodes of one trie.
-pub trait Nodes {
+pub(crate) trait Nodes {
     /// Returns the encoded node at `path`, if any.
     ///
     /// # Errors
@@ -37,7 +37,7 @@ pub trait Nodes {
 
 /// Updates to the stored nodes. Apply the removals before the writes.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Changes {
+pub(crate) struct Changes {
     /// Paths of the nodes to delete.
     pub removed: Vec<Nibbles>,
     /// Paths and encodings of the nodes to write.
@@ -46,7 +46,7 @@ pub struct Changes {
 
 /// A lazily loaded trie.
 #[derive(Debug)]
-pub struct Trie {
+pub(crate) struct Trie {
     root: Link,
     removed: Vec<Nibbles>,
 }
@@ -133,7 +133,7 @@ impl Node {
 impl Trie {
     /// Opens the trie with the given root.
     #[must_use]
-    pub fn new(root: B256) -> Self {
+    pub(crate) fn new(root: B256) -> Self {
         let root = if root == EMPTY_ROOT_HASH {
             Link { reference: Some(RlpNode::word_rlp(&root)), node: Some(Node::Empty), used: false }
         } else {
@@ -147,7 +147,7 @@ impl Trie {
     /// # Errors
     ///
     /// Returns an error if a node cannot be read or is corrupt.
-    pub fn set(&mut self, nodes: &dyn Nodes, key: B256, value: Vec<u8>) -> Result<(), StoreError> {
+    pub(crate) fn set(&mut self, nodes: &dyn Nodes, key: B256, value: Vec<u8>) -> Result<(), StoreError> {
         set(&mut self.root, nodes, &Nibbles::default(), &Nibbles::unpack(key), value)
     }
 
@@ -156,7 +156,7 @@ impl Trie {
     /// # Errors
     ///
     /// Returns an error if a node cannot be read or is corrupt.
-    pub fn remove(&mut self, nodes: &dyn Nodes, key: B256) -> Result<(), StoreError> {
+    pub(crate) fn remove(&mut self, nodes: &dyn Nodes, key: B256) -> Result<(), StoreError> {
         let key = Nibbles::unpack(key);
         remove(&mut self.root, nodes, &mut self.removed, &Nibbles::default(), &key).map(drop)
     }
@@ -167,7 +167,7 @@ impl Trie {
     /// # Errors
     ///
     /// Returns an error if a node cannot be read or is corrupt.
-    pub fn prove(&mut self, nodes: &dyn Nodes, key: B256) -> Result<Vec<Bytes>, StoreError> {
+    pub(crate) fn prove(&mut self, nodes: &dyn Nodes, key: B256) -> Result<Vec<Bytes>, StoreError> {
         self.lookup(nodes, key).map(|(proof, _)| proof)
     }
 
@@ -214,7 +214,7 @@ impl Trie {
 
     /// Hashes the changed nodes. Returns the new root, and the `Changes` that the caller must write to the
     /// store. Loaded nodes stay in memory.
-    pub fn commit(&mut self) -> (B256, Changes) {
+    pub(crate) fn commit(&mut self) -> (B256, Changes) {
         let mut changes = Changes { removed: std::mem::take(&mut self.removed), written: vec![] };
         let root = commit(&mut self.root, &mut changes, &Nibbles::default());
         (root.as_hash().unwrap_or_else(|| keccak256(&root)), changes)
@@ -222,7 +222,7 @@ impl Trie {
 
     /// Evicts the nodes deeper than `depth` from memory. Visits only subtrees that were accessed since the
     /// last call. All changes must have been committed.
-    pub fn forget_below(&mut self, depth: usize) {
+    pub(crate) fn forget_below(&mut self, depth: usize) {
         forget_below(&mut self.root, depth);
     }
 }

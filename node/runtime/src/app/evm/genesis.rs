@@ -4,7 +4,6 @@ use std::ops::Bound;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
-use baton_actors::signing::signer::files::{Overwrite, write_private};
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_base::logging::note;
@@ -14,6 +13,7 @@ use baton_evm_engine::rules::fees::units::{GWEI, format_fee};
 use baton_evm_engine::state::records;
 use baton_evm_engine::{Chain, GenesisError};
 use baton_messages::text::decode;
+use baton_ports::signer::files::{Overwrite, write_private};
 use baton_storage::{Backend, Direction, Family};
 use tracing::{info, warn};
 

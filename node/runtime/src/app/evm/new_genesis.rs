@@ -7,7 +7,6 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
-use baton_actors::signing::signer::files::read_public;
 use baton_base::exit::ExitError;
 use baton_base::logging::note;
 use baton_evm_engine::rules::chain::{Dumps, ImportedAccounts};
@@ -17,6 +16,7 @@ use baton_evm_engine::rules::genesis::standard::{self, Contract};
 use baton_evm_engine::rules::genesis::{self, Fund};
 use baton_messages::text::{decode, decode_lossy};
 use baton_messages::types::Hash;
+use baton_ports::signer::files::read_public;
 use flate2::read::GzDecoder;
 use serde_json::{Map, Value, json};
 

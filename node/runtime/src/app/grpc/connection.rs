@@ -22,7 +22,7 @@ use tonic::{Code, Request};
 /// Timeout for connecting.
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 /// Maximum response size, in bytes. A response with pending transactions has a separate, higher limit.
-pub const LONGEST_ANSWER: usize = 4 << 20;
+pub(crate) const LONGEST_ANSWER: usize = 4 << 20;
 /// Maximum number of bytes quoted from an engine's error message.
 const MAX_REASON_BYTES: usize = 500;
 
@@ -87,7 +87,7 @@ impl FromStr for Address {
 
 /// The reason why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CallError {
+pub(crate) enum CallError {
     /// The connection could not be established.
     #[error("cannot connect to the engine at {address}: {reason}")]
     NoConnection {
@@ -126,7 +126,7 @@ pub enum CallError {
 impl CallError {
     /// Returns the gRPC status code if the engine replied.
     #[must_use]
-    pub const fn code(&self) -> Option<Code> {
+    pub(crate) const fn code(&self) -> Option<Code> {
         match self {
             Self::Refused { code, .. } => Some(*code),
             Self::NoConnection { .. } | Self::Late { .. } | Self::Lost { .. } => None,
@@ -135,14 +135,14 @@ impl CallError {
 
     /// Returns whether the engine does not implement the method.
     #[must_use]
-    pub fn is_unimplemented(&self) -> bool {
+    pub(crate) fn is_unimplemented(&self) -> bool {
         self.code() == Some(Code::Unimplemented)
     }
 }
 
 /// A connection to an engine.
 #[derive(Clone, Debug)]
-pub struct Connection {
+pub(crate) struct Connection {
     address: Address,
     channel: Channel,
     /// Timeout of one call.
@@ -180,7 +180,7 @@ impl Connection {
     /// # Errors
     ///
     /// Returns `NoConnection` if connecting fails or times out.
-    pub async fn open(address: &Address, within: Duration) -> Result<Self, CallError> {
+    pub(crate) async fn open(address: &Address, within: Duration) -> Result<Self, CallError> {
         let connect = async {
             match address {
                 Address::Tcp { host, port } => {
@@ -210,7 +210,12 @@ impl Connection {
     ///
     /// Returns `Late` on a timeout, `Lost` if the connection breaks or the reply is not gRPC, and `Refused` if the
     /// engine replies with an error or with HTTP status 404.
-    pub async fn call<Q, A>(&self, path: &'static str, request: Q, longest: usize) -> Result<A, CallError>
+    pub(crate) async fn call<Q, A>(
+        &self,
+        path: &'static str,
+        request: Q,
+        longest: usize,
+    ) -> Result<A, CallError>
     where
         Q: Message + 'static,
         A: Message + Default + 'static,

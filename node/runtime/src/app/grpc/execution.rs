@@ -35,7 +35,7 @@ const LONGEST_ROOT: usize = 1 << 20;
 
 /// Settings of the connection to the engine.
 #[derive(Clone, Debug)]
-pub struct Config {
+pub(crate) struct Config {
     /// The engine's listen address.
     pub address: Address,
     /// Timeout of one call.
@@ -61,7 +61,7 @@ pub(super) struct Session {
 }
 
 /// The adapter for an external gRPC engine.
-pub struct Remote {
+pub(crate) struct Remote {
     pub(super) config: Config,
     pub(super) records: Records,
     /// Whether the records of pruned blocks are deleted. Otherwise they verify an engine that was restored from a
@@ -109,7 +109,7 @@ pub(super) fn root(bytes: bytes::Bytes) -> Result<StateRoot, EngineError> {
 impl Remote {
     /// Creates the adapter. It connects on the first request.
     #[must_use]
-    pub fn new(config: Config, store: Arc<dyn Backend>) -> Self {
+    pub(crate) fn new(config: Config, store: Arc<dyn Backend>) -> Self {
         Self {
             config,
             records: Records::new(store),

@@ -23,7 +23,7 @@ const DELETION_STEP_BLOCKS: u64 = 256;
 
 /// The last recorded position of the engine.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Head {
+pub(crate) struct Head {
     #[prost(string, tag = "1")]
     pub chain_id: String,
     /// The state root before the first block.
@@ -45,7 +45,7 @@ pub struct Head {
 
 /// The record of an executed block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Executed {
+pub(crate) struct Executed {
     /// The block's header hash.
     pub block: Hash,
     /// The hash of the state root after the block. The root is hashed because it may have any length.
@@ -57,20 +57,20 @@ pub struct Executed {
 impl Executed {
     /// Creates the record of a block and its resulting state root.
     #[must_use]
-    pub fn of(block: Hash, root: &StateRoot, next_proposer: Option<Hash>) -> Self {
+    pub(crate) fn of(block: Hash, root: &StateRoot, next_proposer: Option<Hash>) -> Self {
         Self { block, root: Hash::of(&root.0), next_proposer }
     }
 
     /// Returns whether `root` is the recorded state root.
     #[must_use]
-    pub fn has_root(&self, root: &StateRoot) -> bool {
+    pub(crate) fn has_root(&self, root: &StateRoot) -> bool {
         self.root == Hash::of(&root.0)
     }
 }
 
 /// A request that was sent to the engine, which may or may not have executed it.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Sent {
+pub(crate) struct Sent {
     /// The header hash of the block.
     #[prost(bytes = "bytes", tag = "1")]
     pub block: Bytes,
@@ -80,7 +80,7 @@ pub struct Sent {
 
 /// The records in a node's store.
 #[derive(Clone)]
-pub struct Records(Arc<dyn Backend>);
+pub(crate) struct Records(Arc<dyn Backend>);
 
 fn executed_key(height: Height) -> Bytes {
     [&[EXECUTED][..], &height.0.to_be_bytes()].concat().into()
@@ -96,14 +96,14 @@ fn damaged(what: &str) -> StoreError {
 
 impl Records {
     #[must_use]
-    pub const fn new(store: Arc<dyn Backend>) -> Self {
+    pub(crate) const fn new(store: Arc<dyn Backend>) -> Self {
         Self(store)
     }
 
     /// Returns the store's generation, which changes whenever the store is reopened. Reopening may lose
     /// recent writes, so a value read in an earlier generation may no longer be in the store.
     #[must_use]
-    pub fn generation(&self) -> u64 {
+    pub(crate) fn generation(&self) -> u64 {
         self.0.generation()
     }
 
@@ -112,7 +112,7 @@ impl Records {
     /// # Errors
     ///
     /// Returns an error if the record is unreadable or damaged.
-    pub fn head(&self) -> Result<Option<Head>, StoreError> {
+    pub(crate) fn head(&self) -> Result<Option<Head>, StoreError> {
         let bytes = self.0.get(Family::KvMeta, HEAD)?;
         bytes.map(|bytes| Head::decode(bytes).map_err(|_| damaged("the engine's position"))).transpose()
     }
@@ -122,7 +122,7 @@ impl Records {
     /// # Errors
     ///
     /// Returns an error if the record is unreadable or damaged.
-    pub fn executed(&self, height: Height) -> Result<Option<Executed>, StoreError> {
+    pub(crate) fn executed(&self, height: Height) -> Result<Option<Executed>, StoreError> {
         let Some(bytes) = self.0.get(Family::KvState, &executed_key(height))? else { return Ok(None) };
         let (block, root, next_proposer) = match bytes.as_chunks() {
             (&[block, root], []) => (block, root, None),
@@ -137,7 +137,7 @@ impl Records {
     /// # Errors
     ///
     /// Returns an error if the record is unreadable or damaged.
-    pub fn sent(&self, height: Height) -> Result<Option<Sent>, StoreError> {
+    pub(crate) fn sent(&self, height: Height) -> Result<Option<Sent>, StoreError> {
         let bytes = self.0.get(Family::KvState, &sent_key(height))?;
         bytes.map(|bytes| Sent::decode(bytes).map_err(|_| damaged("a request to the engine"))).transpose()
     }
@@ -148,7 +148,12 @@ impl Records {
     ///
     /// Returns an error if the write fails or the store has been reopened since `generation`. Nothing is
     /// written in either case.
-    pub fn put(&self, generation: u64, head: &Head, executed: Option<Executed>) -> Result<(), StoreError> {
+    pub(crate) fn put(
+        &self,
+        generation: u64,
+        head: &Head,
+        executed: Option<Executed>,
+    ) -> Result<(), StoreError> {
         let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
         if let Some(Executed { block, root, next_proposer }) = executed {
             let bytes: Vec<u8> =
@@ -178,7 +183,7 @@ impl Records {
     ///
     /// Returns an error if the write fails or the store has been reopened since `generation`. Nothing is
     /// written in either case.
-    pub fn put_sent(&self, generation: u64, height: Height, sent: &Sent) -> Result<(), StoreError> {
+    pub(crate) fn put_sent(&self, generation: u64, height: Height, sent: &Sent) -> Result<(), StoreError> {
         let mut batch = Batch { only_in: Some(generation), ..Batch::default() };
         batch.put(Family::KvState, sent_key(height), sent.encode_to_vec());
         if let Some(older) = height.0.checked_sub(2) {

@@ -31,7 +31,7 @@ const UNSUPPORTED: [(&str, &str); 6] = [
 
 /// A problem in a kubeconfig file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum KubeconfigError {
+pub(crate) enum KubeconfigError {
     /// The parser's message is omitted, because it may quote a token.
     #[error("invalid YAML or JSON in line {0}")]
     Syntax(usize),

@@ -1,6 +1,5 @@
 //! What a takeover learns from the archive's head, because neither blocks nor a pruned DA node show it.
 
-use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network;
 use baton_actors::retention::archive::{Error, Head};
@@ -10,6 +9,7 @@ use baton_messages::command::{Command, Lane, Submitted};
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::roster::Roster;
 use baton_messages::types::{DaHeight, Hash, Height};
+use baton_ports::da::DaLayer;
 use baton_storage::{Reader, RestorePoint, Store, StoreError};
 
 use crate::archive;

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_reader::DaReader;
 use baton_actors::availability::{da_network, da_tail};
@@ -19,6 +18,7 @@ use baton_messages::engine::{FilterStatus, FilterTxs};
 use baton_messages::epoch::Epochs;
 use baton_messages::forced::{ForcedTx, OWED_BYTES};
 use baton_messages::types::{DaHeight, Height, Tx};
+use baton_ports::da::DaLayer;
 use baton_storage::{Reader, Store};
 use futures::StreamExt;
 use tokio::sync::watch;

@@ -5,14 +5,14 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use baton_actors::availability::da::DaLayer;
 use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network::may_move;
-use baton_actors::signing::signer::files::{Overwrite, read_public, write_private};
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_messages::da_network::MAX_NETWORK_ID_BYTES;
 use baton_messages::genesis::Genesis;
+use baton_ports::da::DaLayer;
+use baton_ports::signer::files::{Overwrite, read_public, write_private};
 use futures::future::join_all;
 use tokio::time::timeout;
 

@@ -9,7 +9,7 @@ use super::GuardError;
 
 /// A header's place in its chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HeaderId {
+pub(crate) struct HeaderId {
     pub height: Height,
     pub hash: Hash,
     pub parent: Option<Hash>,
@@ -50,7 +50,7 @@ impl History {
 
     /// Returns the highest height that may have been signed.
     #[must_use]
-    pub fn highest(&self) -> Height {
+    pub(crate) fn highest(&self) -> Height {
         self.signed.last_key_value().map_or(self.floor, |(height, _)| self.floor.max(*height))
     }
 

@@ -1,6 +1,6 @@
-use baton_actors::signing::signer::key::{FileKey, Key};
 use baton_messages::chain::{DaHeaderEnvelope, Data, Header, Metadata, SignedData, SignedHeader, Signer};
 use baton_messages::types::Tx;
+use baton_ports::key::{FileKey, Key};
 use bytes::Bytes;
 use futures::stream;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use baton_actors::signing::signer::files::{self, FileError};
 use baton_base::exit::ExitError;
 use baton_base::logging::note;
+use baton_ports::signer::files::{self, FileError};
 use baton_runtime::keys::layout;
 use serde::{Deserialize, Serialize};
 

@@ -221,10 +221,8 @@ impl Run<'_> {
             if entry.source == Source::File {
                 let copy = self.out.join("retired").join(&address);
                 for (directory, name) in [(&entry.directory, layout::KEY_FILE), (&self.chain(), PASSPHRASE)] {
-                    let bytes = baton_actors::signing::signer::files::read_private(
-                        &directory.join(name),
-                        layout::MAX_BYTES,
-                    );
+                    let bytes =
+                        baton_ports::signer::files::read_private(&directory.join(name), layout::MAX_BYTES);
                     layout::write(&copy.join(name), &bytes.map_err(KeysError::from)?)?;
                 }
                 note(&format!("  kept the old key in {}, for `baton da repost`", copy.display()));

@@ -1,6 +1,7 @@
 //! Tests of calls: replies, concurrency limits, timeouts and connection failures.
 
 use super::*;
+use crate::cluster::limits::ClassLimits;
 
 fn short() -> Duration {
     Duration::from_millis(100)

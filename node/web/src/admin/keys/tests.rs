@@ -1,5 +1,6 @@
 //! Tests the rule for starting a rotation, and the forms of the status.
 
+use super::majority::Unable;
 use baton_messages::chain::Signer;
 use baton_messages::signer::SignerView;
 
@@ -110,7 +111,7 @@ fn the_cluster_status_shows_proposer_and_failing_keys() {
     };
     let node =
         NodeStatus { signer: Some(SignerView { keys: vec![key], ..SignerView::default() }), ..node_status() };
-    let page = show::page(&Status { signing: Some(signing(OLD)), ..status("n1", &node) });
+    let page = show::bare_page(&Status { signing: Some(signing(OLD)), ..status("n1", &node) });
     assert!(page.contains("\nproposer aa   signed up to 8 of 9\n"), "{page}");
     assert!(page.contains("n1 cannot sign for bb, which is not needed now: sealed"), "{page}");
 }

@@ -16,7 +16,7 @@ pub const NO_QUORUM: &str = "no quorum";
 
 /// A reason why a node is not ready.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unready {
+pub(crate) enum Unready {
     /// The store failed.
     #[error("storage error: {0}")]
     Storage(String),
@@ -78,7 +78,7 @@ pub enum Unready {
 
 /// A reason why clients must not treat a node as the leader.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotLeading {
+pub(crate) enum NotLeading {
     /// This node is a full or light node.
     #[error("this node follows the chain and is not a member of the cluster")]
     Follows,

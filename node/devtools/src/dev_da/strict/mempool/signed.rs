@@ -23,7 +23,7 @@ const FEE_LIMIT_EXCEEDED: u32 = 2;
 
 /// A transaction without its blobs.
 #[derive(Clone, Serialize)]
-pub struct Record {
+pub(crate) struct Record {
     #[serde(skip)]
     hash: Hash,
     signer: String,
@@ -36,7 +36,7 @@ pub struct Record {
 }
 
 #[derive(Default)]
-pub struct Ledger {
+pub(crate) struct Ledger {
     sequences: BTreeMap<String, u64>,
     /// The remaining utia of each grant, by granter and grantee.
     grants: BTreeMap<(String, String), u64>,
@@ -50,11 +50,11 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    pub fn grant(&self, granter: &str, grantee: &str) -> Option<u64> {
+    pub(crate) fn grant(&self, granter: &str, grantee: &str) -> Option<u64> {
         self.grants.get(&(granter.to_owned(), grantee.to_owned())).copied()
     }
 
-    pub fn committed(&self) -> Vec<&Record> {
+    pub(crate) fn committed(&self) -> Vec<&Record> {
         self.outcomes.iter().map(|(record, _)| record).filter(|record| record.height > 0).collect()
     }
 
@@ -78,7 +78,7 @@ impl Ledger {
 }
 
 impl Mempool {
-    pub fn account(&self, address: &str) -> Option<BaseAccount> {
+    pub(crate) fn account(&self, address: &str) -> Option<BaseAccount> {
         let [first, second, third, ..] = Hash::of(address.as_bytes()).0;
         (self.initial_utia > 0 || self.balances.contains_key(address)).then(|| BaseAccount {
             account_number: u32::from_le_bytes([first, second, third, 0]).into(),
@@ -87,7 +87,12 @@ impl Mempool {
     }
 
     /// Sets or revokes a grant. As in the SDK, a grant creates the grantee's account.
-    pub fn set_grant(&mut self, granter: String, grantee: String, utia: Option<u64>) -> Result<(), String> {
+    pub(crate) fn set_grant(
+        &mut self,
+        granter: String,
+        grantee: String,
+        utia: Option<u64>,
+    ) -> Result<(), String> {
         address::check(&granter)?;
         let pair = (granter, grantee);
         self.ledger.grants.remove(&pair);
@@ -100,7 +105,7 @@ impl Mempool {
         Ok(())
     }
 
-    pub fn status(&self, hash: Hash) -> TxStatusResponse {
+    pub(crate) fn status(&self, hash: Hash) -> TxStatusResponse {
         if self.has(hash) {
             return status("PENDING");
         }
@@ -108,12 +113,12 @@ impl Mempool {
         outcome.map_or_else(|| status("UNKNOWN"), |(_, status)| status.clone())
     }
 
-    pub fn has(&self, hash: Hash) -> bool {
+    pub(crate) fn has(&self, hash: Hash) -> bool {
         self.waiting().any(|record| record.hash == hash)
     }
 
     /// Admits a transaction of `bytes` bytes while the chain is at `height`.
-    pub fn admit_signed(&mut self, tx: &Decoded, bytes: usize, height: u64) -> Result<(), TxResponse> {
+    pub(crate) fn admit_signed(&mut self, tx: &Decoded, bytes: usize, height: u64) -> Result<(), TxResponse> {
         let terms = &tx.terms;
         let record = Record {
             hash: tx.hash,
@@ -161,7 +166,7 @@ impl Mempool {
     }
 
     /// Removes the signed transactions that are evicted, or that are invalid in the block at `height`.
-    pub fn recheck(&mut self, height: u64) {
+    pub(crate) fn recheck(&mut self, height: u64) {
         for tx in std::mem::take(&mut self.pending) {
             if let Origin::Client(record) = &tx.origin {
                 if self.ledger.evictions > 0 || tx.age_blocks >= TTL_BLOCKS {
@@ -218,7 +223,7 @@ impl Mempool {
         Ok(account)
     }
 
-    pub fn waiting(&self) -> impl Iterator<Item = &Record> {
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = &Record> {
         self.pending.iter().filter_map(|tx| match &tx.origin {
             Origin::Client(record) => Some(record),
             Origin::Node(_) => None,
@@ -227,7 +232,7 @@ impl Mempool {
 }
 
 /// Returns a refusal of the codespace `sdk`.
-pub fn refusal(code: u32, log: impl Into<Vec<u8>>) -> TxResponse {
+pub(crate) fn refusal(code: u32, log: impl Into<Vec<u8>>) -> TxResponse {
     TxResponse { codespace: "sdk".to_owned(), code, raw_log: log.into() }
 }
 

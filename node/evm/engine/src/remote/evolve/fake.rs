@@ -15,14 +15,14 @@ use axum::{Json, Router};
 use baton_messages::sync::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 
-pub const CHAIN_ID: u64 = 714;
-pub const GAS_LIMIT: u64 = 30_000_000;
+pub(crate) const CHAIN_ID: u64 = 714;
+pub(crate) const GAS_LIMIT: u64 = 30_000_000;
 
 type Answer = Result<Value, (i64, &'static str)>;
 
 /// The fake's chain and its scripted behaviour.
 #[derive(Default)]
-pub struct Chain {
+pub(crate) struct Chain {
     /// Transactions that fail a whole payload.
     pub fatal: HashSet<Raw>,
     /// Transactions that the builder omits.
@@ -56,11 +56,11 @@ pub struct Chain {
 
 /// A handle to a running fake.
 #[derive(Clone, Default)]
-pub struct EvReth(Arc<Mutex<Chain>>);
+pub(crate) struct EvReth(Arc<Mutex<Chain>>);
 
 impl EvReth {
     /// Starts a fake and returns it with its URL.
-    pub async fn start() -> (Self, String) {
+    pub(crate) async fn start() -> (Self, String) {
         let fake = Self::default();
         let first =
             Header { gas_limit: GAS_LIMIT, timestamp: 100, base_fee_per_gas: Some(7), ..Header::default() };
@@ -72,7 +72,7 @@ impl EvReth {
         (fake, url)
     }
 
-    pub fn chain(&self) -> MutexGuard<'_, Chain> {
+    pub(crate) fn chain(&self) -> MutexGuard<'_, Chain> {
         self.0.lock()
     }
 }
@@ -96,7 +96,7 @@ fn read<T: serde::de::DeserializeOwned>(value: &Value) -> T {
 
 impl Chain {
     /// Returns the hash and the transactions of the head block.
-    pub fn head(&self) -> (B256, Vec<Raw>) {
+    pub(crate) fn head(&self) -> (B256, Vec<Raw>) {
         let (header, txs) = self.blocks.last().unwrap();
         (header.hash_slow(), txs.clone())
     }

@@ -36,7 +36,7 @@ impl Chain {
 
     /// Returns the change with which block `number` begins.
     #[must_use]
-    pub fn state_change_at(&self, number: u64) -> Option<&StateChange> {
+    pub(crate) fn state_change_at(&self, number: u64) -> Option<&StateChange> {
         self.state_changes().iter().find(|change| change.height() == number)
     }
 

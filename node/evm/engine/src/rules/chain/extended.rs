@@ -49,7 +49,7 @@ impl Chain {
 
     /// Returns the extensions, unless block `number` follows Ethereum's rules alone.
     #[must_use]
-    pub fn extensions_at(&self, number: u64) -> Option<&Arc<Extensions>> {
+    pub(crate) fn extensions_at(&self, number: u64) -> Option<&Arc<Extensions>> {
         self.extensions().filter(|extensions| extensions.from <= number)
     }
 
@@ -92,7 +92,7 @@ impl Chain {
 
     /// Returns the rules by which the embedded EVM decodes this chain's transactions.
     #[must_use]
-    pub const fn tx_rules(&self) -> Rules {
+    pub(crate) const fn tx_rules(&self) -> Rules {
         if self.extensions.is_some() { Rules::Extended } else { Rules::Ethereum }
     }
 
@@ -111,7 +111,7 @@ impl Chain {
 
     /// Returns the parameters of EIP-1559 that determine the base fee of block `number`.
     #[must_use]
-    pub fn base_fee_params(&self, number: u64) -> BaseFeeParams {
+    pub(crate) fn base_fee_params(&self, number: u64) -> BaseFeeParams {
         let params = self.extensions().and_then(|extensions| active(&extensions.base_fee_params, number));
         params.copied().unwrap_or(BaseFeeParams::ethereum())
     }

@@ -32,7 +32,7 @@ pub struct Scheduled<T> {
 
 /// Returns the value of a rule, if the rule applies to block `number`.
 #[must_use]
-pub fn active<T>(rule: &Option<Scheduled<T>>, number: u64) -> Option<&T> {
+pub(crate) fn active<T>(rule: &Option<Scheduled<T>>, number: u64) -> Option<&T> {
     rule.as_ref().filter(|rule| rule.from <= number).map(|rule| &rule.value)
 }
 
@@ -142,7 +142,7 @@ impl Extensions {
     /// Returns whether a transaction of `sender` may create a contract in block `number`, unless that block has
     /// `deployAllowlistAdmin`: the state then decides.
     #[must_use]
-    pub fn may_deploy(&self, sender: Address, number: u64) -> bool {
+    pub(crate) fn may_deploy(&self, sender: Address, number: u64) -> bool {
         active(&self.deploy_allowlist, number).is_none_or(|list| list.binary_search(&sender).is_ok())
     }
 
@@ -163,7 +163,7 @@ impl Extensions {
 
     /// Returns whether `strictPrecompiles` applies to block `number`.
     #[must_use]
-    pub fn is_strict(&self, number: u64) -> bool {
+    pub(crate) fn is_strict(&self, number: u64) -> bool {
         active(&self.strict_precompiles, number).is_some()
     }
 }

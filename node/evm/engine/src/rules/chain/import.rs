@@ -26,7 +26,7 @@ impl ImportedAccounts {
     ///
     /// Returns an error if the file is not JSON, an address or account is malformed, or an account lacks the storage or
     /// code that its hashes announce.
-    pub fn read(text: &str) -> Result<Self, GenesisError> {
+    pub(crate) fn read(text: &str) -> Result<Self, GenesisError> {
         let (mut root, mut ignored) = (Field::root(text)?, vec![]);
         let nested = match root.any_case("alloc", Field::object)? {
             Some(alloc) => Some(alloc),

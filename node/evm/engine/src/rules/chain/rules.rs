@@ -16,7 +16,7 @@ fn recorded_name(rule: &Rule) -> String {
 impl Chain {
     /// Returns the rules under `config.evolve`.
     #[must_use]
-    pub fn extension_rules(&self) -> Vec<Rule> {
+    pub(crate) fn extension_rules(&self) -> Vec<Rule> {
         let Some(extensions) = self.extensions() else { return vec![] };
         extensions
             .rules()
@@ -31,7 +31,7 @@ impl Chain {
 
     /// Describes an extension that applies to block `number` either here or under the `cluster`'s rules, but not both.
     #[must_use]
-    pub fn extension_conflict(&self, cluster: &Rules, number: u64) -> Option<String> {
+    pub(crate) fn extension_conflict(&self, cluster: &Rules, number: u64) -> Option<String> {
         // An engine of another kind records no schedule.
         if cluster.forks.is_empty() {
             return None;

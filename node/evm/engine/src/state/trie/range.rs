@@ -12,7 +12,7 @@ impl Trie {
     /// # Errors
     ///
     /// Returns an error if a node cannot be read or is corrupt.
-    pub fn range(
+    pub(crate) fn range(
         &mut self,
         nodes: &dyn Nodes,
         start: B256,

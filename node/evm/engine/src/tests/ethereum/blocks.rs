@@ -72,7 +72,7 @@ impl Parts {
     }
 }
 
-pub fn run(text: &str, report: &mut Report<'_>) {
+pub(crate) fn run(text: &str, report: &mut Report<'_>) {
     let tests: BTreeMap<String, Test> = serde_json::from_str(text).unwrap();
     for (name, test) in &tests {
         if test.config.of(&test.network).is_some() {

@@ -26,19 +26,19 @@ const FORKS: [&str; 8] = ["Cancun", "Prague", "Osaka", "BPO1", "BPO2", "BPO3", "
 const AMSTERDAM: &str = "Amsterdam";
 
 /// Skip reason for tests with blob transactions, which the engine rejects during decoding.
-pub const BLOBS: &str = "blob transactions, which a chain of Baton refuses";
+pub(crate) const BLOBS: &str = "blob transactions, which a chain of Baton refuses";
 
 /// Skip reason for tests whose genesis has a storage-only account: one with storage, but without code or a
 /// nonce.
-pub const ONLY_STORAGE: &str = "accounts with storage alone, which a genesis may not have";
+pub(crate) const ONLY_STORAGE: &str = "accounts with storage alone, which a genesis may not have";
 
 /// The accounts of a state.
-pub type Accounts = BTreeMap<Address, GenesisAccount>;
+pub(crate) type Accounts = BTreeMap<Address, GenesisAccount>;
 
 /// A fixture's chain configuration, without the fork schedule.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Config {
+pub(crate) struct Config {
     chainid: U64,
     #[serde(default)]
     blob_schedule: BTreeMap<String, Blobs>,
@@ -55,7 +55,7 @@ struct Blobs {
 impl Config {
     /// Returns the configuration for a network name such as `Prague` or `PragueToOsakaAtTime15k`. Returns
     /// `None` if the network has an unsupported fork.
-    pub fn of(&self, network: &str) -> Option<ChainConfig> {
+    pub(crate) fn of(&self, network: &str) -> Option<ChainConfig> {
         let (first, then) = match network.strip_suffix("AtTime15k").and_then(|forks| forks.split_once("To")) {
             Some((first, then)) => (first, Some(then)),
             None => (network, None),
@@ -105,12 +105,12 @@ impl Config {
 }
 
 /// Returns whether a transaction carries blobs.
-pub fn is_blob(tx: &Bytes) -> bool {
+pub(crate) fn is_blob(tx: &Bytes) -> bool {
     tx.first() == Some(&3)
 }
 
 /// Creates a fixture's chain. Returns `None` if the engine rejects its genesis accounts.
-pub fn chain(genesis: Genesis) -> Result<Option<Chain>, String> {
+pub(crate) fn chain(genesis: Genesis) -> Result<Option<Chain>, String> {
     match Chain::new(genesis) {
         Err(GenesisError::Refused { field: "alloc", .. }) => Ok(None),
         chain => chain.map(Some).map_err(text),
@@ -118,19 +118,19 @@ pub fn chain(genesis: Genesis) -> Result<Option<Chain>, String> {
 }
 
 /// Converts an error to its message.
-pub fn text(error: impl std::fmt::Display) -> String {
+pub(crate) fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
 /// A block that has been built but not written.
-pub struct Built {
+pub(crate) struct Built {
     pub ran: ExecutionOutput,
     pub record: BlockRecord,
     batch: Batch,
 }
 
 /// A chain with its store.
-pub struct Rig {
+pub(crate) struct Rig {
     pub chain: Chain,
     store: Memory,
     state: State,
@@ -142,7 +142,7 @@ pub struct Rig {
 }
 
 impl Rig {
-    pub fn new(chain: Chain) -> Result<Self, String> {
+    pub(crate) fn new(chain: Chain) -> Result<Self, String> {
         let (store, mut state, mut batch) =
             (Disk::new().attach(), State::new(EMPTY_ROOT_HASH), Batch::default());
         let mut builder = Builder { chain: &chain, backend: &store, state: &mut state, batch: &mut batch };
@@ -152,11 +152,16 @@ impl Rig {
     }
 
     /// Returns the latest block.
-    pub fn last(&self) -> &BlockRecord {
+    pub(crate) fn last(&self) -> &BlockRecord {
         self.blocks.last().expect("there is always block 0")
     }
 
-    pub fn build(&mut self, env: EvmEnv, context: Context, txs: &[Bytes]) -> Result<Built, StoreError> {
+    pub(crate) fn build(
+        &mut self,
+        env: EvmEnv,
+        context: Context,
+        txs: &[Bytes],
+    ) -> Result<Built, StoreError> {
         if std::mem::replace(&mut self.ahead, true) {
             self.state = State::new(self.last().header.state_root);
         }
@@ -170,7 +175,7 @@ impl Rig {
     }
 
     /// Writes a built block and makes it the latest.
-    pub fn take(&mut self, built: Built) -> Result<(), String> {
+    pub(crate) fn take(&mut self, built: Built) -> Result<(), String> {
         self.store.write(built.batch).map_err(text)?;
         self.blocks.push(built.record);
         self.ahead = false;
@@ -178,7 +183,7 @@ impl Rig {
     }
 
     /// Compares the stored accounts and slots with those that a fixture expects.
-    pub fn compare(&self, accounts: &Accounts) -> Result<(), String> {
+    pub(crate) fn compare(&self, accounts: &Accounts) -> Result<(), String> {
         for (address, wanted) in accounts {
             let account = state::account(&self.store, *address).map_err(text)?;
             let account = account.ok_or_else(|| format!("account {address} is missing"))?;
@@ -202,7 +207,7 @@ impl Rig {
     }
 
     /// Reverts all blocks, checking that each revert restores the parent's state root.
-    pub fn take_back(mut self) -> Result<(), String> {
+    pub(crate) fn take_back(mut self) -> Result<(), String> {
         self.state = State::new(self.last().header.state_root);
         while let [.., parent, last] = &self.blocks[..] {
             let (mut batch, number) = (Batch::default(), last.header.number);

@@ -45,7 +45,7 @@ struct Expected {
     state: Accounts,
 }
 
-pub fn run(text: &str, report: &mut Report<'_>) {
+pub(crate) fn run(text: &str, report: &mut Report<'_>) {
     let tests: BTreeMap<String, Test> = serde_json::from_str(text).unwrap();
     for (name, test) in &tests {
         for (fork, expected) in &test.post {
