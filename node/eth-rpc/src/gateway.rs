@@ -23,9 +23,9 @@ use tracing::debug;
 use super::capacity::{Capacity, Cost, Slots};
 use super::error::RpcError;
 use super::front::Front;
-use super::table::Answer;
+use super::table::{Answer, Handler};
 use super::watch::MAX_EXTERNAL_TERMS;
-use super::{Config, Visibility};
+use super::{Config, Visibility, methods};
 
 /// The server's back end for an external Ethereum client. Clones share their state.
 #[derive(Clone)]
@@ -40,27 +40,41 @@ pub struct Gateway {
 
 baton_ports::debug_with!(Gateway { eth, config });
 
-/// Returns whether a method may be passed to the Ethereum client.
-///
-/// Only methods known to be harmless are, because Ethereum clients also have methods that modify their chain.
-pub(crate) fn is_read_only(method: &str) -> bool {
-    match method.split_once('_') {
-        Some(("eth", name)) => {
-            !["send", "sign", "submit", "resend", "subscribe"].iter().any(|verb| name.starts_with(verb))
-        }
-        Some(("net" | "web3" | "txpool" | "txpoolExt" | "trace" | "ots" | "evolve", _)) => true,
-        Some(("erigon", "getHeaderByNumber")) => true,
-        Some(("debug", name)) => name.starts_with("trace") || name.starts_with("getRaw"),
-        _ => false,
-    }
-}
+/// The local methods of the method table that only the embedded EVM serves.
+const EMBEDDED_ONLY: [&str; 5] = [
+    "baton_getAddressIndex",
+    "baton_getChainParameters",
+    "debug_executionWitness",
+    "debug_storageRangeAt",
+    "hardhat_metadata",
+];
 
-/// Returns the cost class of a method that is not in the method table. If in doubt, it may execute code.
-pub(crate) fn cost(method: &str) -> Cost {
-    match method.split_once('_') {
-        Some(("net" | "web3" | "evolve", _)) => Cost::Read,
-        Some(("txpool" | "txpoolExt", _)) => Cost::Scan,
-        _ => Cost::Execute,
+/// Returns the cost class of a method that may be passed to the Ethereum client, and `None` for any other.
+///
+/// Only exact names count. Clients have methods that modify their chain or read their machine's files, under the
+/// same prefixes as harmless ones.
+pub(crate) fn cost(method: &str) -> Option<Cost> {
+    if let Some(known) = methods::find(method) {
+        let is_passed = matches!(known.handler, Handler::Local(_)) && !EMBEDDED_ONLY.contains(&method);
+        return is_passed.then_some(known.cost);
+    }
+    // Reads of geth, reth or ev-reth that the embedded EVM lacks.
+    match method {
+        "txpoolExt_getTxs" => Some(Cost::Scan),
+        "debug_getRawTransactions"
+        | "debug_traceBlock"
+        | "debug_traceCallMany"
+        | "eth_callBundle"
+        | "eth_callMany"
+        | "eth_getAccount"
+        | "eth_getAccountInfo"
+        | "eth_hashrate"
+        | "eth_mining"
+        | "eth_pendingTransactions"
+        | "eth_protocolVersion"
+        | "trace_blockOpcodeGas"
+        | "trace_transactionOpcodeGas" => Some(Cost::Execute),
+        _ => None,
     }
 }
 
@@ -202,8 +216,8 @@ mod tests {
 
     #[test]
     fn only_read_only_methods_are_proxied_to_the_client() {
-        for open in ["eth_call", "eth_getLogs", "debug_traceBlockByNumber", "txpool_status", "web3_sha3"] {
-            assert!(is_read_only(open), "{open}");
+        for open in ["eth_call", "eth_getLogs", "debug_traceBlockByNumber", "txpoolExt_getTxs", "web3_sha3"] {
+            assert!(cost(open).is_some(), "{open}");
         }
         for closed in [
             "debug_setHead",
@@ -222,7 +236,16 @@ mod tests {
             "eth",
             "",
         ] {
-            assert!(!is_read_only(closed), "{closed}");
+            assert!(cost(closed).is_none(), "{closed}");
+        }
+    }
+
+    #[test]
+    fn a_harmless_prefix_opens_no_method() {
+        let unknown =
+            ["debug_traceBlockFromFile", "debug_traceChain", "debug_getRawX", "eth_x", "trace_x", "net_x"];
+        for closed in unknown.into_iter().chain(EMBEDDED_ONLY) {
+            assert!(cost(closed).is_none(), "{closed}");
         }
     }
 }

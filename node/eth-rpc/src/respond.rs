@@ -196,10 +196,11 @@ impl Server {
             (Some((cost, Handler::Local(handler))), Self::Embedded(api)) => {
                 Ok((cost.with_params(params.map_or("", RawValue::get)), Route::Local(api, handler)))
             }
-            (known, Self::External(gateway)) if gateway::is_read_only(method) => {
-                Ok((known.map_or_else(|| gateway::cost(method), |(cost, _)| cost), Route::External(gateway)))
+            (_, Self::External(gateway)) => {
+                let cost = gateway::cost(method).ok_or_else(|| RpcError::no_method(method))?;
+                Ok((cost, Route::External(gateway)))
             }
-            _ => Err(RpcError::no_method(method)),
+            (None, Self::Embedded(_)) => Err(RpcError::no_method(method)),
         }
     }
 

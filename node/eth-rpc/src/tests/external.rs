@@ -78,6 +78,7 @@ async fn both_back_ends_refuse_alike() {
         ("[[]]".to_owned(), -32600),
         ("[{}]".to_owned(), -32600),
         (batch(request("debug_setHead", json!(["0x0"]))), -32601),
+        (batch(request("debug_traceBlockFromFile", json!(["block.rlp"]))), -32601),
         (batch(request("eth_subscribe", json!(["newHeads"]))), -32601),
         (batch(request("eth_sign", json!([]))), -32000),
         (batch(request("eth_sendRawTransaction", json!([]))), -32602),
