@@ -7,11 +7,10 @@ use std::sync::Arc;
 
 use baton_base::logging::recent;
 use baton_base::secrets::{Secrets, is_secret_name};
-use baton_ports::address::Address;
 use baton_web::admin::diagnostics::{self, Report};
 use zeroize::Zeroizing;
 
-use crate::config::settings::is_address;
+use crate::config::settings::addresses;
 use crate::config::{Settings, config_file, text};
 
 /// The endings of the settings that name a file with a secret.
@@ -79,8 +78,8 @@ pub fn secrets(settings: &Settings, root: Option<&Path>) -> Secrets {
         if setting.key.secret || is_secret_name(setting.key.name) {
             secrets.add(&value);
         }
-        if is_address(setting.key, &value) {
-            secrets.add_address(&Address::new(&value));
+        for address in addresses(setting.key, &value) {
+            secrets.add_address(&address);
         }
         secrets.add_found_in(&value);
         add_named_file(&mut secrets, setting.key.name, &value, root);

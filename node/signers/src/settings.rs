@@ -4,6 +4,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use baton_ports::address::Address;
+
 /// An external key and the limits of requests to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
@@ -63,7 +65,7 @@ impl fmt::Display for Provider {
             }
             Self::Aws(aws) => write!(f, "AWS KMS key {}", aws.key_id),
             Self::Gcp(gcp) => write!(f, "Google Cloud KMS key {}", gcp.key_name),
-            Self::Grpc(grpc) => write!(f, "signer service {}", grpc.address),
+            Self::Grpc(grpc) => write!(f, "signer service {}", Address::new(&grpc.address)),
         }
     }
 }
@@ -136,4 +138,15 @@ pub struct Grpc {
     pub cert_file: PathBuf,
     /// The private key of `cert_file`.
     pub key_file: PathBuf,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_signer_service_is_named_without_credentials() {
+        let grpc = Grpc { address: "me:hunter2@signer:1/key".to_owned(), ..Grpc::default() };
+        assert_eq!(Provider::Grpc(grpc).to_string(), "signer service …@signer:1/…");
+    }
 }

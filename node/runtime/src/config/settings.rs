@@ -347,15 +347,40 @@ pub(super) fn redacted(key: &Key, text: &str) -> String {
             text.to_owned()
         }
         // A URL may carry credentials even in a setting that expects no URL.
-        _ if text.contains("://") => {
+        _ if text.contains("://") || has_bare_addresses(key, text) => {
             split_urls(text).map(|url| url.to_string()).collect::<Vec<_>>().join(",")
         }
         _ => text.to_owned(),
     }
 }
 
+/// Returns the addresses in the value of a setting for addresses, valid or not.
+pub(crate) fn addresses(key: &Key, text: &str) -> Vec<Address> {
+    if is_address(key, text) {
+        vec![Address::new(text)]
+    } else if has_bare_addresses(key, text) {
+        split_urls(text).collect()
+    } else {
+        vec![]
+    }
+}
+
+/// Returns whether a value holds addresses even if it lacks a scheme. A key may then follow a host, as its path.
+fn has_bare_addresses(key: &Key, text: &str) -> bool {
+    if key.name == table::ENGINE_OPTIONS.name {
+        // An app's options are free text, so only the form `host:port/…` counts.
+        let authority =
+            text.split_once(['/', '?', '#']).and_then(|(authority, _)| authority.rsplit_once(':'));
+        return authority.is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    }
+    let endings = ["address", "addr", "advertise", "endpoint", "forward", "join", "listen", "url"];
+    // The slashes of a multiaddr or a directory separate no key.
+    let is_path = key.rule == Rule::MultiaddrOrOff || text.starts_with('/');
+    !is_path && endings.iter().any(|ending| key.name.ends_with(ending))
+}
+
 /// Returns whether a value is one address that may have credentials, with or without a scheme.
-pub(crate) fn is_address(key: &Key, text: &str) -> bool {
+fn is_address(key: &Key, text: &str) -> bool {
     // A list of members has the form `name@host:port`, where no colon precedes the first `@` of an entry.
     let has_password = |entry: &str| entry.rsplit_once('@').is_some_and(|(user, _)| user.contains(':'));
     let names_address =
@@ -423,6 +448,46 @@ mod tests {
         assert_eq!(settings.value(table::NODE_BLOCK_TIME).as_secs(), 1);
         assert_eq!(settings.get("db_path").value, Value::Text(settings.value(table::DB_PATH)));
         assert!(settings.setting(table::P2P_PEERS).is_set() && !settings.setting(table::DB_PATH).is_set());
+    }
+
+    #[test]
+    fn an_address_without_a_scheme_hides_its_key() {
+        const KEY: &str = "5f1c9a77b3e04d21c8a6";
+        for name in [
+            "da.tx_signer.grpc_address",
+            "signer.grpc.address",
+            "eth.forward",
+            "archive.url",
+            "raft.record.url",
+            "raft.join",
+            "rpc.advertise",
+            "kv.listen",
+            "engine.options",
+        ] {
+            let key = find(name).unwrap();
+            for text in [format!("a:1/{KEY}"), format!("a:1?token={KEY}"), format!("b:2,a:1/{KEY}")] {
+                let shown = redacted(key, &text);
+                assert!(shown.ends_with("a:1/…") && !shown.contains(KEY), "{name}: {shown}");
+                let found: Vec<_> = addresses(key, &text).iter().flat_map(Address::credentials).collect();
+                assert!(found.iter().any(|secret| secret.as_str() == KEY), "{name}: {text}");
+            }
+        }
+    }
+
+    /// A backup leaves out every value that is shown with a change.
+    #[test]
+    fn a_value_without_credentials_is_shown_whole() {
+        for (name, text) in [
+            ("da.tx_signer.grpc_address", "a:1/, [::1]:2"),
+            ("p2p.listen_address", "/ip4/0.0.0.0/tcp/7676"),
+            ("archive.url", "/srv/archive"),
+            ("archive.url", "s3://bucket/chain"),
+            ("raft.record.url", "kubernetes://chain/record"),
+            ("raft.peers", "b@10.0.0.2:5001"),
+            ("engine.options", "data/app.json"),
+        ] {
+            assert_eq!(redacted(find(name).unwrap(), text), text);
+        }
     }
 
     #[test]
