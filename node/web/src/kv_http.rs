@@ -22,7 +22,7 @@ use axum::body::Body;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{FromRequestParts, Query, RawQuery};
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, Method, StatusCode};
+use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use axum::routing::any;
 use baton_messages::cluster::{GetCluster, LeaderHint};
@@ -577,8 +577,7 @@ async fn get_value(api: Admitted, method: Method, RawQuery(query): RawQuery) -> 
     }
 }
 
-/// Handles `GET /store`, which lists the whole state. Sets the `baton-truncated` header if the listing hits a
-/// limit.
+/// Handles `GET /store`, which lists the whole state. Fails if the state exceeds a limit.
 async fn get_store(api: Admitted, method: Method) -> Response {
     if method != Method::GET {
         return error_text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed");
@@ -595,18 +594,19 @@ async fn get_store(api: Admitted, method: Method) -> Response {
     let (max_entries, max_bytes) = (api.config.max_entries, api.config.max_listing_bytes);
     let listed = api.read(move |view| {
         let listing = view.all(max_entries, max_bytes)?;
+        if listing.truncated {
+            let reason = format!(
+                "the state has more than {max_entries} pairs or {max_bytes} bytes: read single keys with GET /kv"
+            );
+            return Ok(refusal(StatusCode::UNPROCESSABLE_ENTITY, "too_large", reason));
+        }
         let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
         let map: serde_json::Map<String, serde_json::Value> =
             listing.entries.iter().map(|(key, value)| (text(key), text(value).into())).collect();
-        Ok((json_line(&map), listing.truncated))
+        Ok(json_line(&map))
     });
     match listed.await {
-        Ok((mut response, truncated)) => {
-            if truncated {
-                response.headers_mut().insert("baton-truncated", HeaderValue::from_static("true"));
-            }
-            response
-        }
+        Ok(response) => response,
         Err(error) => {
             error!(%error, "cannot list the store");
             error_text(StatusCode::INTERNAL_SERVER_ERROR, "Failed to list the store")

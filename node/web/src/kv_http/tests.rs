@@ -25,6 +25,8 @@ type Submitted = Result<Posted, SubmitError>;
 type Awaited = Result<Outcome, AwaitError>;
 /// The `since` height that the fake sequencer returns for accepted transactions.
 const SINCE: Height = Height(5);
+/// The number of pairs in the fixture's state.
+const PAIRS: usize = 5;
 
 type Script<M, T> = Box<dyn Fn(&M) -> Option<T>>;
 
@@ -117,11 +119,12 @@ impl Fixture {
         submit: impl Fn(&PostTxs) -> Option<Submitted> + 'static,
         await_tx: impl Fn(&AwaitTx) -> Option<Awaited> + 'static,
     ) -> Self {
-        Self::with_max_requests(2, submit, await_tx).await
+        Self::with_limits(2, PAIRS, submit, await_tx).await
     }
 
-    async fn with_max_requests(
+    async fn with_limits(
         max_requests: usize,
+        max_entries: usize,
         submit: impl Fn(&PostTxs) -> Option<Submitted> + 'static,
         await_tx: impl Fn(&AwaitTx) -> Option<Awaited> + 'static,
     ) -> Self {
@@ -147,7 +150,7 @@ impl Fixture {
                 max_tx_bytes: 16,
                 max_batch_bytes: 32,
                 max_batch_txs: 8,
-                max_entries: 4,
+                max_entries,
                 max_requests,
                 ..Config::default()
             },
@@ -257,14 +260,20 @@ async fn values_are_read_as_testapp_reads_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_store_is_listed_up_to_a_limit_and_says_so() {
+async fn the_store_is_listed_whole_or_not_at_all() {
     local(async {
         let fixture = Fixture::usual().await;
-        let (status, headers, body) = fixture.send("GET", "/store", "").await;
+        let (status, _, body) = fixture.send("GET", "/store", "").await;
         let listed: Value = serde_json::from_slice(&body).unwrap();
         assert_eq!(status, 200);
-        assert_eq!(listed, json!({ "a": "1", "a b/c": "slash", "b": "<2>", "empty": "" }));
-        assert_eq!(headers["baton-truncated"], "true");
+        assert_eq!(
+            listed,
+            json!({ "a": "1", "a b/c": "slash", "b": "<2>", "empty": "", "\u{fffd}": "\u{fffd}" })
+        );
+        let small = Fixture::with_limits(2, PAIRS - 1, queued, applied).await;
+        let (status, _, body) = small.send("GET", "/store", "").await;
+        let refusal: Value = serde_json::from_slice(&body).unwrap();
+        assert_eq!((status, &refusal["status"]), (422, &json!("too_large")));
         assert_eq!(fixture.text("POST", "/store", "").await, (405, "Method not allowed\n".into()));
     })
     .await;
@@ -534,7 +543,7 @@ async fn more_requests_than_the_limit_are_refused() {
 fn stalled_listings_do_not_block_transactions() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build();
     runtime.unwrap().block_on(local(async {
-        let fixture = Fixture::with_max_requests(20, queued, applied).await;
+        let fixture = Fixture::with_limits(20, PAIRS, queued, applied).await;
         // Occupy the only blocking thread, so that no listing can finish before the post gets its response.
         let (release, released) = std::sync::mpsc::channel::<()>();
         #[allow(clippy::disallowed_methods, reason = "the HTTP server is no part of the simulation")]
