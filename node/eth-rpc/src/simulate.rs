@@ -15,6 +15,7 @@ use alloy_primitives::B256;
 use alloy_rpc_types_eth::Block;
 use alloy_rpc_types_eth::simulate::{SimulatePayload, SimulatedBlock};
 use baton_evm_engine::Chain;
+use baton_evm_engine::state::proof::has_trees;
 use revm::database::{State, WrapDatabaseRef};
 use serde::Deserialize;
 use serde_json::Value;
@@ -71,7 +72,8 @@ struct Simulation<'a> {
     chain: &'a Chain,
     budget: Rc<Budget>,
     state: State<WrapDatabaseRef<View<'a>>>,
-    roots: Roots<'a>,
+    /// `None` if the base block is too old for its tries to be rebuilt.
+    roots: Option<Roots<'a>>,
     parent: Header,
     parent_hash: B256,
     /// Remaining gas budget of the whole simulation.
@@ -90,11 +92,12 @@ impl Api {
         let (base, view, roots) = if id.is_some_and(|id| id.is_pending()) {
             let block = self.next_block()?;
             let (base, roots) = (self.pending_record(&block)?.clone(), block.roots(backend, &budget)?.0);
-            (base, View::pending(self, block, &budget), roots)
+            (base, View::pending(self, block, &budget), Some(roots))
         } else {
             let base = self.block_with_state(id)?;
             let view = View::after(self, base.header.number, &budget);
-            let roots = Roots::new(backend, base.header.clone(), &budget);
+            let has_roots = has_trees(backend, &base.header)? || base.header.number >= self.oldest_proof()?;
+            let roots = has_roots.then(|| Roots::new(backend, base.header.clone(), &budget));
             (base, view, roots)
         };
         let blocks = plan::plan(request.block_state_calls, &base.header)?;
@@ -119,7 +122,12 @@ impl Api {
             let block = simulation.run(block);
             // An exceeded budget is the cause of any other error.
             simulation.budget.result()?;
-            json.element().value(shown(block?)?);
+            let block = shown(block?)?;
+            if simulation.roots.is_some() {
+                json.element().value(block);
+            } else {
+                json.element().value(without_root(block)?);
+            }
         }
         json.raw("]");
         json.finish()
@@ -134,4 +142,13 @@ fn shown(block: SimulatedBlock) -> Result<SimulatedBlock<Block<Value>>, RpcError
         Ok::<_, RpcError>(tx)
     })?;
     Ok(SimulatedBlock { inner, calls: block.calls })
+}
+
+/// Leaves out the state root of a block for which none was computed.
+fn without_root(block: SimulatedBlock<Block<Value>>) -> Result<Value, RpcError> {
+    let mut block = to_json(block)?;
+    if let Some(fields) = block.as_object_mut() {
+        fields.remove("stateRoot");
+    }
+    Ok(block)
 }

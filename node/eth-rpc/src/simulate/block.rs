@@ -166,7 +166,10 @@ impl Simulation<'_> {
         if let Some(state) = state {
             self.add_overridden_storage(state, &mut change)?;
         }
-        let state_root = self.roots.next(change)?;
+        let state_root = match &mut self.roots {
+            Some(roots) => roots.next(change)?,
+            None => B256::ZERO,
+        };
         let extra_data = self.chain.extra_data(planned.number, |slot| {
             self.state.basic(PRECOMPILE)?;
             self.state.storage(PRECOMPILE, slot)

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, U256, keccak256};
 use baton_evm_engine::state::AccountChange;
-use baton_evm_engine::state::proof::{Allow, Overlay, Trees, charge, has_trees, retry_read, slot_key};
+use baton_evm_engine::state::proof::{Allow, Overlay, Trees, charge, retry_read, slot_key};
 use baton_evm_engine::state::tables::Account;
 use baton_storage::{Backend, StoreError};
 use bytes::Bytes;
@@ -60,13 +60,9 @@ impl<'a> Roots<'a> {
         Self { backend, base, budget: Rc::clone(budget), trees: None, blocks: vec![] }
     }
 
-    /// Applies the next block's changes and returns the state root. Returns zero if the tries cannot be
-    /// rebuilt because `base`, the block on which the simulation builds, is too old.
+    /// Applies the next block's changes and returns the state root.
     pub(crate) fn next(&mut self, change: Change) -> Result<B256, RpcError> {
         self.blocks.push(change);
-        if self.trees.is_none() && !has_trees(self.backend, &self.base)? {
-            return Ok(B256::ZERO);
-        }
         let state = retry_read(|| self.take_updated());
         self.budget.result()?;
         Ok(self.trees.insert(state?).accounts.root())

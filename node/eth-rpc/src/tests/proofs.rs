@@ -64,6 +64,22 @@ async fn the_window_for_proofs_ends_below_the_final_block() {
 }
 
 #[tokio::test]
+async fn a_simulation_on_an_old_block_has_the_true_root_or_none() {
+    let simulate = async |api: Api| {
+        let request = json!([{ "blockStateCalls": [{}] }, "0x3"]);
+        get(&limited(api, AMPLE), "eth_simulateV1", request).await[0].take()
+    };
+    let mut node = Node::at(5);
+    let recent = simulate(node.reads()).await;
+    assert_ne!(recent["stateRoot"], json!(B256::ZERO));
+    (0..130).for_each(|_| node.execute(vec![]));
+    node.engine.set_final(Height(5)).await.unwrap();
+    assert_eq!(simulate(node.reads().with_proof_blocks(2)).await, recent);
+    let older = simulate(node.reads().with_proof_blocks(1)).await;
+    assert_eq!((&older["number"], older.get("stateRoot")), (&json!("0x4"), None));
+}
+
+#[tokio::test]
 async fn a_repeated_proof_needs_no_budget_for_the_changes() {
     let mut node = Node::at(2);
     (0..100).for_each(|_| node.execute(vec![]));
