@@ -37,7 +37,7 @@ pub struct Settings {
     pub kubeconfig: Option<PathBuf>,
     /// The context to use instead of the kubeconfig's current one.
     pub context: Option<String>,
-    /// The certificates for etcd. With `None`, the connection is not encrypted.
+    /// The certificates for etcd. With `None`, all endpoints must be loopback addresses.
     pub etcd_tls: Option<EtcdTls>,
 }
 
@@ -62,11 +62,14 @@ impl Settings {
     ///
     /// # Errors
     ///
-    /// Returns an error with exit code 78 if a file is missing or invalid.
+    /// Returns an error with exit code 78 if a file is missing or invalid, or if a remote etcd would have no TLS.
     pub fn check(&self) -> Result<(), ExitError> {
         let checked = match &self.location {
             Some(Location::Kubernetes(_)) => self.kubernetes().and_then(|source| source.check()),
-            Some(Location::Etcd(_)) => self.etcd_tls.as_ref().map_or(Ok(()), |tls| tls.connector().map(drop)),
+            Some(Location::Etcd(key)) => match &self.etcd_tls {
+                Some(tls) => tls.connector().map(drop),
+                None => self.etcd(key.clone()).map(drop),
+            },
             None => Ok(()),
         };
         checked.map_err(|error| ExitError::config(format!("raft.record: {error}")))
@@ -82,18 +85,17 @@ impl Settings {
     pub async fn probe(&self) -> Result<(), VoteStoreError> {
         match &self.location {
             Some(Location::Kubernetes(name)) => Lease::new(name.clone(), self.kubernetes()?).probe().await,
-            Some(Location::Etcd(key)) => Etcd::new(key.clone(), self.etcd_tls.clone()).probe().await,
+            Some(Location::Etcd(key)) => self.etcd(key.clone())?.probe().await,
             None => Ok(()),
         }
     }
 
-    /// Returns a warning if the configured record is reached over the network without TLS.
-    #[must_use]
-    pub fn warning(&self) -> Option<&'static str> {
-        let Some(Location::Etcd(EtcdKey { endpoints, .. })) = &self.location else { return None };
-        (self.etcd_tls.is_none() && !endpoints.iter().all(|endpoint| is_loopback(endpoint))).then_some(
-            "etcd is reached without TLS, so any host on the network can forge the third vote: set raft.record.ca",
-        )
+    /// Creates a client. The address may come from the membership, so a check of the settings is not enough.
+    fn etcd(&self, key: EtcdKey) -> Result<Etcd, CredentialsError> {
+        if self.etcd_tls.is_none() && !key.endpoints.iter().all(|endpoint| is_loopback(endpoint)) {
+            return Err(CredentialsError::NoAuthority);
+        }
+        Ok(Etcd::new(key, self.etcd_tls.clone()))
     }
 
     fn kubernetes(&self) -> Result<Source, CredentialsError> {
@@ -109,7 +111,7 @@ impl VoteStores for Settings {
         let invalid = |error| VoteStoreError::Invalid(format!("invalid address of the record: {error}"));
         Ok(match address.parse::<Location>().map_err(invalid)? {
             Location::Kubernetes(name) => Arc::new(Lease::new(name, self.kubernetes()?)),
-            Location::Etcd(key) => Arc::new(Etcd::new(key, self.etcd_tls.clone())),
+            Location::Etcd(key) => Arc::new(self.etcd(key)?),
         })
     }
 }

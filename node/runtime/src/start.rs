@@ -121,9 +121,6 @@ pub fn prepare(args: &NodeArgs, version: &str) -> Result<Start, ExitError> {
 pub(crate) fn read_inputs(mut config: Config, mode: &Mode) -> Result<Start, ExitError> {
     config.check_start()?;
     check_credentials(&config)?;
-    if let Some(warning) = config.raft.record.warning() {
-        warn!("{warning}");
-    }
     let genesis = assumed::load_genesis(&mut config)?;
     let has_keys = config.node.aggregator && !config.raft.witness;
     let keys = if has_keys { open_keys(&mut config, &genesis, mode)? } else { vec![] };

@@ -44,9 +44,6 @@ pub(crate) fn rehearse(config: &Config) -> Result<Rehearsed, ExitError> {
 pub fn report_record(config: &Config) -> Result<(), ExitError> {
     let record = &config.raft.record;
     let Some(location) = &record.location else { return Ok(()) };
-    if let Some(warning) = record.warning() {
-        note(&format!("warning: {warning}"));
-    }
     let runtime = this_thread()?;
     match runtime.block_on(record.probe()) {
         Ok(()) => note(&format!("the vote record {location} can be read and written")),

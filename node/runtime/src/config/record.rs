@@ -57,6 +57,8 @@ pub(super) fn typed(s: &Settings, home: &Path) -> record::Settings {
 
 #[cfg(test)]
 mod tests {
+    use baton_ports::vote_store::VoteStores;
+
     use super::*;
     use crate::config::{Config, Env, Flags};
 
@@ -76,11 +78,19 @@ mod tests {
     }
 
     #[test]
-    fn etcd_without_an_authority_gets_a_warning() {
+    fn etcd_without_tls_is_refused_outside_loopback() {
         assert_eq!(load(&[]), Ok(record::Settings::default()));
-        assert!(load(&[ETCD]).unwrap().warning().is_some());
+        for (url, is_accepted) in [
+            (ETCD.1, false),
+            ("etcd://127.0.0.1:2379,etcd.example:2379/baton", false),
+            ("etcd://127.0.0.1:2379,[::1]:2379,localhost:2379/baton", true),
+        ] {
+            assert_eq!(load(&[(ETCD.0, url)]).unwrap().check().is_ok(), is_accepted, "{url}");
+            assert_eq!(load(&[]).unwrap().open(url).is_ok(), is_accepted, "{url} from the membership");
+        }
+        assert!(load(&[ETCD]).unwrap().check().unwrap_err().to_string().contains("raft.record.ca"));
         let secured = load(&[ETCD, ("raft.record.ca", "config/etcd.pem")]).unwrap();
-        assert_eq!(secured.warning(), None);
+        assert!(secured.open(ETCD.1).is_ok());
         assert_eq!(secured.etcd_tls, Some(EtcdTls { ca: "/h/config/etcd.pem".into(), identity: None }));
     }
 

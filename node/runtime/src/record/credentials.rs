@@ -36,6 +36,9 @@ pub(crate) enum CredentialsError {
     /// No kubeconfig is set, and the process has no service account.
     #[error("this process does not run in a Kubernetes pod: set raft.record.kubeconfig")]
     NoPod,
+    /// An endpoint of etcd is not a loopback address, and no authority is set.
+    #[error("etcd needs TLS outside loopback, or any host could forge the third vote: set raft.record.ca")]
+    NoAuthority,
 }
 
 /// The contents of a file or of a kubeconfig field. They are hidden in debug output and zeroed on drop.

@@ -117,9 +117,8 @@ pub(super) async fn forwarding(config: &Config) -> Vec<Finding> {
 pub(super) async fn record(config: &Config) -> Option<Finding> {
     let (record, remedy) = (&config.raft.record, "see docs/operate/two-machines.md");
     let location = record.location.as_ref()?;
-    Some(match (record.probe().await, record.warning()) {
-        (Err(error), _) => Finding::failure("record", format!("{location}: {error}"), remedy),
-        (Ok(()), Some(warning)) => Finding::warning("record", warning, remedy),
-        (Ok(()), None) => Finding::ok("record", format!("{location} can be read and written")),
+    Some(match record.probe().await {
+        Err(error) => Finding::failure("record", format!("{location}: {error}"), remedy),
+        Ok(()) => Finding::ok("record", format!("{location} can be read and written")),
     })
 }
