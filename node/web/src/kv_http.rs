@@ -40,6 +40,7 @@ use tracing::{debug, error};
 
 mod answer;
 mod batcher;
+mod browsers;
 pub mod pool;
 #[cfg(test)]
 mod socket_tests;
@@ -208,7 +209,8 @@ impl Api {
     }
 }
 
-/// Gives a handler access to the API and holds one of the `max_requests` permits until dropped.
+/// Gives a handler access to the API and holds one of the `max_requests` permits until dropped. Refuses
+/// foreign web pages.
 ///
 /// This is an extractor because extractors are cheaper than middleware.
 struct Admitted(Arc<Api>);
@@ -216,7 +218,10 @@ struct Admitted(Arc<Api>);
 impl FromRequestParts<Arc<Api>> for Admitted {
     type Rejection = Response;
 
-    async fn from_request_parts(_: &mut Parts, api: &Arc<Api>) -> Result<Self, Response> {
+    async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, Response> {
+        if let Some(reason) = browsers::refusal(&parts.headers) {
+            return Err(error_text(StatusCode::FORBIDDEN, reason));
+        }
         let Ok(permit) = api.requests.try_acquire() else {
             api.metrics.overloaded.inc();
             return Err(refusal(StatusCode::TOO_MANY_REQUESTS, "full", "too many requests in progress"));

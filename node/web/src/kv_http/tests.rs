@@ -559,3 +559,23 @@ fn stalled_listings_do_not_block_transactions() {
         assert_eq!(posted.0, 202);
     }));
 }
+
+#[tokio::test(start_paused = true)]
+async fn no_route_serves_a_foreign_page() {
+    local(async {
+        let fixture = Fixture::usual().await;
+        for (method, uri) in [
+            ("POST", "/tx"),
+            ("POST", "/tx/batch"),
+            ("GET", "/kv?key=a"),
+            ("GET", "/store"),
+            ("GET", "/stats"),
+        ] {
+            let request = Request::builder().method(method).uri(uri).header("origin", "https://page.test");
+            let response = fixture.router.clone().oneshot(request.body(Body::from("a=2")).unwrap()).await;
+            assert_eq!(response.unwrap().status(), StatusCode::FORBIDDEN, "{uri}");
+        }
+        assert!(fixture.received.borrow().is_empty());
+    })
+    .await;
+}
