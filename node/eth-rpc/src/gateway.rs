@@ -21,6 +21,7 @@ use serde_json::value::RawValue;
 use tracing::debug;
 
 use super::capacity::{Capacity, Cost, Slots};
+use super::contact::Contact;
 use super::error::RpcError;
 use super::front::Front;
 use super::table::{Answer, Handler};
@@ -33,6 +34,7 @@ pub struct Gateway {
     pub(crate) config: Arc<Config>,
     pub(crate) capacity: Capacity,
     pub(crate) front: Front,
+    pub(crate) contact: Contact,
     eth: Client,
     pub(crate) shared: RemoteHandle,
     pub(crate) visibility: Visibility,
@@ -121,6 +123,7 @@ impl Gateway {
             config,
             capacity,
             front: Front::new(MAX_EXTERNAL_TERMS),
+            contact: Contact::default(),
             eth,
             shared,
             visibility: Visibility::Public,

@@ -26,6 +26,7 @@ mod calls;
 mod capabilities;
 mod capacity;
 pub mod clients;
+mod contact;
 mod cursor;
 mod elections;
 pub mod error;
@@ -215,6 +216,7 @@ pub struct Api {
     next_block: Arc<next_block::Latest>,
     tips: Arc<oracle::Samples>,
     front: front::Front,
+    contact: contact::Contact,
     block_cache: Arc<indexed::BlockCache>,
     fee_cache: Arc<fee_summary::FeeCache>,
     chunk_cache: Arc<subscriptions::ChunkCache>,
@@ -257,6 +259,7 @@ impl Api {
             next_block: Arc::default(),
             tips: Arc::default(),
             front: front::Front::new(watch::MAX_TERMS),
+            contact: contact::Contact::default(),
             block_cache: Arc::default(),
             fee_cache: Arc::default(),
             chunk_cache: Arc::default(),

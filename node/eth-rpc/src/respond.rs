@@ -187,7 +187,7 @@ impl Server {
             _ => self.route(method, request.params.as_deref()).map(|(cost, _)| cost),
         };
         self.capacity().charge(*cost.as_ref().unwrap_or(&Cost::Memory))?;
-        cost
+        cost.and_then(|cost| self.check_contact(request).map(|()| cost))
     }
 
     fn route(&self, method: &str, params: Option<&RawValue>) -> Result<(Cost, Route<'_>), RpcError> {

@@ -29,6 +29,8 @@ enum Anchor {
     Hash(B256),
     /// The block that contains this transaction.
     Transaction(B256),
+    /// The last final block, which differs between nodes.
+    Finalized,
 }
 
 /// The parameter of a method that names its anchor.
@@ -91,6 +93,7 @@ fn anchor_of(request: &Request) -> Option<Anchor> {
                 params.optional::<IgnoredAny>().ok()?;
             }
             match params.optional::<AnyBlock>().ok()??.0 {
+                BlockId::Number(BlockNumberOrTag::Finalized) => Some(Anchor::Finalized),
                 BlockId::Number(tag) => tag.as_number().map(Anchor::Number),
                 BlockId::Hash(hash) => Some(Anchor::Hash(hash.block_hash)),
             }
@@ -103,10 +106,19 @@ fn anchor_of(request: &Request) -> Option<Anchor> {
                     BlockNumberOrTag::Earliest | BlockNumberOrTag::Number(_),
                     BlockNumberOrTag::Number(last),
                 ) => Some(Anchor::Number(last)),
+                (
+                    BlockNumberOrTag::Earliest | BlockNumberOrTag::Number(_) | BlockNumberOrTag::Finalized,
+                    BlockNumberOrTag::Finalized,
+                ) => Some(Anchor::Finalized),
                 _ => query.filter.get_block_hash().map(Anchor::Hash),
             }
         }
     }
+}
+
+/// Returns whether a request names its block by number, by hash or as `finalized`, or names a transaction.
+pub(super) fn has_anchor(request: &Request) -> bool {
+    request.params_bytes() <= MAX_PARAMS_BYTES && anchor_of(request).is_some()
 }
 
 impl Api {
@@ -134,6 +146,7 @@ impl Api {
                 Anchor::Transaction(hash) => {
                     records::place(self.backend.as_ref(), hash)?.map(|place| place.number)
                 }
+                Anchor::Finalized => None,
             };
             if number.is_none_or(|number| number > settled) {
                 return Ok(false);

@@ -7,6 +7,7 @@ mod attempts;
 mod blooms;
 mod budgets;
 mod calls;
+mod contact;
 mod copies;
 mod events;
 mod extensions;

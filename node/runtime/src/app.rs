@@ -34,6 +34,7 @@ use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_messages::app_calls::AppCalls;
 use baton_messages::genesis::Genesis;
+use baton_messages::p2p::GetNetInfo;
 pub use baton_messages::reads::Stage;
 use baton_messages::sequencer::{AwaitTx, CheckQueued, PostTxs};
 use baton_messages::settings::Rules;
@@ -285,6 +286,8 @@ pub struct Intake {
     pub which_wait: Option<Recipient<CheckQueued>>,
     /// Reports the node's role and sync progress.
     pub status: Recipient<GetNodeStatus>,
+    /// Reports the connected peers. `None` if the node uses no peers.
+    pub net_info: Option<Recipient<GetNetInfo>>,
     /// The routes `/health/live` and `/health/ready`, for an app's own server.
     pub probes: Router,
     /// Carries requests to the app's server on another member. `None` on a full node.

@@ -379,6 +379,7 @@ fn intake(node: &Node, has_pool: bool, condition: &rpc::Condition) -> Intake {
         await_tx: node.sequencer.await_tx.clone(),
         which_wait: Some(node.which_wait.clone()),
         status: condition.node_status.clone(),
+        net_info: node.p2p.as_ref().map(|p2p| p2p.net_info.clone()),
         probes: condition.probes(),
         app_calls: Some(node.app_calls.clone()),
         reads: node.reads.clone(),

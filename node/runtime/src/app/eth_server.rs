@@ -83,6 +83,7 @@ impl Submissions {
 pub(super) fn router(server: Server, intake: &Intake, stop: &ServerStop) -> Router {
     tokio::spawn(server.track_elections(intake.status.clone()));
     tokio::spawn(server.track_stalls(intake.status.clone()));
+    tokio::spawn(server.track_contact(intake.status.clone(), intake.net_info.clone()));
     let reader = intake.reader.clone();
     let server = server.sharing_filters(intake.app_calls.clone(), move || members_with_engines(&reader));
     tokio::spawn(server.maintain_filters());

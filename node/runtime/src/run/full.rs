@@ -125,6 +125,7 @@ pub(super) async fn serve(
             await_tx: no_intake.recipient(),
             which_wait: None,
             status: board.recipient(),
+            net_info: node.net_info.clone(),
             probes: condition.probes(),
             app_calls: None,
             reads: crate::app::Reads::default(),
