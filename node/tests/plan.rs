@@ -417,11 +417,22 @@ fn an_existing_chain_gets_no_later_recommendation() {
     let plan = format!("{chain}engine: evm\n{HOSTS}");
     let site = Site::planned(&plan);
     let keys = ["node.confirm_tip", "raft.detect_silence", "eth.max_tx_tip", "rpc.reads", "eth.order"];
-    for expected in [["wait", "true", "1", "consistent", "tip"], ["try", "false", "0", "consistent", "tip"]] {
+    for expected in [["wait", "true", "1", "consistent", "tip"], ["wait", "true", "0", "consistent", "tip"]] {
         site.plan(&plan).unwrap();
         assert_eq!(keys.map(|key| site.setting("out/hosts/a/home", key)), expected);
         // The chain of an earlier release lacks this file.
         site.run("rm", &["-f", "out/chain/recommended.txt"]).unwrap();
+    }
+}
+
+#[test]
+fn a_host_states_the_guarantees_that_0_6_0_lacks_by_default() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    let text = fs::read_to_string(config_file(&site.path("out/hosts/a/home"))).unwrap();
+    for line in
+        ["confirm_tip: \"wait\"", "reads: \"consistent\"", "acknowledge: \"quorum\"", "detect_silence: true"]
+    {
+        assert!(text.contains(line), "{line}: {text}");
     }
 }
 

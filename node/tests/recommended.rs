@@ -65,6 +65,32 @@ impl Homes {
     }
 }
 
+/// The values on which the promises rest.
+const GUARANTEES: &[(&str, &str)] = &[
+    ("node.confirm_tip", "wait"),
+    ("sequencer.acknowledge", "quorum"),
+    ("rpc.reads", "consistent"),
+    ("raft.detect_silence", "true"),
+    ("da.forced_omission", "wait"),
+];
+
+#[test]
+fn new_prepared_and_imported_homes_have_the_same_guarantees() {
+    let homes = Homes::with_first("", &[]);
+    let prepared = homes.0.path().join("prepared");
+    fs::create_dir_all(prepared.join("config")).unwrap();
+    fs::write(config_file(&prepared), "node: {aggregator: true}\nda: {namespace: ns}\n").unwrap();
+    let key = "--signer.passphrase_file passphrase";
+    homes.run(&format!("init --home prepared --insecure-fast-kdf {key}"), &[]);
+    homes.run(&format!("import --home imported --from prepared --da.address http://127.0.0.1:1 {key}"), &[]);
+    for home in ["first", "prepared", "imported"] {
+        let settings = homes.settings(home);
+        for (key, value) in GUARANTEES {
+            assert_eq!(settings.get(key).shown(), *value, "{key} in {home}");
+        }
+    }
+}
+
 #[test]
 fn a_new_chain_gets_all_recommended_values() {
     let homes = Homes::with_first("", &[]);
@@ -123,8 +149,7 @@ fn config_check_recommends_unset_values_on_stderr() {
     homes.remove_recommended();
     let (stdout, stderr) = check();
     assert_eq!(stdout, valid);
-    let for_members = RECOMMENDED.iter().filter(|one| one.key != "da.forced_omission").count();
-    assert_eq!(stderr.matches("recommended: ").count(), for_members, "{stderr}");
+    assert_eq!(stderr.matches("recommended: ").count(), RECOMMENDED.len(), "{stderr}");
     assert!(stderr.contains("add `order: \"tip\"` under `eth:` on every node"), "{stderr}");
 }
 

@@ -2,7 +2,6 @@
 
 use baton_messages::relay::Acknowledge;
 use baton_runtime::config::key::Treatment;
-use baton_runtime::config::recommended::RECOMMENDED;
 use baton_runtime::config::table::KEYS;
 use sim::themes::lasting::settings::{EXCLUDED, VARIED};
 
@@ -25,11 +24,11 @@ fn each_setting_is_varied_or_excluded_with_a_reason() {
 }
 
 #[test]
-fn simulated_members_have_the_guarantees_that_init_writes() {
-    let is_written = |key, value| RECOMMENDED.iter().any(|line| line.key == key && line.value == value);
+fn simulated_members_have_the_guarantees_of_the_defaults() {
+    let is_default = |key, value| KEYS.iter().any(|one| one.name == key && one.default == value);
     let options = sim::recommended_options();
-    assert_eq!(options.waits_for_da, is_written("node.confirm_tip", "wait"));
-    assert_eq!(options.detects_silence, is_written("raft.detect_silence", "true"));
-    assert_eq!(options.has_consistent_reads, is_written("rpc.reads", "consistent"));
-    assert_eq!(options.acknowledge == Acknowledge::Quorum, is_written("sequencer.acknowledge", "quorum"));
+    assert_eq!(options.waits_for_da, is_default("node.confirm_tip", "wait"));
+    assert_eq!(options.detects_silence, is_default("raft.detect_silence", "true"));
+    assert_eq!(options.has_consistent_reads, is_default("rpc.reads", "consistent"));
+    assert_eq!(options.acknowledge == Acknowledge::Quorum, is_default("sequencer.acknowledge", "quorum"));
 }

@@ -26,10 +26,6 @@ pub(super) enum Nodes {
     All,
     /// The members that post to a public DA layer.
     Payers,
-    /// All members of a cluster, including a single sequencer and witnesses.
-    Members,
-    /// The full nodes that check forced inclusion.
-    Checkers,
     /// The nodes that run an engine with one of these values of `engine.kind`.
     WithEngine(&'static [&'static str]),
 }
@@ -63,9 +59,7 @@ impl Recommendation {
         nodes: Nodes,
         reason: &'static str,
     ) -> Self {
-        // A member may give its clients stronger guarantees than the other members do.
-        let is_guarantee = matches!(nodes, Nodes::Members);
-        let scope = if is_among(key, table::SHARED) && !is_guarantee { Scope::Chain } else { Scope::Node };
+        let scope = if is_among(key, table::SHARED) { Scope::Chain } else { Scope::Node };
         Self { key, value, scope, nodes, reason }
     }
 
@@ -75,17 +69,11 @@ impl Recommendation {
         let has_engine = !settings.value(table::RAFT_WITNESS) && !settings.value(table::NODE_LIGHT);
         match self.nodes {
             Nodes::All => true,
-            Nodes::Checkers => {
-                has_engine
-                    && !settings.value(table::NODE_AGGREGATOR)
-                    && !settings.value(table::DA_FORCED_INCLUSION_NAMESPACE).is_empty()
-            }
             Nodes::Payers => {
                 has_engine
                     && settings.value(table::NODE_AGGREGATOR)
                     && !is_development(settings.value(table::DA_BLOCK_TIME))
             }
-            Nodes::Members => settings.value(table::NODE_AGGREGATOR),
             Nodes::WithEngine(kinds) => {
                 has_engine && kinds.contains(&settings.value(table::ENGINE_KIND).as_str())
             }
@@ -158,28 +146,10 @@ mod tests {
         Settings::gather(Some(file.path()), &Flags::default(), &Env::default()).unwrap()
     }
 
-    fn for_members() -> usize {
-        RECOMMENDED.iter().filter(|one| one.nodes != Nodes::Checkers).count()
-    }
-
-    #[test]
-    fn a_full_node_that_checks_forced_inclusion_is_recommended_to_wait() {
-        let waits = |pairs: &[_]| unset(&given(pairs)).any(|one| one.key == "da.forced_omission");
-        assert!(waits(&[("da.forced_inclusion_namespace", "forced")]) && !waits(&[]));
-    }
-
-    #[test]
-    fn every_member_is_recommended_consistent_reads() {
-        for member in [&[MEMBER][..], &[MEMBER, ("raft.witness", "true")]] {
-            assert!(unset(&given(member)).any(|one| one.key == "rpc.reads"), "{member:?}");
-        }
-        assert!(unset(&given(&[("engine.kind", "evm")])).all(|one| one.key != "rpc.reads"));
-    }
-
     #[test]
     fn only_ethereum_nodes_get_ethereum_recommendations() {
         let evm = ("engine.kind", "evm");
-        assert_eq!(unset(&given(&[evm, MEMBER])).count(), for_members());
+        assert_eq!(unset(&given(&[evm, MEMBER])).count(), RECOMMENDED.len());
         assert!(unset(&given(&[("engine.kind", "engine-api")])).any(|one| one.key == "eth.order"));
         for other in [&[][..], &[evm, ("raft.witness", "true")], &[evm, ("node.light", "true")]] {
             assert!(unset(&given(other)).all(|one| one.nodes == Nodes::All), "{other:?}");
@@ -195,7 +165,7 @@ mod tests {
     #[test]
     fn a_rewritten_file_leaves_recommended_settings_unset() {
         let rewritten = read(&template(&given(&[("engine.kind", "evm"), MEMBER])));
-        assert_eq!(unset(&rewritten).count(), for_members());
+        assert_eq!(unset(&rewritten).count(), RECOMMENDED.len());
     }
 
     #[test]

@@ -121,8 +121,7 @@ settings! {
         "when it expires, the node logs an error and does not start producing (`docs/operate/single-node.md`)",
     )
     .doc("Set above zero to restore a sequencer that lost its store. The node first fetches every block from DA and peers, and then produces. If that takes longer than this time, it logs an error and keeps waiting.");
-    NODE_CONFIRM_TIP = own("node.confirm_tip", Text, "try").rule(Rule::OneOf(&["try", "wait"])).doc("What a member does after a start while neither DA nor another member can confirm its last block: `wait` produces nothing; `try` produces, and checks as soon as it can. Both refuse if the key has signed a later block."),
-        recommended("wait", Nodes::Members, "an old or emptied disk cannot replace a final block while DA is away");
+    NODE_CONFIRM_TIP = own("node.confirm_tip", Text, "wait").rule(Rule::OneOf(&["try", "wait"])).doc("What a member does after a start while neither DA nor another member can confirm its last block: `wait` produces nothing; `try` produces, and checks as soon as it can. Both refuse if the key has signed a later block.");
     NODE_STRICT_ENV = own("node.strict_env", Bool, "false")
         .doc("Refuse an environment variable with a mistyped section, instead of warning. `baton init` sets it.");
     NODE_TRUST_TIP = own("node.trust_tip", Text, "")
@@ -175,8 +174,7 @@ settings! {
         "blobs are submitted until included, with limited back-off",
     )
     .doc("Attempts per round.");
-    DA_FORCED_OMISSION = own("da.forced_omission", Text, "stop").rule(Rule::OneOf(&["stop", "wait"])).doc("A full node's reaction to forced transactions that miss their deadline: `stop` accepts no further block, as ev-node does; `wait` follows the chain, and holds finality until a later block has them."),
-        recommended("wait", Nodes::Checkers, "an outage of DA or a slow block does not stop this node for good");
+    DA_FORCED_OMISSION = own("da.forced_omission", Text, "wait").rule(Rule::OneOf(&["stop", "wait"])).doc("A full node's reaction to forced transactions that miss their deadline: `stop` accepts no further block, as ev-node does; `wait` follows the chain, and holds finality until a later block has them.");
     DA_REQUEST_TIMEOUT = same("da.request_timeout", Duration, "60s").rule(Rule::Positive).doc("Timeout of a DA call. A third of it is the shortest lifetime of a transaction that the member signs.");
     DA_BATCHING_STRATEGY = translated(
         "da.batching_strategy",
@@ -231,9 +229,8 @@ settings! {
     // rpc
     RPC_ADDRESS = same("rpc.address", Text, "127.0.0.1:7331").rule(Rule::Listen).doc("Listen address of RPC, health, `/raft/node` and `/metrics`.");
     RPC_ADVERTISE = own("rpc.advertise", Text, "").rule(Rule::ListenOrOff).doc("Address to which members direct clients while this node leads; empty: `rpc.address`. A wildcard host in `rpc.address` is replaced by the host of `raft.advertise`.");
-    RPC_READS = own("rpc.reads", Text, "local").rule(Rule::OneOf(&["local", "consistent"])).doc("State that a member answers from, on all its ports: its own (`local`), or one that includes everything committed before the request (`consistent`)."),
-        scope(Shared, VOTERS),
-        recommended("consistent", Nodes::Members, "no member answers from an older state than another has shown");
+    RPC_READS = own("rpc.reads", Text, "consistent").rule(Rule::OneOf(&["local", "consistent"])).doc("State that a member answers from, on all its ports: its own (`local`), or one that includes everything committed before the request (`consistent`)."),
+        scope(Shared, VOTERS);
     RPC_IDLE_TIMEOUT = own("rpc.idle_timeout", Duration, "120s").rule(Rule::Positive).doc("Time after its last request at which an HTTP connection is closed, on all ports except `control.address`. It must exceed the idle timeout of a load balancer in front.");
     RPC_ENABLE_DA_VISUALIZATION = translated("rpc.enable_da_visualization", Bool, "false", "`/da` is always served")
         .doc("Serve `/da`.");
@@ -257,7 +254,7 @@ settings! {
     ENGINE_OPTIONS = own("engine.options", Text, "").doc("With `grpc`, the engine's address: `http://host:port` or `unix:///path`. Compiled-in apps receive the text unchanged.");
     ENGINE_KV_ROOTS = own("engine.kv_roots", Text, "tree").rule(Rule::OneOf(&["tree", "testapp"])).doc("State roots of `kv`, fixed for a chain: `tree` (32 bytes), or `testapp` (grows with the state) for chains of ev-node's testapp."),
         scope(Fixed, EXECUTORS).with(&["kv"]).hashed(UnlessDefault(4, ""));
-    ENGINE_KV_POOL = own("engine.kv_pool", Bool, "false").doc("Keep transactions posted to `kv` in an in-memory pool, like ev-node's testapp. The leader moves them to the queue every `node.scrape_interval`. The pool is lost when the node stops, and followers refuse posts. The `queue` limits apply to the pool too."),
+    ENGINE_KV_POOL = own("engine.kv_pool", Bool, "false").doc("Keep transactions posted to `kv` in an in-memory pool, like ev-node's testapp. It needs `sequencer.acknowledge: local`. The leader moves them to the queue every `node.scrape_interval`. The pool is lost when the node stops, and followers refuse posts. The `queue` limits apply to the pool too."),
         scope(Shared, PRODUCERS).with(&["kv"]);
     ENGINE_CALL_TIMEOUT = own("engine.call_timeout", Duration, "10s").rule(Rule::Positive).doc("Timeout of an engine call, counted from the last sign of work on a block. After it, the engine counts as down.");
     // eth
@@ -326,9 +323,8 @@ settings! {
     QUEUE_MAX_TXS = own("queue.max_txs", Count, "100000").rule(Rule::Positive).doc("Maximum queued transactions; more get HTTP 429.");
     QUEUE_MAX_BYTES = own("queue.max_bytes", Bytes, "67108864").rule(Rule::Positive).doc("Maximum bytes of queued transactions; more get HTTP 429.");
     QUEUE_MAX_WAITING = own("queue.max_waiting", Count, "10000").rule(Rule::Positive).doc("Maximum requests waiting for a transaction's outcome.");
-    SEQUENCER_ACKNOWLEDGE = own("sequencer.acknowledge", Text, "local").rule(Rule::OneOf(&["local", "quorum"])).doc("When a transaction is acknowledged: once it is on this node's disk (`local`), or once a majority of the voters has it (`quorum`)."),
-        scope(Shared, PRODUCERS),
-        recommended("quorum", Nodes::Members, "an acknowledged transaction survives the loss of this machine");
+    SEQUENCER_ACKNOWLEDGE = own("sequencer.acknowledge", Text, "quorum").rule(Rule::OneOf(&["local", "quorum"])).doc("When a transaction is acknowledged: once it is on this node's disk (`local`), or once a majority of the voters has it (`quorum`)."),
+        scope(Shared, PRODUCERS);
     SEQUENCER_REPLAY_WINDOW = own("sequencer.replay_window", Count, "1000").rule(Rule::Positive).doc("Number of recent blocks in which a duplicate transaction is recognised. The window is shorter if these blocks hold over a million transactions."),
         scope(Shared, EXECUTORS).recorded().hashed(Always(3));
     BLOCK_MAX_BYTES = own("block.max_bytes", Bytes, "4194304")
@@ -492,8 +488,7 @@ settings! {
         scope(Shared, VOTERS);
     RAFT_ELECTION_TIMEOUT_MAX = own("raft.election_timeout_max", Duration, "0s").doc("Maximum election timeout, and the leader's lease; 0: `raft.heartbeat_timeout`."),
         scope(Shared, VOTERS);
-    RAFT_DETECT_SILENCE = own("raft.detect_silence", Bool, "false").doc("Replace a leader whose machine has vanished without waiting for the election timeouts. The leader and a majority of the voters need it. `baton init` sets it."),
-        recommended("true", Nodes::Members, "a leader whose machine vanishes is replaced sooner");
+    RAFT_DETECT_SILENCE = own("raft.detect_silence", Bool, "true").doc("Replace a leader whose machine has vanished without waiting for the election timeouts. The leader and a majority of the voters need it.");
     // raft.tls
     RAFT_TLS_CA = own("raft.tls.ca", Text, "").doc("PEM file with the cluster's certificate authorities. Changed `raft.tls` files are reloaded.");
     RAFT_TLS_CERT = own("raft.tls.cert", Text, "").doc("This node's certificate, with `raft.node_id` as a DNS name.");

@@ -110,8 +110,18 @@ mod tests {
              sequencer.replay_window=1000 signer.data_key_from=0 summary of the engine="
         );
         assert_eq!(record.rules.fixed, [("engine.kv_roots".to_owned(), "tree".to_owned())].into());
-        let stronger = config(&[("rpc.reads", "consistent"), ("sequencer.acknowledge", "quorum")]);
-        assert_eq!(of(&stronger, None), record);
+    }
+
+    #[test]
+    fn a_member_with_the_defaults_of_0_6_0_has_the_same_hash_and_record() {
+        let former = config(&[
+            ("node.confirm_tip", "try"),
+            ("da.forced_omission", "stop"),
+            ("rpc.reads", "local"),
+            ("sequencer.acknowledge", "local"),
+            ("raft.detect_silence", "false"),
+        ]);
+        assert_eq!(of(&former, None), of(&config(&[]), None));
     }
 
     fn config(flags: &[(&'static str, &str)]) -> Config {

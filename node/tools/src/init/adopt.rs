@@ -184,6 +184,9 @@ impl Given<'_> {
         // An archive node does not take the chain's retention limits, which would contradict it.
         let limits = [table::NODE_KEEP_BLOCKS.name, table::ETH_KEEP_STATES.name];
         let unset = unset.filter(|key| !(given.value(table::NODE_ARCHIVE) && limits.contains(&key.name)));
+        // A weaker guarantee is a choice for one member, and may be only the default of that member's release.
+        let guarantees = [table::RPC_READS.name, table::SEQUENCER_ACKNOWLEDGE.name];
+        let unset = unset.filter(|key| !guarantees.contains(&key.name));
         let values = unset.filter_map(|key| Some((key.name, fetched.settings.get(key.name)?.clone())));
         let mut adopted = Flags(values.collect());
         let rotated = table::SIGNER_ROTATED_ADDRESS;

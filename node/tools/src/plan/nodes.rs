@@ -251,6 +251,7 @@ impl<'a> Draft<'a> {
             draft.or_set(table::RAFT_TLS_CERT, &format!("{TLS_DIRECTORY}/node.pem"))?;
             draft.or_set(table::RAFT_TLS_KEY, &format!("{TLS_DIRECTORY}/node.key"))?;
         }
+        draft.state_defaults()?;
         for one in
             recommended::unset(&draft.settings).filter(|one| advice.contains(&one.key)).collect::<Vec<_>>()
         {
@@ -258,6 +259,23 @@ impl<'a> Draft<'a> {
         }
         draft.widen_ports(listen)?;
         Ok(draft)
+    }
+
+    /// Writes out the defaults that are weaker in 0.6.0. `upgrade.sh --program` gives that release these files.
+    fn state_defaults(&mut self) -> Result<(), ConfigError> {
+        if self.is_voter() {
+            self.state_default(table::NODE_CONFIRM_TIP)?;
+            self.state_default(table::RPC_READS)?;
+            self.state_default(table::SEQUENCER_ACKNOWLEDGE)?;
+            self.state_default(table::RAFT_DETECT_SILENCE)?;
+        } else if self.settings.non_empty(table::DA_FORCED_INCLUSION_NAMESPACE).is_some() {
+            self.state_default(table::DA_FORCED_OMISSION)?;
+        }
+        Ok(())
+    }
+
+    fn state_default<T>(&mut self, key: TypedKey<T>) -> Result<(), ConfigError> {
+        self.or_set(key, self.settings.setting(key).key.default)
     }
 
     /// Makes each server that has only a port listen on the families under which this host may be dialled.

@@ -148,3 +148,29 @@ async fn recovery_reports_and_merges_the_queues_of_other_disks() {
     members.drain().await;
     run_in(&home, 0, &["queue", "import", show(&export)]).await.reports("105 committed");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_gets_the_defaults_keeps_its_local_queue() {
+    let former = ["--sequencer.acknowledge=local", "--rpc.reads=local", "--node.confirm_tip=try"];
+    let mut members = Members::new(three_members(&[])).await;
+    (0..3).for_each(|number| members.set_flags(number, &former));
+    members.start_all().await;
+    members.reach_everywhere(1).await;
+    for number in 0..3 {
+        members.kill(number).await;
+    }
+    for number in 0..3 {
+        accept_alone(&mut members, number, &[format!("k{number}=v")]).await;
+    }
+    // The first member keeps the former values, as in the middle of an upgrade.
+    (1..3).for_each(|number| members.set_flags(number, &[]));
+    members.start_all().await;
+    for number in 0..3 {
+        let url = format!("{}/kv?key=k{number}", members.kv_url(0));
+        let is_executed = || async { reqwest::get(&url).await.is_ok_and(|reply| reply.status() == 200) };
+        members.until("the queued transaction", is_executed).await;
+        let is_eligible =
+            || async { members.complete_status(number).await["supervisor"]["eligible"] == true };
+        members.until("eligibility", is_eligible).await;
+    }
+}

@@ -199,11 +199,15 @@ fn words(line: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn init_prints_a_weaker_guarantee_that_it_adopts() {
+async fn a_joining_member_adopts_no_weaker_guarantee() {
     let homes = Homes::new();
-    homes.init(0, &format!("{FOUNDER} {} --rpc.reads local", homes.member(0))).await;
+    let weaker = "--rpc.reads local --sequencer.acknowledge local";
+    homes.init(0, &format!("{FOUNDER} {} {weaker}", homes.member(0))).await;
     let _founder = homes.start(0, "");
     homes.follows(0).await;
     let stderr = homes.init(1, &homes.joiner(1)).await;
-    assert!(stderr.contains("  rpc.reads: local"), "{stderr}");
+    assert!(stderr.contains(r#"warning: rpc.reads is "consistent", but the chain has "local""#), "{stderr}");
+    assert_eq!(homes.settings(1, ["rpc.reads", "sequencer.acknowledge"]), ["consistent", "quorum"]);
+    let _joiner = homes.start(1, "");
+    homes.is_eligible(1).await;
 }

@@ -50,7 +50,7 @@ async fn a_strict_doctor_passes_the_home_of_each_release() {
     }
     // The advice of a home's own release still counts.
     for (node, line, key) in
-        [(1, "confirm_tip: \"wait\"", "node.confirm_tip"), (2, "max_tx_tip: 1", "eth.max_tx_tip")]
+        [(1, "max_tx_gas: 60000000", "eth.max_tx_gas"), (2, "max_tx_tip: 1", "eth.max_tx_tip")]
     {
         write_settings(&homes, node, &RELEASES[usize::from(node)].replace(line, ""));
         let found = objections(&homes, node, "").await;
@@ -60,9 +60,9 @@ async fn a_strict_doctor_passes_the_home_of_each_release() {
     let new = u16::try_from(RELEASES.len()).expect("there are few releases");
     homes.init(new, &format!("--signer.passphrase_file passphrase {}", homes.da())).await;
     let settings = fs::read_to_string(homes.home(new).config()).expect("init made one");
-    write_settings(&homes, new, &settings.replace("detect_silence: true", ""));
+    write_settings(&homes, new, &settings.replace("empty_blocks_per_line: 100", ""));
     let found = objections(&homes, new, "").await;
-    assert!(found.len() == 1 && found[0]["found"] == "raft.detect_silence is not set", "{found:#?}");
+    assert!(found.len() == 1 && found[0]["found"] == "audit.empty_blocks_per_line is not set", "{found:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
