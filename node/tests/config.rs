@@ -355,7 +355,7 @@ fn an_empty_listen_address_turns_the_network_off() {
 }
 
 #[test]
-fn peers_are_blocked_as_in_ev_node() {
+fn a_list_of_blocked_peers_always_applies() {
     const ONE: &str = "/ip4/1.2.3.4/tcp/1/p2p/12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5";
     const OTHER: &str = "/ip4/1.2.3.4/tcp/1/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN";
     let both = format!("{ONE},{OTHER}");
@@ -363,10 +363,15 @@ fn peers_are_blocked_as_in_ev_node() {
         let (config, _) = aggregator().load(flags, &[]).unwrap();
         baton_transport::p2p::Config::of(&config.p2p).unwrap().expect("it is on").blocked.len()
     };
-    assert_eq!(blocked(&[("p2p.blocked_peers", &both)]), 0, "the gater is off");
-    let on = ("p2p.disable_connection_gater", "false");
-    assert_eq!(blocked(&[("p2p.blocked_peers", &both), on]), 2);
-    assert_eq!(blocked(&[("p2p.blocked_peers", &both), ("p2p.allowed_peers", ONE), on]), 1);
+    let list = ("p2p.blocked_peers", both.as_str());
+    let [on, off] = ["false", "true"].map(|value| ("p2p.disable_connection_gater", value));
+    assert_eq!([blocked(&[list]), blocked(&[list, on]), blocked(&[list, off])], [2; 3]);
+    assert_eq!(blocked(&[list, ("p2p.allowed_peers", ONE)]), 1);
+    let warnings = |flags: &[(&'static str, &str)]| aggregator().load(flags, &[]).unwrap().1.len();
+    assert_eq!(
+        [warnings(&[list]), warnings(&[list, on]), warnings(&[off]), warnings(&[list, off])],
+        [0, 0, 0, 1]
+    );
 }
 
 #[test]

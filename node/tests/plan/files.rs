@@ -60,6 +60,12 @@ fn only_the_hosts_of_a_new_chain_get_the_newest_advice() {
 }
 
 #[test]
+fn git_ignores_the_whole_directory() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    assert_eq!(fs::read_to_string(site.path("out/.gitignore")).unwrap(), "*\n");
+}
+
+#[test]
 fn an_empty_admin_is_reported() {
     let site = Site::new();
     site.write(&format!("{HEAD}{HOSTS}").replace("id: one", "id: one\n  proposer_admin:"));

@@ -132,6 +132,8 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
     // The engine validates its genesis only now. `remove_dir` keeps a directory that has contents.
     let chain = chain::provide(&plan, &nodes, &out, args.insecure_fast_kdf)
         .inspect_err(|_| drop(created.iter().try_for_each(std::fs::remove_dir)))?;
+    // Only now, because a new chain needs an empty directory, and a refused plan leaves no file.
+    update(&out.join(".gitignore"), b"*\n")?;
     nodes.iter().try_for_each(revisions::mark_untracked)?;
     let renewed = certificates::missing(&nodes);
     certificates::provide(&out, &nodes, &plan.operators)?;

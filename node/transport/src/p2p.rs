@@ -63,8 +63,6 @@ pub struct P2p {
     pub blocked_peers: Vec<String>,
     /// Multiaddresses of peers that are exempt from `blocked_peers`.
     pub allowed_peers: Vec<String>,
-    /// Whether to ignore `blocked_peers` and `allowed_peers`.
-    pub disable_connection_gater: bool,
 }
 
 /// Timeout of a new connection, with its lookup and handshake.
@@ -136,13 +134,8 @@ impl Config {
         let peers = named("p2p.peers", &settings.peers)?;
         let blocked = named("p2p.blocked_peers", &settings.blocked_peers)?;
         let allowed = named("p2p.allowed_peers", &settings.allowed_peers)?;
-        // As in ev-node, `allowed_peers` overrides `blocked_peers`. With `disable_connection_gater`, both
-        // lists are ignored.
-        let mut blocked: BTreeSet<Peer> = if settings.disable_connection_gater {
-            BTreeSet::new()
-        } else {
-            blocked.into_iter().map(|(peer, _)| peer).collect()
-        };
+        // As in ev-node, `allowed_peers` overrides `blocked_peers`.
+        let mut blocked: BTreeSet<Peer> = blocked.into_iter().map(|(peer, _)| peer).collect();
         for (peer, _) in &allowed {
             blocked.remove(peer);
         }

@@ -92,6 +92,11 @@ fn treat(settings: &Settings) -> Result<Vec<Warning>, ConfigError> {
             Treatment::Ignored(_) | Treatment::Own | Treatment::Same | Treatment::Translated(_) => {}
         }
     }
+    let gater = table::P2P_DISABLE_CONNECTION_GATER;
+    let is_gater_off = settings.setting(gater).is_set() && settings.value(gater);
+    if is_gater_off && !settings.value(table::P2P_BLOCKED_PEERS).is_empty() {
+        warnings.push(warning(settings.setting(gater), "p2p.blocked_peers always applies"));
+    }
     let own =
         [table::RAFT_HEARTBEAT_INTERVAL, table::RAFT_ELECTION_TIMEOUT_MIN, table::RAFT_ELECTION_TIMEOUT_MAX];
     let heartbeat_timeout = settings.setting(table::RAFT_HEARTBEAT_TIMEOUT);
@@ -161,7 +166,6 @@ fn typed(home: &Path, settings: Settings) -> Config {
             peers: s.value(table::P2P_PEERS),
             blocked_peers: s.value(table::P2P_BLOCKED_PEERS),
             allowed_peers: s.value(table::P2P_ALLOWED_PEERS),
-            disable_connection_gater: s.value(table::P2P_DISABLE_CONNECTION_GATER),
         },
         rpc: Rpc { advertise: advertised(s, table::RPC_ADVERTISE, &rpc), address: rpc },
         kv: Kv {

@@ -223,9 +223,9 @@ settings! {
     P2P_LISTEN_ADDRESS = same("p2p.listen_address", Text, "/ip4/0.0.0.0/tcp/7676").rule(Rule::MultiaddrOrOff).doc("Listen address for peers, or several with commas, such as `/ip4/0.0.0.0/tcp/7676,/ip6/::/tcp/7676`; empty: no P2P.");
     P2P_ANNOUNCE_ADDRESSES = same("p2p.announce_addresses", List, "").doc("Addresses that peers learn instead of `p2p.listen_address`, for a node behind NAT, such as `/ip4/203.0.113.7/tcp/7676`; at most 16.");
     P2P_PEERS = same("p2p.peers", List, "").doc("Peers to keep connected, as multiaddrs that end in `/p2p/<id>`.");
-    P2P_BLOCKED_PEERS = same("p2p.blocked_peers", List, "").doc("Peers to refuse, in the format of `p2p.peers`. Applies only if `p2p.disable_connection_gater` is `false`.");
+    P2P_BLOCKED_PEERS = same("p2p.blocked_peers", List, "").doc("Peers to refuse, in the format of `p2p.peers`.");
     P2P_ALLOWED_PEERS = same("p2p.allowed_peers", List, "").doc("Exceptions to `p2p.blocked_peers`; other peers stay allowed.");
-    P2P_DISABLE_CONNECTION_GATER = same("p2p.disable_connection_gater", Bool, "true").doc("Ignore `p2p.blocked_peers`.");
+    P2P_DISABLE_CONNECTION_GATER = translated("p2p.disable_connection_gater", Bool, "true", "no effect: `p2p.blocked_peers` always applies").doc("No effect.");
     // rpc
     RPC_ADDRESS = same("rpc.address", Text, "127.0.0.1:7331").rule(Rule::Listen).doc("Listen address of RPC, health, `/raft/node` and `/metrics`.");
     RPC_ADVERTISE = own("rpc.advertise", Text, "").rule(Rule::ListenOrOff).doc("Address to which members direct clients while this node leads; empty: `rpc.address`. A wildcard host in `rpc.address` is replaced by the host of `raft.advertise`.");

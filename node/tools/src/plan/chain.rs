@@ -238,7 +238,8 @@ fn key_files(
 
 /// Returns an empty place for a new chain. Any other file in `out` may belong to a chain whose key was removed.
 fn begin(out: &Path) -> Result<PathBuf, ExitError> {
-    if let Some(name) = names_in(out).iter().find(|name| *name != UNFINISHED && *name != "lost+found") {
+    let harmless = [UNFINISHED, "lost+found", ".gitignore"];
+    if let Some(name) = names_in(out).iter().find(|name| !harmless.contains(&name.as_str())) {
         return Err(ExitError::config(format!(
             "{} has {name}, but no directory {DIRECTORY} with the key: restore it, or set --out to an empty directory \
              for a new chain",
