@@ -6,10 +6,10 @@ mod bundle;
 mod cli;
 mod config;
 mod da;
+#[cfg(feature = "evm")]
+mod defaults;
 #[cfg(feature = "kms")]
 mod keys;
 mod member;
 mod plan;
-#[cfg(feature = "evm")]
-mod recommended;
 mod unused_settings;

@@ -411,15 +411,18 @@ fn a_plan_takes_the_fees_and_admins_of_init() {
 }
 
 #[test]
-fn an_existing_chain_gets_no_later_recommendation() {
+fn the_plan_of_any_release_gets_the_defaults() {
     let chain =
         HEAD.replace("one", &format!("one\n  eth_chain_id: 726001\n  fund: ['0x{}=1']", "11".repeat(20)));
     let plan = format!("{chain}engine: evm\n{HOSTS}");
     let site = Site::planned(&plan);
     let keys = ["node.confirm_tip", "raft.detect_silence", "eth.max_tx_tip", "rpc.reads", "eth.order"];
-    for expected in [["wait", "true", "1", "consistent", "tip"], ["wait", "true", "0", "consistent", "tip"]] {
+    for _ in 0..2 {
         site.plan(&plan).unwrap();
-        assert_eq!(keys.map(|key| site.setting("out/hosts/a/home", key)), expected);
+        assert_eq!(
+            keys.map(|key| site.setting("out/hosts/a/home", key)),
+            ["wait", "true", "1", "consistent", "tip"]
+        );
         // The chain of an earlier release lacks this file.
         site.run("rm", &["-f", "out/chain/recommended.txt"]).unwrap();
     }

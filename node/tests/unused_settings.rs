@@ -65,7 +65,7 @@ fn an_import_accepts_unknown_keys_that_nobody_has_set() {
 
 #[test]
 fn each_chosen_setting_of_another_engine_gets_a_warning() {
-    let yaml = "engine: {options: x, kv_pool: true}\neth: {address: '', order: arrival, min_tip: 1}\nevm: {dialect: testing}";
+    let yaml = "engine: {options: x, kv_pool: true}\neth: {address: '', order: tip, min_tip: 2}\nevm: {dialect: testing}";
     let warnings = warnings(yaml).unwrap();
     let keys: Vec<_> = warnings.iter().filter_map(|warning| warning.split(' ').next()).collect();
     assert_eq!(keys, ["engine.options", "eth.min_tip", "evm.dialect"]);

@@ -192,6 +192,11 @@ impl Capacity {
         self.client.address
     }
 
+    /// Returns whether the client is exempt from the limits per client.
+    pub(super) const fn is_exempt(&self) -> bool {
+        self.client.is_exempt
+    }
+
     /// Waits for a slot of a cost class.
     ///
     /// # Errors

@@ -27,9 +27,9 @@ pub struct ClientLimits {
     pub rate: u64,
     /// Maximum number of requests or batches in progress; 0 for no limit.
     pub concurrency: usize,
-    /// Clients to which `rate` and `concurrency` do not apply, such as full nodes that forward for their users.
+    /// Clients to which no limit per client applies, such as full nodes that forward for their users.
     pub exempt: Vec<Network>,
-    /// The peers whose `proxy_header` is trusted.
+    /// The peers whose `proxy_header` is trusted. If there are none, that of the exempt clients is.
     pub proxies: Vec<Network>,
     /// The header in which a proxy reports the client's address.
     pub proxy_header: HeaderName,
@@ -89,9 +89,11 @@ impl ClientLimits {
     pub(super) fn identify(&self, peer: IpAddr, headers: &HeaderMap) -> Client {
         let lines = headers.get_all(&self.proxy_header).into_iter().rev();
         let mut hops = lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b',')).map(parse_hop);
+        // An exempt peer gains nothing by a false header, and an unlisted proxy must not exempt its users.
+        let proxies = if self.proxies.is_empty() { &self.exempt } else { &self.proxies };
         let (mut address, mut is_unreadable) = (peer, false);
         while !is_unreadable
-            && self.proxies.iter().any(|proxies| proxies.contains(address))
+            && proxies.iter().any(|proxies| proxies.contains(address))
             && let Some(hop) = hops.next()
         {
             (address, is_unreadable) = (hop.unwrap_or(address), hop.is_none());
@@ -223,6 +225,19 @@ mod tests {
             limits.identify(Ipv4Addr::LOCALHOST.into(), &headers.into_iter().collect()).is_exempt
         };
         assert_eq!([None, Some("unknown"), Some("192.0.2.1")].map(is_exempt), [true, false, false]);
+    }
+
+    #[test]
+    fn the_users_of_an_unlisted_but_exempt_proxy_share_no_limit() {
+        let limits = ClientLimits { exempt: vec!["10.0.0.0/8".parse().unwrap()], ..ClientLimits::default() };
+        let client = |peer: &str, line: Option<&str>| {
+            let headers = line.map(|line| (limits.proxy_header.clone(), line.parse().unwrap()));
+            let found = limits.identify(peer.parse().unwrap(), &headers.into_iter().collect());
+            (found.address.to_string(), found.is_exempt)
+        };
+        assert_eq!(client("10.0.0.1", None), ("10.0.0.1".to_owned(), true));
+        assert_eq!(client("10.0.0.1", Some("10.0.0.2, 192.0.2.7")), ("192.0.2.7".to_owned(), false));
+        assert_eq!(client("192.0.2.1", Some("10.0.0.2")), ("192.0.2.1".to_owned(), false));
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 mod archive;
 pub mod archive_url;
+pub mod batching;
 pub mod celestia;
 pub mod cluster;
 pub mod control;
@@ -13,7 +14,6 @@ pub mod file;
 pub mod flags;
 pub mod key;
 pub mod old;
-pub mod recommended;
 mod record;
 pub mod reference;
 pub mod rules;

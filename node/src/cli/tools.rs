@@ -10,7 +10,7 @@ use baton_base::logging::{note, print};
 use baton_messages::engine::EngineError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
-use baton_runtime::config::{Config, Env, Settings, config_file, recommended, reference};
+use baton_runtime::config::{Config, Env, Settings, config_file, reference};
 use baton_runtime::keys;
 use baton_runtime::place::{NodeArgs, StoppedNode, home};
 use baton_runtime::{app, this_thread};
@@ -45,9 +45,6 @@ pub(crate) fn config(command: ConfigCommand) -> Result<(), ExitError> {
             }
             let genesis = check::check(&config)?;
             check::report_record(&config)?;
-            for recommendation in recommended::unset(&config.settings) {
-                note(&format!("recommended: {recommendation}"));
-            }
             print(&format!("{} is valid for chain {}\n", root.display(), genesis.chain_id))
         }
     }

@@ -49,17 +49,6 @@ fn stray_settings_do_not_change_the_engine_of_a_plan() {
 }
 
 #[test]
-fn only_the_hosts_of_a_new_chain_get_the_newest_advice() {
-    let plan = format!("{HEAD}{HOSTS}");
-    let site = Site::planned(&plan);
-    for edition in ["\n# advice 4: ", "\n# advice 1: "] {
-        assert!(fs::read_to_string(site.path("out/hosts/a/new-chain.yaml")).unwrap().contains(edition));
-        site.run("rm", &["-f", "out/chain/recommended.txt"]).unwrap();
-        site.plan(&plan).unwrap();
-    }
-}
-
-#[test]
 fn git_ignores_the_whole_directory() {
     let site = Site::planned(&format!("{HEAD}{HOSTS}"));
     assert_eq!(fs::read_to_string(site.path("out/.gitignore")).unwrap(), "*\n");

@@ -32,15 +32,13 @@ use std::path::Path;
 use baton_base::exit::ExitError;
 use baton_base::logging::print;
 use baton_ports::files::Split;
-use baton_ports::signer::access;
-use baton_runtime::config::{Config, Env, Settings, Source, Warning, config_file, engine};
+use baton_runtime::config::{Config, Env, config_file};
 use baton_runtime::place::{self, NodeArgs, StoppedNode};
 use baton_runtime::this_thread;
 use clap::Args;
 use rustix::process::{Resource, getrlimit};
 
 use self::finding::{Finding, Level, Report};
-use crate::advice::Edition;
 
 /// Limit of open files below which the store and the connections to other nodes may run out of them.
 const MIN_OPEN_FILES: u64 = 1024;
@@ -75,8 +73,7 @@ pub fn run(args: &DoctorArgs) -> Result<(), ExitError> {
     let mut findings = match load(&root, &args.node) {
         Ok((config, mut findings)) => {
             findings.extend(check_node(&config)?);
-            let edition = Edition::of_home(&root, &config.settings);
-            findings.into_iter().map(|finding| finding.for_home(edition)).collect()
+            findings
         }
         Err(failure) => vec![failure],
     };
@@ -103,23 +100,8 @@ fn load(root: &Path, args: &NodeArgs) -> Result<(Config, Vec<Finding>), Finding>
     let (config, warnings) = Config::load(root, &args.flags, &Env::of_process()).map_err(|error| {
         Finding::failure("settings", error, "correct this; the node's other checks need it")
     })?;
-    let advice = |warning: &Warning| {
-        Finding::advice(edition_of(warning, &config.settings), "settings", warning, "remove the setting")
-    };
-    let findings = warnings.iter().map(advice).collect();
-    Ok((config, findings))
-}
-
-/// Returns the first edition that warns of this setting without effect.
-fn edition_of(warning: &Warning, settings: &Settings) -> Edition {
-    let is_mistyped = matches!(warning.said.source, Source::Env(_)) && settings.warnings().contains(warning);
-    if engine::unused(settings).contains(warning) {
-        Edition::Third
-    } else if is_mistyped || settings.misread().contains(warning) {
-        Edition::Second
-    } else {
-        Edition::First
-    }
+    let findings = warnings.iter().map(|warning| Finding::warning("settings", warning, "remove the setting"));
+    Ok((config, findings.collect()))
 }
 
 fn check_node(config: &Config) -> Result<Vec<Finding>, ExitError> {

@@ -27,8 +27,6 @@ use baton_base::genesis;
 use baton_base::home::Home;
 use baton_base::logging::{note, print};
 use baton_messages::genesis::Genesis;
-use baton_ports::signer::files::{self, Overwrite};
-use baton_runtime::config::recommended::is_plain_default;
 use baton_runtime::config::settings::Source;
 use baton_runtime::config::template::partial_template;
 use baton_runtime::config::value::reachable;
@@ -135,7 +133,9 @@ fn begin(root: &Path, from: &Path, args: &ImportArgs) -> Result<(), ExitError> {
     let path = config_file(root);
     // ev-node writes all of its keys, so a default in its file is no choice.
     let text = partial_template(&config.settings, |one| {
-        !(one.key.is_evnode() && matches!(one.source, Source::File { .. }) && is_plain_default(one))
+        !(one.key.is_evnode()
+            && matches!(one.source, Source::File { .. })
+            && crate::init::is_plain_default(one))
     });
     put_file(&path, text.as_bytes(), Path::new("the settings of the old home and the command line"))?;
     put_file(&files.genesis(), &old.genesis_bytes, &from.join("config/genesis.json"))?;

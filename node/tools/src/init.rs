@@ -9,10 +9,10 @@
 
 mod adopt;
 mod bare;
+mod chain_values;
 mod copied;
 mod key;
 pub(crate) mod member;
-mod recommended;
 
 use std::path::Path;
 use std::time::Duration;
@@ -31,6 +31,7 @@ use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::config::celestia::celestia_config;
 use baton_runtime::config::engine::mark_key_value;
 use baton_runtime::config::settings::{Settings, Source};
+use baton_runtime::config::template::template;
 use baton_runtime::config::value::{Kind, Value};
 use baton_runtime::config::{Config, Env, Flags, config_file, table, text};
 use baton_runtime::init::args::InitArgs;
@@ -45,8 +46,8 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use self::adopt::{Adopted, Given};
+pub(crate) use self::chain_values::is_plain_default;
 pub(crate) use self::key::provide_key;
-use crate::advice::Edition;
 
 /// The default chain id.
 const CHAIN_ID: &str = "baton";
@@ -136,7 +137,7 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
         let (config, warnings) = Config::load(root, flags, &env)?;
         refuse_complete(&config.files)?;
         if let Some(misread) = config.settings.misread().first()
-            && !recommended::has_chain(&config, args)
+            && !chain_values::has_chain(&config, args)
             && !config.files.genesis().exists()
         {
             return Err(ExitError::config(misread));
@@ -149,7 +150,7 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
         }
         warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
         note(&format!("using the configuration {}", path.display()));
-        let is_new_cluster = config.raft.cluster.is_some() && !recommended::has_chain(&config, args);
+        let is_new_cluster = config.raft.cluster.is_some() && !chain_values::has_chain(&config, args);
         if is_new_cluster && !config.settings.get(table::RAFT_ROSTER.name).is_set() {
             note("warning: any node certificate can join this cluster: set raft.roster to `admission named`");
         }
@@ -184,15 +185,15 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
     // Validate before any file is created.
     member::check(&config, args, adopted.as_ref())?;
     key::check(&config, args, adopted.as_ref())?;
-    let (config, _) = Config::without_file(root, &recommended::add(flags, &config, args), &env)?;
-    files::write_private(&path, Edition::NEWEST.template(&config.settings).as_bytes(), Overwrite::Refuse)
+    let (config, _) = Config::without_file(root, &chain_values::add(flags, &config, args), &env)?;
+    files::write_private(&path, template(&config.settings).as_bytes(), Overwrite::Refuse)
         .map_err(keys::KeysError::from)?;
     Ok((config, adopted))
 }
 
 /// Returns whether a node of an existing chain has an engine, and nothing has selected one.
 fn lacks_engine(config: &Config, args: &InitArgs) -> bool {
-    recommended::has_chain(config, args)
+    chain_values::has_chain(config, args)
         && Role::of(config).has_engine()
         && !config.settings.setting(table::ENGINE_KIND).is_set()
 }
@@ -220,7 +221,7 @@ fn keep_key_value_engine(root: &Path, args: &InitArgs, env: &Env) -> Result<(), 
     Ok(())
 }
 
-/// Adds the engine that other settings indicate, so that the new file names it and has its recommended settings.
+/// Adds the engine that other settings indicate, so that the new file names it.
 fn add_inferred_engine(flags: &mut Flags, env: &Env, root: &Path) -> Result<(), ExitError> {
     if let Some(kind) = Settings::gather(None, flags, env)?.with_inferred_engine(root).inferred_engine() {
         note(&format!("assuming {}", kind.said()));

@@ -2,7 +2,6 @@
 
 #![warn(unreachable_pub)]
 
-mod advice;
 pub mod backup;
 pub mod chain_tool;
 pub mod check;

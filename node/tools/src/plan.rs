@@ -53,7 +53,6 @@ use clap::Args;
 use self::chain::ChainFiles;
 use self::file::Plan;
 use self::nodes::PeerIds;
-use crate::advice::Edition;
 
 /// Arguments of `cluster plan`.
 #[derive(Clone, Debug, Args)]
@@ -143,11 +142,10 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
         peer_ids.insert(&node.host.name, p2p::peer_id(&keys::node_key(&node.config.files)?).to_string());
     }
     let nodes = nodes::configure(&plan, &out, &peer_ids)?;
-    let edition = Edition::of_plan(&chain::advice(&out)?);
     let mut summary = String::new();
     for node in &nodes {
         warnings.extend(node.warnings.iter().map(|warning| format!("{}: {warning}", node.host.name)));
-        let change = hosts::write(node, &chain, &plan.operators.access_file(), edition)?;
+        let change = hosts::write(node, &chain, &plan.operators.access_file())?;
         let change = change.max(accounts::install(&chain::root(&out), node)?);
         let change = change.max(certificates::list_operators(&out, node, &plan.operators)?);
         let change = change.max(certificates::withdraw_authorities(&out, node)?);

@@ -8,8 +8,7 @@ use baton::wiring::Wiring;
 use baton_actors::availability::da_cost::{BlockFees, Meter};
 use baton_actors::availability::da_submitter::batching::Batching;
 use baton_messages::da::Namespace;
-use baton_ports::da_cost::{Pricing, UTIA_PER_TIA};
-use baton_runtime::config::recommended::RECOMMENDED;
+use baton_runtime::config::batching::NEW_CHAIN;
 use baton_runtime::config::{Config, Env, Flags};
 use sim::{Machine, Node, Plan, Power, sim_run};
 
@@ -17,8 +16,8 @@ const SECOND: Duration = Duration::from_secs(1);
 const CELESTIA_BLOCK_TIME: Duration = Duration::from_millis(2_600);
 
 /// Returns the batching that `baton init` configures.
-fn recommended() -> Batching {
-    let values = RECOMMENDED.iter().filter(|one| one.is_batching()).map(|one| (one.key, one.value));
+fn of_a_new_chain() -> Batching {
+    let values = NEW_CHAIN.into_iter();
     let flags = values.chain([("node.aggregator", "true")]).map(|(key, value)| (key, value.to_owned()));
     let config = Config::without_file(Path::new("home"), &Flags(flags.collect()), &Env::default());
     config.expect("valid settings").0.da.batching
@@ -85,7 +84,7 @@ fn run(batching: Batching, has_traffic: bool) -> Trial {
 
 #[test]
 fn a_new_idle_chain_costs_at_most_a_quarter() {
-    let (immediate, batched) = (run(Batching::default(), false), run(recommended(), false));
+    let (immediate, batched) = (run(Batching::default(), false), run(of_a_new_chain(), false));
     assert!((11.0..12.0).contains(&immediate.tia_per_day));
     assert!(batched.tia_per_day <= immediate.tia_per_day.min(11.6) / 4.0);
     assert!(batched.max_waiting_blocks <= 37);
@@ -93,7 +92,7 @@ fn a_new_idle_chain_costs_at_most_a_quarter() {
 
 #[test]
 fn the_meter_counts_data_blobs_and_fees() {
-    let trial = run(recommended(), true);
+    let trial = run(of_a_new_chain(), true);
     assert!((trial.fees_per_day / 43_200.0 - 1.0).abs() < 0.04);
     assert!(trial.max_waiting_blocks <= 37);
 }

@@ -139,7 +139,9 @@ impl Directory {
         let delivered = source.start(server).await?;
         let (client, epoch) = (server.capacity().client(), Epoch { number: 0, owner: self.own() });
         let record = Record { source, client, epoch, delivered, expires_at: Instant::now() + FILTER_TIMEOUT };
-        let key = self.lock().insert(record, server.config().history.filters_per_client)?;
+        let limit =
+            if server.capacity().is_exempt() { 0 } else { server.config().history.filters_per_client };
+        let key = self.lock().insert(record, limit)?;
         self.copy(key, client).await;
         Ok(FilterId { creator: self.own(), key }.number())
     }

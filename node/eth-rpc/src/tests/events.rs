@@ -204,18 +204,25 @@ async fn a_backlog_of_blocks_comes_in_bounded_parts() {
 #[tokio::test(start_paused = true)]
 async fn filters_are_limited_per_client_until_they_expire() {
     let api = configured(&Node::at(0), |config| config.history.filters_per_client = 2);
-    let first = install(&api, Criteria::Blocks).await.unwrap();
-    let polled = install(&api, Criteria::Pending { full: false }).await.unwrap();
-    assert_eq!(install(&api, logs_of(json!({}))).await.unwrap_err().code, -32005);
+    let limited = as_client(&Server::Embedded(api.clone()), 1);
+    let first = limited.install_filter(Criteria::Blocks).await.unwrap();
+    let polled = limited.install_filter(Criteria::Pending { full: false }).await.unwrap();
+    assert_eq!(limited.install_filter(logs_of(json!({}))).await.unwrap_err().code, -32005);
     assert!(as_client(&Server::Embedded(api.clone()), 2).install_filter(Criteria::Blocks).await.is_ok());
     assert_eq!(api.answer("eth_uninstallFilter", json!([first])).await, Ok(json!(true)));
-    let idle = install(&api, Criteria::Blocks).await.unwrap();
+    let idle = limited.install_filter(Criteria::Blocks).await.unwrap();
     for _ in 0..2 {
         tokio::time::advance(Duration::from_secs(200)).await;
         assert!(changes(&api, polled).await.is_ok());
     }
-    assert!(install(&api, Criteria::Blocks).await.is_ok() && install(&api, Criteria::Blocks).await.is_err());
+    assert!(
+        limited.install_filter(Criteria::Blocks).await.is_ok()
+            && limited.install_filter(Criteria::Blocks).await.is_err()
+    );
     assert_eq!(changes(&api, idle).await.unwrap_err().message, "filter not found");
+    for _ in 0..3 {
+        assert!(install(&api, Criteria::Blocks).await.is_ok(), "the node itself is exempt");
+    }
 }
 
 #[tokio::test]

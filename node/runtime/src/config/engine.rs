@@ -45,7 +45,7 @@ fn has_engine(settings: &Settings) -> bool {
 
 /// Returns a warning for each chosen setting that belongs to another engine.
 #[must_use]
-pub fn unused(settings: &Settings) -> Vec<Warning> {
+pub(super) fn unused(settings: &Settings) -> Vec<Warning> {
     let kind = settings.value(table::ENGINE_KIND);
     if !has_engine(settings) || !BUILT_IN.contains(&kind.as_str()) {
         return vec![];

@@ -9,9 +9,9 @@ use baton_messages::relay::Acknowledge;
 use baton_transport::cluster::security::{SecurityError, TlsSettings};
 use zeroize::Zeroizing;
 
+use crate::config::batching::is_development;
 use crate::config::cluster::{self, advertised};
 use crate::config::key::{Treatment, TypedKey};
-use crate::config::recommended::is_development;
 use crate::config::settings::{Setting, Settings, contradiction};
 use crate::config::text::bindable;
 use crate::config::value::Value;

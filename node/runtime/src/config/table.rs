@@ -11,7 +11,6 @@ use std::sync::LazyLock;
 use baton_messages::codec::MAX_BLOCK_BYTES;
 
 use crate::config::key::{Key, TypedKey};
-use crate::config::recommended::{ETHEREUM, Nodes, Recommendation};
 use crate::config::scope::Binding::{Fixed, Retention, Shared};
 use crate::config::scope::HashLine::{Always, UnlessDefault};
 use crate::config::scope::{BLOCK_HOLDERS, EXECUTORS, PRODUCERS, READERS, SharedKey, VOTERS};
@@ -46,14 +45,13 @@ macro_rules! value_type {
 /// Defines [`KEYS`] and one [`TypedKey`] constant per row.
 ///
 /// A row has the form `CONSTANT = constructor(name, kind, default, ..).option(..);`, where the constructor and
-/// the options are functions of [`Key`]. Three optional columns follow: `scope(binding, roles).option(..)` defines a
-/// [`SharedKey`], `recommended(value, nodes, reason)` a [`Recommendation`], and `restore(rule)` a [`Restore`].
+/// the options are functions of [`Key`]. Two optional columns follow: `scope(binding, roles).option(..)` defines a
+/// [`SharedKey`], and `restore(rule)` a [`Restore`].
 macro_rules! settings {
     ($(
         $constant:ident = $constructor:ident($name:literal, $kind:ident, $($argument:tt)*)
         $(.$option:ident($($value:tt)*))*
         $(, scope($($scope:tt)*) $(.$scope_option:ident($($scope_value:tt)*))*)?
-        $(, recommended($($recommended:tt)*))?
         $(, restore($restore:ident))?;
     )*) => {
         /// All keys, in the order of the documentation.
@@ -63,8 +61,6 @@ macro_rules! settings {
         /// The keys that have a scope.
         pub(crate) const SHARED: &[SharedKey] =
             &[$($(SharedKey::new($name, $($scope)*)$(.$scope_option($($scope_value)*))*,)?)*];
-
-        pub(super) const RECOMMENDED: &[Recommendation] = &[$($(Recommendation::new($name, $($recommended)*),)?)*];
 
         /// The keys that a restored home does not simply take from its backup.
         pub const RESTORE: &[(&str, Restore)] = &[$($(($name, Restore::$restore),)?)*];
@@ -184,15 +180,13 @@ settings! {
     )
     .rule(Rule::OneOf(&["immediate", "size", "time", "adaptive"]))
     .doc("When to post headers and data: `immediate`, by `size`, by `time`, or by either (`adaptive`). `baton init` writes `adaptive` for a new chain, unless `da.block_time` is a development server's: 1s, or up to 500ms."),
-        scope(Shared, PRODUCERS),
-        recommended("adaptive", Nodes::Payers, "blocks share the fixed cost of a DA submission");
+        scope(Shared, PRODUCERS);
     DA_BATCH_SIZE_THRESHOLD = same("da.batch_size_threshold", Fraction, "0.8")
         .rule(Rule::Share)
         .doc("Batch size at which the strategies `size` and `adaptive` post, as a fraction of `da.max_blob_bytes`; 0: 0.8.");
     DA_BATCH_MAX_DELAY = same("da.batch_max_delay", Duration, "0s")
         .doc("Time after a submission at which the strategies `time` and `adaptive` post again; 0: `da.block_time`. A new leader posts at once. A longer time costs less, and delays finality."),
-        scope(Shared, PRODUCERS),
-        recommended("30s", Nodes::Payers, "a quiet chain pays for few DA submissions; finality takes that much longer");
+        scope(Shared, PRODUCERS);
     DA_BATCH_MIN_ITEMS = same("da.batch_min_items", Count, "1").doc("Minimum blobs per batch, except with `immediate`; 0: 1.");
     DA_START_HEIGHT = translated("da.start_height", Count, "0", "full nodes start at the highest of this, the genesis' `da_start_height` and their last position")
         .doc("First DA height to read. A member gives up the forced transactions below it, if its DA node has pruned them.");
@@ -267,14 +261,11 @@ settings! {
     ETH_ORIGINS = own("eth.origins", List, "*").doc("Web origins that may use `eth.address`; `*`: all.");
     ETH_HOSTS = own("eth.hosts", List, "*").doc("Host names allowed in requests, against DNS rebinding (geth's `--http.vhosts`); `*`: all. Addresses and `localhost` are always allowed. Set it if you restrict `eth.origins`.");
     ETH_NAMESPACES = own("eth.namespaces", List, "*").doc("Namespaces served at `eth.address`, such as `eth,net,web3`; `*`: all.");
-    ETH_CLIENT_RATE = own("eth.client_rate", Count, "0").doc("Requests per second from one client address, with bursts of ten seconds' worth; 0: no limit. Each request of a batch counts, and a search or a call counts as 5."),
-        recommended("1000", ETHEREUM, "one client cannot use up the server; behind a proxy, also set eth.proxies");
-    ETH_CLIENT_CONCURRENCY = own("eth.client_concurrency", Count, "0").doc("Requests or batches in progress from one client address; 0: no limit."),
-        recommended("256", ETHEREUM, "one client's slow requests cannot delay the others");
+    ETH_CLIENT_RATE = own("eth.client_rate", Count, "1000").doc("Requests per second from one client address, with bursts of ten seconds' worth; 0: no limit. Each request of a batch counts, and a search or a call counts as 5.");
+    ETH_CLIENT_CONCURRENCY = own("eth.client_concurrency", Count, "256").doc("Requests or batches in progress from one client address; 0: no limit.");
     ETH_CLIENT_BACKLOG = own("eth.client_backlog", Count, "2048").doc("Unanswered transactions from one client address at which further ones are refused, once the oldest has waited for a second; 0: no limit. Transactions that wait during an election do not count.");
-    ETH_EXEMPT_CLIENTS = own("eth.exempt_clients", List, "").doc("Addresses or ranges like `10.0.0.0/8` to which `eth.client_rate` and `eth.client_concurrency` do not apply. List the full nodes that forward to this node."),
-        recommended("127.0.0.1,::1", ETHEREUM, "local tools are not limited; also list the full nodes that forward to this node");
-    ETH_PROXIES = own("eth.proxies", List, "").doc("Addresses or ranges of reverse proxies whose `eth.proxy_header` is trusted. Without it, all users of a proxy count as one client.");
+    ETH_EXEMPT_CLIENTS = own("eth.exempt_clients", List, "127.0.0.1,::1,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,100.64.0.0/10,fc00::/7").doc("Addresses or ranges like `10.0.0.0/8` to which `eth.client_rate`, `eth.client_concurrency` and `eth.client_filters` do not apply. List the full nodes that forward to this node.");
+    ETH_PROXIES = own("eth.proxies", List, "").doc("Addresses or ranges of reverse proxies whose `eth.proxy_header` is trusted; empty: those in `eth.exempt_clients`. All users of any other proxy count as one client.");
     ETH_PROXY_HEADER = own("eth.proxy_header", Text, "X-Forwarded-For").rule(Rule::NotEmpty).doc("Header in which `eth.proxies` report the client's address.");
     ETH_FORWARD = own("eth.forward", List, "").rule(Rule::HttpUrls).doc("URLs of members' `eth.address`, tried in turn. A full node forwards signed transactions and requests for `pending` nonces there; empty: it refuses them. Members ignore this setting.");
     ETH_KEEP_STATES = own("eth.keep_states", Count, "90000").doc("Number of recent blocks whose states can be queried; 0: all. `node.keep_blocks` also limits them. States that are not final are always kept."),
@@ -285,26 +276,20 @@ settings! {
     ETH_THREADS = own("eth.threads", Count, "0").doc("Threads that share the signatures and the hashing of a large block; 0: one per core.");
     ETH_TRACE_BYTES = own("eth.trace_bytes", Bytes, "33554432").rule(Rule::Positive).doc("Maximum size of the result of a trace or simulation.");
     ETH_LOG_BLOCKS = own("eth.log_blocks", Count, "1000000").rule(Rule::Positive).doc("Maximum blocks searched per log request.");
-    ETH_ORDER = own("eth.order", Text, "arrival").rule(Rule::OneOf(&["arrival", "tip"])).doc("Order of transactions in blocks: strictly by `arrival`, or by `tip` and then arrival, as in geth. With `tip`, a full queue evicts the cheapest transaction for a better one."),
-        scope(Shared, EXECUTORS).with(&["evm", "engine-api"]),
-        recommended("tip", ETHEREUM, "a higher tip overtakes a flood of cheap transactions");
-    ETH_MIN_TIP = own("eth.min_tip", Count, "0").doc("Minimum tip per gas, in wei; same on every member. It does not apply while the base fee is zero."),
-        scope(Shared, EXECUTORS).with(&["evm", "engine-api"]),
-        recommended("1", ETHEREUM, "transactions without a tip are refused, as in geth");
+    ETH_ORDER = own("eth.order", Text, "tip").rule(Rule::OneOf(&["arrival", "tip"])).doc("Order of transactions in blocks: strictly by `arrival`, or by `tip` and then arrival, as in geth. With `tip`, a full queue evicts the cheapest transaction for a better one."),
+        scope(Shared, EXECUTORS).with(&["evm", "engine-api"]);
+    ETH_MIN_TIP = own("eth.min_tip", Count, "1").doc("Minimum tip per gas, in wei; same on every member. It does not apply while the base fee is zero."),
+        scope(Shared, EXECUTORS).with(&["evm", "engine-api"]);
     ETH_PRIVATE_POOL = own("eth.private_pool", Bool, "false").doc("Show a pending transaction only to clients that know its hash, so that nobody can read and overtake it; same on every node. The `pending` block is then empty."),
         scope(Shared, EXECUTORS).with(&["evm", "engine-api"]).published_unless_default();
     ETH_ALLOW_UNPROTECTED_TXS = own("eth.allow_unprotected_txs", Bool, "false").doc("Accept transactions without a chain id, as keyless deployments use, with `evm` (geth's `--rpc.allow-unprotected-txs`); same on every node. Anyone can then replay such a transaction from another chain."),
         scope(Shared, EXECUTORS).with(&["evm"]);
-    ETH_SENDER_TXS = own("eth.sender_txs", Count, "0").doc("Maximum pending transactions per sender; 0: no limit."),
-        recommended("4096", ETHEREUM, "one account cannot fill the queue");
-    ETH_MAX_TX_GAS = own("eth.max_tx_gas", Count, "0").doc("Highest gas limit of a transaction that the pool admits; 0: as the chain allows. It bounds the pause that one transaction can cause before Osaka. Forced transactions are exempt."),
-        recommended("60000000", ETHEREUM, "one transaction cannot occupy the engine for minutes");
-    ETH_MAX_TX_TIP = own("eth.max_tx_tip", Fraction, "0").rule(Rule::AtLeast(0)).doc("Highest total tip of a submitted transaction, in coins: its gas limit times its tip at the current base fee (compare geth's `--rpc.txfeecap`); 0: no limit. Suggested fees and forced transactions are exempt."),
-        recommended("1", ETHEREUM, "a tip in the wrong unit is refused, as in geth");
+    ETH_SENDER_TXS = own("eth.sender_txs", Count, "4096").doc("Maximum pending transactions per sender; 0: no limit.");
+    ETH_MAX_TX_GAS = own("eth.max_tx_gas", Count, "60000000").doc("Highest gas limit of a transaction that the pool admits; 0: as the chain allows. It bounds the pause that one transaction can cause before Osaka. Forced transactions are exempt.");
+    ETH_MAX_TX_TIP = own("eth.max_tx_tip", Fraction, "1").rule(Rule::AtLeast(0)).doc("Highest total tip of a submitted transaction, in coins: its gas limit times its tip at the current base fee (compare geth's `--rpc.txfeecap`); 0: no limit. Suggested fees and forced transactions are exempt.");
     ETH_ANNOUNCED_PROPOSER = own("eth.announced_proposer", Text, "").doc("Address of another operator's key, in hex, to which the chain may be handed over. The leader drops a queued rotation to any other key that no majority of the voters holds.");
     ETH_TX_LIFETIME = own("eth.tx_lifetime", Duration, "3h").rule(Rule::Positive).doc("Time after its arrival at which a transaction expires, if it waits for an earlier nonce, funds or a lower base fee.");
-    ETH_CLIENT_FILTERS = own("eth.client_filters", Count, "0").doc("Maximum installed filters per client address; 0: no limit."),
-        recommended("256", Nodes::WithEngine(&["evm"]), "one client cannot take all filters");
+    ETH_CLIENT_FILTERS = own("eth.client_filters", Count, "256").doc("Maximum installed filters per client address; 0: no limit.");
     ETH_PROOF_BLOCKS = own("eth.proof_blocks", Count, "4096").doc("Number of blocks below the final one that have proofs and execution witnesses, with `evm`; 0: all whose state is kept. The final block and newer ones are always in the window.");
     ETH_PROOF_CHANGES = own("eth.proof_changes", Count, "32768").rule(Rule::Between(0, 1_000_000)).doc("Maximum changed accounts and slots that a proof or witness reverts, with `evm`: the spacing of trie checkpoints. A lower value makes proofs faster, and blocks write more. At most 2048 with `node.archive`; 0: no checkpoints.");
     ETH_STRICT_LOOKUPS = own("eth.strict_lookups", Bool, "false").doc("If the node lacks old blocks, answer an unknown transaction hash with error 4444 instead of `null`, with `evm`. For indexers: wallets expect `null` while they wait for a receipt.");
@@ -362,8 +347,7 @@ settings! {
         restore(Reset);
     AUDIT_MAX_BYTES = own("audit.max_bytes", Bytes, "67108864").rule(Rule::AtLeast(65_536)).doc("Size at which an audit file is renamed to `.1`, `.2` and so on.");
     AUDIT_KEEP = own("audit.keep", Count, "8").rule(Rule::Between(1, 10_000)).doc("Number of renamed files to keep per audit file.");
-    AUDIT_EMPTY_BLOCKS_PER_LINE = own("audit.empty_blocks_per_line", Count, "1").rule(Rule::Between(1, 500)).doc("Number of consecutive empty blocks that share one line in the audit files. `baton init` writes 100."),
-        recommended("100", Nodes::All, "empty blocks do not fill the audit files");
+    AUDIT_EMPTY_BLOCKS_PER_LINE = own("audit.empty_blocks_per_line", Count, "100").rule(Rule::Between(1, 500)).doc("Number of consecutive empty blocks that share one line in the audit files.");
     // instrumentation
     INSTRUMENTATION_PROMETHEUS = translated(
         "instrumentation.prometheus",

@@ -44,7 +44,7 @@ pub fn partial_template(settings: &Settings, is_selected: impl Fn(&Setting) -> b
 
 /// Returns whether the setting belongs in the file.
 ///
-/// A chosen default is written, because the presence of a key can matter: it ends a recommendation, for example.
+/// A chosen default is written, because the presence of a key can matter: a plan and `baton init` fill in only unset ones.
 fn is_written(settings: &Settings, setting: &Setting) -> bool {
     let key = setting.key;
     // Keep secrets from the environment out of the file, because the file gets copied and backed up.

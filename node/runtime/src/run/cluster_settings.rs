@@ -120,6 +120,8 @@ mod tests {
             ("rpc.reads", "local"),
             ("sequencer.acknowledge", "local"),
             ("raft.detect_silence", "false"),
+            ("eth.order", "arrival"),
+            ("eth.min_tip", "0"),
         ]);
         assert_eq!(of(&former, None), of(&config(&[]), None));
     }

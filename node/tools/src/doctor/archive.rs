@@ -9,7 +9,6 @@ use baton_runtime::config::{Settings, table};
 use futures::{TryFutureExt, TryStreamExt};
 
 use super::finding::Finding;
-use crate::advice::Edition;
 
 const CHECK: &str = "archive";
 const REMEDY: &str = "check archive.url and the credentials; a member must read, write, list and delete";
@@ -60,8 +59,7 @@ fn unreadable_part(head: &Head) -> Option<Finding> {
             "put their objects back, or delete head.json to give them up",
         ));
     }
-    Some(Finding::advice(
-        Edition::Third,
+    Some(Finding::warning(
         CHECK,
         format!("objects up to block {} are in cold storage, and are not checked", head.check.cold?),
         "bring them back before a restore, or choose a storage class with immediate reads",

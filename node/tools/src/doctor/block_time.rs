@@ -11,7 +11,6 @@ use baton_runtime::profile::Role;
 
 use super::clock;
 use super::finding::Finding;
-use crate::advice::Edition;
 
 const CHECK: &str = "worst block";
 
@@ -43,7 +42,7 @@ pub(super) fn check(config: &Config, genesis: &Genesis) -> Vec<Finding> {
     let blocks = u32::try_from(genesis.da_epoch_forced_inclusion).unwrap_or(u32::MAX);
     let epoch = config.da.forced_namespace.as_ref().map(|_| config.da.block_time.saturating_mul(blocks));
     let mut findings = vec![match remedy(block, tx, epoch) {
-        Some(remedy) => Finding::advice(Edition::Second, CHECK, found, remedy),
+        Some(remedy) => Finding::warning(CHECK, found, remedy),
         None => Finding::ok(CHECK, found),
     }];
     if chain.genesis().config.amsterdam_time.is_some() {
@@ -67,7 +66,7 @@ fn deployments(limit: &str, gas: u64) -> Option<Finding> {
         gas / GAS_PER_CODE_BYTE
     );
     let remedy = format!("a contract of 24 KiB needs a limit of {LARGE_DEPLOYMENT_GAS}");
-    Some(Finding::advice(Edition::Next, "deployments", found, remedy))
+    Some(Finding::note("deployments", found, remedy))
 }
 
 /// `epoch` is `None` without forced inclusion. A block then ends after its first slow transaction.

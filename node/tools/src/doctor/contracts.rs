@@ -12,7 +12,6 @@ use baton_storage::rocks::{Rocks, retry_while_changing};
 
 use super::clock;
 use super::finding::Finding;
-use crate::advice::Edition;
 
 const CHECK: &str = "contracts";
 
@@ -40,7 +39,7 @@ fn finding(contract: &Missing) -> Finding {
     if contract.halts {
         Finding::failure(CHECK, contract, REMEDY)
     } else {
-        Finding::advice(Edition::Next, CHECK, contract, REMEDY)
+        Finding::note(CHECK, contract, REMEDY)
     }
 }
 

@@ -9,7 +9,6 @@ use tokio::time::timeout;
 
 use super::finding::Finding;
 use super::ports;
-use crate::advice::Edition;
 
 const CHECK: &str = "address family";
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -42,7 +41,7 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
         findings.push(if is_raft && !ports::is_running(config) {
             Finding::failure(CHECK, found, remedy)
         } else {
-            Finding::advice(Edition::Fourth, CHECK, found, remedy)
+            Finding::warning(CHECK, found, remedy)
         });
     }
     findings

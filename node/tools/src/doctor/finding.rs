@@ -4,8 +4,6 @@ use std::fmt::{Display, Write};
 
 use serde::Serialize;
 
-use crate::advice::Edition;
-
 /// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -28,14 +26,11 @@ pub(super) struct Finding {
     pub(super) found: String,
     /// The operator's next step. Every warning and failure has one. At lower levels it is a recommendation.
     pub(super) remedy: Option<String>,
-    /// The first edition whose homes get this warning.
-    #[serde(skip)]
-    pub(super) since: Edition,
 }
 
 impl Finding {
     pub(super) fn ok(check: &'static str, found: impl Display) -> Self {
-        Self { check, level: Level::Ok, found: found.to_string(), remedy: None, since: Edition::First }
+        Self { check, level: Level::Ok, found: found.to_string(), remedy: None }
     }
 
     pub(super) fn skipped(check: &'static str, reason: impl Display) -> Self {
@@ -46,23 +41,9 @@ impl Finding {
         Self { level: Level::Warning, remedy: Some(remedy.to_string()), ..Self::ok(check, found) }
     }
 
-    /// Creates a warning about a choice that works. Unlike a fault, a healthy home of an earlier release may have it.
-    pub(super) fn advice(
-        since: Edition,
-        check: &'static str,
-        found: impl Display,
-        remedy: impl Display,
-    ) -> Self {
-        Self { since, ..Self::warning(check, found, remedy) }
-    }
-
-    /// Turns advice that is newer than the home into a note.
-    pub(super) fn for_home(self, edition: Edition) -> Self {
-        if self.level == Level::Warning && self.since > edition {
-            Self { level: Level::Ok, ..self }
-        } else {
-            self
-        }
+    /// Creates a remark about a choice that works. It does not fail `--strict`.
+    pub(super) fn note(check: &'static str, found: impl Display, remedy: impl Display) -> Self {
+        Self { level: Level::Ok, ..Self::warning(check, found, remedy) }
     }
 
     pub(super) fn failure(check: &'static str, found: impl Display, remedy: impl Display) -> Self {
@@ -102,7 +83,7 @@ impl Report {
         // Errors may quote other programs, which must not add lines or control the terminal.
         let plain = |text: &str| text.replace(char::is_control, " ");
         let mut text = String::new();
-        for Finding { check, level, found, remedy, .. } in &self.findings {
+        for Finding { check, level, found, remedy } in &self.findings {
             let mark = match level {
                 Level::Ok if remedy.is_some() => "note",
                 Level::Ok => "ok",
@@ -124,14 +105,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn advice_that_is_newer_than_the_home_is_a_note() {
-        let report = |home| {
-            let finding = Finding::advice(Edition::Second, "settings", "unset", "set it").for_home(home);
-            Report::new(vec![finding], Level::Warning)
-        };
-        assert!(!report(Edition::Second).passed);
-        let old = report(Edition::First);
-        assert!(old.passed && old.text().starts_with("note  settings  unset\n"), "{}", old.text());
+    fn a_note_passes_a_strict_report() {
+        let report = Report::new(vec![Finding::note("settings", "unset", "set it")], Level::Warning);
+        assert!(report.passed && report.text().starts_with("note  settings  unset\n"), "{}", report.text());
     }
 
     #[test]

@@ -7,7 +7,6 @@ use baton_ports::da_cost::UTIA_PER_TIA;
 
 use super::finding::Finding;
 use super::posting::{CHECK, shortage};
-use crate::advice::Edition;
 
 /// Reports each limit that is below `fee_utia`, the fee of the smallest blob, and each risk of the grant.
 pub(super) fn judge(address: &Address, limits: &Limits, fee_utia: u64) -> Vec<Finding> {
@@ -30,7 +29,7 @@ pub(super) fn judge(address: &Address, limits: &Limits, fee_utia: u64) -> Vec<Fi
 fn exposure(grant: &Balance, granter: &Balance) -> Option<Finding> {
     let found = format!("a thief of this member's account could stop finality: {grant}, and {granter}");
     let remedy = "keep more TIA in the granter's account than all its grants allow together";
-    (grant.utia >= granter.utia).then(|| Finding::advice(Edition::Fourth, CHECK, found, remedy))
+    (grant.utia >= granter.utia).then(|| Finding::warning(CHECK, found, remedy))
 }
 
 #[cfg(test)]

@@ -6,10 +6,7 @@ use baton_actors::signing::signer::guard::{Guard, Progress};
 use baton_base::exit::ExitError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
-use baton_ports::signer::FileGuard;
-use baton_ports::signer::files::read_private;
-use baton_ports::signer::slot::{ChainId, Slots};
-use baton_runtime::config::{Config, recommended};
+use baton_runtime::config::Config;
 use baton_runtime::keys;
 use baton_runtime::profile::Role;
 use baton_runtime::run::rehearsal::Rehearsed;
@@ -18,7 +15,6 @@ use baton_transport::validity;
 
 use super::finding::{Finding, Level};
 use super::{clock, signers};
-use crate::advice::Edition;
 use crate::check;
 
 /// Remaining validity of a certificate, in days, below which the check warns.
@@ -49,10 +45,6 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
             findings.push(Finding::failure("settings", error, "correct this, or the node does not start"))
         }
     }
-    let unset = recommended::unset(&config.settings);
-    findings.extend(unset.map(|one| {
-        Finding::advice(Edition::of_setting(one.key), "settings", format!("{} is not set", one.key), one)
-    }));
     skip_repeats(findings)
 }
 

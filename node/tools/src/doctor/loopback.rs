@@ -10,7 +10,6 @@ use tokio::time::timeout;
 
 use super::finding::Finding;
 use super::ports;
-use crate::advice::Edition;
 
 const CHECK: &str = "loopback";
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,7 +25,7 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
         findings.push(if key == table::RAFT_RAFT_ADDR.name && has_remote_peer(config).await {
             Finding::warning(CHECK, found, LOOPBACK_REMEDY)
         } else {
-            Finding::advice(Edition::Next, CHECK, found, LOOPBACK_REMEDY)
+            Finding::note(CHECK, found, LOOPBACK_REMEDY)
         });
     }
     findings

@@ -15,7 +15,6 @@ use tokio::time::timeout;
 
 use super::finding::{Finding, Level};
 use super::posting::CHECK;
-use crate::advice::Edition;
 
 /// Room for a block's framing and signature.
 const BLOB_OVERHEAD: usize = 64 << 10;
@@ -122,8 +121,7 @@ fn finding(node: &str, setting: &str, obstacle: &Obstacle, bytes: usize, level: 
         ),
         // A slow uplink, on which the chain works, has the same effect.
         _ => {
-            return Finding::advice(
-                Edition::Fourth,
+            return Finding::warning(
                 CHECK,
                 format!("cannot show that {node} takes a full block of {bytes} bytes: {cause}"),
                 format!("check the uplink, and the limits of a proxy at {setting}"),

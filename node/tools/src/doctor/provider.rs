@@ -6,7 +6,6 @@ use baton_runtime::profile::{Role, provider};
 use futures::future::join_all;
 
 use super::finding::Finding;
-use crate::advice::Edition;
 
 const CHECK: &str = "da provider";
 
@@ -26,8 +25,7 @@ pub(super) async fn check(config: &Config) -> Option<Finding> {
     if others.iter().any(|other| *other != own) {
         return Some(Finding::ok(CHECK, format!("not all members read DA from {name}")));
     }
-    Some(Finding::advice(
-        Edition::Third,
+    Some(Finding::warning(
         CHECK,
         format!(
             "all {} members that reply read DA from {name}: if it withholds blobs, restored members can replace \

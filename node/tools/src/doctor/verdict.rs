@@ -16,7 +16,6 @@ use serde_json::Value;
 
 use super::finding::Finding;
 use super::{clock, ports};
-use crate::advice::Edition;
 use crate::backup::drill;
 
 const DEADLINE: &str = "deadline";
@@ -93,7 +92,7 @@ fn readiness(status: &Value) -> Finding {
         status["reasons"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     // A healthy node is not ready while it catches up.
     let found = format!("the running node is not ready: {}", reasons.join("; "));
-    Finding::advice(Edition::Fourth, CHECK, found, "see docs/operate/full-node.md")
+    Finding::warning(CHECK, found, "see docs/operate/full-node.md")
 }
 
 /// Returns the reason why the reporting member could not take over. A leader that has lost its quorum has still

@@ -9,7 +9,6 @@ use baton_base::exit::{ExitCode, ExitError};
 use baton_base::logging::note;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Hash;
-use baton_runtime::config::recommended::is_plain_default;
 use baton_runtime::config::text::quoted;
 use baton_runtime::config::{Config, Env, Flags, Settings, table};
 use baton_runtime::init::args::InitArgs;
@@ -20,6 +19,8 @@ use baton_runtime::profile::keys::{self, Binding, KEYS};
 use baton_runtime::profile::{FileDigest, Role, Standing, chain_file};
 use baton_runtime::this_thread;
 use baton_transport::inquiry::InquiryError;
+
+use super::is_plain_default;
 
 /// The settings with which `init` was called.
 #[derive(Clone, Copy, Debug)]

@@ -4,13 +4,12 @@ use std::path::Path;
 
 use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
-use baton_ports::signer::files::{self, Overwrite};
+use baton_runtime::config::template::template;
 use baton_runtime::config::{Config, Env, Flags, Settings, config_file, table};
 use baton_runtime::init::args::InitArgs;
 use baton_runtime::keys;
 
-use super::{add_inferred_engine, member, recommended, refuse_complete};
-use crate::advice::Edition;
+use super::{add_inferred_engine, chain_values, member, refuse_complete};
 
 /// Returns whether no flag, variable or file indicates the node's role.
 pub(super) fn applies(root: &Path, args: &InitArgs) -> Result<bool, ExitError> {
@@ -39,14 +38,14 @@ pub(super) fn create(root: &Path, args: &InitArgs) -> Result<(), ExitError> {
     refuse_complete(&config.files)?;
     crate::import::refuse_init(&config.files)?;
     warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
-    let (config, _) = Config::without_file(root, &recommended::add(flags, &config, args), &env)?;
+    let (config, _) = Config::without_file(root, &chain_values::add(flags, &config, args), &env)?;
     member::mark(
         &config.files.bare_mark(),
         "Created by `baton init` without flags: `baton start` creates the store.",
     )?;
     keys::node_key(&config.files)?;
     // The configuration comes last, so that an interrupted command can be repeated.
-    let text = Edition::NEWEST.template(&config.settings);
+    let text = template(&config.settings);
     files::write_private(&config_file(root), text.as_bytes(), Overwrite::Refuse)
         .map_err(keys::KeysError::from)?;
     note(&format!(

@@ -13,7 +13,6 @@ use baton_base::home::Home;
 use baton_base::logging::note;
 use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::backup::failed;
-use baton_runtime::config::recommended::RECOMMENDED;
 use baton_runtime::config::template::partial_template;
 use baton_runtime::config::{Config, Env, Flags, Settings, Source, rules, signer, table};
 use baton_runtime::init::args::{FORCED_INCLUSION_EPOCH, InitArgs};
@@ -29,7 +28,6 @@ use super::hosts::GENERATED;
 use super::nodes::Node;
 use super::secrets::{self, PASSPHRASE};
 use super::{Change, accounts, draft, names_in, update};
-use crate::advice::Edition;
 use crate::init::{provide_genesis, provide_key};
 
 const DIRECTORY: &str = "chain";
@@ -176,22 +174,21 @@ pub(super) fn exists(out: &Path) -> bool {
 }
 
 fn advised() -> impl Iterator<Item = &'static str> {
-    let derived = [
+    [
         table::RAFT_ROSTER.name,
         table::NODE_PRUNE_HEADERS.name,
         table::SNAPSHOT_JOIN_BLOCKS.name,
         table::ARCHIVE_RESTORE_WITHOUT_PEERS.name,
         super::listen::IPV6,
-        Edition::NEWEST.name(),
-    ];
-    RECOMMENDED.iter().map(|one| one.key).chain(derived)
+    ]
+    .into_iter()
 }
 
 /// Returns the settings that get their recommended values. A later release adds none to an existing chain.
 pub(super) fn advice(out: &Path) -> Result<Vec<&'static str>, ExitError> {
     let (root, all) = (out.join(DIRECTORY), advised());
     if !root.join(ADVICE).exists() {
-        return Ok(all.filter(|key| !root.exists() || Edition::of_setting(key) == Edition::First).collect());
+        return Ok(all.filter(|_| !root.exists()).collect());
     }
     let names = files::read_public(&root.join(ADVICE), MAX_BYTES).map_err(ExitError::config)?;
     let names = String::from_utf8_lossy(&names);

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use baton_base::exit::ExitError;
 use baton_runtime::config::archive_url::ArchiveUrl;
-use baton_runtime::config::recommended::RECOMMENDED;
-use baton_runtime::config::{Env, Flags, Settings, table};
+use baton_runtime::config::template::template;
+use baton_runtime::config::{Env, Flags, Settings, batching, table};
 use baton_runtime::keys::layout;
 use baton_runtime::profile::chain_file;
 
@@ -13,7 +13,6 @@ use super::chain::{ChainFiles, KeyFiles};
 use super::file::Role;
 use super::nodes::Node;
 use super::{Change, names_in, update};
-use crate::advice::Edition;
 
 const UNIT: &str = include_str!("../../../../contrib/baton.service");
 const INSTALL: &str = include_str!("../../../../contrib/install.sh");
@@ -45,17 +44,16 @@ pub(super) fn earlier_role(node: &Node<'_>) -> Result<Option<Role>, ExitError> {
     }))
 }
 
-/// Returns a warning if the members lack the recommended batching because `da.block_time` is that of a development
+/// Returns a warning if the members lack the batching of a new chain because `da.block_time` is that of a development
 /// server. Fails if an earlier run has given it to them.
 pub(super) fn check_batching(nodes: &[Node<'_>]) -> Result<Option<String>, ExitError> {
     let mut warning = None;
     for node in nodes.iter().filter(|node| node.host.role == Role::Member) {
         let (now, key) = (&node.config.settings, table::DA_BATCHING_STRATEGY);
-        let batching = RECOMMENDED.iter().filter(|one| one.is_batching() && !one.applies_to(now));
-        let lost: Vec<_> = batching.map(|one| format!("`{}: {}`", one.key, one.value)).collect();
-        if lost.is_empty() || now.setting(key).is_set() {
+        if batching::pays_for_da(now) || now.setting(key).is_set() {
             continue;
         }
+        let lost = batching::NEW_CHAIN.map(|(key, value)| format!("`{key}: {value}`"));
         let text = format!(
             "da.block_time {} turns the recommended batching off, which multiplies the cost of DA: add {} to keep it, or \
              `{key}: {}`",
@@ -73,14 +71,9 @@ pub(super) fn check_batching(nodes: &[Node<'_>]) -> Result<Option<String>, ExitE
 }
 
 /// Writes all files of a host but its own keys and certificates.
-pub(super) fn write(
-    node: &Node<'_>,
-    chain: &ChainFiles,
-    access_file: &str,
-    edition: Edition,
-) -> Result<Change, ExitError> {
+pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> Result<Change, ExitError> {
     let (home, directory, role) = (&node.config.files, &node.directory, node.host.role);
-    let settings = |settings: &Settings| format!("{GENERATED}{}", edition.template(settings));
+    let settings = |settings: &Settings| format!("{GENERATED}{}", template(settings));
     let (config, new_chain) = (settings(&node.config.settings), node.new_chain.as_ref().map(settings));
     let key = (role == Role::Member).then_some(&chain.key);
     let unit = unit(key.is_some_and(|key| key.passphrase.is_some()), &archive_access(node));

@@ -1,7 +1,7 @@
 //! Derives the configuration of every host from a plan. Nothing here reads or writes a file.
 //!
 //! A setting comes from the first of these that has it: the host, the plan's top level, the hosts' addresses and
-//! roles, the recommendations.
+//! roles, the defaults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -12,7 +12,7 @@ use baton_base::home::Home;
 use baton_messages::types::Hash;
 use baton_runtime::config::cluster::{is_dialled, is_loopback};
 use baton_runtime::config::key::TypedKey;
-use baton_runtime::config::{Config, ConfigError, Settings, Source, Warning, recommended, rules, table};
+use baton_runtime::config::{Config, ConfigError, Settings, Source, Warning, batching, rules, table};
 use baton_runtime::keys::{layout, parse_address};
 
 use super::certificates::TLS_DIRECTORY;
@@ -251,18 +251,20 @@ impl<'a> Draft<'a> {
             draft.or_set(table::RAFT_TLS_CERT, &format!("{TLS_DIRECTORY}/node.pem"))?;
             draft.or_set(table::RAFT_TLS_KEY, &format!("{TLS_DIRECTORY}/node.key"))?;
         }
-        draft.state_defaults()?;
-        for one in
-            recommended::unset(&draft.settings).filter(|one| advice.contains(&one.key)).collect::<Vec<_>>()
-        {
-            draft.set(one.key, one.value)?;
+        draft.state_defaults(plan)?;
+        // A plan lists its proxies and full nodes, so the rest of a private network needs no exemption.
+        if plan.is_ethereum() && host.role != Role::Witness {
+            draft.or_set(table::ETH_EXEMPT_CLIENTS, "127.0.0.1,::1")?;
+        }
+        for (key, value) in batching::unset(&draft.settings) {
+            draft.set(key, value)?;
         }
         draft.widen_ports(listen)?;
         Ok(draft)
     }
 
     /// Writes out the defaults that are weaker in 0.6.0. `upgrade.sh --program` gives that release these files.
-    fn state_defaults(&mut self) -> Result<(), ConfigError> {
+    fn state_defaults(&mut self, plan: &Plan) -> Result<(), ConfigError> {
         if self.is_voter() {
             self.state_default(table::NODE_CONFIRM_TIP)?;
             self.state_default(table::RPC_READS)?;
@@ -270,6 +272,20 @@ impl<'a> Draft<'a> {
             self.state_default(table::RAFT_DETECT_SILENCE)?;
         } else if self.settings.non_empty(table::DA_FORCED_INCLUSION_NAMESPACE).is_some() {
             self.state_default(table::DA_FORCED_OMISSION)?;
+        }
+        self.state_default(table::AUDIT_EMPTY_BLOCKS_PER_LINE)?;
+        if !plan.is_ethereum() || self.host.role == Role::Witness {
+            return Ok(());
+        }
+        self.state_default(table::ETH_CLIENT_RATE)?;
+        self.state_default(table::ETH_CLIENT_CONCURRENCY)?;
+        self.state_default(table::ETH_ORDER)?;
+        self.state_default(table::ETH_MIN_TIP)?;
+        self.state_default(table::ETH_SENDER_TXS)?;
+        self.state_default(table::ETH_MAX_TX_GAS)?;
+        self.state_default(table::ETH_MAX_TX_TIP)?;
+        if self.settings.value(table::ENGINE_KIND) == "evm" {
+            self.state_default(table::ETH_CLIENT_FILTERS)?;
         }
         Ok(())
     }

@@ -44,25 +44,14 @@ async fn a_strict_doctor_passes_the_home_of_each_release() {
         homes.init(node, &format!("--fund-dev-accounts {}", homes.da())).await;
         let found = objections(&homes, node, "").await;
         assert!(found.is_empty(), "{settings}{found:#?}");
-        // Version 0.4.0 was the first to warn of a setting of another engine.
         let found = objections(&homes, node, "--engine.kv_pool").await;
-        assert_eq!(found.len(), usize::from(node >= 2), "{settings}{found:#?}");
-    }
-    // The advice of a home's own release still counts.
-    for (node, line, key) in
-        [(1, "max_tx_gas: 60000000", "eth.max_tx_gas"), (2, "max_tx_tip: 1", "eth.max_tx_tip")]
-    {
-        write_settings(&homes, node, &RELEASES[usize::from(node)].replace(line, ""));
-        let found = objections(&homes, node, "").await;
-        assert!(found.len() == 1 && found[0]["found"] == format!("{key} is not set"), "{found:#?}");
+        assert_eq!(found.len(), 1, "{settings}{found:#?}");
     }
 
     let new = u16::try_from(RELEASES.len()).expect("there are few releases");
     homes.init(new, &format!("--signer.passphrase_file passphrase {}", homes.da())).await;
-    let settings = fs::read_to_string(homes.home(new).config()).expect("init made one");
-    write_settings(&homes, new, &settings.replace("empty_blocks_per_line: 100", ""));
     let found = objections(&homes, new, "").await;
-    assert!(found.len() == 1 && found[0]["found"] == "audit.empty_blocks_per_line is not set", "{found:#?}");
+    assert!(found.is_empty(), "{found:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

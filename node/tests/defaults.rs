@@ -1,4 +1,4 @@
-//! Tests of the recommended settings in `baton init` and `baton config check`.
+//! Tests of the settings that a home gets if nobody chooses them.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -6,7 +6,6 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
-use baton_runtime::config::recommended::{RECOMMENDED, unset};
 use baton_runtime::config::{Env, Flags, Settings, config_file};
 
 const MEMBER: &str = "--member --genesis first/config/genesis.json --signer-from first";
@@ -56,22 +55,31 @@ impl Homes {
         ["da.batching_strategy", "da.batch_max_delay"].map(|key| self.settings(home).get(key).shown())
     }
 
-    /// Makes the file of `first` look like that of an earlier version.
-    fn remove_recommended(&self) {
+    /// Makes the file of `first` look like one that was written by hand.
+    fn remove_batching(&self) {
         let file = config_file(&self.0.path().join("first"));
         let text = fs::read_to_string(&file).unwrap();
-        let kept = text.lines().filter(|line| RECOMMENDED.iter().all(|one| line.trim() != one.line()));
+        let kept = text.lines().filter(|line| !line.trim().starts_with("batch"));
         fs::write(&file, kept.collect::<Vec<_>>().join("\n")).unwrap();
     }
 }
 
-/// The values on which the promises rest.
+/// The values on which the promises and the limits rest.
 const GUARANTEES: &[(&str, &str)] = &[
     ("node.confirm_tip", "wait"),
     ("sequencer.acknowledge", "quorum"),
     ("rpc.reads", "consistent"),
     ("raft.detect_silence", "true"),
     ("da.forced_omission", "wait"),
+    ("eth.client_rate", "1000"),
+    ("eth.client_concurrency", "256"),
+    ("eth.client_filters", "256"),
+    ("eth.order", "tip"),
+    ("eth.min_tip", "1"),
+    ("eth.sender_txs", "4096"),
+    ("eth.max_tx_gas", "60000000"),
+    ("eth.max_tx_tip", "1"),
+    ("audit.empty_blocks_per_line", "100"),
 ];
 
 #[test]
@@ -92,13 +100,6 @@ fn new_prepared_and_imported_homes_have_the_same_guarantees() {
 }
 
 #[test]
-fn a_new_chain_gets_all_recommended_values() {
-    let homes = Homes::with_first("", &[]);
-    assert_eq!(homes.pool("first"), ["tip", "1", "4096"]);
-    assert_eq!(unset(&homes.settings("first")).count(), 0);
-}
-
-#[test]
 fn init_writes_no_default_that_was_not_chosen() {
     let settings = Homes::with_first("--node.block_time 1s", &[]).settings("first");
     let defaults = settings.iter().filter(|one| one.is_set() && one.value == one.key.default_value());
@@ -106,7 +107,7 @@ fn init_writes_no_default_that_was_not_chosen() {
 }
 
 #[test]
-fn flags_and_variables_override_recommended_values() {
+fn flags_and_variables_override_the_defaults() {
     let homes = Homes::with_first("--eth.order arrival", &[("BATON_ETH_SENDER_TXS", "0")]);
     assert_eq!(homes.pool("first"), ["arrival", "1", "0"]);
 }
@@ -121,14 +122,13 @@ fn a_further_node_copies_order_and_tip_but_not_limits() {
 }
 
 #[test]
-fn a_member_of_an_older_cluster_keeps_its_order_and_tip() {
-    let homes = Homes::with_first("", &[]);
-    homes.remove_recommended();
+fn a_further_member_keeps_the_order_tip_and_batching_of_its_cluster() {
+    let homes = Homes::with_first("--eth.order arrival --eth.min_tip 0", &[]);
+    homes.remove_batching();
     let stderr = homes.init("member", MEMBER, &[]);
     assert!(stderr.contains("eth.order is arrival, as in "), "{stderr}");
     assert_eq!(homes.pool("member"), ["arrival", "0", "4096"]);
-    let unset: Vec<_> = unset(&homes.settings("member")).map(|one| one.key).collect();
-    assert_eq!(unset, ["da.batching_strategy", "da.batch_max_delay", "eth.order", "eth.min_tip"]);
+    assert_eq!(homes.batching("member"), ["immediate", "0s"]);
 }
 
 #[test]
@@ -137,26 +137,13 @@ fn init_warns_if_the_chains_order_and_tip_are_unknown() {
     fs::remove_file(config_file(&homes.0.path().join("first"))).unwrap();
     let stderr = homes.init("member", MEMBER, &[]);
     assert!(stderr.contains("warning: eth.order") && stderr.contains("warning: eth.min_tip"), "{stderr}");
-    assert_eq!(homes.pool("member"), ["arrival", "0", "4096"]);
-}
-
-#[test]
-fn config_check_recommends_unset_values_on_stderr() {
-    let homes = Homes::with_first("", &[]);
-    let check = || homes.run("config check --home first --da.address http://127.0.0.1:1", &[]);
-    let (valid, stderr) = check();
-    assert!(!stderr.contains("recommended"), "{stderr}");
-    homes.remove_recommended();
-    let (stdout, stderr) = check();
-    assert_eq!(stdout, valid);
-    assert_eq!(stderr.matches("recommended: ").count(), RECOMMENDED.len(), "{stderr}");
-    assert!(stderr.contains("add `order: \"tip\"` under `eth:` on every node"), "{stderr}");
+    assert_eq!(homes.pool("member"), ["tip", "1", "4096"]);
 }
 
 #[test]
 fn init_leaves_an_existing_file_unchanged() {
     let homes = Homes::with_first("", &[]);
-    homes.remove_recommended();
+    homes.remove_batching();
     fs::create_dir_all(homes.0.path().join("other/config")).unwrap();
     let [from, to] = ["first", "other"].map(|home| config_file(&homes.0.path().join(home)));
     fs::copy(&from, &to).unwrap();

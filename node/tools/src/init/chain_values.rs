@@ -1,0 +1,79 @@
+//! Chooses the settings of a new home that depend on whether its chain exists.
+//!
+//! A new chain gets a roster and DA batching. A node of an existing chain copies the order, the minimum tip and the
+//! batching from the home that provides its genesis or key.
+
+use baton_base::logging::note;
+use baton_runtime::config::settings::Setting;
+use baton_runtime::config::{Config, Flags, batching, table};
+use baton_runtime::init::args::InitArgs;
+use baton_runtime::profile::Role;
+
+use crate::init::copied::chain_settings;
+
+/// The settings of the pool that all nodes of an Ethereum chain must share.
+const POOL: [&str; 2] = [table::ETH_ORDER.name, table::ETH_MIN_TIP.name];
+
+/// Returns whether the home is for a chain that exists.
+pub(super) const fn has_chain(config: &Config, args: &InitArgs) -> bool {
+    args.member || !config.node.aggregator || config.node.catch_up.is_some()
+}
+
+/// Returns whether a value taken from another node can be left unset. One that [`add`] would look for cannot.
+pub(crate) fn is_plain_default(setting: &Setting) -> bool {
+    let name = setting.key.name;
+    setting.value == setting.key.default_value()
+        && !POOL.contains(&name)
+        && batching::NEW_CHAIN.iter().all(|(key, _)| *key != name)
+}
+
+/// Returns `flags` with the chain's values for the settings that `config` leaves unset.
+pub(super) fn add(mut flags: Flags, config: &Config, args: &InitArgs) -> Flags {
+    let settings = &config.settings;
+    for (key, applies) in
+        [(table::CONTROL_STRICT_ACCESS.name, config.node.aggregator), (table::NODE_STRICT_ENV.name, true)]
+    {
+        if applies && !settings.get(key).is_set() {
+            flags.0.insert(key, "true".to_owned());
+        }
+    }
+    let batching = batching::unset(settings);
+    if !has_chain(config, args) {
+        if !settings.setting(table::RAFT_ROSTER).is_set() {
+            flags.0.insert(table::RAFT_ROSTER.name, "admission auto".to_owned());
+        }
+        flags.0.extend(batching.into_iter().map(|(key, value)| (key, value.to_owned())));
+        return flags;
+    }
+    let has_pool = Role::of(config).has_engine()
+        && matches!(settings.value(table::ENGINE_KIND).as_str(), "evm" | "engine-api");
+    let pool = POOL.into_iter().filter(|key| has_pool && !settings.get(key).is_set());
+    let mut unknown: Vec<_> = pool.collect();
+    let other = chain_settings(args);
+    for (key, value) in batching {
+        // A restored sequencer derives from these values how long the old one can run without posting. Too short a
+        // time would let both produce.
+        if other.is_none() && config.node.catch_up.is_some() {
+            note(&format!("{key} is {value}, as on a new chain: set it if the lost node had another value"));
+            flags.0.insert(key, value.to_owned());
+        } else {
+            unknown.push(key);
+        }
+    }
+    for key in unknown {
+        let Some((path, chain)) = &other else {
+            note(&format!(
+                "warning: {key} must have the chain's value, but there is no readable evnode.yaml beside the genesis or \
+                 the key: it stays {}. Compare with `baton config show` on a member",
+                settings.get(key).value
+            ));
+            continue;
+        };
+        let setting = chain.get(key);
+        note(&format!("{key} is {}, as in {}", setting.value, path.display()));
+        if setting.is_set() {
+            flags.0.insert(key, setting.value.to_string());
+        }
+    }
+    flags
+}
