@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Measures the failover from a vanished leader, and counts the elections in clusters whose members all run.
 
-Each trial runs two clusters side by side: the baseline, and one with raft.detect_silence. Needs root and Python 3.11.
+Each trial runs two clusters side by side: a baseline with election timeouts alone, and the given binary.
+Needs root and Python 3.11.
 benches/README.md describes the trials.
 """
 
@@ -85,9 +86,8 @@ def run_side(options):
     directory = options.directory
     program = options.program
     flags = []
-    if options.side == "baseline" and options.baseline:
+    if options.side == "baseline":
         program = options.baseline
-    elif options.side == "baseline":
         flags = ["--raft.detect_silence=false"]
     if trial == "slow-disk":
         if b"BATON_HANG_AT is" not in program.read_bytes():
@@ -124,7 +124,7 @@ def compare(trial, voters, round_trip):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=Path, help="the baton binary")
-    parser.add_argument("--baseline", type=Path, help="another binary; default: the same one without the setting")
+    parser.add_argument("--baseline", type=Path, required=True, help="a 0.6.0 binary, which can omit the detection")
     parser.add_argument("--trials", nargs="+", choices=TRIALS, default=TRIALS)
     parser.add_argument("--voters", nargs="+", type=int, choices=[3, 5, 7], default=[3, 5])
     parser.add_argument("--round-trips", nargs="+", type=int, choices=TIMES, default=list(TIMES), help="in ms")

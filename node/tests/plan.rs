@@ -510,17 +510,18 @@ fn a_foreign_comment_in_the_access_file_is_reported() {
     site.install("w", "w", &[]).unwrap();
     fs::write(site.path("w/config/control-access"), "admin alice // was bob\n").unwrap();
     let check = |flags: &str| site.run("sh", &["-c", &format!("baton config check --home w {flags}")]);
-    assert!(check("--control.strict_access=false 2>&1").unwrap().contains("only # starts a comment"));
-    assert!(check("").unwrap_err().contains("only # starts a comment"));
+    for flags in ["2>&1", "--control.strict_access=false 2>&1"] {
+        assert!(check(flags).unwrap().contains("get no role: only # starts a comment"));
+    }
 }
 
 #[test]
-fn a_new_home_refuses_a_variable_with_a_mistyped_section() {
+fn a_home_refuses_a_variable_with_a_mistyped_section() {
     let site = Site::planned(&format!("{HEAD}{HOSTS}"));
     site.install("w", "w", &[]).unwrap();
     let check = |words: &str| site.run("sh", &["-c", &format!("{words} baton config check --home w")]);
     assert!(check("BATON_RAFTT_NODE_ID=w").unwrap_err().contains("BATON_RAFTT_NODE_ID"));
-    check("BATON_RAFTT_NODE_ID=w BATON_NODE_STRICT_ENV=false").unwrap();
+    assert!(check("BATON_RAFTT_NODE_ID=w BATON_NODE_STRICT_ENV=false").unwrap_err().contains("RAFTT"));
     check("BATON_RAFT_NODE_ID=w").unwrap();
 }
 

@@ -37,6 +37,20 @@ fn a_disabled_section_gets_a_warning_without_its_secrets() {
 }
 
 #[test]
+fn a_retired_key_is_named_if_its_value_no_longer_holds() {
+    for (key, holds, former) in [
+        ("node.strict_env", "true", "false"),
+        ("control.strict_access", "true", "false"),
+        ("raft.detect_silence", "true", "false"),
+        ("da.forced_omission", "wait", "stop"),
+    ] {
+        assert_eq!(warnings(&format!("{key}: {holds}")), Ok(vec![]));
+        let [warning] = &warnings(&format!("{key}: {former}")).unwrap()[..] else { panic!("{key}") };
+        assert!(warning.starts_with(key) && warning.contains("has no effect"), "{warning}");
+    }
+}
+
+#[test]
 fn other_unknown_keys_are_refused() {
     for yaml in ["future: {enabled: true}", "future: {size: 1}", "raft: {enabled: false}", "enabled: false"] {
         assert!(matches!(warnings(yaml), Err(ConfigError::UnknownKey { .. })), "{yaml}");

@@ -180,8 +180,7 @@ fn check_certificates(config: &Config) -> Result<(), ExitError> {
 /// Returns a configuration error if a setting, a certificate or the access file is invalid.
 pub(crate) fn load_control(config: &Config) -> Result<Option<(Control, ServerTls)>, ExitError> {
     let Some(settings) = Control::of(&config.settings, config.files.root())? else { return Ok(None) };
-    AccessList::load(&settings.access, config.settings.value(crate::config::table::CONTROL_STRICT_ACCESS))
-        .map_err(ExitError::config)?;
+    AccessList::load(&settings.access).map_err(ExitError::config)?;
     let tls = ServerTls::open(settings.tls.clone())?;
     Ok(Some((settings, tls)))
 }
@@ -190,7 +189,7 @@ pub(crate) fn load_control(config: &Config) -> Result<Option<(Control, ServerTls
 #[must_use]
 pub fn access_warning(config: &Config) -> Option<String> {
     let path = Control::of(&config.settings, config.files.root()).ok()??.access;
-    Some(AccessList::load(&path, false).ok()?.doubt(&path)?.to_string())
+    Some(AccessList::load(&path).ok()?.doubt(&path)?.to_string())
 }
 
 /// Checks the settings and credentials of the node's listeners and clients, without connecting.

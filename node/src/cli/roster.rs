@@ -68,7 +68,7 @@ pub(super) async fn run(args: RosterArgs) -> Result<(), ExitError> {
 fn local_operators(home: Option<PathBuf>) -> Option<Vec<String>> {
     let node = StoppedNode::of(&NodeArgs { home, flags: Flags::default() }).ok()?;
     let path = node.files.root().join(node.settings.value(table::CONTROL_ACCESS));
-    Some(AccessList::load(&path, false).ok()?.names())
+    Some(AccessList::load(&path).ok()?.names())
 }
 
 /// Returns the names that `statements` revoke, and that belong to no member or operator.

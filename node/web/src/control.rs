@@ -101,8 +101,6 @@ pub struct Config {
 
 /// The state shared by all requests.
 struct Api {
-    /// Whether a doubtful name makes the access file invalid.
-    is_strict: bool,
     doubt_logged: std::sync::Once,
     config: Config,
     service: Arc<AdminService>,
@@ -116,7 +114,6 @@ struct Api {
 }
 
 /// Returns the routes of the control API, with backups of `home`. Other paths go to `fallback`, for every role.
-/// `is_strict` is `control.strict_access`.
 ///
 /// Each request must carry a [`ClientCertificate`] and a `ConnectInfo<SocketAddr>`.
 pub fn router(
@@ -126,13 +123,11 @@ pub fn router(
     metrics: Metrics,
     fallback: Router,
     home: Arc<dyn download::Source>,
-    is_strict: bool,
 ) -> Router {
     let limiter = Mutex::new(RateLimiter::per_minute(config.rate_limit));
     let (viewers, operators) = (Semaphore::new(MAX_REQUESTS), Semaphore::new(MAX_REQUESTS));
     let commands = Arc::new(Semaphore::new(4 * MAX_REQUESTS));
     let api = Arc::new(Api {
-        is_strict,
         doubt_logged: std::sync::Once::new(),
         config,
         service,
@@ -199,9 +194,9 @@ impl Api {
         certificate: ClientCertificate,
         address: String,
     ) -> Result<Principal, ConnectError> {
-        let (path, is_strict) = (self.config.access.clone(), self.is_strict);
+        let path = self.config.access.clone();
         #[allow(clippy::disallowed_methods, reason = "the control API is no part of the simulation")]
-        let list = tokio::task::spawn_blocking(move || AccessList::load(&path, is_strict)).await;
+        let list = tokio::task::spawn_blocking(move || AccessList::load(&path)).await;
         let now = i64::try_from((self.now)().0 / 1_000_000_000).unwrap_or(i64::MAX);
         let role = match list.map_err(|error| ConnectError::internal(error.to_string()))? {
             Ok(_) if self.service.revokes(&certificate.name, &certificate.fingerprint.to_string()) => {

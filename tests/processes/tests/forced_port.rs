@@ -18,7 +18,6 @@ async fn a_wallet_forces_txs_while_the_sequencer_is_away() {
         &format!("--eth.genesis={}", genesis.display()),
         "--da.block_time=100ms",
         "--da.forced_inclusion_namespace=forced",
-        "--da.forced_omission=wait",
     ];
     let own = [&format!("--eth.address={}", member.server()), "--node.block_time=100ms"];
     let site = Site::made_with(&[&chain[..], &own].concat(), &["--forced-inclusion-epoch=20"]).await;

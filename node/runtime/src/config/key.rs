@@ -17,6 +17,9 @@ pub enum Treatment {
     Translated(&'static str),
     /// The key has no effect, for the given reason. A non-default value causes a warning.
     Ignored(&'static str),
+    /// A key of Baton's own that stored homes still name. Its default always holds, as the text describes. Another
+    /// value causes a warning.
+    Retired(&'static str),
     /// Only the listed values are supported so far. Any other value is refused with the given reason.
     Unsupported(&'static [&'static str], &'static str),
 }
@@ -29,7 +32,7 @@ impl Treatment {
             Self::Own => "Baton's own",
             Self::Same => "same",
             Self::Translated(_) => "translated",
-            Self::Ignored(_) => "ignored with a warning",
+            Self::Ignored(_) | Self::Retired(_) => "ignored with a warning",
             Self::Unsupported(..) => "refused as not supported yet",
         }
     }
@@ -123,6 +126,16 @@ impl Key {
         Self::new(name, kind, default, Treatment::Ignored(why))
     }
 
+    /// Defines a key of Baton's own that has no effect.
+    pub(super) const fn retired(
+        name: &'static str,
+        kind: Kind,
+        default: &'static str,
+        why: &'static str,
+    ) -> Self {
+        Self::new(name, kind, default, Treatment::Retired(why)).doc("No effect: the default always holds.")
+    }
+
     /// Defines an ev-node key for which Baton supports only some values.
     pub(super) const fn unsupported(
         name: &'static str,
@@ -164,10 +177,15 @@ impl Key {
         matches!(self.treatment, Treatment::Own | Treatment::Same | Treatment::Translated(_))
     }
 
+    /// Returns whether the key belongs in generated files and in the reference, from which the chart learns its keys.
+    pub(super) const fn is_listed(&self) -> bool {
+        self.has_effect() || matches!(self.treatment, Treatment::Retired(_))
+    }
+
     /// Returns whether the key also exists in ev-node.
     #[must_use]
     pub fn is_evnode(&self) -> bool {
-        self.treatment != Treatment::Own
+        !matches!(self.treatment, Treatment::Own | Treatment::Retired(_))
     }
 
     /// Returns the name of the key's environment variable, such as `BATON_NODE_BLOCK_TIME`.

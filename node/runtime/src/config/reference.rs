@@ -113,15 +113,15 @@ pub fn page() -> String {
         let title = sections.iter().copied().filter(|section| !section.is_empty()).collect::<Vec<_>>();
         let _ = writeln!(page, "\n### {}\n\n| key | value | default | effect |", title.join(", "));
         page.push_str("| --- | --- | --- | --- |\n");
-        // Keys without effect appear only in the table of differences from ev-node.
-        let keys = KEYS.iter().filter(|key| sections.contains(&key.section()) && key.has_effect());
+        // ev-node's keys without effect appear only in the table of differences from ev-node.
+        let keys = KEYS.iter().filter(|key| sections.contains(&key.section()) && key.is_listed());
         keys.for_each(|key| row(&mut page, key));
     }
     page.push_str(TREATMENTS);
     let mut differ: Vec<(Vec<&str>, String)> = vec![];
     for key in KEYS.iter().filter(|key| key.is_evnode()) {
         let detail = match key.treatment {
-            Treatment::Own | Treatment::Same => continue,
+            Treatment::Own | Treatment::Same | Treatment::Retired(_) => continue,
             Treatment::Translated(why) => why.to_owned(),
             Treatment::Ignored(why) => format!("no effect: {why}"),
             Treatment::Unsupported(accepted, why) => {

@@ -86,10 +86,14 @@ fn treat(settings: &Settings) -> Result<Vec<Warning>, ConfigError> {
                     });
                 }
             }
-            Treatment::Ignored(why) if setting.value != key.default_value() => {
+            Treatment::Ignored(why) | Treatment::Retired(why) if setting.value != key.default_value() => {
                 warnings.push(warning(setting, why));
             }
-            Treatment::Ignored(_) | Treatment::Own | Treatment::Same | Treatment::Translated(_) => {}
+            Treatment::Ignored(_)
+            | Treatment::Retired(_)
+            | Treatment::Own
+            | Treatment::Same
+            | Treatment::Translated(_) => {}
         }
     }
     let gater = table::P2P_DISABLE_CONNECTION_GATER;

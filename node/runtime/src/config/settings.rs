@@ -157,13 +157,6 @@ impl Settings {
             let key = find(name).expect("flags are made from the table");
             settings.set(key, text, Source::Flag((*name).to_owned()))?;
         }
-        let is_mistyped =
-            |name: &&String| with_other_section(name).is_some() && KEYS.iter().all(|key| key.env() != **name);
-        if settings.value(table::NODE_STRICT_ENV)
-            && let Some(name) = env.0.keys().find(is_mistyped)
-        {
-            return Err(ConfigError::UnknownKey { key: name.clone(), from: Source::Env(name.clone()) });
-        }
         Ok(settings)
     }
 
@@ -219,20 +212,13 @@ impl Settings {
         for (name, text) in &env.0 {
             match KEYS.iter().find(|key| key.env() == *name) {
                 Some(key) => self.set(key, text, Source::Env(name.clone()))?,
-                None if looks_like_a_key(name) => {
+                None if looks_like_a_key(name) || has_mistyped_section(name) => {
                     return Err(ConfigError::UnknownKey {
                         key: name.clone(),
                         from: Source::Env(name.clone()),
                     });
                 }
-                None => self.warnings.extend(with_other_section(name).map(|key| Warning {
-                    said: SettingOrigin {
-                        key: key.name,
-                        value: redacted(key, text),
-                        source: Source::Env(name.clone()),
-                    },
-                    text: format!("the variable for this setting is {}", key.env()),
-                })),
+                None => {}
             }
         }
         Ok(())
@@ -414,10 +400,12 @@ fn looks_like_a_key(name: &str) -> bool {
     !foreign && section.is_some_and(|section| is_section(&section))
 }
 
-/// Returns the key of a variable whose section is probably mistyped: it begins alike, and is about as long.
-fn with_other_section(name: &str) -> Option<&'static Key> {
-    let (section, rest) = name.strip_prefix("BATON_")?.split_once('_')?;
-    KEYS.iter().find(|key| {
+/// Returns whether a variable names a key under another section, which begins alike and is about as long.
+fn has_mistyped_section(name: &str) -> bool {
+    let Some((section, rest)) = name.strip_prefix("BATON_").and_then(|name| name.split_once('_')) else {
+        return false;
+    };
+    KEYS.iter().any(|key| {
         let own = key.section().to_uppercase();
         own.get(..1) == section.get(..1)
             && own.len().abs_diff(section.len()) <= 1
@@ -501,12 +489,12 @@ mod tests {
     }
 
     #[test]
-    fn a_variable_with_a_mistyped_section_gets_a_warning() {
-        let env = Env(["BATON_NOED_BLOCK_TIME", "BATON_GO_ENGINE"]
-            .map(|name| (name.to_owned(), "9s".to_owned()))
-            .into());
-        let settings = Settings::gather(None, &Flags::default(), &env).unwrap();
-        let [warning] = settings.warnings() else { panic!("{:?}", settings.warnings()) };
-        assert!(warning.text.ends_with("BATON_NODE_BLOCK_TIME") && !settings.get("node.block_time").is_set());
+    fn a_variable_with_a_mistyped_section_is_refused() {
+        let gather = |name: &str| {
+            Settings::gather(None, &Flags::default(), &Env([(name.to_owned(), "9s".to_owned())].into()))
+        };
+        let refused = gather("BATON_NOED_BLOCK_TIME").unwrap_err();
+        assert!(matches!(&refused, ConfigError::UnknownKey { key, .. } if key == "BATON_NOED_BLOCK_TIME"));
+        assert_eq!(gather("BATON_GO_ENGINE").unwrap().warnings(), []);
     }
 }

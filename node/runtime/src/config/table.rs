@@ -118,8 +118,7 @@ settings! {
     )
     .doc("Set above zero to restore a sequencer that lost its store. The node first fetches every block from DA and peers, and then produces. If that takes longer than this time, it logs an error and keeps waiting.");
     NODE_CONFIRM_TIP = own("node.confirm_tip", Text, "wait").rule(Rule::OneOf(&["try", "wait"])).doc("What a member does after a start while neither DA nor another member can confirm its last block: `wait` produces nothing; `try` produces, and checks as soon as it can. Both refuse if the key has signed a later block.");
-    NODE_STRICT_ENV = own("node.strict_env", Bool, "false")
-        .doc("Refuse an environment variable with a mistyped section, instead of warning. `baton init` sets it.");
+    NODE_STRICT_ENV = retired("node.strict_env", Bool, "true", "a variable with a mistyped section is always refused");
     NODE_TRUST_TIP = own("node.trust_tip", Text, "")
         .doc("Produce although the last block is not confirmed. Takes the code that the node reports, which is valid for that block and that store only. Its use is audited, and can fork the chain.");
     NODE_TRUSTED_BLOCK = own("node.trusted_block", Text, "")
@@ -170,7 +169,7 @@ settings! {
         "blobs are submitted until included, with limited back-off",
     )
     .doc("Attempts per round.");
-    DA_FORCED_OMISSION = own("da.forced_omission", Text, "wait").rule(Rule::OneOf(&["stop", "wait"])).doc("A full node's reaction to forced transactions that miss their deadline: `stop` accepts no further block, as ev-node does; `wait` follows the chain, and holds finality until a later block has them.");
+    DA_FORCED_OMISSION = retired("da.forced_omission", Text, "wait", "a full node always follows the chain, and holds finality").rule(Rule::OneOf(&["stop", "wait"]));
     DA_REQUEST_TIMEOUT = same("da.request_timeout", Duration, "60s").rule(Rule::Positive).doc("Timeout of a DA call. A third of it is the shortest lifetime of a transaction that the member signs.");
     DA_BATCHING_STRATEGY = translated(
         "da.batching_strategy",
@@ -232,7 +231,7 @@ settings! {
     CONTROL_ADDRESS = own("control.address", Text, "").rule(Rule::ListenOrOff).doc("Listen address of the control API, which requires mutual TLS; empty: off."),
         restore(KeepIfUsable);
     CONTROL_ACCESS = own("control.access", Text, "config/control-access").rule(Rule::NotEmpty).doc("File with lines `ROLE NAME…` and `revoked FINGERPRINT`. It is read at every request.");
-    CONTROL_STRICT_ACCESS = own("control.strict_access", Bool, "false").doc("Refuse an access file with a name that looks like a comment, such as `//`, instead of warning. `baton init` sets it.");
+    CONTROL_STRICT_ACCESS = retired("control.strict_access", Bool, "true", "what looks like a comment never counts as a name");
     CONTROL_RATE_LIMIT = own("control.rate_limit", Count, "60").rule(Rule::Between(1, 60_000)).doc("Changes per minute that this member accepts from one certificate.");
     CONTROL_TLS_CA = own("control.tls.ca", Text, "").doc("PEM file with the authorities of client certificates; empty: `raft.tls.ca`. Changed `control.tls` files are reloaded.");
     CONTROL_TLS_CERT = own("control.tls.cert", Text, "").doc("The listener's certificate, with the host that clients dial; empty: `raft.tls.cert`.");
@@ -472,7 +471,7 @@ settings! {
         scope(Shared, VOTERS);
     RAFT_ELECTION_TIMEOUT_MAX = own("raft.election_timeout_max", Duration, "0s").doc("Maximum election timeout, and the leader's lease; 0: `raft.heartbeat_timeout`."),
         scope(Shared, VOTERS);
-    RAFT_DETECT_SILENCE = own("raft.detect_silence", Bool, "true").doc("Replace a leader whose machine has vanished without waiting for the election timeouts. The leader and a majority of the voters need it.");
+    RAFT_DETECT_SILENCE = retired("raft.detect_silence", Bool, "true", "a silent leader is always replaced early");
     // raft.tls
     RAFT_TLS_CA = own("raft.tls.ca", Text, "").doc("PEM file with the cluster's certificate authorities. Changed `raft.tls` files are reloaded.");
     RAFT_TLS_CERT = own("raft.tls.cert", Text, "").doc("This node's certificate, with `raft.node_id` as a DNS name.");

@@ -55,7 +55,7 @@ fn is_written(settings: &Settings, setting: &Setting) -> bool {
     let names_roots = key.name == table::ENGINE_KV_ROOTS.name && settings.value(table::ENGINE_KIND) == "kv";
     // The address must be filled in. If a backup lacks this line, `backup verify` assumes that it was withheld.
     let is_required = key.name == table::DA_ADDRESS.name;
-    let is_used = key.has_effect() && !signer::is_unused(settings, key.name);
+    let is_used = key.is_listed() && !signer::is_unused(settings, key.name);
     names_roots || is_required || (setting.is_set() && is_used) || setting.value != key.default_value()
 }
 

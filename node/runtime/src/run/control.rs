@@ -27,7 +27,6 @@ pub(super) struct ControlPort {
     /// A runtime of its own, so that handshakes cannot delay Raft's heartbeats.
     threads: Handle,
     metrics: Metrics,
-    is_strict: bool,
     now: Now,
     home: Arc<dyn control::download::Source>,
 }
@@ -56,24 +55,22 @@ impl ControlPort {
         )
         .await?;
         let listener = listener.with_fair_shares().with_handshake(handshake(Arc::new(tls), metrics.clone()));
-        let is_strict = config.settings.value(table::CONTROL_STRICT_ACCESS);
         if let Some(doubt) = crate::start::access_warning(config) {
             warn!("{doubt}");
         }
         let home = Arc::new(ServedHome(config.clone()));
         let config = control::Config { access, rate_limit, version: crate::version(), refusals };
-        Ok(Some(Self { is_strict, config, listener, threads, metrics, now, home }))
+        Ok(Some(Self { config, listener, threads, metrics, now, home }))
     }
 
     /// Starts to serve commands, and the routes of the RPC port.
     pub(super) fn serve(self, service: Arc<AdminService>, servers: &mut Servers) {
-        let Self { config, listener, threads, metrics, is_strict, now, home } = self;
+        let Self { config, listener, threads, metrics, now, home } = self;
         let admin = service.clone();
         let listener =
             listener.closing_revoked(move |it| admin.revokes(&it.name, &it.fingerprint.to_string()));
         info!(address = %listener.local_addr(), "serving the control API");
-        let router =
-            control::router(config, service, now, metrics, servers.rpc_routes.clone(), home, is_strict);
+        let router = control::router(config, service, now, metrics, servers.rpc_routes.clone(), home);
         let _on_its_threads = threads.enter();
         servers.add(|closed| listener.serve(router, closed));
     }

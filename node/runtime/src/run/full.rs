@@ -63,10 +63,6 @@ pub(super) async fn serve(
     };
     let (mut outside, for_actors) = Resources::open(home, limits).await?;
     let (alarm, alarmed) = Alarm::new();
-    let on_omission = match config.settings.value(table::DA_FORCED_OMISSION).as_str() {
-        "wait" => following::OnOmission::Wait,
-        _ => following::OnOmission::Stop,
-    };
     let wanted = outside.retention.wanted.clone();
     let following = Following {
         settings: following::Settings { p2p: for_actors.network_config, ..settings(&config, &genesis) },
@@ -85,7 +81,7 @@ pub(super) async fn serve(
         archive,
         restore,
         retention: HoldSources { is_restoring: catches_up, ..outside.retention.clone() },
-        on_omission,
+        on_omission: following::OnOmission::Wait,
         prunes_headers: config.settings.value(table::NODE_PRUNE_HEADERS),
         applied: vec![outside.journal.clone().recipient()],
         forks: vec![outside.journal.clone().recipient()],

@@ -25,7 +25,7 @@ use tokio::runtime::{Builder, Handle};
 use tracing::{info, warn};
 use uuid::Uuid;
 
-use crate::config::{BootstrapMode, Config, table};
+use crate::config::{BootstrapMode, Config};
 
 /// Returns this node's entry for the Raft membership.
 pub(super) fn own(config: &Config, store: &Store) -> Member {
@@ -107,9 +107,7 @@ pub(super) async fn listen(
             .is_some_and(|it| it.revokes(label) && (it.revision == 0 || reader.member(own).is_some()))
     });
     transport.answer_inquiries(responder);
-    if config.settings.value(table::RAFT_DETECT_SILENCE) {
-        transport.send_beacons_on(beacon_thread()?);
-    }
+    transport.send_beacons_on(beacon_thread()?);
     info!(address = %transport.local_address(), advertised = settings.advertise, "listening for cluster members");
     let peers: BTreeMap<String, String> = match &settings.first {
         BootstrapMode::Peers(peers) => {

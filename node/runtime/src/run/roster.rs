@@ -30,8 +30,7 @@ pub(super) fn publish(config: &Config, admin: Arc<AdminService>) {
             let path = access.clone();
             #[allow(clippy::disallowed_methods, reason = "files are no part of a simulation")]
             let listed =
-                tokio::task::spawn_blocking(move || Some(AccessList::load(&path?, false).ok()?.revoked()))
-                    .await;
+                tokio::task::spawn_blocking(move || Some(AccessList::load(&path?).ok()?.revoked())).await;
             let listed = listed.ok().flatten().unwrap_or_default();
             // One edit per fingerprint, so that a refused one does not hold up the others.
             let edits = match admin.roster() {

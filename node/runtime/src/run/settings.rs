@@ -30,7 +30,7 @@ pub(super) fn options(config: &Config, has_external_key: bool, app: Option<&Open
             election_min: config.raft.election_timeout_min,
             election_max: config.raft.election_timeout_max,
         },
-        detects_silence: config.settings.value(table::RAFT_DETECT_SILENCE),
+        detects_silence: true,
         snapshot_threshold: config.raft.snapshot_threshold,
         trailing_logs: config.raft.trailing_logs,
         block_time: config.node.block_time,

@@ -150,7 +150,7 @@ fn summary(members: &[MemberTiming], proposal: &Proposal) -> Vec<String> {
         format!(
             "With the settings below, an election starts {earliest} to {latest} after the leader's machine fails."
         ),
-        format!("With raft.detect_silence, it starts after {}.", setting(proposal.silence_limit())),
+        format!("If the voters notice its silence, it starts after {}.", setting(proposal.silence_limit())),
         if proposal.complete {
             "Set them on every member, and restart one member at a time."
         } else {

@@ -100,7 +100,7 @@ impl Proposal {
         [max + min, max * 2]
     }
 
-    /// Returns that time with `raft.detect_silence`.
+    /// Returns that time if the voters notice the leader's silence.
     pub(super) fn silence_limit(&self) -> Duration {
         let [_, max] = self.election_timeouts();
         baton_actors::consensus::raft::silence_limit(max)

@@ -30,13 +30,6 @@ pub(crate) fn is_plain_default(setting: &Setting) -> bool {
 /// Returns `flags` with the chain's values for the settings that `config` leaves unset.
 pub(super) fn add(mut flags: Flags, config: &Config, args: &InitArgs) -> Flags {
     let settings = &config.settings;
-    for (key, applies) in
-        [(table::CONTROL_STRICT_ACCESS.name, config.node.aggregator), (table::NODE_STRICT_ENV.name, true)]
-    {
-        if applies && !settings.get(key).is_set() {
-            flags.0.insert(key, "true".to_owned());
-        }
-    }
     let batching = batching::unset(settings);
     if !has_chain(config, args) {
         if !settings.setting(table::RAFT_ROSTER).is_set() {

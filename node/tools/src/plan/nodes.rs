@@ -210,9 +210,6 @@ impl<'a> Draft<'a> {
         };
         draft.or_set(table::KV_LISTEN, &app)?;
         draft.or_set(table::ETH_ADDRESS, &eth)?;
-        if advice.contains(&table::RAFT_ROSTER.name) {
-            draft.or_set(table::NODE_STRICT_ENV, "true")?;
-        }
         // A node that starts from a snapshot lacks the blocks before it.
         if is_public && draft.settings.value(table::NODE_KEEP_BLOCKS) == 0 {
             draft.or_set(table::SNAPSHOT_JOIN_BLOCKS, "0")?;
@@ -239,9 +236,6 @@ impl<'a> Draft<'a> {
             if plan.needs_roster() || advice.contains(&table::RAFT_ROSTER.name) {
                 draft.or_set(table::RAFT_ROSTER, &[plan.roster(), plan.revocations()].concat().join("; "))?;
             }
-            if advice.contains(&table::RAFT_ROSTER.name) {
-                draft.or_set(table::CONTROL_STRICT_ACCESS, "true")?;
-            }
             draft.or_set(table::RAFT_NODE_ID, &host.name)?;
             draft.or_set(table::RAFT_WITNESS, &(host.role == Role::Witness).to_string())?;
             draft.or_set(table::RAFT_RAFT_ADDR, &listen.at(RAFT_PORT))?;
@@ -265,7 +259,9 @@ impl<'a> Draft<'a> {
 
     /// Writes out the defaults that are weaker in 0.6.0. `upgrade.sh --program` gives that release these files.
     fn state_defaults(&mut self, plan: &Plan) -> Result<(), ConfigError> {
+        self.state_default(table::NODE_STRICT_ENV)?;
         if self.is_voter() {
+            self.state_default(table::CONTROL_STRICT_ACCESS)?;
             self.state_default(table::NODE_CONFIRM_TIP)?;
             self.state_default(table::RPC_READS)?;
             self.state_default(table::SEQUENCER_ACKNOWLEDGE)?;

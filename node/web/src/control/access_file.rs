@@ -1,6 +1,7 @@
 //! The access file, which assigns roles to the names of client certificates.
 //!
-//! Each line is `ROLE NAME…` or `revoked FINGERPRINT…`. A `#` starts a comment.
+//! Each line is `ROLE NAME…` or `revoked FINGERPRINT…`. A `#` starts a comment. A name that looks like another
+//! kind of comment ends its line too, with a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -51,23 +52,21 @@ impl AccessList {
     ///
     /// # Errors
     ///
-    /// Returns an error if the file cannot be read, or has an invalid line. With `is_strict`, a name that looks like
-    /// the start of a comment is invalid too.
-    pub fn load(path: &Path, is_strict: bool) -> Result<Self, AccessFileError> {
+    /// Returns an error if the file cannot be read, or has an invalid line.
+    pub fn load(path: &Path) -> Result<Self, AccessFileError> {
         let bytes = read_public(path, MAX_FILE_BYTES)?;
-        let list = Self::parse(&decode_lossy(&bytes)).map_err(|(line, reason)| AccessFileError::Line {
+        Self::parse(&decode_lossy(&bytes)).map_err(|(line, reason)| AccessFileError::Line {
             path: path.to_owned(),
             line,
             reason,
-        })?;
-        list.doubt(path).filter(|_| is_strict).map_or(Ok(list), Err)
+        })
     }
 
     /// Describes the first name that looks like the start of a comment.
     #[must_use]
     pub fn doubt(&self, path: &Path) -> Option<AccessFileError> {
         let (line, word) = self.doubtful.clone()?;
-        let reason = format!("{word:?} and the words after it count as names: only # starts a comment");
+        let reason = format!("{word:?} and the words after it get no role: only # starts a comment");
         Some(AccessFileError::Line { path: path.to_owned(), line, reason })
     }
 
@@ -98,6 +97,7 @@ impl AccessList {
                     || ["//", "/*", ";", "("].iter().any(|mark| word.replace("://", "").contains(mark));
                 if is_comment && role.is_some() {
                     list.doubtful.get_or_insert_with(|| (number, word.to_owned()));
+                    break;
                 }
                 list.add(role, word).map_err(|reason| (number, reason))?;
             }
@@ -155,7 +155,7 @@ mod tests {
             format!("\u{feff}admin Alice n1 # on call\r\n\r\nviewer alice bob\r\nrevoked {revoked}\r\n");
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
-        let list = AccessList::load(file.path(), false).unwrap();
+        let list = AccessList::load(file.path()).unwrap();
         let of = |name: &str| ClientCertificate {
             name: name.to_owned(),
             fingerprint: Hash([1; 32]),
@@ -173,6 +173,13 @@ mod tests {
         ] {
             assert_eq!(list.role(&certificate, 10), role, "{certificate:?}");
         }
+    }
+
+    #[test]
+    fn a_foreign_comment_gives_nobody_a_role() {
+        let list = AccessList::parse("admin alice // was bob\nviewer carol (for dave)\n").unwrap();
+        assert_eq!(list.names(), ["alice", "carol"]);
+        assert_eq!(list.doubtful, Some((1, "//".to_owned())));
     }
 
     #[test]

@@ -54,9 +54,9 @@ async fn answer_roster(State(api): State<Arc<Api>>, request: Request) -> Json<Va
     if role >= Some(AccessRole::Admin)
         && let Answer::Roster(report) = &mut answer
     {
-        let (path, is_strict) = (api.config.access.clone(), api.is_strict);
+        let path = api.config.access.clone();
         #[allow(clippy::disallowed_methods, reason = "the control API is no part of the simulation")]
-        let list = tokio::task::spawn_blocking(move || AccessList::load(&path, is_strict).ok()).await;
+        let list = tokio::task::spawn_blocking(move || AccessList::load(&path).ok()).await;
         report.operators = list.ok().flatten().map(|list| list.names());
     }
     Json(reply(&answer))

@@ -63,7 +63,9 @@ async fn a_revocation_holds_on_every_member_and_ends_connections() {
     let height = site.height(0).await;
     members.until("its return", || async { site.height(2).await > height }).await;
 
-    site.set_access("admin alice // was bob\n");
+    site.set_access("admin alice // was viewer\n");
+    expect(roster("viewer", &["revoke", "admin"]).await, 64, "requires admin");
+    site.set_access("admin alice, bob\n");
     expect(status("admin", 0).await, 64, "invalid");
 }
 
