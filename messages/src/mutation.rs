@@ -262,7 +262,7 @@ impl fmt::Display for Mutation {
 #[cfg(not(feature = "mutations"))]
 #[inline(always)]
 #[must_use]
-pub(crate) const fn planted(_: Mutation) -> bool {
+pub const fn planted(_: Mutation) -> bool {
     false
 }
 

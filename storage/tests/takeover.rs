@@ -182,8 +182,7 @@ async fn a_takeover_is_refused_unless_the_store_belongs_to_a_full_node() {
 async fn skipped_blocks_become_a_gap_that_the_backfill_closes() {
     let (disk, store, chain) = followed(6, true).await;
     store.filler().prune(Height(4)).await.unwrap();
-    let mut continuation =
-        baton_storage::Continuation { refetches_from: Some(Height(3)), ..Default::default() };
+    let continuation = baton_storage::Continuation { refetches_from: Some(Height(3)), ..Default::default() };
     let writer = store.writer(no_notify());
     writer.take_over(Height(6), chain[5].hash(), member(), CLUSTER, Term(0), continuation).await.unwrap();
     disk.crash(Keep::None);
@@ -201,8 +200,7 @@ async fn blocks_that_return_after_a_takeover_change_no_verdict() {
     let last = &chain[5];
     writer.expect_base(Base { height: last.height(), hash: last.hash() }).await.unwrap();
     writer.follow_base(last, signature(last).signature, &record(6)).unwrap();
-    let mut continuation =
-        baton_storage::Continuation { refetches_from: Some(Height(4)), ..Default::default() };
+    let continuation = baton_storage::Continuation { refetches_from: Some(Height(4)), ..Default::default() };
     writer.take_over(Height(6), last.hash(), member(), CLUSTER, Term(0), continuation).await.unwrap();
     disk.crash(Keep::None);
     let store = reopen(&disk);

@@ -151,11 +151,6 @@ impl Machine {
         *self.detects_silence.lock() = is_enabled;
     }
 
-    /// Changes the lookout's set-up for the nodes of this chain, from their next start on.
-    pub fn adjust_lookout(&self, adjust: impl FnOnce(&mut tip_verifier::Setup)) {
-        adjust(self.lookout.lock().get_or_insert_default());
-    }
-
     /// Makes the chain's members write an archive from their next start on, and its full nodes read it.
     pub fn use_archive(&self, setup: archiver::Setup) {
         *self.archiver.lock() = Some(setup);

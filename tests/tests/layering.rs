@@ -234,15 +234,18 @@ fn the_scan_finds_imports_outside_comments_and_tests() {
     for (text, imported) in [
         ("// crate::availability::da::InComment", None),
         ("#[cfg(test)]\nmod tests {\n    use crate::availability::da::InTest;\n}", None),
-        ("use crate::{world::{World, da}, availability::da_pace::Shared, production::executor::Own};", None),
+        ("use crate::{availability::da_pace::{Shared, da}, production::executor::Own};", None),
         ("use super::reaper::OwnSubmodule;", None),
-        ("use crate::{world::World, availability::{da_pace, da::Grouped}};", Some("availability/da")),
+        (
+            "use crate::{production::executor::Own, availability::{da_pace, da::Grouped}};",
+            Some("availability/da"),
+        ),
         ("use super::super::reaper::SameGroup;", Some("production/reaper")),
         ("use super::super::super::availability::da::Relative;", Some("availability/da")),
         ("use crate::availability;", Some("availability")),
         ("use crate::availability::*;", Some("availability/*")),
         ("use crate::*;", Some("*")),
-        ("use crate::da::ReleasedPath;", Some("da/ReleasedPath")),
+        ("use crate::da::Alias;", Some("da/Alias")),
     ] {
         let source = Source { module: "production/executor/phase".to_owned(), code: production_code(text) };
         let expected = imported.map(|target| format!("production/executor/phase.rs imports {target}"));

@@ -15,7 +15,7 @@ use baton_messages::chain::Block;
 use baton_messages::command::Lane;
 use baton_messages::da_deadline::DaDeadline;
 use baton_messages::types::{DaHeight, Height, Tx};
-use baton_ports::da_cost::{DEFAULT_GAS_PRICE, Pricing, UTIA_PER_TIA};
+use baton_ports::da_cost::{Pricing, UTIA_PER_TIA};
 use baton_storage::{Reader, StoreError};
 
 const DAY: Duration = Duration::from_secs(86_400);

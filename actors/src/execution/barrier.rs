@@ -25,7 +25,7 @@ use baton_messages::supervisor::Shutdown;
 use baton_messages::syncer::ExecutionFollowed;
 use baton_messages::tips::TipDoubted;
 use baton_messages::types::{Height, LogIndex};
-use baton_ports::barrier::{Gate, Reads};
+use baton_ports::barrier::Gate;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;

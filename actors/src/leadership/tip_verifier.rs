@@ -168,7 +168,7 @@ impl TipVerifier {
     }
 
     fn survey(&self, height: Height) -> impl Future<Output = Option<TipSurvey>> + use<> {
-        let mut request = SurveyTips { own: self.report(height) };
+        let request = SurveyTips { own: self.report(height) };
         let reply = self.links.survey.send(request).timeout(PATIENCE);
         async { reply.await.ok()? }
     }

@@ -28,7 +28,8 @@ use baton_messages::pace::{Step, StepTimed};
 use baton_messages::signer::{CheckGuard, GetSignerView, NoteSigned, SignError, SignerView};
 use baton_messages::types::{Grant, Hash, Height, Timestamp};
 use baton_ports::key;
-use baton_ports::signer::{FileGuard, access, files, slot};
+use baton_ports::signer::guard::{GuardIo, GuardStore};
+use baton_ports::signer::{files, slot};
 use bytes::Bytes;
 use key::Key;
 use slot::{ChainId, Record};
@@ -36,7 +37,7 @@ use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 use self::audit::{Audit, Event, Line};
-use self::guard::{Decision, Guard, GuardIo, GuardStore, Progress, Refusal};
+use self::guard::{Decision, Guard, Progress, Refusal};
 pub use self::guard_memory::{Effects, MemoryGuard};
 use self::held_key::{HeldKey, Verifier};
 pub use self::metrics::Metrics;

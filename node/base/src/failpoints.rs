@@ -43,7 +43,7 @@ pub fn arm() {
 
 /// Does nothing, because failpoints are disabled.
 #[cfg(not(feature = "failpoints"))]
-pub(crate) const fn arm() {}
+pub const fn arm() {}
 
 /// Evaluates the failpoint `name`, which may kill the process.
 #[cfg(feature = "failpoints")]
@@ -66,6 +66,6 @@ pub fn clock_offset() -> i64 {
 /// Returns zero, because only test builds can offset the wall clock.
 #[cfg(not(feature = "failpoints"))]
 #[must_use]
-pub(crate) const fn clock_offset() -> i64 {
+pub const fn clock_offset() -> i64 {
     0
 }

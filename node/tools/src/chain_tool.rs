@@ -199,6 +199,6 @@ pub fn run(_: &ChainArgs) -> Result<(), ExitError> {
 ///
 /// Always returns an error.
 #[cfg(not(feature = "evm"))]
-pub(crate) fn identify(_: &std::path::Path) -> Result<(u64, String), ExitError> {
+pub fn identify(_: &std::path::Path) -> Result<(u64, String), ExitError> {
     Err(ExitError::usage("a change of state needs a build with the feature `evm`"))
 }

@@ -32,6 +32,7 @@ use std::path::Path;
 use baton_base::exit::ExitError;
 use baton_base::logging::print;
 use baton_ports::files::Split;
+use baton_ports::signer::access;
 use baton_runtime::config::{Config, Env, config_file};
 use baton_runtime::place::{self, NodeArgs, StoppedNode};
 use baton_runtime::this_thread;

@@ -27,6 +27,7 @@ use baton_base::genesis;
 use baton_base::home::Home;
 use baton_base::logging::{note, print};
 use baton_messages::genesis::Genesis;
+use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::config::settings::Source;
 use baton_runtime::config::template::partial_template;
 use baton_runtime::config::value::reachable;

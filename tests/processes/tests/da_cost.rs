@@ -8,6 +8,7 @@ use baton::wiring::Wiring;
 use baton_actors::availability::da_cost::{BlockFees, Meter};
 use baton_actors::availability::da_submitter::batching::Batching;
 use baton_messages::da::Namespace;
+use baton_ports::da_cost::{Pricing, UTIA_PER_TIA};
 use baton_runtime::config::batching::NEW_CHAIN;
 use baton_runtime::config::{Config, Env, Flags};
 use sim::{Machine, Node, Plan, Power, sim_run};

@@ -257,7 +257,7 @@ impl Cluster {
         let chain = ChainId { name: machine.genesis.chain_id.clone(), genesis: machine.genesis.hash() };
         let guard = Guard::at(&chain, height, hash, term).expect("the chain's name is short");
         machine.guard.clone().create(&guard.record().encode()).expect("the disk works");
-        let mut continuation = Continuation { refetches_from, ..Continuation::default() };
+        let continuation = Continuation { refetches_from, ..Continuation::default() };
         let writer = store.writer(Box::new(|_| {}));
         let own = member(0, &machine);
         block_on(writer.take_over(height, hash, own, Uuid::from_u128(7), term, continuation))

@@ -11,7 +11,7 @@ use baton_messages::cluster::{ChangeError, CommandAudited, Pause, Resume};
 use baton_messages::control::Principal;
 use baton_messages::wire::exchange::HeaderResponse;
 use baton_wiring::wiring::Wiring;
-use sim::{Bucket, Cluster, ClusterPlan, Machine, P2pNet, Probe, cluster_run, probe};
+use sim::{Bucket, Cluster, ClusterPlan, P2pNet, Probe, cluster_run, probe};
 
 use super::archive_evidence::{claim, put_run};
 use super::highest_tip;
@@ -46,15 +46,16 @@ fn assert_refused(cluster: &mut Cluster, words: &str) -> String {
 fn a_paused_copy_resumes_only_with_the_audited_code() {
     for (count, delay) in [(1, Duration::ZERO), (3, 5 * SECOND)] {
         cluster_run(9, move |seed| {
-            let chain: Rc<RefCell<Option<Machine>>> = Rc::default();
+            let should_audit: Rc<RefCell<bool>> = Rc::default();
             let journal: Rc<RefCell<Option<Probe<CommandAudited>>>> = Rc::default();
-            let (shared, slot) = (chain.clone(), journal.clone());
-            let adjust = move |_: usize, _: &mut Wiring| {
-                let Some(machine) = shared.take() else { return };
+            let (shared, slot) = (should_audit.clone(), journal.clone());
+            let adjust = move |_: usize, wiring: &mut Wiring| {
+                if !shared.take() {
+                    return;
+                }
                 let (port, records) = probe(|_: &CommandAudited| true);
-                machine.adjust_lookout(|setup| {
-                    setup.audit = Some((port, Principal::Local { uid: 7, pid: None }))
-                });
+                wiring.tip_verifier.as_mut().unwrap().audit =
+                    Some((port, Principal::Local { uid: 7, pid: None }));
                 slot.replace(Some(records));
             };
             let mut cluster =
@@ -65,7 +66,7 @@ fn a_paused_copy_resumes_only_with_the_audited_code() {
             let refusal = assert_refused(&mut cluster, "DA has block 1000");
             let code = refusal.split_once("(code ").unwrap().1.split(')').next().unwrap();
             machine.confirm_tips(true, code);
-            chain.replace(Some(machine));
+            should_audit.replace(true);
             cluster.kill(leader);
             cluster.restart(leader);
             cluster.pass(2 * SECOND);

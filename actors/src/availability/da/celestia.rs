@@ -28,7 +28,7 @@ use baton_ports::da::signer::{TxSigner, TxTracker};
 use baton_ports::da::{DaLayer, Proof};
 use baton_ports::da_cost::Pricing;
 use baton_ports::dial::Dialler;
-use baton_ports::http::{self, Proxy, is_local};
+use baton_ports::http::{self, Proxy};
 use baton_storage::Completion;
 use bytes::Bytes;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};

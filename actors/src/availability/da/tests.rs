@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use async_trait::async_trait;
 use baton_messages::da::{Namespace, TryPosting};
 use baton_messages::types::{Hash, StateRoot, Timestamp, Tx};
+use baton_ports::da::Proof;
 use baton_ports::da::funds::Budget;
 use baton_ports::da_cost::Pricing;
 use baton_storage::Completion;

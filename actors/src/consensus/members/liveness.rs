@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use baton_messages::types::MemberId;
-use baton_ports::health::MIN_SILENCE;
 use openraft::ServerState;
 
 use super::shared::{ClusterState, View};

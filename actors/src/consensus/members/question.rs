@@ -138,10 +138,10 @@ mod tests {
 
     #[test]
     fn the_encoding_of_a_tip_report_is_stable() {
-        let mut report = TipReport { tip: Height(7), vouches: true, ..TipReport::default() };
+        let report = TipReport { tip: Height(7), vouches: true, ..TipReport::default() };
         assert_eq!(tip(report).request[..], [1, 26, 1, 7, 0, 1]);
         assert_eq!((tip(report).reply)(Answer::App(Bytes::from_static(&[1, 7, 0, 1]))), Some(Some(report)));
-        let mut shown = DaEvidence { log_end: Height(7), is_highest: true, ..DaEvidence::default() };
+        let shown = DaEvidence { log_end: Height(7), is_highest: true, ..DaEvidence::default() };
         assert_eq!(fresh_evidence(Hash([7; 32])).request[..], [&[1, 26, 6][..], &[7; 32]].concat());
         let with_tip = Answer::App(Bytes::from_static(&[1, 7, 0, 1, 0, 9]));
         assert_eq!((evidence_and_tip().reply)(with_tip), Some(Some((shown.clone(), Height(9)))));

@@ -121,13 +121,12 @@ impl Inquiry {
 
     /// Returns the findings for other members. They wait for the one on DA as long as this node does.
     pub(super) fn evidence(&self, is_patient: bool) -> DaEvidence {
-        let mut evidence = DaEvidence {
+        DaEvidence {
             header: self.gravest_header().map(|seen| (*seen.signed).clone()),
             is_highest: self.is_highest,
             is_pending: self.is_searching() || (is_patient && self.da == Finding::Pending),
             ..DaEvidence::default()
-        };
-        evidence
+        }
     }
 
     /// Forgets the state of the DA node, which is not read for now.

@@ -214,7 +214,7 @@ impl Handler<GetFreshEvidence> for TipVerifier {
                 read.evidence.is_highest |= is_recent(this.verified_at);
             }
         }));
-        let mut evidence = DaEvidence { is_pending: true, ..DaEvidence::default() };
+        let evidence = DaEvidence { is_pending: true, ..DaEvidence::default() };
         self.resuming.for_leaders.push_back(FreshRead { check, task, evidence: evidence.clone() });
         MessageResult(evidence)
     }

@@ -248,7 +248,7 @@ impl Task {
 
     /// Returns the state at the tip, unless a block changes it meanwhile.
     fn restore_point(&self) -> Option<RestorePoint> {
-        let mut point = RestorePoint {
+        let point = RestorePoint {
             forced: self.reader.forced(),
             height: self.reader.tip().height,
             pause: self.reader.pause().map(|_| "it was paused before the restore".to_owned()),

@@ -11,7 +11,6 @@ use std::fmt;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::signer::SignError;
 use baton_messages::types::{Grant, Hash, Height, Term};
-use baton_ports::signer::guard::{GuardIo, GuardStore};
 use bytes::Bytes;
 
 use super::slot::{self, ChainId, MAX_CHAIN_ID, Record, Slots, Verdict};

@@ -4,8 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use baton_messages::sync::Mutex;
+use baton_ports::signer::guard::{GuardIo, GuardStore};
 
-use super::guard::{GuardIo, GuardStore};
 use super::slot::{SLOT_BYTES, Slots};
 
 /// Hook called at each step of a write, with the step's name. Returning `false` cuts the power at that step.

@@ -107,8 +107,23 @@ mod tests {
     }
 
     #[test]
-    fn by_default_all_is_served_without_limits_per_client() {
-        assert_eq!(format!("{:?}", read(&[]).unwrap()), format!("{:?}", Config::default()));
+    fn by_default_all_is_served_with_limits_per_client() {
+        let private = [
+            "127.0.0.1",
+            "::1",
+            "10.0.0.0/8",
+            "172.16.0.0/12",
+            "192.168.0.0/16",
+            "100.64.0.0/10",
+            "fc00::/7",
+        ];
+        let exempt = private.iter().map(|range| range.parse().unwrap()).collect();
+        let expected = Config {
+            clients: ClientLimits { rate: 1000, concurrency: 256, exempt, ..ClientLimits::default() },
+            history: history::Config { filters_per_client: 256, ..history::Config::default() },
+            ..Config::default()
+        };
+        assert_eq!(format!("{:?}", read(&[]).unwrap()), format!("{expected:?}"));
     }
 
     #[test]

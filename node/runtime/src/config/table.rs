@@ -483,7 +483,7 @@ settings! {
         restore(Reset);
     RAFT_RECORD_KUBECONFIG = own("raft.record.kubeconfig", Text, "").doc("Kubeconfig file for the Lease; empty: the pod's service account.");
     RAFT_RECORD_CONTEXT = own("raft.record.context", Text, "").doc("Context of `raft.record.kubeconfig`; empty: its current one.");
-    RAFT_RECORD_CA = own("raft.record.ca", Text, "").doc("PEM file with etcd's certificate authorities; empty: no TLS.");
+    RAFT_RECORD_CA = own("raft.record.ca", Text, "").doc("PEM file with etcd's certificate authorities; empty: no TLS, on loopback only.");
     RAFT_RECORD_CERT = own("raft.record.cert", Text, "").doc("Client certificate for etcd; its common name is the etcd user.");
     RAFT_RECORD_KEY = own("raft.record.key", Text, "").doc("Private key of `raft.record.cert`.");
     // pruning

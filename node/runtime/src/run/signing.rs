@@ -5,7 +5,6 @@ use std::sync::Arc;
 use baton_actors::signing::key_tracker::StoredKeys;
 use baton_actors::signing::signer;
 use baton_actors::signing::signer::audit::{FileAudit, RunAudit};
-use baton_actors::support::journal;
 use baton_base::exit::ExitError;
 use baton_messages::chain::Signer;
 use baton_ports::key::Key;

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
+use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::config::template::template;
 use baton_runtime::config::{Config, Env, Flags, Settings, config_file, table};
 use baton_runtime::init::args::InitArgs;

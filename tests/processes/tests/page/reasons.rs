@@ -98,13 +98,14 @@ pub(super) async fn every_reason_has_its_colour(browser: &mut Browser) {
 
 /// Checks an open overview.
 pub(super) async fn the_archive_and_the_funds_are_readable(browser: &mut Browser) {
-    let mut archive = ArchiveView {
+    let archive = ArchiveView {
         height: Some(Height(777)),
         lag_seconds: 61,
         trouble: Some("the bucket is away".to_owned()),
         ..ArchiveView::default()
     };
-    let node = NodeStatus { archive: Some(archive), ..cluster(None) };
+    let node =
+        NodeStatus { archive: Some(archive), ..cluster(Some("archive: the bucket is away".to_owned())) };
     for (days_left, funds) in [(0.000_124, "5 TIA, 10 s left"), (12.3, "5 TIA, 12 days left")] {
         let spending = json!({ "balance_tia": 5, "days_left": days_left, "cost_tia_per_day": null, "fees_per_day": null });
         let shown = show(browser, &node, spending).await;

@@ -1,6 +1,7 @@
 //! Tests the Celestia client's handling of addresses and tokens.
 
 use super::*;
+use baton_ports::http::is_local;
 
 fn client(address: &str) -> Result<Celestia, ConfigError> {
     Celestia::new(Config::at(address))

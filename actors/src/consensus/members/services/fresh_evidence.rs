@@ -39,7 +39,7 @@ async fn poll(shared: &ClusterState, member: &Member, request: CollectFreshEvide
         }
         sleep(POLL_INTERVAL).await;
     }
-    let mut unfinished = DaEvidence { is_pending: true, ..DaEvidence::default() };
+    let unfinished = DaEvidence { is_pending: true, ..DaEvidence::default() };
     Some(unfinished)
 }
 

@@ -86,7 +86,7 @@ pub(crate) async fn has_other_block(shared: &ClusterState, id: MemberId) -> bool
     if tip.height == Height(0) {
         return false;
     }
-    let mut own = TipReport { tip: tip.height, block: Some((tip.height, tip.hash)), ..TipReport::default() };
+    let own = TipReport { tip: tip.height, block: Some((tip.height, tip.hash)), ..TipReport::default() };
     let Ok(Some(report)) = shared.ask(&member, &question::tip(own).within(REPLY_WITHIN)).await else {
         return false;
     };
@@ -120,11 +120,10 @@ pub(crate) async fn evidence(services: &Services) -> Result<DaEvidence, Denial> 
 }
 
 fn member_tip(name: &str, status: MemberStatus, report: TipReport) -> MemberTip {
-    let mut tip = MemberTip {
+    MemberTip {
         name: name.to_owned(),
         is_voter: status == MemberStatus::Voter,
         report,
         ..MemberTip::default()
-    };
-    tip
+    }
 }
