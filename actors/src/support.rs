@@ -4,7 +4,7 @@
 //! - `planner`: chooses how a node catches up.
 //! - `proofs`: fetches and verifies single blocks of peers.
 //! - [`rules`]: validation of received headers and blocks.
-//! - [`snapshot_plan`]: handles to the node's state snapshots.
+//! - `snapshot_plan`: handles to the node's state snapshots.
 //! - `history_pieces`: transfers a large record of an old block in pieces.
 //! - `send_window`: bounds the requests in flight to another member.
 //! - [`tally`]: counts voters by their settings.

@@ -182,7 +182,7 @@ impl KeyTable {
         self.0.is_empty()
     }
 
-    /// Returns whether the table is within [`MAX_KEYS`] and [`MAX_KEY_VALUE_BYTES`].
+    /// Returns whether the table is within [`MAX_KEYS`] and `MAX_KEY_VALUE_BYTES`.
     #[must_use]
     pub fn is_bounded(&self) -> bool {
         let mut keys = self.0.range(self.oldest()..);

@@ -22,11 +22,9 @@ pub const MAX_FETCH: u64 = 1024;
 /// Maximum number of headers in the reply to a [`FetchHead`].
 pub const MAX_HEADS: usize = 4;
 
-/// A libp2p peer id in base58, at most [`PeerId::MAX_LEN`] bytes long.
+/// A libp2p peer id in base58.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerId(pub Arc<str>);
-
-impl PeerId {}
 
 impl From<&str> for PeerId {
     fn from(text: &str) -> Self {

@@ -15,7 +15,7 @@ const FRAME: usize = 9;
 /// A key-value pair of the engine's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// One of [`Family::ENGINE`].
+    /// One of `Family::ENGINE`.
     pub family: Family,
     pub key: Bytes,
     pub value: Bytes,
@@ -24,7 +24,7 @@ pub struct Record {
 /// A range of keys in one column family.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRange {
-    /// One of [`Family::ENGINE`].
+    /// One of `Family::ENGINE`.
     pub family: Family,
     /// The inclusive start of the range.
     pub from: Bytes,

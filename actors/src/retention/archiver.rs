@@ -1,4 +1,4 @@
-//! The archiver copies signed blocks and snapshots to the [archive](crate::retention::archive).
+//! The archiver copies signed blocks and snapshots to the [archive].
 //!
 //! Every member reads the head once a round, and prunes only blocks that it has read back (`release`). The leader uploads
 //! new blocks (`upload`). Beside the rounds it rereads the archive (`checking`), and runs one *chore* at a time: a

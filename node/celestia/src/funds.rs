@@ -100,7 +100,7 @@ pub(crate) async fn read(
 ///
 /// # Errors
 ///
-/// Returns the errors of [`read`].
+/// Returns the errors of `read`.
 pub async fn limits(
     node: &Endpoint,
     network: &str,

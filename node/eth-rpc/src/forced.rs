@@ -117,7 +117,7 @@ pub struct Port {
 baton_ports::debug_with!(Port { options });
 
 impl Port {
-    /// Reads the chain's id from the upstream. The port posts only while the caller runs the [`Poster`].
+    /// Reads the chain's id from the upstream. The port posts only while the caller runs the `Poster`.
     ///
     /// # Errors
     ///

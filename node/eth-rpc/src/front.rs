@@ -4,7 +4,7 @@
 //! owner's `directory`, and `polls` ensures that a lost response never leaves a gap. `copies` keeps the filter on a
 //! second member, which continues it if the owner is lost.
 //!
-//! A load balancer that repeats requests marks them with [`REQUEST_HEADER`]. A repeated poll then gets the
+//! A load balancer that repeats requests marks them with `REQUEST_HEADER`. A repeated poll then gets the
 //! same events, and a repeated transaction gets its hash.
 
 mod copies;
@@ -38,7 +38,7 @@ pub(crate) const REQUEST_HEADER: &str = "baton-request";
 /// Maximum size of a response that is checked for the error `RpcError::UNAVAILABLE`.
 const MAX_ERROR_BYTES: usize = 1 << 10;
 
-/// The value of [`REQUEST_HEADER`]. Later requests compare greater.
+/// The value of `REQUEST_HEADER`. Later requests compare greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Stamp(u64, u64);
 

@@ -80,7 +80,7 @@ pub enum Fault {
     },
 }
 
-/// Validates a call. For a snapshot call, this checks only the vote; [`snapshot`] checks the last log entry
+/// Validates a call. For a snapshot call, this checks only the vote; `snapshot` checks the last log entry
 /// that the snapshot covers.
 ///
 /// # Errors

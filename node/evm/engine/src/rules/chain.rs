@@ -167,7 +167,7 @@ impl Chain {
         self.rules_at(u64::MAX, u64::MAX)
     }
 
-    /// Returns a hash of [`Chain::rules_until`] and of the extensions that apply to block `number`.
+    /// Returns a hash of `Chain::rules_until` and of the extensions that apply to block `number`.
     ///
     /// The hash detects an edit of the genesis that changes the rules for blocks up to that one.
     #[must_use]

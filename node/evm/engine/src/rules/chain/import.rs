@@ -68,7 +68,7 @@ fn check_hashes(
 pub struct Dumps(BTreeMap<B256, BTreeMap<Address, TrieAccount>>);
 
 impl Dumps {
-    /// Like [`ImportedAccounts::read`], and records the accounts for [`Dumps::check`].
+    /// Like `ImportedAccounts::read`, and records the accounts for [`Dumps::check`].
     ///
     /// # Errors
     ///
