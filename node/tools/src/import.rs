@@ -136,7 +136,7 @@ fn begin(root: &Path, from: &Path, args: &ImportArgs) -> Result<(), ExitError> {
     let text = partial_template(&config.settings, |one| {
         !(one.key.is_evnode()
             && matches!(one.source, Source::File { .. })
-            && crate::init::is_plain_default(one))
+            && crate::chain_settings::is_plain_default(one))
     });
     put_file(&path, text.as_bytes(), Path::new("the settings of the old home and the command line"))?;
     put_file(&files.genesis(), &old.genesis_bytes, &from.join("config/genesis.json"))?;

@@ -46,7 +46,6 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use self::adopt::{Adopted, Given};
-pub(crate) use self::chain_values::is_plain_default;
 pub(crate) use self::key::provide_key;
 
 /// The default chain id.

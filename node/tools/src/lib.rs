@@ -3,6 +3,7 @@
 #![warn(unreachable_pub)]
 
 pub mod backup;
+mod chain_settings;
 pub mod chain_tool;
 pub mod check;
 mod da_probe;

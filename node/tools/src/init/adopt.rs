@@ -20,7 +20,7 @@ use baton_runtime::profile::{FileDigest, Role, Standing, chain_file};
 use baton_runtime::this_thread;
 use baton_transport::inquiry::InquiryError;
 
-use super::is_plain_default;
+use crate::chain_settings::is_plain_default;
 
 /// The settings with which `init` was called.
 #[derive(Clone, Copy, Debug)]

@@ -4,27 +4,16 @@
 //! batching from the home that provides its genesis or key.
 
 use baton_base::logging::note;
-use baton_runtime::config::settings::Setting;
 use baton_runtime::config::{Config, Flags, batching, table};
 use baton_runtime::init::args::InitArgs;
 use baton_runtime::profile::Role;
 
+use crate::chain_settings::POOL;
 use crate::init::copied::chain_settings;
-
-/// The settings of the pool that all nodes of an Ethereum chain must share.
-const POOL: [&str; 2] = [table::ETH_ORDER.name, table::ETH_MIN_TIP.name];
 
 /// Returns whether the home is for a chain that exists.
 pub(super) const fn has_chain(config: &Config, args: &InitArgs) -> bool {
     args.member || !config.node.aggregator || config.node.catch_up.is_some()
-}
-
-/// Returns whether a value taken from another node can be left unset. One that [`add`] would look for cannot.
-pub(crate) fn is_plain_default(setting: &Setting) -> bool {
-    let name = setting.key.name;
-    setting.value == setting.key.default_value()
-        && !POOL.contains(&name)
-        && batching::NEW_CHAIN.iter().all(|(key, _)| *key != name)
 }
 
 /// Returns `flags` with the chain's values for the settings that `config` leaves unset.
