@@ -130,6 +130,10 @@ impl Site {
         Process(self.command(BATON, line).stdout(Stdio::null()).stderr(log).spawn().unwrap())
     }
 
+    fn spawn_da(&self) -> Process {
+        self.spawn(&format!("da --listen {} --block-time 200ms", self.addresses()[0]))
+    }
+
     fn keys(&self, home: &str) -> Vec<String> {
         let listed = self.ok(&format!("keys list --json --home {home}"));
         let keys: Vec<serde_json::Value> = serde_json::from_str(listed.lines().next().unwrap()).unwrap();
@@ -162,7 +166,8 @@ fn init_tests_the_signer_and_start_does_not_need_it() {
     site.kms.set_fault(Fault::Fail);
     assert_eq!(site.keys("a"), [site.kms_address()]);
     site.refused("doctor --home a", 78, "FAIL  signer");
-    let _node = site.spawn("start --home a --node.confirm_tip=try --node.block_time=100ms");
+    let _da = site.spawn_da();
+    let _node = site.spawn("start --home a --node.block_time=100ms");
     site.until("keys status --home a", &site.kms_address());
     site.kms.set_fault(Fault::None);
     site.until("keys status --home a", "signed up to");
@@ -213,7 +218,8 @@ fn settings_can_move_a_key_but_not_replace_it() {
     import(&Home::new(site.path("a")), hex::encode(*key.to_pair()).as_bytes(), &passphrase, how).unwrap();
     site.ok(&format!("init --home a --new-chain {FILE} {DATA_KEY}"));
     fs::remove_file(site.path("passphrase")).unwrap();
-    let _node = site.spawn(&format!("start --home a --node.confirm_tip=try --node.block_time=100ms {aws}"));
+    let _da = site.spawn_da();
+    let _node = site.spawn(&format!("start --home a --node.block_time=100ms {aws}"));
     site.until("keys status --home a", "signed up to");
     assert!(fs::read_to_string(site.path("log")).unwrap().contains("signer.json holds a private key"));
 }
@@ -330,7 +336,7 @@ fn a_plan_follows_rotations_to_a_key_file_and_a_signer() {
 #[test]
 fn a_rotated_chain_runs_joins_and_restores_with_the_new_key() {
     let site = Site::new();
-    let ([da, raft, eth], aws, new) = (site.addresses(), site.aws(), site.kms_address());
+    let ([_, raft, eth], aws, new) = (site.addresses(), site.aws(), site.kms_address());
     // The account of the private key 1.
     let admin = "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf";
     site.write("admin", &format!("{:064x}", 1));
@@ -343,14 +349,17 @@ fn a_rotated_chain_runs_joins_and_restores_with_the_new_key() {
     let (retire, encrypted) =
         (format!("keys retire {old} --home a"), fs::read_to_string(site.path(key_file)).unwrap());
     site.ok(&format!("keys add --home a {aws}"));
-    let mut node = site.spawn("start --home a --node.confirm_tip=try");
+    let da = site.spawn_da();
+    let mut node = site.spawn("start --home a");
+    site.until("keys status --home a", "signed up to");
+    drop(da);
     site.until(&format!("keys rotate {new} --home a --key-file admin"), &new);
     site.refused(&retire, 64, "DA has not included");
     site.ok("stop --force --home a");
     node.0.wait().unwrap();
     site.refused(&retire, 64, "DA has not included");
 
-    let _da = site.spawn(&format!("da --listen {da} --block-time 200ms"));
+    let _da = site.spawn_da();
     let node = site.spawn("start --home a");
     site.until("keys status --home a", "not needed");
     site.ok(&retire);

@@ -39,6 +39,7 @@ fn a_disabled_section_gets_a_warning_without_its_secrets() {
 #[test]
 fn a_retired_key_is_named_if_its_value_no_longer_holds() {
     for (key, holds, former) in [
+        ("node.confirm_tip", "wait", "try"),
         ("node.strict_env", "true", "false"),
         ("control.strict_access", "true", "false"),
         ("raft.detect_silence", "true", "false"),

@@ -29,7 +29,7 @@ END
     haproxy -q -D -f blind.cfg
     (umask 077 && cp -r "$files" loot && rm loot/{guard,evnode.yaml} && cp "$STAGE/$1/etc/baton.passphrase" loot/passphrase)
     baton init --home thief --member --genesis loot/genesis.json --signer-from loot --signer.passphrase_file loot/passphrase \
-        --engine.kind evm --node.confirm_tip try --da.address http://127.0.0.1:26659 --da.namespace my-chain \
+        --engine.kind evm --da.address http://127.0.0.1:26659 --da.namespace my-chain \
         --da.block_time 1s --da.batching_strategy immediate --p2p.listen_address '' \
         --raft.enable --raft.tls.insecure_loopback --raft.node_id x --raft.raft_addr 127.0.0.1:5001 --raft.peers x@127.0.0.1:5001
     env baton start --home thief >"$STAGE/thief.log" 2>&1 &

@@ -104,7 +104,7 @@ fn prepare(homes: &Homes, blocks: u64, init: &str, contents: &str) {
     homes.run(&format!("store generate --home ./node1 --blocks {blocks} {contents}"));
 
     let start = |flags: &str| homes.start(&format!("start {} {flags}", member_flags(FIRST)));
-    let mut node = start("--node.confirm_tip try");
+    let mut node = start("");
     homes.until(&mut node, "DA", || FIRST.number("/da/included") >= blocks);
     node.kill();
     // A restore needs a snapshot below the retained blocks. Both chains end at the same distance from a snapshot.

@@ -25,11 +25,11 @@ fn listen_address(node: Node) -> String {
 }
 
 /// Returns the blocks per second, and the CPU microseconds per block of the full node and of its peer. No DA server
-/// runs, so the peer is the only source.
+/// runs, so the peer is the only source. The peer makes no blocks meanwhile.
 fn measure(homes: &Homes, blocks: u64) -> [f64; 3] {
     let address = listen_address(SOURCE);
     let mut source = homes.start(&format!(
-        "start {} {} --p2p.listen_address {address} --node.confirm_tip try",
+        "start {} {} --p2p.listen_address {address}",
         SOURCE.flags(),
         sequencer_flags()
     ));

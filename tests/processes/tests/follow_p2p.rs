@@ -62,11 +62,12 @@ async fn a_full_node_far_behind_catches_up_with_bounded_memory() {
     let shape =
         |name, default: u32| number(name).map_or(default, |number| u32::try_from(number).expect("small"));
     let (txs, tx_bytes) = (shape("BATON_TXS", SHAPE.0), shape("BATON_TX_BYTES", SHAPE.1));
-    let mut site = Site::new(&["--evnode.node.block_time", "100ms", "--node.confirm_tip", "try"]).await;
+    let mut site = Site::new(&["--evnode.node.block_time", "100ms"]).await;
     site.generate(behind, txs, tx_bytes).await;
+    let node = site.started().await;
+    site.until("a new block", || async { site.height().await > behind }).await;
     // Stop DA, so that the peer is the only source of blocks.
     site.take_da().kill().await;
-    let node = site.started().await;
     let peer = site.peer_address().await;
     // With the memory of a large machine, the store's cache and write buffers would still be filling.
     let flags = ["--node.memory", "536870912"];

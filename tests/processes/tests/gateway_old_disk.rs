@@ -8,7 +8,7 @@ use sim::process::Site;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gateways_error_confirms_no_old_disk() {
-    let site = Site::new(&["--node.confirm_tip", "wait"]).await;
+    let site = Site::new(&[]).await;
     let (home, copy) = (site.home.root(), site.home.root().with_file_name("copy"));
     let node = site.started().await;
     site.drain().await;

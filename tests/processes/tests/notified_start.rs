@@ -18,7 +18,7 @@ async fn start_as_service(site: &Site) -> Child {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_started_single_node_accepts_a_transaction() {
-    let site = Site::new(&["--node.confirm_tip", "wait"]).await;
+    let site = Site::new(&[]).await;
     for start in 0..3 {
         let node = start_as_service(&site).await;
         let (code, reply) = site.post(&format!("start={start}"), "accepted").await;
@@ -29,7 +29,7 @@ async fn a_started_single_node_accepts_a_transaction() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_start_completes_during_an_outage_of_da() {
-    let mut site = Site::new(&["--node.confirm_tip", "wait"]).await;
+    let mut site = Site::new(&[]).await;
     site.started().await.kill().await;
     site.take_da().kill().await;
     let _node = start_as_service(&site).await;

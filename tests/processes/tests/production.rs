@@ -128,7 +128,7 @@ fn an_ethereum_node_starts_beside_prometheus() {
     let _prometheus = std::net::TcpListener::bind("127.0.0.1:9090").expect("a free port");
     let script = r#"umask 077; echo secret >passphrase
         "$0" init --insecure-fast-kdf --engine.kind evm --fund-dev-accounts --signer.passphrase_file passphrase
-        export BATON_DA_ADDRESS=http://127.0.0.1:1 BATON_NODE_CONFIRM_TIP=try
+        export BATON_DA_ADDRESS=http://127.0.0.1:1
         "$0" start --kv.listen 127.0.0.1:9090 || [ $? = 75 ]
         "$0" start & trap "kill $!" EXIT
         curl -fsS --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:8545/health/live"#;

@@ -117,7 +117,7 @@ settings! {
         "when it expires, the node logs an error and does not start producing (`docs/operate/single-node.md`)",
     )
     .doc("Set above zero to restore a sequencer that lost its store. The node first fetches every block from DA and peers, and then produces. If that takes longer than this time, it logs an error and keeps waiting.");
-    NODE_CONFIRM_TIP = own("node.confirm_tip", Text, "wait").rule(Rule::OneOf(&["try", "wait"])).doc("What a member does after a start while neither DA nor another member can confirm its last block: `wait` produces nothing; `try` produces, and checks as soon as it can. Both refuse if the key has signed a later block.");
+    NODE_CONFIRM_TIP = retired("node.confirm_tip", Text, "wait", "after a start, a member always waits until DA or another member confirms its last block");
     NODE_STRICT_ENV = retired("node.strict_env", Bool, "true", "a variable with a mistyped section is always refused");
     NODE_TRUST_TIP = own("node.trust_tip", Text, "")
         .doc("Produce although the last block is not confirmed. Takes the code that the node reports, which is valid for that block and that store only. Its use is audited, and can fork the chain.");

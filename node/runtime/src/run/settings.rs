@@ -61,8 +61,7 @@ pub(super) fn options(config: &Config, has_external_key: bool, app: Option<&Open
         mempool_ttl: config.da.pool_blocks,
         max_blob_bytes: config.da.max_blob_bytes,
         batching: config.da.batching,
-        waits_for_da: config.settings.value(table::NODE_CONFIRM_TIP) == "wait"
-            && !config.da.address.is_empty(),
+        waits_for_da: true,
         trusted_tip: config.settings.value(table::NODE_TRUST_TIP),
     }
 }

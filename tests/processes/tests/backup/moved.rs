@@ -45,7 +45,7 @@ impl Chain {
         let mut init = vec!["init", "--engine.kind=evm", "--fund-dev-accounts", "--insecure-fast-kdf"];
         init.extend(["--proposer-admin", &admin, "--signer.passphrase_file", show(passphrase.path())]);
         init.extend([&da, &token, "--archive.url", show(archive.path()), "--da.mempool_ttl=1"]);
-        init.extend(["--node.prune_headers", "--node.confirm_tip=try"]);
+        init.push("--node.prune_headers");
         init.extend(FAST);
         init.extend(SHORT_HISTORY.into_iter().filter(|flag| !flag.contains("join_blocks")));
         let sequencer = Newcomer::made_by(&init).await;

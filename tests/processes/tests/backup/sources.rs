@@ -57,7 +57,7 @@ impl Chain {
         let mut init =
             vec!["init", "--insecure-fast-kdf", "--signer.passphrase_file", show(passphrase.path())];
         init.extend([former_address.as_str(), token.as_str(), "--archive.url", show(&archive)]);
-        init.extend(["--archive.interval=200ms", "--da.mempool_ttl=1", "--node.confirm_tip=try"]);
+        init.extend(["--archive.interval=200ms", "--da.mempool_ttl=1"]);
         init.extend(FAST);
         let sequencer = Newcomer::made_by(&init).await;
         Self { sequencer, files, passphrase, former_address, _former: former, present }

@@ -3,6 +3,8 @@
 //! One such node has a TLS certificate from another authority. Another has the cluster's sequencer key, but
 //! belongs to a different cluster.
 
+use sim::process::{Child, free_ports};
+
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -36,7 +38,12 @@ async fn a_member_with_a_foreign_certificate_is_excluded_until_fixed() {
 async fn a_stray_node_with_the_same_key_does_not_affect_the_cluster() {
     let (mut members, load) = under_load(Wish { later: 1, ..Wish::of(3, &TIMES) }).await;
     // The fourth node has the same genesis and key, and forms its own cluster.
-    let alone = ["--raft.join", "", "--evnode.da.address", "http://127.0.0.1:9", "--node.confirm_tip", "try"];
+    let address = format!("127.0.0.1:{}", free_ports(1));
+    let log = tempfile::NamedTempFile::new().expect("a temporary file");
+    let arguments = ["da", "--listen", &address, "--block-time", "200ms"].map(str::to_owned);
+    let _own_da = Child::start("da", &arguments, &[], log.path());
+    let url = format!("http://{address}");
+    let alone = ["--raft.join", "", "--evnode.da.address", &url];
     members.set_flags(3, &alone);
     members.found_alone(3).await;
     members.start(3, &[]);
