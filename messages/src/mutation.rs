@@ -178,8 +178,6 @@ mutations! {
         "A DA head from shortly before the start confirms a tip.";
     BlindAbstains: "a member without DA abstains", "P7", "actors/src/leadership/tip_verifier/verdict.rs",
         "A member without DA is no candidate, although another DA node shows nothing beyond its log.";
-    TryWhileSearching: "produce during the search", "P13", "actors/src/leadership/tip_verifier/verdict.rs",
-        "With `try`, a member produces before it has read up to its DA node's head.";
     OutlivedProduces: "an outlived disk produces", "P13", "actors/src/leadership/tip_verifier/verdict.rs",
         "A member produces although another one refuses its disk as restored.";
     ResumeUnchecked: "resume unchecked", "P13", "actors/src/leadership/tip_verifier/resuming.rs",

@@ -109,8 +109,6 @@ pub struct TipSurvey {
     pub follows: bool,
     /// Whether the members that could elect this node have yet to reply.
     pub lacks_voters: bool,
-    /// Whether too few voters for an election can be reached at all, counting those that deny the request.
-    pub is_isolated: bool,
     /// Whether a leader has recently sent entries in place of those that this node has committed.
     pub is_contradicted: bool,
     /// Whether a member refuses this node, because it has met a later run of its store.

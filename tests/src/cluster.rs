@@ -268,11 +268,9 @@ impl Cluster {
         cluster
     }
 
-    /// Like `start_with`, for members that confirm their tips as `baton init` selects, and post only to the ledger.
+    /// Like `start_with`, for members that post only to the ledger.
     pub(crate) fn start_initialised(count: usize, seed: u64, plan: ClusterPlan) -> Self {
         let mut cluster = Self::start_with(count, seed, plan);
-        cluster.machine(0).confirm_tips(crate::recommended_options().waits_for_da, "");
-        cluster.machine(0).detect_silence(crate::recommended_options().detects_silence);
         cluster.verify_inclusions();
         cluster
     }

@@ -85,7 +85,6 @@ pub struct Machine {
     key: SimKey,
     /// Shared by all machines of the chain.
     lookout: Arc<Mutex<Option<tip_verifier::Setup>>>,
-    detects_silence: Arc<Mutex<bool>>,
     archiver: Arc<Mutex<Option<archiver::Setup>>>,
     ends_archive: Arc<Mutex<bool>>,
     prunes_headers: Arc<Mutex<bool>>,
@@ -124,7 +123,6 @@ impl Machine {
             seed,
             key,
             lookout: Arc::new(Mutex::new(Some(settings::unset().tip_verifier()))),
-            detects_silence: Arc::default(),
             archiver: Arc::default(),
             ends_archive: Arc::default(),
             prunes_headers: Arc::default(),
@@ -138,17 +136,12 @@ impl Machine {
         *self.lookout.lock() = None;
     }
 
-    /// Sets `node.confirm_tip` and `node.trust_tip` for the nodes of this chain, from their next start on. The default
-    /// is `try`, as in the binary.
-    pub fn confirm_tips(&self, waits_for_da: bool, trusted_tip: &str) {
-        let mut setup = tip_verifier::Setup::default();
-        (setup.waits_for_da, setup.trusted_tip) = (waits_for_da, trusted_tip.to_owned());
-        *self.lookout.lock() = Some(setup);
-    }
-
-    /// Sets `raft.detect_silence` for the nodes of this chain, from their next start on.
-    pub fn detect_silence(&self, is_enabled: bool) {
-        *self.detects_silence.lock() = is_enabled;
+    /// Sets whether the nodes of this chain confirm their tips, which they do by default, and sets `node.trust_tip`.
+    /// Both apply from their next start on.
+    pub fn confirm_tips(&self, is_enabled: bool, trusted_tip: &str) {
+        let setup =
+            tip_verifier::Setup { trusted_tip: trusted_tip.to_owned(), ..tip_verifier::Setup::default() };
+        *self.lookout.lock() = is_enabled.then_some(setup);
     }
 
     /// Makes the chain's members write an archive from their next start on, and its full nodes read it.
@@ -489,7 +482,6 @@ impl Node {
         let mut wiring = Wiring::new(settings, parts, integrity_stop);
         options.apply(&mut wiring);
         wiring.tip_verifier = machine.lookout.lock().clone();
-        wiring.detects_silence = *machine.detects_silence.lock();
         wiring.ends_archive = *machine.ends_archive.lock();
         wiring.archiver = machine.archiver();
         wiring.scratch = Some(Arc::new(scratch::MemoryScratch::beside(&machine)));

@@ -43,7 +43,7 @@ type Replace = fn(&mut Wiring, Created);
 const BY_ITSELF: [(&str, Replace); 6] = [
     ("raft", |wiring, created| {
         wiring.replace_raft(move |setup| {
-            assert!(setup.detects_silence && setup.tip_verifier.is_some() && setup.settings.is_some());
+            assert!(setup.tip_verifier.is_some() && setup.settings.is_some());
             assert!(setup.try_posting.is_some() && setup.da_reads.inbox.is_some());
             created.add(Raft::from_setup(setup))
         });
@@ -139,8 +139,6 @@ fn digest_of(deployment: Deployment, adjust: impl Fn(&mut Wiring) + Send + 'stat
         };
         let (mut cluster, bucket) = (Cluster::of(members, seed, plan), Bucket::default());
         let chain = cluster.machine(0);
-        chain.confirm_tips(true, "");
-        chain.detect_silence(true);
         chain.prune_headers();
         chain.use_archive(bucket.setup(Retention { snapshots: 2, blocks: 0, member_blocks: KEEP_BLOCKS }));
         for index in 0..members {

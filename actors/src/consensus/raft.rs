@@ -212,7 +212,7 @@ pub struct Raft {
     /// The task that runs an early election after the loss of the leader.
     succession: Option<actix::SpawnHandle>,
     /// `None` if only the election timeouts detect a vanished leader.
-    silence: Option<silence::SilenceWatch>,
+    silence: silence::SilenceWatch,
     /// The term that this node leads, and the time when it first observed its leadership.
     leads_since: Option<(Term, tokio::time::Instant)>,
     maintenance: maintenance::Maintenance,
@@ -286,6 +286,7 @@ impl Raft {
         });
         let backoff =
             election_backoff::ElectionBackoff::new(config.election_timeout_min, config.election_timeout_max);
+        let silence = silence::SilenceWatch::new(&config);
         metrics.patience.set(1);
         Self {
             config,
@@ -311,7 +312,7 @@ impl Raft {
             lease_held: false,
             quorum_log: quorum_log::QuorumLog::default(),
             succession: None,
-            silence: None,
+            silence,
             leads_since: None,
             maintenance: maintenance::Maintenance::default(),
             probing: probing::Probing::default(),

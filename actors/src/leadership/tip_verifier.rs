@@ -64,8 +64,6 @@ baton_ports::metrics! {
 /// The tip verifier's settings, and its outputs beyond the actors.
 #[derive(Clone, Debug, Default)]
 pub struct Setup {
-    /// Whether the node waits while DA can neither confirm nor refute its tip.
-    pub waits_for_da: bool,
     /// The code with which an operator vouches for one tip of one store.
     pub trusted_tip: String,
     pub metrics: Metrics,
@@ -85,8 +83,7 @@ pub struct Links {
     pub doubt: Recipient<TipDoubted>,
     /// Takes the warning of a fork.
     pub fork: Recipient<ReasonsFound>,
-    /// Refuses transactions during a lasting doubt, or during any if the node waits for DA. A single node or a new
-    /// cluster has a leader even then.
+    /// Refuses transactions during a doubt. A single node or a new cluster has a leader even then.
     pub intake: Recipient<TipDoubted>,
     /// Holds consistent reads likewise.
     pub reads: Option<Recipient<TipDoubted>>,
@@ -338,12 +335,10 @@ impl TipVerifier {
             archive: if has_archive { &self.inquiry.archive.finding } else { &Finding::Clear },
             moved_to: self.inquiry.archive.moved_to.as_deref(),
             shared: &self.inquiry.shared.finding,
-            is_searching: self.inquiry.is_searching(),
             has_read_all: self.inquiry.is_highest,
             with_voters: self.inquiry.voters_since.map(|since| since.elapsed()),
             is_trying: has_leader && self.told == Some(TipDoubted::default()),
             diverged_at: forks::diverged_at(&self.reader),
-            waits_for_da: self.setup.waits_for_da,
             waited: self.doubted_since.elapsed(),
         }
     }
@@ -373,23 +368,19 @@ impl TipVerifier {
         let facts = self.facts();
         let removal = self.survey.as_ref().and_then(|survey| survey.removal.clone());
         let is_applying = facts.end > facts.tip && self.reader.is_sole_voter();
-        let (doubt, lasts) = match verdict::judge(facts).map(|source| source.map(str::to_owned)) {
-            Ok(None) => (TipDoubted::default(), false),
-            Ok(Some(source)) => (self.confirm(&source), false),
+        let doubt = match verdict::judge(facts).map(|source| source.map(str::to_owned)) {
+            Ok(None) => TipDoubted::default(),
+            Ok(Some(source)) => self.confirm(&source),
             Err(doubt) if doubt.is_passing() && (doubt != Doubt::Looking || waited < PATIENCE) => {
-                (TipDoubted::new(doubt.to_string(), doubt.abstains()), false)
+                TipDoubted::new(doubt.to_string(), doubt.abstains())
             }
             // No code can help: Raft refuses the other members' entries.
-            Err(doubt @ Doubt::Contradicted) => {
-                (TipDoubted::new(format!("{doubt}; see {GUIDE}"), true), true)
-            }
-            Err(doubt) if self.code(&doubt) == self.setup.trusted_tip => (self.overrule(&doubt), false),
+            Err(doubt @ Doubt::Contradicted) => TipDoubted::new(format!("{doubt}; see {GUIDE}"), true),
+            Err(doubt) if self.code(&doubt) == self.setup.trusted_tip => self.overrule(&doubt),
             // The chain has continued without a removed node, so nothing needs a restore.
-            Err(_) if removal.is_some() => (TipDoubted::new(removal.unwrap_or_default(), true), true),
+            Err(_) if removal.is_some() => TipDoubted::new(removal.unwrap_or_default(), true),
             // An election is about to commit another block, which would make the code void.
-            Err(_) if is_applying && waited < PATIENCE => {
-                (TipDoubted::new(Doubt::Looking.to_string(), true), true)
-            }
+            Err(_) if is_applying && waited < PATIENCE => TipDoubted::new(Doubt::Looking.to_string(), true),
             Err(doubt) => {
                 let unused =
                     if self.setup.trusted_tip.is_empty() { "" } else { "; node.trust_tip has another code" };
@@ -399,11 +390,11 @@ impl TipVerifier {
                 if could_lead && waited >= PATIENCE && self.doubt_log.should_log(&reason) {
                     warn!("this node produces no blocks: {reason}");
                 }
-                (TipDoubted::new(reason, true), true)
+                TipDoubted::new(reason, true)
             }
         };
         self.setup.metrics.confirmed.set(i64::from(self.confirmed_at.is_some()));
-        self.tell(doubt, lasts);
+        self.tell(doubt);
     }
 
     /// Returns the code that overrules a doubt. It names the store, so that a script cannot repeat it on an emptied
@@ -448,16 +439,14 @@ impl TipVerifier {
         self.confirm("an operator")
     }
 
-    fn tell(&mut self, doubt: TipDoubted, lasts: bool) {
+    fn tell(&mut self, doubt: TipDoubted) {
         self.review_candidates();
         if self.links.sources.is_some() && self.told.replace(doubt.clone()).as_ref() != Some(&doubt) {
-            let only_if = |applies| if applies { doubt.clone() } else { TipDoubted::default() };
-            let holds_clients = lasts || self.setup.waits_for_da;
             // Any other member may merely have been down, and forwards its queue once it has a leader.
             let is_alone_or_new = self.reader.is_sole_voter() || self.reader.tip().height == Height(0);
-            self.links.intake.do_send(only_if(holds_clients && is_alone_or_new));
+            self.links.intake.do_send(if is_alone_or_new { doubt.clone() } else { TipDoubted::default() });
             if let Some(reads) = &self.links.reads {
-                reads.do_send(only_if(holds_clients));
+                reads.do_send(doubt.clone());
             }
             self.links.doubt.do_send(doubt);
         }

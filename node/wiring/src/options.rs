@@ -32,7 +32,6 @@ const LOG_BYTES: u64 = 256 << 20;
 #[derive(Clone, Debug)]
 pub struct Options {
     pub times: Times,
-    pub detects_silence: bool,
     pub snapshot_threshold: u64,
     pub trailing_logs: u64,
 
@@ -68,8 +67,6 @@ pub struct Options {
     pub mempool_ttl: u64,
     pub max_blob_bytes: usize,
     pub batching: Batching,
-    /// Whether `node.confirm_tip` is `wait`.
-    pub waits_for_da: bool,
     pub trusted_tip: String,
 }
 
@@ -221,17 +218,12 @@ impl Options {
         wiring.tip_verifier = Some(self.tip_verifier());
         wiring.da_start = self.da_start_height;
         wiring.prunes_headers = self.prunes_headers;
-        wiring.detects_silence = self.detects_silence;
     }
 
     /// Returns the tip verifier's setup.
     #[must_use]
     pub fn tip_verifier(&self) -> tip_verifier::Setup {
-        tip_verifier::Setup {
-            waits_for_da: self.waits_for_da,
-            trusted_tip: self.trusted_tip.clone(),
-            ..tip_verifier::Setup::default()
-        }
+        tip_verifier::Setup { trusted_tip: self.trusted_tip.clone(), ..tip_verifier::Setup::default() }
     }
 
     /// Returns the read barrier's configuration, or `None` if the node reads locally.

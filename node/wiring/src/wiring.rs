@@ -202,8 +202,6 @@ pub struct Wiring {
     pub da_start: DaHeight,
     /// Whether the member deletes headers below the floor (`node.prune_headers`).
     pub prunes_headers: bool,
-    /// Whether a silent leader is replaced before the election timeouts expire.
-    pub detects_silence: bool,
     /// The value of `archive.ended`.
     pub ends_archive: bool,
     /// A replacement for the Raft actor.
@@ -337,7 +335,6 @@ impl Wiring {
             retention: HoldSources::default(),
             da_start: DaHeight(0),
             prunes_headers: false,
-            detects_silence: false,
             ends_archive: false,
             raft: None,
             proposals: None,

@@ -27,8 +27,6 @@ fn each_setting_is_varied_or_excluded_with_a_reason() {
 fn simulated_members_have_the_guarantees_of_the_defaults() {
     let is_default = |key, value| KEYS.iter().any(|one| one.name == key && one.default == value);
     let options = sim::recommended_options();
-    assert_eq!(options.waits_for_da, is_default("node.confirm_tip", "wait"));
-    assert_eq!(options.detects_silence, is_default("raft.detect_silence", "true"));
     assert_eq!(options.has_consistent_reads, is_default("rpc.reads", "consistent"));
     assert_eq!(options.acknowledge == Acknowledge::Quorum, is_default("sequencer.acknowledge", "quorum"));
 }

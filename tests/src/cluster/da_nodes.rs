@@ -60,16 +60,17 @@ impl DaCluster {
     /// The gas price in utia that signing members pay.
     pub const SIGNED_GAS_PRICE: f64 = 0.02;
 
-    /// Starts `count` voters with current DA nodes, and waits for final blocks. `waits` selects `node.confirm_tip`.
+    /// Starts `count` voters with current DA nodes, and waits for final blocks. Without `confirms_tips`, they
+    /// trust their disks.
     #[must_use]
-    pub fn start(count: usize, seed: u64, waits: bool) -> Self {
-        Self::start_with(count, seed, waits, ClusterPlan::default())
+    pub fn start(count: usize, seed: u64, confirms_tips: bool) -> Self {
+        Self::start_with(count, seed, confirms_tips, ClusterPlan::default())
     }
 
     /// Like [`Self::start`], with any plan. The plan's `adjust` runs last, and only it can change the block time.
     #[must_use]
-    pub fn start_with(count: usize, seed: u64, waits: bool, plan: ClusterPlan) -> Self {
-        Self::start_on(&vec![false; count], TTL_BLOCKS, seed, waits, plan)
+    pub fn start_with(count: usize, seed: u64, confirms_tips: bool, plan: ClusterPlan) -> Self {
+        Self::start_on(&vec![false; count], TTL_BLOCKS, seed, confirms_tips, plan)
     }
 
     /// Starts voters on a network with Celestia's mempool of 36 blocks, which outlasts the DA limit. `signs` selects
@@ -86,7 +87,13 @@ impl DaCluster {
         Self::start_on(signs, 36, seed, true, ClusterPlan { adjust: Some(Rc::new(adjust)), ..plan })
     }
 
-    fn start_on(signs: &[bool], ttl_blocks: u64, seed: u64, waits: bool, mut plan: ClusterPlan) -> Self {
+    fn start_on(
+        signs: &[bool],
+        ttl_blocks: u64,
+        seed: u64,
+        confirms_tips: bool,
+        mut plan: ClusterPlan,
+    ) -> Self {
         let count = signs.len();
         let own_adjust = plan.adjust.take();
         // The last DA node is for a member that joins.
@@ -109,13 +116,37 @@ impl DaCluster {
         let plan = ClusterPlan { block_time: BLOCK_TIME, adjust: Some(Rc::new(adjust)), ..plan };
         let mut cluster = Cluster::start_with(count, seed, plan);
         cluster.verify_inclusions();
-        cluster.machine(0).confirm_tips(waits, "");
+        cluster.machine(0).confirm_tips(confirms_tips, "");
         cluster.ledger().use_mempool(ttl_blocks, u64::MAX);
         network.ledger.get_or_init(|| cluster.machine(0).ledger);
         network.foreign.use_mempool(ttl_blocks, u64::MAX);
         let mut this = Self { cluster, network, nodes };
         this.finalize();
         this
+    }
+
+    /// Acts as an operator who sees that a member lacks all evidence, and restarts it with its code in `node.trust_tip`.
+    /// The operator waits while any member is still searching. Returns whether the member was restarted.
+    pub fn overrule_if_blind(&mut self, index: usize) -> bool {
+        let running: Vec<usize> = self.cluster.up().collect();
+        let mut code = None;
+        for member in running {
+            let Some(view) = self.cluster.ask(member, async |node| node.supervisor().await) else { continue };
+            for reason in &view.eligibility.reasons {
+                if reason.text.contains("with DA, peers and members") {
+                    return false;
+                }
+                if member == index && reason.text.contains("neither DA nor a member confirms") {
+                    let rest = reason.text.split_once("(code ").map(|(_, rest)| rest);
+                    code = rest.and_then(|rest| rest.split(')').next()).map(str::to_owned);
+                }
+            }
+        }
+        let Some(code) = code else { return false };
+        self.cluster.machine(index).confirm_tips(true, &code);
+        self.cluster.kill(index);
+        self.cluster.restart(index);
+        true
     }
 
     /// Returns the height of the newest DA block.

@@ -2,8 +2,8 @@
 //!
 //! Both oracles use only what the simulation knows:
 //!
-//! - **P13.** No height is signed again if a running member, or its DA node, could have shown it. With
-//!   `node.confirm_tip: wait`, none that is on DA is signed again.
+//! - **P13.** No height is signed again if a running member, or its DA node, could have shown it. Unless an
+//!   operator overrules the check, none that is on DA is signed again.
 //! - **L1, P7.** An intact majority with one current DA node makes a block within a minute, and finalizes it within
 //!   another. A block counts as included only if the chain's own network has it.
 
@@ -62,7 +62,7 @@ pub(crate) fn play(seed: u64, faults: &mut Faults) {
             plan.witness = Some(2);
         }
         // Such a majority cannot know that it is stale, and forks.
-        if !history.waits && !seed.is_multiple_of(2) {
+        if history.may_overrule && !seed.is_multiple_of(2) {
             history.members.iter_mut().for_each(|member| member.da = DaState::Away);
         }
     }
@@ -167,8 +167,8 @@ pub struct DaHistory {
     seed: u64,
     pub(crate) plot: Plot,
     pub(crate) voters: usize,
-    /// Whether `node.confirm_tip` is `wait`.
-    pub(crate) waits: bool,
+    /// Whether an operator overrules the check of old disks that find no evidence.
+    pub(crate) may_overrule: bool,
     /// At least a majority, beginning with the last leader.
     pub(crate) members: Vec<Member>,
     /// Whether the second member misses the last entries before the power cut.
@@ -212,7 +212,7 @@ impl DaHistory {
             plot,
             voters,
             members,
-            waits: rng.percent(50),
+            may_overrule: !rng.percent(50),
             has_short_log: rng.percent(50) && voters > 1,
             has_intact_disk: rng.percent(30) && voters - absent > voters / 2 + 1,
             is_paused: rng.percent(20) || plot == PausedCopy,
@@ -222,6 +222,13 @@ impl DaHistory {
             halt: rng.pick(&[0, 0, 4, 20]),
             congestion: rng.pick(&[0, 0, 4, 24]),
         }
+    }
+
+    /// Returns whether the operator acts. Beside a DA node that serves only some requests, a search may still succeed.
+    fn is_overruled(&self) -> bool {
+        use DaState::{Away, Current, Foreign, Pruned, Stuck};
+        let is_steady = |member: &Member| matches!(member.da, Current | Pruned | Away | Stuck | Foreign);
+        self.may_overrule && self.members.iter().all(is_steady)
     }
 
     /// Runs the history, and returns the situations that it has reached.

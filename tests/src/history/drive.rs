@@ -193,8 +193,6 @@ impl Driver {
             ..ClusterPlan::default()
         };
         let mut cluster = Cluster::of(shape.voters, history.seed, plan);
-        cluster.machine(0).confirm_tips(SeededRng::new(history.seed ^ 0x7469_7073).percent(50), "");
-        cluster.machine(0).detect_silence(SeededRng::new(history.seed ^ 0x6265_6163).percent(75));
         cluster.notes().begin();
         if !is_adjusted {
             cluster.verify_inclusions();

@@ -100,29 +100,26 @@ pub(super) fn of(mutation: M) -> Directed {
         M::PruneOnHead => Store(|| (0..2).find_map(crate::history::archive::run)),
         M::WindowFromTip => Rare(include_str!("window-not-rebuilt.json")),
         M::SkipAbovePruned => Directed::DaNodes(|it| {
-            is(it, Plot::OldDisks, false, &[DaState::Pruned]) && it.before == 8 && it.after == 300
+            is(it, Plot::OldDisks, true, &[DaState::Pruned]) && it.before == 8 && it.after == 300
         }),
-        M::GapStays => Directed::DaNodes(|it| is(it, Plot::PowerCut, true, &[DaState::Pruned])),
+        M::GapStays => Directed::DaNodes(|it| is(it, Plot::PowerCut, false, &[DaState::Pruned])),
         M::DeafToEvidence => {
-            Directed::DaNodes(|it| is(it, Plot::OldDisks, false, &[DaState::Away, DaState::Current]))
+            Directed::DaNodes(|it| is(it, Plot::OldDisks, true, &[DaState::Away, DaState::Current]))
         }
         M::AdvancingIsCurrent => {
-            Directed::DaNodes(|it| is(it, Plot::OldDisks, true, &[DaState::Lagging]) && it.before == 300)
+            Directed::DaNodes(|it| is(it, Plot::OldDisks, false, &[DaState::Lagging]) && it.before == 300)
         }
         M::RecentIsCurrent => Directed::DaNodes(|it| {
-            is(it, Plot::OldDisks, true, &[DaState::Stuck]) && it.before + it.after < 200
+            is(it, Plot::OldDisks, false, &[DaState::Stuck]) && it.before + it.after < 200
         }),
         M::BlindAbstains => Directed::DaNodes(|it| {
-            is(it, Plot::PowerCut, true, &[DaState::Away, DaState::Current]) && it.has_short_log
+            is(it, Plot::PowerCut, false, &[DaState::Away, DaState::Current]) && it.has_short_log
         }),
-        M::TryWhileSearching => {
-            Directed::DaNodes(|it| is(it, Plot::OldDisks, false, &[DaState::Slow]) && it.before == 300)
-        }
         M::OutlivedProduces => Directed::DaNodes(|it| {
-            is(it, Plot::OldDisks, false, &[DaState::Current, DaState::Away, DaState::Stuck])
+            is(it, Plot::OldDisks, true, &[DaState::Current, DaState::Away, DaState::Stuck])
                 && it.has_intact_disk
         }),
-        M::ResumeUnchecked => Directed::DaNodes(|it| is(it, Plot::PausedCopy, false, &[DaState::Current])),
+        M::ResumeUnchecked => Directed::DaNodes(|it| is(it, Plot::PausedCopy, true, &[DaState::Current])),
         #[cfg(feature = "evm")]
         M::RepeatWithNewTip => Themed(Theme::Busy, 90_000_000),
         // The theme is missing from this build.
@@ -157,8 +154,8 @@ pub(super) fn of(mutation: M) -> Directed {
     }
 }
 
-fn is(history: &DaHistory, plot: Plot, waits: bool, states: &[DaState]) -> bool {
-    (history.plot, history.waits, history.has_fast_clocks) == (plot, waits, false)
+fn is(history: &DaHistory, plot: Plot, may_overrule: bool, states: &[DaState]) -> bool {
+    (history.plot, history.may_overrule, history.has_fast_clocks) == (plot, may_overrule, false)
         && history.members.iter().map(|member| &member.da).eq(states)
 }
 

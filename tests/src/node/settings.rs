@@ -21,8 +21,6 @@ pub fn recommended() -> Options {
     Options {
         acknowledge: Acknowledge::Quorum,
         has_consistent_reads: true,
-        waits_for_da: true,
-        detects_silence: true,
         trusted_tip: String::new(),
         times: Times::default(),
         snapshot_threshold: 50,
@@ -59,13 +57,7 @@ pub fn recommended() -> Options {
 /// Returns the options of a home that lacks those choices. Many tests rely on
 /// them, for example on a first transaction being accepted at once.
 pub(super) fn unset() -> Options {
-    Options {
-        acknowledge: Acknowledge::Local,
-        has_consistent_reads: false,
-        waits_for_da: false,
-        detects_silence: false,
-        ..recommended()
-    }
+    Options { acknowledge: Acknowledge::Local, has_consistent_reads: false, ..recommended() }
 }
 
 pub(super) fn options(plan: &Plan) -> Options {

@@ -14,10 +14,9 @@ use super::tips::{assert_refuses, restart_all, signed_by};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn start(count: usize, waits: bool) -> (Cluster, Bucket) {
+fn start(count: usize) -> (Cluster, Bucket) {
     let mut cluster = Cluster::of(count, 1, ClusterPlan::default());
     let bucket = Bucket::default();
-    cluster.machine(0).confirm_tips(waits, "");
     cluster.machine(0).use_archive(bucket.setup(Retention::default()));
     (0..count).for_each(|index| cluster.restart(index));
     cluster.reach_everywhere(20);
@@ -60,9 +59,9 @@ fn time_to_produce(cluster: &mut Cluster) -> Duration {
 
 #[test]
 fn a_later_block_in_the_archive_stops_a_start() {
-    for (count, waits) in [(1, true), (1, false), (3, true)] {
+    for count in [1, 3] {
         cluster_run(1, move |_| {
-            let (mut cluster, bucket) = start(count, waits);
+            let (mut cluster, bucket) = start(count);
             stop(&mut cluster);
             put_run(&bucket, NEWEST, &[signed_by(&cluster.machine(0), 1_000)]);
             (0..count).for_each(|index| cluster.restart(index));
@@ -77,7 +76,7 @@ fn a_later_block_in_the_archive_stops_a_start() {
 #[test]
 fn an_old_disk_learns_the_network_from_the_archive() {
     cluster_run(1, |_| {
-        let (mut cluster, bucket) = start(1, true);
+        let (mut cluster, bucket) = start(1);
         stop(&mut cluster);
         block_on(cluster.machine(0).open().keep_da_network("first")).unwrap();
         put_run(&bucket, NEWEST, &[signed_by(&cluster.machine(0), 1_000)]);
@@ -90,7 +89,7 @@ fn an_old_disk_learns_the_network_from_the_archive() {
 #[test]
 fn the_oldest_archived_block_counts_after_a_rotation() {
     cluster_run(1, |_| {
-        let (mut cluster, bucket) = start(1, true);
+        let (mut cluster, bucket) = start(1);
         stop(&mut cluster);
         put_run(&bucket, "blocks/000000/000000000512", &[signed_by(&cluster.machine(0), 512)]);
         put_run(&bucket, NEWEST, &[signed_by(&Machine::new(99), 513)]);
@@ -107,7 +106,7 @@ fn the_oldest_archived_block_counts_after_a_rotation() {
 #[test]
 fn an_unknown_key_counts_after_the_removed_blocks() {
     cluster_run(1, |_| {
-        let (mut cluster, bucket) = start(1, true);
+        let (mut cluster, bucket) = start(1);
         stop(&mut cluster);
         put_run(&bucket, "blocks/000000/000000000512", &[signed_by(&Machine::new(99), 512)]);
         put_run(&bucket, NEWEST, &[signed_by(&Machine::new(99), 513)]);
@@ -127,7 +126,7 @@ fn an_unknown_key_counts_after_the_removed_blocks() {
 #[test]
 fn a_short_outage_hides_no_block_of_the_archive() {
     cluster_run(1, |_| {
-        let (mut cluster, bucket) = start(1, true);
+        let (mut cluster, bucket) = start(1);
         stop(&mut cluster);
         put_run(&bucket, NEWEST, &[signed_by(&cluster.machine(0), 1_000)]);
         bucket.lock().fails = true;
@@ -141,7 +140,7 @@ fn a_short_outage_hides_no_block_of_the_archive() {
 #[test]
 fn forged_content_of_the_archive_delays_no_start() {
     cluster_run(1, |_| {
-        let (mut cluster, bucket) = start(1, true);
+        let (mut cluster, bucket) = start(1);
         let machine = cluster.machine(0);
         let mut unsigned = signed_by(&machine, 1_000);
         unsigned.signature = signed_by(&machine, 1_001).signature;
@@ -160,7 +159,7 @@ fn forged_content_of_the_archive_delays_no_start() {
 fn an_unreachable_archive_delays_a_start_but_no_failover() {
     for hangs in [true, false] {
         cluster_run(1, move |_| {
-            let (mut cluster, bucket) = start(3, true);
+            let (mut cluster, bucket) = start(3);
             bucket.lock().hangs = hangs;
             bucket.lock().fails = !hangs;
             restart_all(&mut cluster);
@@ -180,7 +179,7 @@ fn an_unreachable_archive_delays_a_start_but_no_failover() {
 #[test]
 fn a_thief_with_the_bucket_stops_no_rolling_restart() {
     cluster_run(1, |_| {
-        let (mut cluster, bucket) = start(3, true);
+        let (mut cluster, bucket) = start(3);
         for index in 0..3 {
             cluster.kill(index);
             put_run(&bucket, NEWEST, &[signed_by(&cluster.machine(0), 1_000)]);
@@ -195,7 +194,7 @@ fn a_thief_with_the_bucket_stops_no_rolling_restart() {
 #[test]
 fn an_operator_overrules_the_archive() {
     cluster_run(1, |_| {
-        let (mut cluster, bucket) = start(1, true);
+        let (mut cluster, bucket) = start(1);
         stop(&mut cluster);
         put_run(&bucket, NEWEST, &[signed_by(&cluster.machine(0), 1_000)]);
         cluster.restart(0);

@@ -260,7 +260,6 @@ fn a_da_node_that_may_only_lag_starts_no_move() {
 fn another_network_confirms_no_tip() {
     cluster_run(1, |_| {
         let (mut cluster, networks) = start(1, Some(PUBLIC), ClusterPlan::default());
-        cluster.machine(0).confirm_tips(true, "");
         finalize_on(&mut cluster, PUBLIC[0]);
         let end = highest_tip(&cluster).next();
         cluster.kill(0);
@@ -428,7 +427,6 @@ fn a_lower_network_confirms_the_tip_during_the_repost() {
         let plan = ClusterPlan { adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() };
         let (mut cluster, networks) = start(1, Some(DEVELOPMENT), plan);
         let machine = cluster.machine(0);
-        machine.confirm_tips(true, "");
         cluster.reach(5);
         (0..900).for_each(|_| machine.ledger.make_block());
         cluster.reach(40);

@@ -39,10 +39,11 @@ fn random_da_nodes_neither_fork_nor_stop_the_chain() {
     assert!((outcomes.len() as u64) < HISTORIES || counts.values().all(|count| *count > 0), "{counts:?}");
 }
 
-/// Makes the disks old, by posting a later header of the key. Then no member may produce.
-fn assert_old_disks_sign_nothing(seed: u64, waits: bool, states: Vec<DaState>) {
+/// Makes the disks old, by posting a later header of the key. Then no member may produce. With
+/// `is_overruled`, an operator overrules each member that finds no evidence.
+fn assert_old_disks_sign_nothing(seed: u64, is_overruled: bool, states: Vec<DaState>) {
     cluster_run(seed, move |seed| {
-        let mut sim = DaCluster::start(states.len(), seed, waits);
+        let mut sim = DaCluster::start(states.len(), seed, true);
         let (end, mark) = (sim.cut_power(), sim.head());
         sim.pass(300);
         sim.continue_elsewhere(end.next());
@@ -53,18 +54,27 @@ fn assert_old_disks_sign_nothing(seed: u64, waits: bool, states: Vec<DaState>) {
             sim.pass(u64::from(draw % 3) * 8);
         }
         sim.pass(60);
-        assert!(sim.tip() <= end, "P13: with {states:?}, waits: {waits}; {}", sim.cluster.describe());
+        for index in 0..states.len() {
+            if is_overruled && sim.overrule_if_blind(index) {
+                sim.pass(40);
+            }
+        }
+        assert!(
+            sim.tip() <= end,
+            "P13: with {states:?}, overruled: {is_overruled}; {}",
+            sim.cluster.describe()
+        );
     });
 }
 
 #[test]
 fn an_old_disk_finds_its_header_above_a_gap() {
-    SEEING.into_iter().for_each(|state| assert_old_disks_sign_nothing(1, false, vec![state]));
+    SEEING.into_iter().for_each(|state| assert_old_disks_sign_nothing(1, true, vec![state]));
 }
 
 #[test]
 fn a_da_node_that_is_behind_confirms_no_old_disk() {
-    BLIND.into_iter().for_each(|state| assert_old_disks_sign_nothing(1, true, vec![state]));
+    BLIND.into_iter().for_each(|state| assert_old_disks_sign_nothing(1, false, vec![state]));
 }
 
 #[test]
@@ -73,7 +83,7 @@ fn one_da_node_stops_a_majority_of_old_disks() {
         let [order, mode, ..] = Hash::of(&seed.to_be_bytes()).0;
         let (seeing, blind) = (SEEING[seed as usize % 5], BLIND[seed as usize % 6]);
         let states = if order < 128 { vec![seeing, blind, blind] } else { vec![blind, seeing, blind] };
-        assert_old_disks_sign_nothing(seed, mode < 64, states);
+        assert_old_disks_sign_nothing(seed, mode >= 64, states);
     });
 }
 
@@ -200,29 +210,20 @@ fn a_new_member_skips_old_da_blocks_but_sees_a_new_fork() {
     });
 }
 
-/// Returns the number of DA blocks for which a start with `try` waits, below 20 searches' worth of DA blocks.
-fn blocks_until_a_start(seed: u64, state: DaState, is_old: bool) -> Option<u64> {
-    let mut sim = DaCluster::start(1, seed, false);
-    let (end, mark) = (sim.cut_power(), sim.head());
-    sim.make_blocks(5_000);
-    if is_old {
-        sim.continue_elsewhere(end.next());
-    }
-    sim.set(0, state, mark);
-    sim.cluster.restart(0);
-    (0..300).find(|_| {
-        sim.pass(1);
-        sim.tip() > end
-    })
-}
-
 #[test]
-fn a_hanging_da_block_delays_a_start_only_once() {
-    let start = |state, is_old| cluster_run(1, move |seed| blocks_until_a_start(seed, state, is_old));
-    let (usual, delayed) = (start(Current, false).unwrap(), start(Hangs, false).unwrap());
-    // The first read takes 13 s with its retries, and each later one 2 s.
-    assert!(delayed <= usual + 80, "{delayed} DA blocks instead of {usual}");
-    assert_eq!(start(Hangs, true), None, "P13: the header above the gap counts");
+fn a_hanging_da_block_hides_no_later_header() {
+    cluster_run(1, |seed| {
+        let mut sim = DaCluster::start(1, seed, true);
+        let (end, mark) = (sim.cut_power(), sim.head());
+        sim.make_blocks(5_000);
+        sim.continue_elsewhere(end.next());
+        sim.set(0, Hangs, mark);
+        sim.cluster.restart(0);
+        sim.pass(300);
+        let view = sim.cluster.ask(0, async |node| node.supervisor().await).unwrap();
+        let reasons = &view.eligibility.reasons;
+        assert!(reasons.iter().any(|reason| reason.text.contains("DA has block")), "P13: {view:?}");
+    });
 }
 
 #[test]
@@ -248,18 +249,16 @@ fn one_refused_submission_delays_finality_briefly() {
 }
 
 #[test]
-fn members_frozen_during_a_da_halt_wait_only_with_wait() {
-    for waits in [true, false] {
-        cluster_run(1, move |seed| {
-            let mut sim = DaCluster::start(3, seed, waits);
-            (0..3).for_each(|index| sim.cluster.freeze(index, true));
-            sim.cluster.pass(Duration::from_secs(33));
-            // A block that was in flight may still be committed.
-            let end = sim.tip().next();
-            (0..3).for_each(|index| sim.cluster.freeze(index, false));
-            sim.cluster.pass(Duration::from_secs(15));
-            assert_eq!(sim.tip() <= end, waits, "{}", sim.cluster.describe());
-            sim.finalize();
-        });
-    }
+fn members_frozen_during_a_da_halt_wait_for_da() {
+    cluster_run(1, |seed| {
+        let mut sim = DaCluster::start(3, seed, true);
+        (0..3).for_each(|index| sim.cluster.freeze(index, true));
+        sim.cluster.pass(Duration::from_secs(33));
+        // A block that was in flight may still be committed.
+        let end = sim.tip().next();
+        (0..3).for_each(|index| sim.cluster.freeze(index, false));
+        sim.cluster.pass(Duration::from_secs(15));
+        assert!(sim.tip() <= end, "{}", sim.cluster.describe());
+        sim.finalize();
+    });
 }

@@ -119,7 +119,6 @@ fn a_late_founder_does_not_interrupt_the_first_grant() {
     for seed in 0..4 {
         cluster_run(seed, |seed| {
             let mut cluster = Cluster::of(3, seed, ClusterPlan::default());
-            cluster.machine(0).confirm_tips(true, "");
             cluster.machine(0).ledger.set_slow(Duration::from_millis(200));
             (0..2).for_each(|index| cluster.restart(index));
             cluster.pass(Duration::from_millis(5_000 + seed * 250));

@@ -239,7 +239,6 @@ fn a_removed_member_advises_no_restore() {
         cluster.change_at_leader(&MemberChange::Remove(name(out)));
         cluster.kill(out);
         cluster.pass(Duration::from_secs(1));
-        cluster.machine(out).confirm_tips(true, "");
         cluster.restart(out);
         cluster.pass(Duration::from_secs(5));
         let supervisor = cluster.ask(out, |node| async move { node.supervisor().await });

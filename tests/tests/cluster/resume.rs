@@ -106,7 +106,6 @@ fn a_slow_peer_contradicts_a_resume() {
 fn a_resume_reads_the_archive_anew() {
     cluster_run(1, |seed| {
         let (mut cluster, bucket) = (Cluster::start(1, seed), Bucket::default());
-        cluster.machine(0).confirm_tips(true, "");
         cluster.machine(0).use_archive(bucket.setup(Retention { snapshots: 2, blocks: 0, member_blocks: 0 }));
         cluster.reach(20);
         pause(&mut cluster);
@@ -126,7 +125,6 @@ fn a_resume_reads_the_archive_anew() {
 fn an_unsigned_head_prevents_no_resume() {
     cluster_run(1, |seed| {
         let (mut cluster, bucket) = (Cluster::start(1, seed), Bucket::default());
-        cluster.machine(0).confirm_tips(true, "");
         cluster.machine(0).use_archive(bucket.setup(Retention::default()));
         cluster.reach(20);
         pause(&mut cluster);

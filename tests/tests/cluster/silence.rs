@@ -1,14 +1,20 @@
-//! Tests `raft.detect_silence` beside the election timeouts alone: the time of a failover, and false elections.
+//! Tests the detection of a silent leader beside the election timeouts alone: the time of a failover, and false elections.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_actors::leadership::supervisor::peers::Times;
+use baton_messages::types::Member;
+use baton_ports::transport::{CallError, Caller, Class, Gone, Names, Serve, Transport};
 use baton_storage::memory::Keep;
 use baton_wiring::wiring::Wiring;
+use bytes::Bytes;
+use futures::future::BoxFuture;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use sim::{Cluster, ClusterPlan, Way, Weather, cluster_run};
+use uuid::Uuid;
 
 use super::highest_tip;
 
@@ -50,9 +56,56 @@ fn plan(round_trip_ms: u64) -> ClusterPlan {
     }
 }
 
+/// A transport that neither sends nor observes beacons, like a member of 0.6.0 without `raft.detect_silence`.
+struct WithoutBeacons(Arc<dyn Transport>);
+
+impl Transport for WithoutBeacons {
+    fn call(
+        &self,
+        to: Member,
+        class: Class,
+        request: Bytes,
+        within: Duration,
+    ) -> BoxFuture<'static, Result<(Caller, Bytes), CallError>> {
+        self.0.call(to, class, request, within)
+    }
+
+    fn serve(&self, serve: Option<Serve>) {
+        self.0.serve(serve);
+    }
+
+    fn know(&self, names: Option<Names>) {
+        self.0.know(names);
+    }
+
+    fn watch(&self, gone: Option<Gone>) {
+        self.0.watch(gone);
+    }
+
+    fn belongs_to(&self, cluster: Uuid) {
+        self.0.belongs_to(cluster);
+    }
+
+    fn limit(&self, class: Class) -> usize {
+        self.0.limit(class)
+    }
+}
+
+/// Takes the beacons from the first `count` members of a plan.
+fn without_beacons(count: usize, mut plan: ClusterPlan) -> ClusterPlan {
+    let own_adjust = plan.adjust.take().expect("the plan sets the times");
+    let adjust = move |index: usize, wiring: &mut Wiring| {
+        own_adjust(index, wiring);
+        if index < count {
+            wiring.parts.transport = Arc::new(WithoutBeacons(wiring.parts.transport.clone()));
+        }
+    };
+    ClusterPlan { adjust: Some(Rc::new(adjust)), ..plan }
+}
+
 fn start(voters: usize, seed: u64, plan: ClusterPlan, detects_silence: bool) -> Cluster {
+    let plan = if detects_silence { plan } else { without_beacons(voters, plan) };
     let mut cluster = Cluster::of(voters, seed, plan);
-    cluster.machine(0).detect_silence(detects_silence);
     (0..voters).for_each(|index| cluster.restart(index));
     cluster.reach_everywhere(8);
     cluster
@@ -175,13 +228,10 @@ fn repeated_pauses_cost_only_one_election() {
 }
 
 #[test]
-fn a_member_without_the_setting_keeps_its_times() {
+fn a_member_without_beacons_keeps_its_times() {
     cluster_run(4, |seed| {
-        let mut cluster = start(3, seed, ClusterPlan { weather: Weather::default(), ..plan(80) }, true);
-        cluster.machine(0).detect_silence(false);
-        cluster.kill(0);
-        cluster.restart(0);
-        cluster.pass(ms(3_000));
+        let plan = without_beacons(1, ClusterPlan { weather: Weather::default(), ..plan(80) });
+        let mut cluster = start(3, seed, plan, true);
         cluster.elect(0);
         cluster.pass(ms(1_000));
         assert_eq!(elections_in_a_pause(&mut cluster), 0, "it sends no beacons");

@@ -3,8 +3,9 @@
 use baton_storage::memory::Keep;
 use sim::{ClusterPlan, DaCluster, DaState, cluster_run};
 
-/// Runs the members on old disks for ten seconds, then starts the intact one, and returns its index.
-fn return_from_images(sim: &mut DaCluster, da: DaState) -> usize {
+/// Runs the members on old disks for ten seconds, then starts the intact one, and returns its index. With
+/// `is_overruled`, an operator overrules their checks first.
+fn return_from_images(sim: &mut DaCluster, da: DaState, is_overruled: bool) -> usize {
     let intact = sim.cluster.wait_for_leader();
     let images = [(intact + 1) % 3, (intact + 2) % 3].map(|index| {
         let machine = sim.cluster.machine(index);
@@ -20,17 +21,22 @@ fn return_from_images(sim: &mut DaCluster, da: DaState) -> usize {
         sim.cluster.restart(index);
     }
     sim.pass(40);
+    for index in [(intact + 1) % 3, (intact + 2) % 3] {
+        if is_overruled && sim.overrule_if_blind(index) {
+            sim.pass(20);
+        }
+    }
     sim.cluster.restart(intact);
     intact
 }
 
 #[test]
 fn a_stale_witness_does_not_lock_out_the_intact_member() {
-    for (waits, da) in [(true, DaState::Current), (true, DaState::Away), (false, DaState::Slow)] {
+    for da in [DaState::Current, DaState::Away, DaState::Slow] {
         cluster_run(1, move |seed| {
             let plan = ClusterPlan { witness: Some(2), ..ClusterPlan::recommended() };
-            let mut sim = DaCluster::start_with(3, seed, waits, plan);
-            return_from_images(&mut sim, da);
+            let mut sim = DaCluster::start_with(3, seed, true, plan);
+            return_from_images(&mut sim, da, false);
             sim.finalize();
         });
     }
@@ -39,9 +45,9 @@ fn a_stale_witness_does_not_lock_out_the_intact_member() {
 #[test]
 fn a_member_that_old_disks_have_outvoted_is_not_eligible() {
     cluster_run(1, |seed| {
-        let mut sim = DaCluster::start(3, seed, false);
+        let mut sim = DaCluster::start(3, seed, true);
         sim.pause();
-        let intact = return_from_images(&mut sim, DaState::Away);
+        let intact = return_from_images(&mut sim, DaState::Away, true);
         sim.pass(40);
         for _ in 0..10 {
             sim.pass(4);
@@ -57,7 +63,7 @@ fn a_member_that_old_disks_have_outvoted_is_not_eligible() {
 #[test]
 fn old_disks_learn_from_each_other_of_a_member_that_has_gone() {
     cluster_run(1, |seed| {
-        let mut sim = DaCluster::start(5, seed, false);
+        let mut sim = DaCluster::start(5, seed, true);
         let intact = sim.cluster.wait_for_leader();
         let stale = [1, 2, 3, 4].map(|offset| (intact + offset) % 5);
         let images = stale.map(|index| {

@@ -19,7 +19,6 @@ const SECOND: Duration = Duration::from_secs(1);
 
 pub(super) fn start(count: usize, seed: u64, plan: ClusterPlan) -> Cluster {
     let mut cluster = Cluster::of(count, seed, plan);
-    cluster.machine(0).confirm_tips(true, "");
     (0..count).for_each(|index| cluster.restart(index));
     cluster.reach_everywhere(20);
     cluster
@@ -95,10 +94,9 @@ fn a_restored_record_does_not_elect_the_machine_that_is_behind() {
 
 #[test]
 fn emptied_hosts_do_not_vouch_for_each_other() {
-    for (count, waits) in [(3, true), (3, false), (1, false)] {
+    for count in [3, 1] {
         cluster_run(2, move |seed| {
             let mut cluster = Cluster::of(count, seed, ClusterPlan::default());
-            cluster.machine(0).confirm_tips(waits, "");
             forge(&cluster, &cluster.machine(0), 1);
             (0..count).for_each(|index| cluster.restart(index));
             assert_refuses(&mut cluster, 0, "DA has block 1,");
@@ -128,21 +126,6 @@ fn only_a_restart_of_all_members_needs_da() {
         assert_refuses(&mut cluster, 0, "the DA node's newest block is of");
         machine.ledger.make_block_at(Timestamp(0));
         make_blocks(&mut cluster);
-    });
-}
-
-#[test]
-fn an_existing_home_starts_without_da_and_checks_later() {
-    cluster_run(4, |seed| {
-        let mut cluster = start(1, seed, ClusterPlan::default());
-        let machine = cluster.machine(0);
-        machine.confirm_tips(false, "");
-        machine.ledger.set_away(true);
-        forge(&cluster, &machine, highest_tip(&cluster).0 + 5);
-        restart_all(&mut cluster);
-        cluster.reach(50);
-        machine.ledger.heal();
-        assert_refuses(&mut cluster, 0, "DA has another block");
     });
 }
 
@@ -223,7 +206,6 @@ fn a_peer_counts_even_if_its_newest_header_has_a_later_key() {
         };
         let mut cluster =
             Cluster::of(1, seed, ClusterPlan { adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() });
-        cluster.machine(0).confirm_tips(true, "");
         cluster.restart(0);
         assert_refuses(&mut cluster, 0, "a peer has block 1,");
     });

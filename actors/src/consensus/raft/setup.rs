@@ -32,8 +32,6 @@ pub struct Setup {
     pub settings: Option<Arc<ClusterSettings>>,
     /// Access to the record that holds a third vote.
     pub third_vote: ThirdVote,
-    /// Whether this node sends beacons as leader, and supports an early election if its leader is silent.
-    pub detects_silence: bool,
     /// The clock that is reported to other members.
     pub world: World,
     /// Serves this node's history to other members.
@@ -58,7 +56,7 @@ pub struct Setup {
     pub ends_archive: bool,
 }
 
-baton_ports::debug_with!(Setup { config, detects_silence });
+baton_ports::debug_with!(Setup { config });
 
 /// The targets of a test read of DA.
 #[derive(Clone, Debug)]
@@ -95,7 +93,6 @@ impl Raft {
             transport,
             settings,
             third_vote,
-            detects_silence,
             world,
             history,
             archive,
@@ -128,7 +125,6 @@ impl Raft {
         };
         let mut raft = Self::create(config, links, metrics, store, transport, registered);
         raft.set_third_vote(third_vote);
-        raft.set_silence_detection(detects_silence);
         if let Some(settings) = settings {
             raft.shared.cluster_settings.get_or_init(|| settings);
         }

@@ -13,8 +13,8 @@ use baton_messages::types::{Member, MemberId, Role};
 use tokio::time::Instant;
 use tracing::info;
 
-use super::Raft;
 use super::succession::Loss;
+use super::{Config, Raft};
 use crate::consensus::members::question;
 use crate::consensus::members::shared::LeaderLink;
 use detector::Detector;
@@ -36,27 +36,22 @@ pub(super) struct SilenceWatch {
     leader: Option<Member>,
 }
 
-impl Raft {
-    pub(super) fn set_silence_detection(&mut self, is_enabled: bool) {
-        let limit = silence_limit(self.config.election_timeout_max);
-        let timeouts = self.config.election_timeout_min + self.config.election_timeout_max;
-        self.silence =
-            is_enabled.then(|| SilenceWatch { detector: Detector::new(limit, timeouts), leader: None });
+impl SilenceWatch {
+    pub(super) fn new(config: &Config) -> Self {
+        let limit = silence_limit(config.election_timeout_max);
+        let timeouts = config.election_timeout_min + config.election_timeout_max;
+        Self { detector: Detector::new(limit, timeouts), leader: None }
     }
+}
 
+impl Raft {
     /// Updates the receivers of beacons, and starts to observe a new leader. Called once per heartbeat interval.
     pub(super) fn maintain_silence_watch(&mut self, ctx: &mut Context<Self>) {
-        if self.silence.is_none() {
-            return;
-        }
         self.shared
             .transport
             .send_beacons(self.beacon_receivers(), silence_limit(self.shared.times.election_max));
-        let leader = self.followed_leader();
-        if let Some(watch) = &mut self.silence
-            && watch.leader.is_none()
-        {
-            watch.leader = leader;
+        if self.silence.leader.is_none() {
+            self.silence.leader = self.followed_leader();
             self.check_silence(ctx);
         }
     }
@@ -93,7 +88,7 @@ impl Raft {
 
     fn check_silence(&mut self, ctx: &mut Context<Self>) {
         let followed = self.followed_leader();
-        let Some(SilenceWatch { detector, leader: observed }) = &mut self.silence else { return };
+        let SilenceWatch { detector, leader: observed } = &mut self.silence;
         let Some(leader) = observed.clone() else { return };
         let id = MemberId::of(leader.storage);
         let is_followed = followed.as_ref() == Some(&leader);

@@ -113,7 +113,7 @@ impl TipVerifier {
     /// Returns whether the pause has lasted as long as the time without a leader that ends a confirmation.
     fn resume_needs_da(&self) -> bool {
         let is_short = is_recent(self.running_at) && !self.is_awaiting_da();
-        self.setup.waits_for_da && !is_short && !is_recent(self.verified_at)
+        !is_short && !is_recent(self.verified_at)
     }
 
     /// Notes that the chain runs, or has the leader repeat the check of a resume that waits for DA.

@@ -65,17 +65,14 @@ pub(super) struct Facts<'a> {
     pub(super) moved_to: Option<&'a str>,
     /// The finding of the other members' DA nodes.
     pub(super) shared: &'a Finding,
-    /// Whether the DA node has unread blocks, and serves them.
-    pub(super) is_searching: bool,
     /// Whether a current DA node has shown nothing beyond the finding.
     pub(super) has_read_all: bool,
     /// The time since which enough voters for an election reply.
     pub(super) with_voters: Option<Duration>,
-    /// Whether the node already serves a leader without a confirmation. Only evidence stops it then.
+    /// Whether a new cluster already has a leader, although this node has yet to hear from the other voters.
     pub(super) is_trying: bool,
     /// The height at which another member's chain differed, before this node stopped.
     pub(super) diverged_at: Option<Height>,
-    pub(super) waits_for_da: bool,
     /// The time since the tip became unconfirmed.
     pub(super) waited: Duration,
 }
@@ -97,9 +94,6 @@ pub(super) enum Doubt {
     /// An election brings this node's log to the members that can check it, or shows which of them are running.
     #[error("confirming the last block with the other members")]
     Electing,
-    /// The first voter to appear could elect this node before it has seen that voter's evidence.
-    #[error("waiting for the other voters, to confirm the last block")]
-    Isolated,
     #[error("the leader lacks entries that this node has committed: its majority runs on old disks")]
     Contradicted,
     #[error("the vote record is ahead of this node: start the other machine, or restore the chain")]
@@ -130,13 +124,7 @@ impl Doubt {
     pub(super) const fn is_passing(&self) -> bool {
         matches!(
             self,
-            Self::Looking
-                | Self::Early
-                | Self::Archive
-                | Self::Lagging(_)
-                | Self::Applying
-                | Self::Electing
-                | Self::Isolated
+            Self::Looking | Self::Early | Self::Archive | Self::Lagging(_) | Self::Applying | Self::Electing
         )
     }
 
@@ -216,39 +204,25 @@ pub(super) fn judge(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
 
 /// Judges a log that no source refutes. Only DA can confirm it, because the other sources may lag.
 fn judge_by_da(facts: Facts<'_>) -> Result<Option<&str>, Doubt> {
-    let Facts { tip, end, survey, da, peers, shared, waits_for_da, .. } = facts;
-    // A member that has read up to a current head outranks one that is still reading.
-    let is_searching =
-        facts.is_searching && *shared != Finding::Clear && !planted(Mutation::TryWhileSearching);
+    let Facts { tip, end, survey, da, peers, shared, .. } = facts;
     let is_patient = facts.waited < PATIENCE;
     let is_open =
         *peers == Finding::Pending || survey.is_none_or(|survey| survey.is_record_unread && is_patient);
+    if is_open {
+        return Err(Doubt::Looking);
+    }
     let unconfirmed = |doubt| {
-        if waits_for_da {
-            if *shared == Finding::Clear && !is_open && !planted(Mutation::BlindAbstains) {
-                Err(Doubt::Electing)
-            } else {
-                Err(doubt)
-            }
-        } else if facts.is_trying {
-            Ok(None)
-        } else if is_searching || *shared == Finding::Pending {
-            Err(Doubt::Looking)
-        } else if end > Height(0) && survey.is_some_and(|survey| survey.is_isolated) {
-            Err(Doubt::Isolated)
-        } else if facts.with_voters.is_none() {
+        if *shared == Finding::Clear && !planted(Mutation::BlindAbstains) {
             Err(Doubt::Electing)
         } else {
-            Ok(None)
+            Err(doubt)
         }
     };
     match da {
-        _ if is_open && is_patient => Err(Doubt::Looking),
-        _ if is_open => unconfirmed(Doubt::Looking),
         Finding::Signed(height) if *height > tip && facts.has_read_all => Err(Doubt::Applying),
         // The unread DA blocks may have a header that the log lacks.
-        Finding::Signed(height) if *height > tip => unconfirmed(Doubt::Looking).and(Err(Doubt::Applying)),
-        Finding::Pruned => unconfirmed(Doubt::pruned()).map(|_| Some("DA")),
+        Finding::Signed(height) if *height > tip => unconfirmed(Doubt::Looking),
+        Finding::Pruned => unconfirmed(Doubt::pruned()),
         // A confirmed member outranks all evidence, so the voters report theirs first.
         Finding::Clear => match facts.with_voters {
             Some(time) if *shared != Finding::Pending || time >= PATIENCE => Ok(Some("DA")),
@@ -286,12 +260,10 @@ mod tests {
             archive: &Clear,
             moved_to: None,
             shared: &BLIND,
-            is_searching: false,
             has_read_all: true,
             with_voters: Some(Duration::ZERO),
             is_trying: false,
             diverged_at: None,
-            waits_for_da: true,
             waited: PATIENCE,
         }
     }
@@ -307,48 +279,40 @@ mod tests {
     }
 
     #[test]
-    fn evidence_stops_every_node_and_ignorance_only_those_that_wait() {
+    fn only_a_clear_da_node_confirms_a_tip() {
         let survey = beside(5, false);
-        let behind = Err(Doubt::Behind("DA", Height(7)));
-        for (da, waiting, trying) in [
-            (Clear, true, Ok(Some("DA"))),
-            (Pruned, false, Ok(Some("DA"))),
-            (Pending, false, Ok(None)),
-            (Finding::Early, false, Ok(None)),
-            (Unknown(String::new()), false, Ok(None)),
-            (Signed(Height(5)), false, Ok(None)),
-            (Signed(Height(6)), false, Err(Doubt::Applying)),
-            (Signed(Height(7)), false, behind),
-            (Conflict(Height(2)), false, Err(Doubt::Conflict("DA", Height(2)))),
+        for (da, verdict) in [
+            (Clear, Ok(Some("DA"))),
+            (Pruned, Err(Doubt::pruned())),
+            (Pending, Err(Doubt::Looking)),
+            (Finding::Early, Err(Doubt::Early)),
+            (Unknown(String::new()), Err(Doubt::Blind(String::new()))),
+            (Signed(Height(5)), Err(Doubt::Looking)),
+            (Signed(Height(6)), Err(Doubt::Applying)),
+            (Signed(Height(7)), Err(Doubt::Behind("DA", Height(7)))),
+            (Conflict(Height(2)), Err(Doubt::Conflict("DA", Height(2)))),
         ] {
-            assert_eq!(judge(facts(&survey, &da)).is_ok(), waiting, "{da:?}");
-            assert_eq!(judge(Facts { waits_for_da: false, ..facts(&survey, &da) }), trying, "{da:?}");
+            assert_eq!(judge(facts(&survey, &da)), verdict, "{da:?}");
         }
-        let early = Facts { waits_for_da: false, waited: Duration::ZERO, ..facts(&survey, &Pending) };
-        assert_eq!(judge(early), Err(Doubt::Looking));
     }
 
     #[test]
     fn the_archive_refutes_or_delays_but_never_confirms() {
         let survey = beside(5, false);
-        let behind = Err(Doubt::Behind("the archive", Height(7)));
-        let conflict = Err(Doubt::Conflict("the archive", Height(5)));
-        // The verdicts with a clear DA node, without DA, and without DA while the node already serves a leader.
-        for (archive, clear, blind, trying) in [
-            (Clear, Ok(Some("DA")), Ok(None), Ok(None)),
-            (Unknown(String::new()), Ok(Some("DA")), Ok(None), Ok(None)),
-            (Pending, Err(Doubt::Archive), Err(Doubt::Archive), Err(Doubt::Archive)),
-            (Signed(Height(5)), Err(Doubt::Archive), Err(Doubt::Archive), Ok(None)),
-            (Signed(Height(6)), Err(Doubt::Applying), Err(Doubt::Applying), Ok(None)),
-            (Signed(Height(7)), behind.clone(), behind.clone(), behind),
-            (Conflict(Height(5)), conflict.clone(), conflict.clone(), conflict),
+        for (archive, verdict) in [
+            (Clear, Ok(Some("DA"))),
+            (Unknown(String::new()), Ok(Some("DA"))),
+            (Pending, Err(Doubt::Archive)),
+            (Signed(Height(5)), Err(Doubt::Archive)),
+            (Signed(Height(6)), Err(Doubt::Applying)),
+            (Signed(Height(7)), Err(Doubt::Behind("the archive", Height(7)))),
+            (Conflict(Height(5)), Err(Doubt::Conflict("the archive", Height(5)))),
         ] {
             let with_da = Facts { archive: &archive, ..facts(&survey, &Clear) };
-            let without_da = Facts { da: &BLIND, waits_for_da: false, ..with_da };
-            assert_eq!(judge(with_da), clear, "{archive:?}");
-            assert_eq!(judge(without_da), blind, "{archive:?}");
-            assert_eq!(judge(Facts { is_trying: true, ..without_da }), trying, "{archive:?}");
-            assert!(judge(Facts { waits_for_da: true, ..without_da }).is_err(), "{archive:?}");
+            let without_da = Facts { da: &BLIND, ..with_da };
+            assert_eq!(judge(with_da), verdict, "{archive:?}");
+            assert!(judge(without_da).is_err(), "{archive:?}");
+            assert!(judge(Facts { is_trying: true, ..without_da }).is_err(), "{archive:?}");
             let vouching = beside(6, true);
             assert_eq!(judge(Facts { survey: Some(&vouching), ..without_da }), Ok(Some("b")), "{archive:?}");
         }
@@ -357,19 +321,13 @@ mod tests {
     #[test]
     fn a_blind_member_judges_by_the_evidence_of_the_others() {
         let survey = beside(5, false);
-        let behind = Doubt::Behind("another member's DA", Height(7));
-        for (shared, waiting, trying) in [
-            (Signed(Height(7)), behind.clone(), Err(behind)),
-            (Pending, Doubt::Blind(String::new()), Err(Doubt::Looking)),
-            (Clear, Doubt::Electing, Ok(None)),
+        for (shared, doubt) in [
+            (Signed(Height(7)), Doubt::Behind("another member's DA", Height(7))),
+            (Pending, Doubt::Blind(String::new())),
+            (Clear, Doubt::Electing),
         ] {
-            let blind = Facts { shared: &shared, ..facts(&survey, &BLIND) };
-            assert_eq!(judge(blind), Err(waiting));
-            assert_eq!(judge(Facts { waits_for_da: false, ..blind }), trying);
+            assert_eq!(judge(Facts { shared: &shared, ..facts(&survey, &BLIND) }), Err(doubt));
         }
-        let alone = Facts { waits_for_da: false, with_voters: None, ..facts(&survey, &BLIND) };
-        assert_eq!(judge(alone), Err(Doubt::Electing));
-        assert_eq!(judge(Facts { is_trying: true, ..alone }), Ok(None));
     }
 
     #[test]
@@ -409,8 +367,8 @@ mod tests {
     #[test]
     fn evidence_of_a_member_counts_after_that_member_has_gone() {
         let alone = TipSurvey::default();
-        let blind = Facts { waits_for_da: false, ..facts(&alone, &BLIND) };
-        assert_eq!(judge(Facts { voters_tip: Height(6), ..blind }), Ok(None));
+        let blind = facts(&alone, &BLIND);
+        assert_eq!(judge(Facts { voters_tip: Height(6), ..blind }), Err(Doubt::Blind(String::new())));
         assert_eq!(
             judge(Facts { voters_tip: Height(7), ..blind }),
             Err(Doubt::Behind("a member", Height(7)))

@@ -30,7 +30,6 @@ pub(super) fn options(config: &Config, has_external_key: bool, app: Option<&Open
             election_min: config.raft.election_timeout_min,
             election_max: config.raft.election_timeout_max,
         },
-        detects_silence: true,
         snapshot_threshold: config.raft.snapshot_threshold,
         trailing_logs: config.raft.trailing_logs,
         block_time: config.node.block_time,
@@ -61,7 +60,6 @@ pub(super) fn options(config: &Config, has_external_key: bool, app: Option<&Open
         mempool_ttl: config.da.pool_blocks,
         max_blob_bytes: config.da.max_blob_bytes,
         batching: config.da.batching,
-        waits_for_da: true,
         trusted_tip: config.settings.value(table::NODE_TRUST_TIP),
     }
 }

@@ -822,7 +822,6 @@ impl Wiring {
             transport: self.parts.transport,
             settings: (!witness).then(|| Arc::new(settings)),
             third_vote: self.third_vote,
-            detects_silence: self.detects_silence,
             world: self.parts.world,
             history: ServedHistory { read: port(history), view: port(history) },
             archive,

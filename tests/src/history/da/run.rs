@@ -45,7 +45,7 @@ pub(super) struct Run<'a> {
 
 impl<'a> Run<'a> {
     pub(super) fn start(history: &'a DaHistory, plan: ClusterPlan) -> Self {
-        let mut sim = DaCluster::start_with(history.voters, history.seed, history.waits, plan);
+        let mut sim = DaCluster::start_with(history.voters, history.seed, true, plan);
         let leader = sim.cluster.wait_for_leader();
         let machines = (0..history.members.len()).map(|place| (leader + place) % history.voters).collect();
         let reached = BTreeSet::from([format!("{:?}", history.plot)]);
@@ -216,6 +216,19 @@ impl<'a> Run<'a> {
         }
         self.restart(mark);
         self.pass(WATCH_BLOCKS, true);
+        self.overrule(true);
+    }
+
+    /// Lets the history's operator overrule each member that finds no evidence. `resumes` is as in `pass`.
+    fn overrule(&mut self, resumes: bool) {
+        if !self.history.is_overruled() {
+            return;
+        }
+        for index in self.machines.clone() {
+            if !self.has_forked && self.sim.overrule_if_blind(index) {
+                self.pass(WATCH_BLOCKS, resumes);
+            }
+        }
     }
 
     /// Strikes a member whose DA node has served it a lost header, and later starts the absent voters without DA. The other
@@ -258,6 +271,7 @@ impl<'a> Run<'a> {
         }
         self.restart(mark);
         self.pass(WATCH_BLOCKS, false);
+        self.overrule(false);
         if self.lost.take().is_some_and(|lost| !lost.sources.is_empty()) {
             self.sim.cluster.restart(intact);
             self.recover();
@@ -273,7 +287,8 @@ impl<'a> Run<'a> {
         self.sim.pass(self.history.after);
         let copies = self.sim.cluster.ledger().header_copies().into_iter();
         let places = copies.filter(|(height, _)| *height > end).map(|(_, place)| place).collect();
-        let source = self.history.waits.then(|| (0, "DA has it, and the members wait for DA".to_owned()));
+        let source =
+            (!self.history.is_overruled()).then(|| (0, "DA has it, and the members wait for DA".to_owned()));
         let hashes = self.signed().into_iter().collect();
         self.lost = Some(Lost { end, hashes, places, sources: Vec::from_iter(source) });
     }
@@ -338,7 +353,7 @@ impl<'a> Run<'a> {
         self.sim.make_blocks(history.before);
         let places = vec![self.sim.continue_elsewhere(end.next())];
         self.set_states(mark);
-        let is_long = history.waits && history.after >= LONG_PAUSE_BLOCKS;
+        let is_long = history.after >= LONG_PAUSE_BLOCKS;
         let sources = Vec::from_iter(is_long.then(|| (0, "DA has it, and the pause was long".to_owned())));
         self.lost =
             Some(Lost { end, hashes: BTreeMap::from([(end.next(), Hash::default())]), places, sources });

@@ -71,7 +71,7 @@ impl Service {
             plan.app = ChainApp::new(EvmChain);
             plan.pools = Some(Rc::new(PlainPools(move |index: usize| for_pools.borrow()[index].pool())));
         }
-        let mut sim = DaCluster::start_with(shape.voters, seed, file.options.waits_for_da, plan);
+        let mut sim = DaCluster::start_with(shape.voters, seed, true, plan);
         sim.cluster.add_full(Sources { peers: true, da: false }, false);
         sim.cluster.start_full();
         Self { sim, peers, files, is_ethereum: shape.is_ethereum, sent: 0 }
@@ -178,8 +178,6 @@ impl Service {
 
     /// Gives one member after the other a new file, and a clean restart.
     pub(super) fn roll_out(&mut self, file: &File) {
-        self.sim.cluster.machine(0).confirm_tips(file.options.waits_for_da, "");
-        self.sim.cluster.machine(0).detect_silence(file.options.detects_silence);
         for index in 0..self.sim.cluster.len() {
             self.files.borrow_mut()[index] = file.clone();
             let stopped = self.sim.cluster.begin_shutdown(index);

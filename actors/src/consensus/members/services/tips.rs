@@ -14,7 +14,7 @@ use super::Services;
 use crate::consensus::members::admit::MemberStatus;
 use crate::consensus::members::denial::Denial;
 use crate::consensus::members::question;
-use crate::consensus::members::shared::{ClusterState, View, is_quorum};
+use crate::consensus::members::shared::{ClusterState, View};
 
 const REPLY_WITHIN: Duration = Duration::from_millis(500);
 
@@ -24,12 +24,6 @@ pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipS
     let question = question::tip(own).within(REPLY_WITHIN);
     let replies = join_all(others.iter().map(|member| shared.ask(member, &question))).await;
     let is_outlived = replies.iter().any(|reply| matches!(reply, Err(CallError::Outlived(_))));
-    let mut reachable = vec![shared.id()];
-    for (member, reply) in others.iter().zip(&replies) {
-        if matches!(reply, Ok(_) | Err(CallError::Denied(_))) {
-            reachable.push(MemberId::of(member.storage));
-        }
-    }
     let (members, reports): (Vec<_>, Vec<_>) =
         others.into_iter().zip(replies).filter_map(|(member, reply)| Some((member, reply.ok()??))).unzip();
     let mut evidence = BTreeMap::new();
@@ -59,8 +53,6 @@ pub(crate) async fn survey(shared: &ClusterState, own: TipReport) -> Option<TipS
     let record = &shared.record;
     let last = shared.reader().last_log();
     let last = last.map(|(term, index)| LogIdRecord { term: term.0, index: index.0 });
-    reachable.extend(membership.nodes().filter(|(_, member)| member.is_record()).map(|(id, _)| *id));
-    survey.is_isolated = !had_leader && !is_quorum(membership, &reachable);
     // A leader with a quorum has the cluster's log, whatever a damaged member sends.
     survey.is_contradicted = shared.stale_logs.is_contradicted() && !survey.leads;
     survey.is_outlived = is_outlived;
