@@ -44,6 +44,8 @@ fn a_retired_key_is_named_if_its_value_no_longer_holds() {
         ("control.strict_access", "true", "false"),
         ("raft.detect_silence", "true", "false"),
         ("da.forced_omission", "wait", "stop"),
+        ("sequencer.acknowledge", "quorum", "local"),
+        ("engine.kv_pool", "false", "true"),
     ] {
         assert_eq!(warnings(&format!("{key}: {holds}")), Ok(vec![]));
         let [warning] = &warnings(&format!("{key}: {former}")).unwrap()[..] else { panic!("{key}") };
@@ -80,7 +82,7 @@ fn an_import_accepts_unknown_keys_that_nobody_has_set() {
 
 #[test]
 fn each_chosen_setting_of_another_engine_gets_a_warning() {
-    let yaml = "engine: {options: x, kv_pool: true}\neth: {address: '', order: tip, min_tip: 2}\nevm: {dialect: testing}";
+    let yaml = "engine: {options: x, kv_roots: testapp}\neth: {address: '', order: tip, min_tip: 2}\nevm: {dialect: testing}";
     let warnings = warnings(yaml).unwrap();
     let keys: Vec<_> = warnings.iter().filter_map(|warning| warning.split(' ').next()).collect();
     assert_eq!(keys, ["engine.options", "eth.min_tip", "evm.dialect"]);

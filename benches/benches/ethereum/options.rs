@@ -17,10 +17,8 @@ const BASELINE: &str = "baseline ";
 pub enum Kind {
     /// A single Baton node.
     One,
-    /// A cluster with quorum acknowledgements.
+    /// A cluster of Baton nodes.
     Quorum,
-    /// A cluster with local acknowledgements.
-    Local,
     Geth,
 }
 
@@ -175,11 +173,10 @@ fn systems() -> Result<Vec<System>, String> {
         ("quorum", (Kind::Quorum, 3)),
         ("five", (Kind::Quorum, 5)),
         ("seven", (Kind::Quorum, 7)),
-        ("local", (Kind::Local, 3)),
         ("geth", (Kind::Geth, 1)),
     ];
     let mut systems = vec![];
-    for name in text("SYSTEMS").as_deref().unwrap_or("one quorum local geth").split_whitespace() {
+    for name in text("SYSTEMS").as_deref().unwrap_or("one quorum geth").split_whitespace() {
         let (kind, path) = name.split_once('@').map_or((name, None), |(kind, path)| (kind, Some(path)));
         let (kind, nodes) = choice("SYSTEMS", kind, &kinds)?;
         let variable = if kind == Kind::Geth { "BATON_GETH" } else { "BATON_BIN" };
@@ -195,13 +192,8 @@ fn systems() -> Result<Vec<System>, String> {
             nodes,
             program: path.into(),
         });
-        for system in std::iter::once(system).chain(baseline) {
-            if kind == Kind::Quorum && !system.has_flag("start", "--sequencer.acknowledge") {
-                println!("{}: skipped, this version lacks sequencer.acknowledge\n", system.name);
-            } else {
-                systems.push(system);
-            }
-        }
+        systems.push(system);
+        systems.extend(baseline);
     }
     Ok(systems)
 }

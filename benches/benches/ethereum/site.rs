@@ -89,11 +89,9 @@ impl Site<'_> {
                 self.run("init --datadir ./node0 ./node0/config/eth-genesis.json");
                 return vec![];
             }
+            // A baseline of 0.6.0 has another default.
             Kind::Quorum => "--sequencer.acknowledge quorum",
-            Kind::Local if self.system.has_flag("start", "--sequencer.acknowledge") => {
-                "--sequencer.acknowledge local"
-            }
-            Kind::Local | Kind::One => "",
+            Kind::One => "",
         };
         process::passphrase(self.directory);
         let addresses: Vec<String> = (0..self.system.nodes).map(|_| self.free_address()).collect();

@@ -36,7 +36,6 @@ use baton_actors::execution::engine::kv::Roots;
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_base::logging::Log;
-use baton_messages::relay::Acknowledge;
 use baton_messages::types::Hash;
 use baton_transport::cluster::security::TlsSettings;
 use baton_transport::p2p::P2p;
@@ -66,8 +65,6 @@ pub struct Config {
     pub engine: Engine,
     /// Limits of the sequencer's queue.
     pub queue: Queue,
-    /// The durability of an acknowledged transaction (`sequencer.acknowledge`).
-    pub acknowledge: Acknowledge,
     /// Length of the replay window, in blocks (`sequencer.replay_window`).
     pub replay_window: u64,
     /// Maximum bytes of transactions per block (`block.max_bytes`).
@@ -238,8 +235,6 @@ pub struct Engine {
     pub kind: EngineKind,
     /// The format of the key-value app's state roots.
     pub kv_roots: Roots,
-    /// Whether the key-value app keeps its own in-memory transaction pool.
-    pub kv_pool: bool,
     /// Timeout of one engine call.
     pub call_timeout: Duration,
 }
@@ -410,12 +405,6 @@ impl Config {
     /// Parses `p2p.announce_addresses`. Other programs construct [`P2p`], so it gets no new field.
     pub(crate) fn announced(&self) -> Result<baton_transport::p2p::Announced, baton_transport::p2p::Error> {
         baton_transport::p2p::Announced::parse(&self.settings.value(table::P2P_ANNOUNCE_ADDRESSES))
-    }
-
-    /// Returns whether `POST /tx` fills the key-value app's own pool. That pool is in one node's memory, so it
-    /// cannot acknowledge for a quorum.
-    pub(crate) fn posts_to_engine(&self) -> bool {
-        self.engine.kv_pool && self.acknowledge == Acknowledge::Local
     }
 
     /// Reads `<home>/config/evnode.yaml`, the environment and the flags, and runs all checks that need no

@@ -51,7 +51,6 @@ use baton_transport::cluster;
 use baton_web::admin::answer::{AdminService, Timeouts};
 use baton_web::admin::routing::Control;
 use baton_web::kv_http::PostBatcher;
-use baton_web::kv_http::pool::PoolIntake;
 use baton_web::rpc::{self, Limits};
 use baton_web::status::{self, Board};
 use baton_web::versions::Survey;
@@ -266,8 +265,7 @@ async fn serve(
     desk.serve_members();
     roster::publish(&config, desk.clone());
     servers.add(|closed| socket.serve(desk.clone(), closed));
-    let posts_to_engine = config.posts_to_engine();
-    let intake = intake(&node, posts_to_engine, &condition);
+    let intake = intake(&node, &condition);
     let running = Running {
         condition,
         position: node.engine.position.clone(),
@@ -280,7 +278,7 @@ async fn serve(
             ..about
         },
         intake,
-        gather: (!posts_to_engine).then(|| PostBatcher::to(node.post_each.clone())),
+        gather: Some(PostBatcher::to(node.post_each.clone())),
         cluster: Some(node.cluster.view.clone()),
         disk: node.disk.clone(),
         engine_metrics,
@@ -362,20 +360,10 @@ fn admin_links(node: &Node, board: Addr<Board>, journal: Addr<Journal>, stop: Ar
     }
 }
 
-/// Builds the intake, which sends transactions to the sequencer's queue or to the key-value app's pool.
-fn intake(node: &Node, has_pool: bool, condition: &rpc::Condition) -> Intake {
-    let pool = node.engine.pool.clone().filter(|_| has_pool);
-    let post = match pool {
-        None => node.sequencer.post_txs.clone(),
-        Some(pool) => {
-            let (supervisor, reader) = (node.supervisor.clone(), node.reader.clone());
-            PoolIntake { pool, supervisor, sequencer: node.sequencer.find.clone(), reader }
-                .start()
-                .recipient()
-        }
-    };
+/// Builds the ports through which the servers reach the node.
+fn intake(node: &Node, condition: &rpc::Condition) -> Intake {
     Intake {
-        post,
+        post: node.sequencer.post_txs.clone(),
         await_tx: node.sequencer.await_tx.clone(),
         which_wait: Some(node.which_wait.clone()),
         status: condition.node_status.clone(),

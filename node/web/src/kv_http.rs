@@ -27,7 +27,7 @@ use axum::response::Response;
 use axum::routing::any;
 use baton_messages::cluster::{GetCluster, LeaderHint};
 use baton_messages::reads::Stage;
-use baton_messages::sequencer::{AwaitError, AwaitTx, Level, Outcome, PostTxs, Posted, Receipt, SubmitError};
+use baton_messages::sequencer::{AwaitError, AwaitTx, Level, PostTxs, Posted, Receipt, SubmitError};
 use baton_messages::types::{Hash, Height, Tx};
 use baton_ports::barrier::Reads;
 use baton_ports::engine::kv::View;
@@ -41,7 +41,6 @@ use tracing::{debug, error};
 mod answer;
 mod batcher;
 mod browsers;
-pub mod pool;
 #[cfg(test)]
 mod socket_tests;
 #[cfg(test)]
@@ -150,10 +149,6 @@ pub struct KvHttp {
     pub gather: Option<Arc<PostBatcher>>,
     /// Reports when a transaction is committed or executed.
     pub await_tx: Recipient<AwaitTx>,
-    /// Interval at which the reaper moves transactions from the engine's in-memory pool to the sequencer. The
-    /// sequencer does not know a transaction until it has been moved. `None` if new transactions go directly
-    /// to the sequencer.
-    pub pooled: Option<Duration>,
     /// Reports the current leader. `None` if no other node can be the leader.
     pub cluster: Option<Recipient<GetCluster>>,
     /// The key-value app's state. `None` if the node runs a different app, which provides its own routes.
@@ -371,11 +366,8 @@ impl KvHttp {
             (Wait::Committed, Receipt::Queued(_)) => Level::Committed,
             (Wait::Executed, Receipt::Queued(_) | Receipt::InChain(..)) => Level::Executed,
         };
-        let location = match self.pooled {
-            Some(_) => "in the engine's pool",
-            None => "queued",
-        };
-        let (status, reason) = match self.await_outcome(hash, level, timeout).await {
+        let outcome = tokio::time::timeout(timeout, self.await_tx.send(AwaitTx { hash, level })).await;
+        let (status, reason) = match outcome.unwrap_or(Err(MailboxError::Timeout)) {
             Ok(Ok(outcome)) => {
                 return match level {
                     Level::Committed => Answer::committed(hash, outcome.place).respond(StatusCode::OK),
@@ -388,51 +380,20 @@ impl KvHttp {
                 return answer.respond(StatusCode::NOT_FOUND);
             }
             Ok(Err(error @ AwaitError::TooMany(_))) => {
-                (StatusCode::TOO_MANY_REQUESTS, format!("{error}; the transaction stays {location}"))
+                (StatusCode::TOO_MANY_REQUESTS, format!("{error}; the transaction stays queued"))
             }
             Ok(Err(AwaitError::TooLong)) | Err(MailboxError::Timeout) => {
                 let word = wait.word();
                 let cause = meter.limit().await.map(|limit| format!(": {limit}")).unwrap_or_default();
-                let reason =
-                    format!("not {word} within {timeout:?}{cause}; the transaction stays {location}");
+                let reason = format!("not {word} within {timeout:?}{cause}; the transaction stays queued");
                 (StatusCode::GATEWAY_TIMEOUT, reason)
             }
             Ok(Err(AwaitError::Stopping)) | Err(MailboxError::Closed) => {
-                let reason = match self.pooled {
-                    Some(_) => {
-                        "this node is stopping and loses its pool: post the transaction again, with since"
-                    }
-                    None => "this node is stopping; the transaction stays queued",
-                };
-                let reason = reason.to_owned();
+                let reason = "this node is stopping; the transaction stays queued".to_owned();
                 (StatusCode::SERVICE_UNAVAILABLE, reason)
             }
         };
         self.respond_with_leader(Answer::accepted(hash, since).with_reason(reason), status).await
-    }
-}
-
-impl KvHttp {
-    /// Waits until a transaction reaches `level`.
-    ///
-    /// If new transactions go to the engine's pool, the sequencer does not know them until the reaper's next
-    /// poll. In that case, the query is repeated while the transaction is unknown.
-    async fn await_outcome(
-        &self,
-        hash: Hash,
-        level: Level,
-        timeout: Duration,
-    ) -> Result<Result<Outcome, AwaitError>, MailboxError> {
-        let reply = async {
-            loop {
-                let answer = self.await_tx.send(AwaitTx { hash, level }).await;
-                match (answer, self.pooled) {
-                    (Ok(Err(AwaitError::Unknown)), Some(again)) => tokio::time::sleep(again).await,
-                    (answer, _) => return answer,
-                }
-            }
-        };
-        tokio::time::timeout(timeout, reply).await.unwrap_or(Err(MailboxError::Timeout))
     }
 }
 
@@ -485,10 +446,6 @@ async fn post_tx(
     let timeout = timeout.unwrap_or(api.config.default_wait);
     if timeout > longest || timeout.is_zero() {
         let reason = format!("timeout is {timeout:?}, but must be above zero and at most {longest:?}");
-        return refusal(StatusCode::BAD_REQUEST, "invalid", reason);
-    }
-    if api.pooled.is_some() && wait == Some(Wait::Accepted) {
-        let reason = "this node keeps new transactions in memory only (engine.kv_pool): use wait=committed";
         return refusal(StatusCode::BAD_REQUEST, "invalid", reason);
     }
     let read = api.bodies.read(body, api.config.max_tx_bytes, api.config.request_timeout).await;

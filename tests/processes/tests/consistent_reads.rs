@@ -105,16 +105,14 @@ async fn a_weaker_member_shows_everywhere_and_can_lead() {
     let mut members = Members::new(Wish { program, ..three_members() }).await;
     members.set_program(1, None);
     members.set_program(2, None);
-    members.set_flags(2, &["--rpc.reads=local", "--sequencer.acknowledge=local"]);
+    members.set_flags(2, &["--rpc.reads=local"]);
     members.start_all().await;
     for number in 0..members.count() {
         let is_shown = || async {
             let (_, page) = members.command(number, &["cluster", "status"]).await;
             let shows =
                 |key| page.lines().any(|line| line.contains(key) && line.contains(r#""local" on n2"#));
-            shows("rpc.reads is")
-                && shows("sequencer.acknowledge is")
-                && !page.contains("n2 cannot take over")
+            shows("rpc.reads is") && !page.contains("n2 cannot take over")
         };
         members.until("the weaker member in `baton cluster status`", is_shown).await;
     }

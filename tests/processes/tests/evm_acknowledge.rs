@@ -1,4 +1,4 @@
-//! Tests that members with `sequencer.acknowledge: quorum` share one pool, which survives the loss of a machine.
+//! Tests that members share one pool, which survives the loss of a machine.
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, Bytes, TxKind, keccak256};
@@ -46,7 +46,7 @@ async fn the_first_acknowledgement_of_a_new_cluster_has_a_quorum() {
 async fn one_pool_survives_the_machine_that_acknowledged() {
     let genesis = EthCluster::genesis([Key::of(0).address()]);
     let wish = Wish::of(3, &[&CALM_FLAGS[..], &["--node.block_time=100ms"]].concat());
-    let mut cluster = EthCluster::start(wish, &genesis, &["--sequencer.acknowledge=quorum"]).await;
+    let mut cluster = EthCluster::start(wish, &genesis, &[]).await;
     cluster.pause().await;
     let (first, sender) = (cluster.leader().await.0, Key::of(0).address());
     let [leader, one, other] = [0, 1, 2].map(|offset| cluster.eth[(first + offset) % 3].clone());

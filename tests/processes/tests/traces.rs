@@ -141,8 +141,7 @@ async fn is_logged(members: &Members, text: &str) -> bool {
 
 async fn follow_three_traces(collector: Collector) {
     let genesis = EthCluster::genesis([Key::of(0).address()]);
-    let mut cluster =
-        EthCluster::start(collector.wish(3, 1.0), &genesis, &["--sequencer.acknowledge=quorum"]).await;
+    let mut cluster = EthCluster::start(collector.wish(3, 1.0), &genesis, &[]).await;
     cluster.members.until("the collector", || async { !collector.spans().is_empty() }).await;
     let leader = cluster.leader().await.0;
     let (entry, third) = ((leader + 1) % 3, (leader + 2) % 3);

@@ -61,8 +61,7 @@ pub(super) struct Submissions {
 
 impl Submissions {
     pub(super) fn of(settings: &Settings) -> Self {
-        let needs_quorum = crate::config::cluster::is_wanted(settings)
-            && settings.value(table::SEQUENCER_ACKNOWLEDGE) == "quorum";
+        let needs_quorum = crate::config::cluster::is_wanted(settings);
         Self {
             client_backlog: usize::try_from(settings.value(table::ETH_CLIENT_BACKLOG)).unwrap_or(usize::MAX),
             block_time: if needs_quorum { settings.value(table::NODE_BLOCK_TIME) } else { Duration::ZERO },

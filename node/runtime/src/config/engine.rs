@@ -22,7 +22,7 @@ const KEY_VALUE_MARK: &str = "key-value";
 
 /// The beginnings of keys, with the engines that read them. The first match counts.
 const READERS: &[(&str, &[&str])] = &[
-    ("engine.kv_", &["kv"]),
+    ("engine.kv_roots", &["kv"]),
     ("engine.options", &["grpc"]),
     ("evm.fee_recipient", &["evm", "engine-api"]),
     ("evm.", &["engine-api"]),

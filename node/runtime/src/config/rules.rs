@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use baton_actors::availability::da_submitter::batching::{Batching, Strategy};
 use baton_actors::execution::engine::kv::Roots;
-use baton_messages::relay::Acknowledge;
 use baton_transport::cluster::security::{SecurityError, TlsSettings};
 use zeroize::Zeroizing;
 
@@ -180,7 +179,6 @@ fn typed(home: &Path, settings: Settings) -> Config {
             kind: engines::find(&s.value(table::ENGINE_KIND))
                 .map_or(EngineKind::Kv, |known| EngineKind::App(known.name)),
             kv_roots: roots(s),
-            kv_pool: s.value(table::ENGINE_KV_POOL),
             call_timeout: s.value(table::ENGINE_CALL_TIMEOUT),
         },
         queue: Queue {
@@ -189,11 +187,6 @@ fn typed(home: &Path, settings: Settings) -> Config {
             // A transaction and its framing must fit into one block.
             max_tx_bytes: max_block_bytes.saturating_sub(TX_FRAME).min(max_queue_bytes),
             max_waiting: s.size(table::QUEUE_MAX_WAITING),
-        },
-        acknowledge: if s.value(table::SEQUENCER_ACKNOWLEDGE) == "quorum" {
-            Acknowledge::Quorum
-        } else {
-            Acknowledge::Local
         },
         replay_window: s.value(table::SEQUENCER_REPLAY_WINDOW),
         max_block_bytes,

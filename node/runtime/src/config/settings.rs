@@ -9,7 +9,7 @@ use baton_base::home::Home;
 use baton_base::logging::Log;
 use baton_ports::address::Address;
 
-use crate::config::key::{Key, TypedKey};
+use crate::config::key::{Key, Treatment, TypedKey};
 use crate::config::table::{self, KEYS, find, is_section};
 use crate::config::value::{FromValue, Rule, Value};
 use crate::config::{ConfigError, SettingOrigin, Warning, text};
@@ -75,6 +75,14 @@ impl Setting {
     #[must_use]
     pub fn shown(&self) -> String {
         redacted(self.key, &self.value.to_string())
+    }
+
+    /// Returns the value by which the node acts. For a retired key, that is its default.
+    pub(crate) fn in_effect(&self) -> Value {
+        match self.key.treatment {
+            Treatment::Retired(_) => self.key.default_value(),
+            _ => self.value.clone(),
+        }
     }
 
     /// Returns the key, the redacted value and the source, for use in messages.

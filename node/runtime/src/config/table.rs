@@ -247,7 +247,7 @@ settings! {
     ENGINE_OPTIONS = own("engine.options", Text, "").doc("With `grpc`, the engine's address: `http://host:port` or `unix:///path`. Compiled-in apps receive the text unchanged.");
     ENGINE_KV_ROOTS = own("engine.kv_roots", Text, "tree").rule(Rule::OneOf(&["tree", "testapp"])).doc("State roots of `kv`, fixed for a chain: `tree` (32 bytes), or `testapp` (grows with the state) for chains of ev-node's testapp."),
         scope(Fixed, EXECUTORS).with(&["kv"]).hashed(UnlessDefault(4, ""));
-    ENGINE_KV_POOL = own("engine.kv_pool", Bool, "false").doc("Keep transactions posted to `kv` in an in-memory pool, like ev-node's testapp. It needs `sequencer.acknowledge: local`. The leader moves them to the queue every `node.scrape_interval`. The pool is lost when the node stops, and followers refuse posts. The `queue` limits apply to the pool too."),
+    ENGINE_KV_POOL = retired("engine.kv_pool", Bool, "false", "posted transactions always go to the durable queue"),
         scope(Shared, PRODUCERS).with(&["kv"]);
     ENGINE_CALL_TIMEOUT = own("engine.call_timeout", Duration, "10s").rule(Rule::Positive).doc("Timeout of an engine call, counted from the last sign of work on a block. After it, the engine counts as down.");
     // eth
@@ -307,7 +307,7 @@ settings! {
     QUEUE_MAX_TXS = own("queue.max_txs", Count, "100000").rule(Rule::Positive).doc("Maximum queued transactions; more get HTTP 429.");
     QUEUE_MAX_BYTES = own("queue.max_bytes", Bytes, "67108864").rule(Rule::Positive).doc("Maximum bytes of queued transactions; more get HTTP 429.");
     QUEUE_MAX_WAITING = own("queue.max_waiting", Count, "10000").rule(Rule::Positive).doc("Maximum requests waiting for a transaction's outcome.");
-    SEQUENCER_ACKNOWLEDGE = own("sequencer.acknowledge", Text, "quorum").rule(Rule::OneOf(&["local", "quorum"])).doc("When a transaction is acknowledged: once it is on this node's disk (`local`), or once a majority of the voters has it (`quorum`)."),
+    SEQUENCER_ACKNOWLEDGE = retired("sequencer.acknowledge", Text, "quorum", "a transaction is always acknowledged once a majority of the voters has it").rule(Rule::OneOf(&["local", "quorum"])),
         scope(Shared, PRODUCERS);
     SEQUENCER_REPLAY_WINDOW = own("sequencer.replay_window", Count, "1000").rule(Rule::Positive).doc("Number of recent blocks in which a duplicate transaction is recognised. The window is shorter if these blocks hold over a million transactions."),
         scope(Shared, EXECUTORS).recorded().hashed(Always(3));

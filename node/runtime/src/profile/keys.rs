@@ -20,7 +20,7 @@ pub const KEYS: &[SharedKey] = table::SHARED;
 pub fn values(settings: &Settings, role: Role) -> Values {
     let engine = settings.value(table::ENGINE_KIND);
     let used = KEYS.iter().filter(|key| key.applies_to(role, &engine));
-    used.map(|key| (key.name.to_owned(), settings.get(key.name).value.to_string())).collect()
+    used.map(|key| (key.name.to_owned(), settings.get(key.name).in_effect().to_string())).collect()
 }
 
 /// Replaces a member's values by those in the cluster's record, where they differ.

@@ -16,7 +16,7 @@ pub(super) fn settings(settings: &Settings, witness: bool) -> MemberSettings {
         .filter(|key| key.binding != Binding::Retention)
         // The settings of `kv` affect the hash and the reaper with any engine.
         .filter(|key| key.applies_to(role, &engine) || key.applies_to(role, "kv"))
-        .map(|key| (key.name.to_owned(), settings.get(key.name).shown()));
+        .map(|key| (key.name.to_owned(), settings.get(key.name).in_effect().to_string()));
     // A new member inherits the retention, but not the archive. Members may reach one archive by different URLs.
     let has_archive = if settings.value(table::ARCHIVE_URL).is_empty() { "unset" } else { "set" };
     let archive = (!witness).then(|| (table::ARCHIVE_URL.name.to_owned(), has_archive.to_owned()));
@@ -72,13 +72,26 @@ mod tests {
     }
 
     #[test]
+    fn a_retired_key_is_reported_with_the_value_that_holds() {
+        let flags =
+            Flags([("sequencer.acknowledge", "local".into()), ("engine.kv_pool", "true".into())].into());
+        let all = Settings::gather(None, &flags, &Env::default()).unwrap();
+        let published = crate::profile::keys::values(&all, Role::Member);
+        for (key, holds) in [("sequencer.acknowledge", "quorum"), ("engine.kv_pool", "false")] {
+            assert_eq!(settings(&all, false)[key], holds);
+            assert_eq!(published[key], holds);
+        }
+    }
+
+    #[test]
     fn weaker_guarantees_show_beside_an_earlier_version() {
-        let member = |reads: &str, acknowledge: &str| {
-            let flags =
-                Flags([("rpc.reads", reads.into()), ("sequencer.acknowledge", acknowledge.into())].into());
+        let member = |reads: &str| {
+            let flags = Flags([("rpc.reads", reads.into())].into());
             settings(&Settings::gather(None, &flags, &Env::default()).unwrap(), false)
         };
-        let (strong, weak) = (member("consistent", "quorum"), member("local", "local"));
+        let (strong, mut weak) = (member("consistent"), member("local"));
+        // A member of 0.6.0 can report this value.
+        weak.insert("sequencer.acknowledge".to_owned(), "local".to_owned());
         let (mut old, guarantees) = (strong.clone(), ["rpc.reads", "sequencer.acknowledge"]);
         old.retain(|name, _| !guarantees.contains(&name.as_str()));
         let mut all = BTreeMap::from([("old".to_owned(), old), ("strong".to_owned(), strong)]);

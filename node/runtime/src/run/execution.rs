@@ -65,11 +65,5 @@ impl Engine {
 
 /// Builds the key-value app's configuration.
 fn kv_config(config: &Config) -> kv::Config {
-    let pool = config.engine.kv_pool.then(|| kv::PoolLimits {
-        txs: config.queue.max_txs,
-        bytes: config.queue.max_bytes,
-        tx_bytes: config.queue.max_tx_bytes,
-        ..kv::PoolLimits::default()
-    });
-    kv::Config { roots: config.engine.kv_roots, pool, ..kv::Config::default() }
+    kv::Config { roots: config.engine.kv_roots, ..kv::Config::default() }
 }

@@ -249,7 +249,6 @@ impl Resources {
             admit: app.as_ref().filter(|_| takes_txs).and_then(|app| app.admit.clone()),
             post: intake.post.clone(),
             gather,
-            pooled: (takes_txs && config.posts_to_engine()).then_some(config.node.scrape_interval),
             await_tx: intake.await_tx.clone(),
             cluster,
             view,

@@ -23,7 +23,7 @@ fn gas_price(config: &Config) -> String {
 }
 
 pub(super) fn options(config: &Config, has_external_key: bool, app: Option<&Opened>) -> Options {
-    let has_pool = config.engine.kv_pool || app.is_some_and(|app| app.has_pool);
+    let has_pool = app.is_some_and(|app| app.has_pool);
     Options {
         times: Times {
             heartbeat: config.raft.heartbeat_interval,
@@ -49,7 +49,7 @@ pub(super) fn options(config: &Config, has_external_key: bool, app: Option<&Open
         max_waiting: config.queue.max_waiting,
         longest_wait: kv_http::Config::default().max_wait,
         replay_window: usize::try_from(config.replay_window).unwrap_or(usize::MAX),
-        acknowledge: config.acknowledge,
+        acknowledge: baton_messages::relay::Acknowledge::Quorum,
         has_consistent_reads: config.settings.value(table::RPC_READS) == "consistent",
         namespace: config.da.namespace.clone(),
         data_namespace: config.da.data_namespace.clone(),

@@ -79,7 +79,6 @@ impl Port {
             post: started.clone().recipient(),
             gather: Some(PostBatcher::to(started.clone().recipient())),
             await_tx: started.recipient(),
-            pooled: None,
             cluster: None,
             view: None,
             admit: None,

@@ -143,7 +143,6 @@ impl Fixture {
             reads: baton_ports::barrier::Reads::default(),
             post: sequencer.clone().recipient(),
             await_tx: sequencer.clone().recipient(),
-            pooled: None,
             cluster: Some(sequencer.recipient()),
             view: Some(view(&[b"b=<2>", b"a=1", b"empty=", b"a b/c=slash", b"\xff=\xfe", b"invalid"]).await),
             config: Config {

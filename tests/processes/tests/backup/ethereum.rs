@@ -13,11 +13,9 @@ pub(super) fn transfer(sender: u64, nonce: u64) -> Bytes {
     Key::of(sender).transfer(EthCluster::CHAIN_ID, nonce, Address::ZERO, U256::ONE, 10_000_000_000)
 }
 
-pub(super) async fn cluster(acknowledge: &str) -> EthCluster {
+pub(super) async fn cluster() -> EthCluster {
     let genesis = EthCluster::genesis((0..2).map(|number| Key::of(number).address()));
-    let acknowledge = format!("--sequencer.acknowledge={acknowledge}");
-    EthCluster::start(three_members(&[&acknowledge, "--eth.client_rate=0", "--eth.min_tip=0"]), &genesis, &[])
-        .await
+    EthCluster::start(three_members(&["--eth.client_rate=0", "--eth.min_tip=0"]), &genesis, &[]).await
 }
 
 pub(super) async fn mined(members: &Members, eth: &Eth, tx: &Bytes) {
@@ -31,8 +29,7 @@ pub(super) async fn mined(members: &Members, eth: &Eth, tx: &Bytes) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_destroyed_cluster_continues_its_chain_from_a_backup() {
-    let (mut cluster, directory) =
-        (cluster("quorum").await, tempfile::tempdir().expect("a temporary directory"));
+    let (mut cluster, directory) = (cluster().await, tempfile::tempdir().expect("a temporary directory"));
     let (backup, leader) = (directory.path().join("backup"), cluster.leader().await.0);
     let (members, eth) = (&cluster.members, &cluster.eth[leader]);
     let (flags, public) = cluster.full_node_flags();

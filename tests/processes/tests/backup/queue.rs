@@ -1,7 +1,11 @@
 //! Lists, exports, imports and drops queued transactions, and merges the queues of surviving members.
 
 use alloy_primitives::{hex, keccak256};
+use baton_base::genesis;
 use baton_evm_engine::dev::Key;
+use baton_messages::types::Tx;
+use baton_runtime::place::open_options;
+use baton_storage::Store;
 
 use super::ethereum::{cluster, mined, transfer};
 use super::*;
@@ -13,28 +17,15 @@ fn each(answer: &Value, field: &str) -> Vec<Value> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_operator_manages_a_shared_ethereum_queue() {
-    list_drop_and_import("quorum").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_does_not_bring_back_a_dropped_tx() {
-    list_drop_and_import("local").await;
-}
-
-async fn list_drop_and_import(acknowledge: &str) {
-    let (mut cluster, directory) =
-        (cluster(acknowledge).await, tempfile::tempdir().expect("a temporary directory"));
+    let (mut cluster, directory) = (cluster().await, tempfile::tempdir().expect("a temporary directory"));
     cluster.pause().await;
     let leader = cluster.leader().await.0;
     let (follower, file) = ((leader + 1) % 3, directory.path().join("queue.txt"));
     let [home, other] = [leader, follower].map(|number| cluster.members.home(number).root().to_owned());
     let txs = [transfer(0, 0), transfer(0, 1), transfer(1, 0)];
     let hashes = txs.each_ref().map(|tx| keccak256(tx).to_string());
-    for (tx, hash) in txs.iter().zip(&hashes) {
+    for tx in &txs {
         cluster.eth[follower].get("eth_sendRawTransaction", json!([tx])).await;
-        // The leader's pool shows a forwarded transaction before its store has it.
-        let is_stored = || async { run_in(&home, 0, &["queue", "list", "--json"]).await.out.contains(hash) };
-        cluster.members.until("the leader's copy", is_stored).await;
     }
 
     let page = run_in(&home, 0, &["queue", "list", "--json", "--limit=2"]).await.json();
@@ -98,23 +89,19 @@ async fn list_drop_and_import(acknowledge: &str) {
     }
 }
 
-/// Starts a member without its majority, and lets it accept transactions. No other disk has them.
-async fn accept_alone(members: &mut Members, number: usize, txs: &[String]) {
-    members.start(number, &[]);
-    members.until("a started member", || async { members.status(number).await.is_some() }).await;
-    let home = members.home(number).root().to_owned();
-    let lines: Vec<_> = txs.iter().map(hex::encode).collect();
-    fs::write(home.join("txs"), lines.join("\n")).expect("a file is written");
-    let imports = || async {
-        members.command(number, &["queue", "import", show(&home.join("txs"))]).await.0 == Some(0)
-    };
-    members.until("an import", imports).await;
-    members.kill(number).await;
+/// Fills the local queue of a stopped member, as local acknowledgements in 0.6.0 did. No other disk has them.
+async fn accept_alone(members: &Members, number: usize, txs: &[String]) {
+    let home = members.home(number);
+    let genesis = genesis::load(&home.genesis()).expect("a genesis");
+    let store = Store::open(open_options(home, &genesis)).expect("the member has stopped");
+    let txs = txs.iter().map(|text| Tx(text.clone().into())).collect();
+    store.queue().append(txs, store.reader().tip().height).await.expect("the disk works");
+    store.close();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovery_reports_and_merges_the_queues_of_other_disks() {
-    let mut members = Members::new(three_members(&["--sequencer.acknowledge=local"])).await;
+    let mut members = Members::new(three_members(&[])).await;
     members.start_all().await;
     members.reach_everywhere(1).await;
     let left = members.leader().await;
@@ -128,8 +115,8 @@ async fn recovery_reports_and_merges_the_queues_of_other_disks() {
     // One transaction is longer than other requests to the admin socket may be, and one is on both disks.
     let txs: Vec<_> =
         (0..106).map(|key| format!("k{key}={}", "v".repeat(if key == 50 { 100_000 } else { 1 }))).collect();
-    accept_alone(&mut members, left, &txs[..2]).await;
-    accept_alone(&mut members, other, &txs[1..]).await;
+    accept_alone(&members, left, &txs[..2]).await;
+    accept_alone(&members, other, &txs[1..]).await;
 
     let [home, disk] = [left, other].map(|number| members.home(number).root().to_owned());
     run_in(&home, 64, &["recover"]).await.reports("2 queued transactions").reports("--merge HOME");
@@ -150,20 +137,16 @@ async fn recovery_reports_and_merges_the_queues_of_other_disks() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_gets_the_defaults_keeps_its_local_queue() {
-    let former = ["--sequencer.acknowledge=local", "--rpc.reads=local", "--node.confirm_tip=try"];
-    let mut members = Members::new(three_members(&[])).await;
-    (0..3).for_each(|number| members.set_flags(number, &former));
+async fn an_upgraded_member_keeps_its_local_queue() {
+    let mut members = Members::new(three_members(&["--sequencer.acknowledge=local"])).await;
     members.start_all().await;
     members.reach_everywhere(1).await;
     for number in 0..3 {
         members.kill(number).await;
     }
     for number in 0..3 {
-        accept_alone(&mut members, number, &[format!("k{number}=v")]).await;
+        accept_alone(&members, number, &[format!("k{number}=v")]).await;
     }
-    // The first member keeps the former values, as in the middle of an upgrade.
-    (1..3).for_each(|number| members.set_flags(number, &[]));
     members.start_all().await;
     for number in 0..3 {
         let url = format!("{}/kv?key=k{number}", members.kv_url(0));
@@ -173,4 +156,23 @@ async fn a_member_that_gets_the_defaults_keeps_its_local_queue() {
             || async { members.complete_status(number).await["supervisor"]["eligible"] == true };
         members.until("eligibility", is_eligible).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_setting_lets_a_member_acknowledge_from_one_disk() {
+    let former = ["--sequencer.acknowledge=local", "--engine.kv_pool=true"];
+    let mut members = Members::new(three_members(&former)).await;
+    members.start_all().await;
+    members.reach_everywhere(1).await;
+    let leader = members.leader().await;
+    let follower = (leader + 1) % 3;
+    let url = format!("{}/tx?wait=accepted", members.kv_url(follower));
+    let post = async |tx: &'static str| {
+        reqwest::Client::new().post(&url).body(tx).send().await.expect("it answers").status()
+    };
+    members.until("an acknowledgement", || async { post("shared=1").await.is_success() }).await;
+    members.kill(leader).await;
+    members.kill((leader + 2) % 3).await;
+    assert_eq!(post("alone=1").await, 503);
+    assert_eq!(members.complete_status(follower).await["queue"]["acknowledge"], "quorum");
 }

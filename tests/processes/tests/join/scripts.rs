@@ -44,7 +44,7 @@ async fn a_strict_doctor_passes_the_home_of_each_release() {
         homes.init(node, &format!("--fund-dev-accounts {}", homes.da())).await;
         let found = objections(&homes, node, "").await;
         assert!(found.is_empty(), "{settings}{found:#?}");
-        let found = objections(&homes, node, "--engine.kv_pool").await;
+        let found = objections(&homes, node, "--engine.kv_roots=testapp").await;
         assert_eq!(found.len(), 1, "{settings}{found:#?}");
     }
 
