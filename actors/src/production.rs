@@ -1,7 +1,7 @@
 //! Turns transactions into proposed blocks.
 //!
 //! - [`reaper`]: moves transactions from an engine's own pool to the queue.
-//! - [`relay`]: takes clients' transactions to the leader, with `sequencer.acknowledge: quorum`.
+//! - [`relay`]: takes clients' transactions to the leader.
 //! - [`sequencer`]: the durable queue of accepted transactions.
 //! - [`inbox`]: reads forced transactions from the DA layer. `forced_switch` has the rules for switching that on.
 //! - `da_meter`: derives the byte budget of a block from the DA layer's rate.

@@ -4,7 +4,6 @@
 //!
 //! See `docs/adr/0027-shared-queue.md`.
 
-use std::fmt;
 use std::time::Duration;
 
 use actix::Message;
@@ -14,26 +13,6 @@ use crate::command::QueueEntry;
 use crate::raft::ProposeError;
 use crate::sequencer::{PostTxs, Posted, SubmitError};
 use crate::types::{Height, LogIndex, Tx};
-
-/// The durability that a transaction must have before this node acknowledges it (`sequencer.acknowledge`).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Acknowledge {
-    /// The transaction is on this node's disk.
-    #[default]
-    Local,
-    /// The transaction is in a committed log entry.
-    Quorum,
-}
-
-impl fmt::Display for Acknowledge {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Local => "local",
-            Self::Quorum => "quorum",
-        })
-    }
-}
 
 /// Append a change of the shared queue to the log, and reply once it is applied on this node.
 ///

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use actix::Message;
 
 use crate::engine::TxResult;
-use crate::relay::Acknowledge;
 use crate::types::{Hash, Height, Place, Tx};
 
 /// Add transactions to the queue, and reply once they are durable (*accepted*, P3): on this node's disk, or in
@@ -340,8 +339,6 @@ pub struct QueueView {
     pub waiting: usize,
     /// The number of transactions in the replay window.
     pub window: usize,
-    /// The durability of this node's acknowledgements.
-    pub acknowledging: Acknowledge,
 }
 
 /// The engine's per-transaction results for an executed block, shared among the waiting requests.

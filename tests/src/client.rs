@@ -25,42 +25,24 @@ pub enum Ack {
 /// Stands for a node in an acknowledgement by quorum, which no loss of a minority excuses.
 pub(crate) const QUORUM: usize = usize::MAX;
 
-/// The acknowledgements that a node owes according to the history, whatever the node itself reports.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Owed {
-    Local,
-    /// By quorum.
-    Quorum,
-}
-
-/// Classifies a node's acknowledgement as local or by quorum. Create it before the request.
+/// Classifies a node's acknowledgement as a sole member's or a quorum's. Create it before the request.
 #[derive(Debug)]
 pub(crate) struct Voucher {
     node: usize,
-    owed: Owed,
     reader: Reader,
     /// `None` if the node had no membership yet.
     was_shared: Option<bool>,
 }
 
 impl Voucher {
-    pub(crate) fn new(node: usize, owed: Owed, reader: &Reader) -> Self {
-        let voucher = Self { node, owed, reader: reader.clone(), was_shared: None };
-        Self { was_shared: reader.applied().map(|_| voucher.is_shared()), ..voucher }
-    }
-
-    fn is_shared(&self) -> bool {
-        let is_owed = match self.owed {
-            Owed::Local => false,
-            Owed::Quorum => true,
-        };
-        // The only member's own disk is the quorum.
-        is_owed && self.reader.has_other_members()
+    pub(crate) fn new(node: usize, reader: &Reader) -> Self {
+        let was_shared = reader.applied().map(|_| reader.has_other_members());
+        Self { node, reader: reader.clone(), was_shared }
     }
 
     /// Records an acknowledgement. One whose kind is unknown, because the cluster changed meanwhile, promises nothing.
     pub(crate) fn record(&self, oracle: &Oracle, tx: &Tx, ack: Ack) {
-        let is_shared = self.is_shared();
+        let is_shared = self.reader.has_other_members();
         match (self.was_shared.unwrap_or(is_shared), is_shared) {
             (true, true) if ack == Ack::Accepted => {
                 oracle.told_by(QUORUM, tx, ack);

@@ -48,7 +48,6 @@ use baton_messages::cluster::{
 };
 use baton_messages::command::Command;
 use baton_messages::raft::{ProposeError, Record};
-use baton_messages::relay::Acknowledge;
 use baton_messages::sequencer::GetQueueView;
 use baton_messages::supervisor::{GetSupervisorView, SupervisorView};
 use baton_messages::types::{Grant, Height, LogIndex, Member, MemberId, Term, Tx};
@@ -205,14 +204,11 @@ impl Default for ClusterPlan {
 }
 
 impl ClusterPlan {
-    /// Returns the default plan with the guarantees that `baton init` selects: acknowledgements by quorum, and
-    /// consistent reads.
+    /// Returns the default plan with consistent reads, as the binary has them.
     #[must_use]
     pub fn recommended() -> Self {
         let options = crate::recommended_options();
-        let quorum_nodes = if options.acknowledge == Acknowledge::Quorum { Tuning::ALL_NODES } else { 0 };
         Self {
-            tuning: Tuning { quorum_nodes, ..Tuning::default() },
             readers: options.has_consistent_reads.then(|| Readers::every(Duration::from_secs(1))),
             ..Self::default()
         }

@@ -153,20 +153,6 @@ pub struct Tuning {
     pub signs_ahead: bool,
     /// Size limit of one append request. A leader splits larger requests.
     pub append_bytes: Option<u64>,
-    /// The nodes with `sequencer.acknowledge: quorum`, as one bit per node index.
-    #[serde(default)]
-    pub quorum_nodes: u32,
-}
-
-impl Tuning {
-    /// The value of `quorum_nodes` that selects every node.
-    pub const ALL_NODES: u32 = u32::MAX;
-
-    /// Returns whether a node acknowledges transactions only once a quorum has them.
-    #[must_use]
-    pub const fn acknowledges_by_quorum(&self, node: usize) -> bool {
-        self.quorum_nodes >> (node % 32) & 1 == 1
-    }
 }
 
 /// Capacity limits of a node. The defaults are so high that a history of twenty seconds never reaches them.

@@ -4,6 +4,7 @@
 //! histories of a range of seeds instead, until one breaks a promise.
 
 mod directed;
+mod queue;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -199,7 +200,7 @@ pub fn hunt_all(
 /// Formats a Markdown table with the number of seeds needed to find each mutation, and the promise that it
 /// broke.
 ///
-/// The entry `short` means that a short history or a test of the store found the mutation.
+/// The entry `short` means that a short history or another short test found the mutation.
 #[must_use]
 pub fn table(hunts: &[Hunt]) -> String {
     let mut text = String::from("| mutation | seeds | broken |\n|---|---|---|\n");

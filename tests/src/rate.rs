@@ -144,7 +144,6 @@ impl Rate {
             longest_wait,
             awaits_cluster,
             forward,
-            acknowledge,
             quorum_within,
         } = config;
         let forward = {
@@ -169,7 +168,6 @@ impl Rate {
             longest_wait,
             awaits_cluster,
             forward,
-            acknowledge,
             quorum_within: self.takes(quorum_within),
         }
     }

@@ -37,7 +37,7 @@ fn queues_drain_after_a_witness_has_led() {
 #[test]
 fn a_committed_drop_that_a_snapshot_skips_is_no_loss() {
     holds(15_000, &[(4_000, crash(Who::Node(1), 5_000)), (10_500, crash(Who::Node(2), 4_400))], |shape| {
-        (shape.tuning.quorum_nodes, shape.snapshot_after, shape.keep_entries) = (1, 20, 2);
+        (shape.snapshot_after, shape.keep_entries) = (20, 2);
     });
 }
 

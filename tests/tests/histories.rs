@@ -152,18 +152,22 @@ fn a_full_node_with_dishonest_peers_keeps_the_committed_chain() {
 /// still count towards the queue limit.
 ///
 /// A member that applies a block reloads its queue from disk, and the reload hides a wrong count. So the test
-/// cuts the member off from the cluster.
+/// pauses the chain. Only a sole member appends to its own queue.
 #[test]
 fn failed_appends_count_towards_the_queue_limit() {
-    let (calm, node) = (History::calm(1), Who::Follower(0));
-    let mut deeds = vec![(1_000, What::Partition { away: vec![node], for_ms: 6_000 })];
+    let (calm, node) = (History::calm(1), Who::Node(0));
+    let mut deeds = vec![(1_000, What::Pause { for_ms: 6_000 })];
     for at_ms in [2_000, 3_000, 4_000] {
         deeds.push((at_ms, What::Disk { node, fault: DiskFault::Synced, for_ms: 20 }));
         deeds.push((at_ms, What::Burst { node, txs: 8, bytes: 0 }));
     }
     let deeds = deeds.into_iter().map(|(at_ms, what)| Deed { at_ms, what }).collect();
-    let shape =
-        Shape { clients: 0, limits: Limits { queue_txs: 12, ..Limits::default() }, ..calm.shape.clone() };
+    let shape = Shape {
+        voters: 1,
+        clients: 0,
+        limits: Limits { queue_txs: 12, ..Limits::default() },
+        ..calm.shape.clone()
+    };
     assert_eq!(History { shape, deeds, ..calm }.run().broken, None);
 }
 

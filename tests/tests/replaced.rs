@@ -21,7 +21,7 @@ use baton_actors::production::sequencer::Sequencer;
 use baton_actors::signing::signer::audit::MemoryAudit;
 use baton_actors::signing::signer::{MemoryGuard, Signer};
 use baton_messages::engine::TxResult;
-use baton_messages::sequencer::{Outcome, Posted, Receipt};
+use baton_messages::sequencer::{Outcome, PostEach, Posted, Receipt};
 use baton_storage::memory::Disk;
 use baton_wiring::wiring::{Links, Make, checking_producer};
 use parking_lot::Mutex;
@@ -337,9 +337,10 @@ fn a_sequencer_that_loses_transactions_is_caught() {
         let accept = |post: &PostTxs| {
             Ok(Posted::new(post.txs.iter().map(|tx| Receipt::Queued(tx.hash())).collect(), Height(0)))
         };
-        wiring.sequencer.as_mut().unwrap().post_txs = probe(accept).0;
+        let accept_each = move |posts: &PostEach| posts.0.iter().map(accept).collect();
+        wiring.sequencer_events.as_mut().unwrap().post_each = probe(accept_each).0;
     });
-    assert!(text.starts_with("L1: a member does not serve"), "{text}");
+    assert!(text.starts_with("P3") && text.contains("no quorum of disks holds it"), "{text}");
 }
 
 #[test]

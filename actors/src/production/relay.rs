@@ -1,8 +1,7 @@
 //! The relay delivers clients' posts to the leader, and replies once a quorum has stored them (P3).
 //!
-//! `waiting -> in flight -> confirming -> replied`. With `sequencer.acknowledge: quorum`, every post passes through
-//! the relay. A batch without a result is sent again to the next leader until its deadline. The relay stores nothing:
-//! a post without a reply was never acknowledged.
+//! `waiting -> in flight -> confirming -> replied`. A batch without a result is sent again to the next leader until
+//! its deadline. The relay stores nothing: a post without a reply was never acknowledged.
 //!
 //! Several batches can be on their way to a distant leader, and arrive in any order. A sender's posts are in at most
 //! one of them, which keeps that sender's order.

@@ -3,11 +3,11 @@
 //! Transactions arrive from clients, the reaper and other members. They are written to disk before they count
 //! as accepted (P3). The executor reads batches without removing them: a transaction stays queued until a
 //! committed block contains it or the engine rejects it (hazard B3). The replay window detects duplicates of
-//! transactions in recent blocks. A follower forwards its queue to the leader, and forwards it again whenever
-//! the leader changes (hazard E23).
+//! transactions in recent blocks.
 //!
-//! With `sequencer.acknowledge: quorum`, the leader writes transactions to the log instead (`sharing`), and every
-//! member's queue mirrors the applied entries (`mirror`). Only *local* transactions are forwarded.
+//! In a cluster, the leader writes transactions to the log (`sharing`), and every member's queue mirrors the applied
+//! entries (`mirror`). A *local* transaction is on one disk only: its node accepted it as the only member, or under
+//! release 0.6.0. A follower forwards those to the leader, and again whenever the leader changes (hazard E23).
 //!
 //! The sequencer *scans* committed blocks in order: it removes their transactions from the queue and adds
 //! them to the replay window. If a block's body is missing, the scan waits for it. The height of the last
@@ -33,7 +33,7 @@ use std::time::Duration;
 use actix::{ActorFutureExt, AsyncContext, Context, MailboxError, Recipient, SpawnHandle, WrapFuture};
 use baton_messages::cluster::{ForwardError, ForwardTxs};
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::relay::{Acknowledge, ProposeQueue};
+use baton_messages::relay::ProposeQueue;
 use baton_messages::sequencer::{DroppedBy, QueueChanged, Receipt, TxsProposed};
 use baton_messages::types::{Hash, Height, Place, Term};
 use baton_ports::gathering::{self, Gathering};
@@ -93,7 +93,6 @@ pub struct Config {
     pub awaits_cluster: bool,
     /// Forwarding settings.
     pub forward: forward::Config,
-    pub acknowledge: Acknowledge,
     /// Maximum time for which a transaction waits for a quorum to store it.
     pub quorum_within: Duration,
 }
@@ -109,7 +108,6 @@ impl Default for Config {
             longest_wait: Duration::from_secs(120),
             awaits_cluster: false,
             forward: forward::Config::default(),
-            acknowledge: Acknowledge::Local,
             quorum_within: Duration::from_secs(5),
         }
     }

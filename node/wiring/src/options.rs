@@ -18,7 +18,6 @@ use baton_messages::cluster::MemberSettings;
 use baton_messages::codec::MAX_BLOCK_BYTES;
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
-use baton_messages::relay::Acknowledge;
 use baton_messages::types::{DaHeight, Height, Member};
 use baton_ports::signer::slot::ChainId;
 use uuid::Uuid;
@@ -55,7 +54,6 @@ pub struct Options {
     /// The longest time for which a client may wait for an outcome.
     pub longest_wait: Duration,
     pub replay_window: usize,
-    pub acknowledge: Acknowledge,
     pub has_consistent_reads: bool,
 
     pub namespace: String,
@@ -116,7 +114,6 @@ impl Options {
                 longest_wait: self.longest_wait,
                 awaits_cluster,
                 forward: sequencer::forward::Config::default(),
-                acknowledge: self.acknowledge,
                 // Long enough for a failover with two elections.
                 quorum_within: Duration::from_secs(5).max(self.times.election_max * 4),
             },

@@ -1,6 +1,5 @@
 //! Compares the simulation's settings with the binary's table.
 
-use baton_messages::relay::Acknowledge;
 use baton_runtime::config::key::Treatment;
 use baton_runtime::config::table::KEYS;
 use sim::themes::lasting::settings::{EXCLUDED, VARIED};
@@ -28,5 +27,4 @@ fn simulated_members_have_the_guarantees_of_the_defaults() {
     let is_default = |key, value| KEYS.iter().any(|one| one.name == key && one.default == value);
     let options = sim::recommended_options();
     assert_eq!(options.has_consistent_reads, is_default("rpc.reads", "consistent"));
-    assert_eq!(options.acknowledge == Acknowledge::Quorum, is_default("sequencer.acknowledge", "quorum"));
 }

@@ -9,11 +9,12 @@ use baton_messages::sequencer::{
     AwaitTx, GetQueueView, Level, PostTxs, Posted, Receipt, SubmitError, SubmitTxs,
 };
 use baton_messages::types::{Height, Place, Tx};
+use futures::executor::block_on;
 
 use super::host::Host;
 use super::observe::Executions;
 use super::{Cluster, Rc, RefCell};
-use crate::client::{Ack, Oracle, Owed, Voucher};
+use crate::client::{Ack, Oracle, Voucher};
 use crate::node::Node;
 use crate::power::Power;
 
@@ -32,7 +33,6 @@ struct Connection {
     /// The progress of the node's engine.
     engine: Executions,
     is_sequencer_replaced: bool,
-    owed: Owed,
     /// Number of blocks in the node's replay window.
     replay_window: u64,
     /// The hosts to which the node may relay a post. The leader among them checks it against its own window.
@@ -47,7 +47,7 @@ impl Connection {
     /// Posts transactions and records their receipts. Returns whether the node accepted them.
     async fn post(&self, node: &Node, post: PostTxs, sitting: Option<u64>) -> bool {
         let Self { index, oracle, power, .. } = self;
-        let (txs, voucher) = (post.txs.clone(), Voucher::new(*index, self.owed, node.reader()));
+        let (txs, voucher) = (post.txs.clone(), Voucher::new(*index, node.reader()));
         let reply = node.ports().sequencer.post_txs.send(post).timeout(Duration::from_secs(2)).await;
         if let Ok(Err(SubmitError::TooOld { since, .. })) = &reply {
             let others = self.relays_to.iter().filter_map(Weak::upgrade).map(|host| host.tip().height);
@@ -118,13 +118,8 @@ impl Cluster {
             power: host.power(),
             engine: host.executions().clone(),
             is_sequencer_replaced: !host.uses_stored_queue(),
-            owed: host.owed(),
             replay_window: host.replay_window(),
-            relays_to: if host.acknowledges_by_quorum() {
-                self.hosts.iter().map(Rc::downgrade).collect()
-            } else {
-                Vec::new()
-            },
+            relays_to: self.hosts.iter().map(Rc::downgrade).collect(),
         }
     }
 
@@ -140,7 +135,7 @@ impl Cluster {
             let (sequencer, within) = (&node.ports().sequencer, Duration::from_secs(10));
             loop {
                 let post = PostTxs { txs: vec![tx.clone()], since };
-                let voucher = Voucher::new(index, connection.owed, node.reader());
+                let voucher = Voucher::new(index, node.reader());
                 if let Ok(Ok(_)) = sequencer.post_txs.send(post).timeout(within).await {
                     voucher.record(&connection.oracle, &tx, Ack::Accepted);
                     if let Some(place) = connection.outcome(&node, &tx, Level::Executed, within).await {
@@ -195,6 +190,20 @@ impl Cluster {
             }
         }));
         accepting
+    }
+
+    /// Adds a transaction to the local queue of a stopped member, as a local acknowledgement in 0.6.0 did. Only the
+    /// attempt is recorded.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the member runs, or its disk fails.
+    pub fn queue_locally(&mut self, index: usize, tx: Tx) {
+        assert!(!self.is_up(index), "a running member does not read its queue again");
+        let machine = self.machine(index);
+        machine.oracle.attempt(&tx);
+        let store = machine.open();
+        block_on(store.queue().append(vec![tx], store.reader().tip().height)).expect("the disk works");
     }
 
     /// Submits a transaction to a node. Only the attempt is recorded, and the returned cell receives the

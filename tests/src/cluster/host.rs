@@ -10,7 +10,6 @@ use actix::Addr;
 use baton_actors::consensus::raft::Bootstrap;
 use baton_messages::command::COMMAND_VERSION;
 use baton_messages::engine::EngineError;
-use baton_messages::relay::Acknowledge;
 use baton_messages::types::{Member, MemberId, Tip};
 use baton_ports::signer::slot::Slots;
 use baton_ports::world::World;
@@ -27,9 +26,8 @@ use super::gate::SyncGate;
 use super::observe::{Delays, Executions, Observers, adjust_history};
 use super::relay::{HoldBack, Relay};
 use super::{ClusterPlan, Way, member, name, readers, tcp};
-use crate::client::Owed;
 use crate::engine::{FakeEngine, Script};
-use crate::history::{Port, Tuning};
+use crate::history::Port;
 use crate::net::Net;
 use crate::node::{Machine, Node, Plan, START};
 use crate::p2p_net::Peering;
@@ -377,20 +375,8 @@ impl Host {
     }
 
     /// Returns the maximum number of transactions in the queue.
-    ///
-    /// A member that has acknowledged transactions locally holds them beside the leader's shared ones.
     pub(super) fn queue_limit(&self) -> i64 {
-        let is_mixed = !matches!(self.plan.tuning.quorum_nodes, 0 | Tuning::ALL_NODES);
-        i64::try_from(self.plan.queue_txs).unwrap_or(i64::MAX).saturating_mul(1 + i64::from(is_mixed))
-    }
-
-    /// Returns whether the node has `sequencer.acknowledge: quorum`.
-    pub(crate) fn acknowledges_by_quorum(&self) -> bool {
-        self.plan.tuning.acknowledges_by_quorum(self.index)
-    }
-
-    pub(crate) fn owed(&self) -> Owed {
-        if self.acknowledges_by_quorum() { Owed::Quorum } else { Owed::Local }
+        i64::try_from(self.plan.queue_txs).unwrap_or(i64::MAX)
     }
 
     /// Counts the node's state as shown to clients.
@@ -437,9 +423,6 @@ impl Host {
         if self.plan.tuning.signs_ahead {
             crate::sign_ahead(wiring);
         }
-        if self.plan.tuning.acknowledges_by_quorum(self.index) {
-            wiring.settings.sequencer.acknowledge = Acknowledge::Quorum;
-        }
         if let Some(store) = &self.plan.vote_store {
             wiring.third_vote = store.access(self.index, self.machine.borrow().disk.clone());
         }
@@ -466,7 +449,9 @@ impl Host {
             self.delays.attach(wiring);
         }
         if self.plan.observed {
-            let append_bytes = self.plan.tuning.append_bytes.and_then(|bytes| usize::try_from(bytes).ok());
+            // The clients of other apps make larger entries of the shared queue than the reduced limit allows.
+            let append_bytes = self.plan.tuning.append_bytes.filter(|_| self.plan.app.is_key_value());
+            let append_bytes = append_bytes.and_then(|bytes| usize::try_from(bytes).ok());
             observers.intercept(wiring, append_bytes);
         }
     }

@@ -280,11 +280,10 @@ fn sponsored(tx: &TxEip1559, account: usize, sponsor: usize) -> Tx {
 pub(super) fn send(cluster: &mut Cluster, node: usize, boot: Boot, txs: Vec<Tx>, since: Option<Height>) {
     let (oracle, power) = (cluster.machine(node).oracle, cluster.host(node).power());
     txs.iter().for_each(|tx| oracle.attempt(tx));
-    let owed = cluster.host(node).owed();
     let net = cluster.net().clone();
     let duplicates = net.duplicates();
     drop(cluster.begin(node, move |member| async move {
-        let voucher = Voucher::new(node, owed, member.reader());
+        let voucher = Voucher::new(node, member.reader());
         let acks: Vec<Option<Ack>> = if since.is_some() {
             let posted = member.ports().sequencer.post_txs.send(PostTxs { txs: txs.clone(), since }).await;
             let Ok(Ok(posted)) = posted else { return };

@@ -118,12 +118,11 @@ pub(super) struct Fates {
     /// The transaction that has used each nonce, up to block `scanned`. All engines may lose a committed block for a while.
     mined: BTreeMap<(Address, u64), B256>,
     scanned: u64,
-    is_shared: bool,
     pub(super) coverage: Coverage,
 }
 
 impl Fates {
-    pub(super) fn new(config: Config, is_shared: bool) -> Self {
+    pub(super) fn new(config: Config) -> Self {
         Self {
             config,
             members: BTreeMap::new(),
@@ -135,7 +134,6 @@ impl Fates {
             justified: BTreeSet::new(),
             mined: BTreeMap::new(),
             scanned: 0,
-            is_shared,
             coverage: Coverage::default(),
         }
     }
@@ -276,7 +274,7 @@ impl Fates {
             let by = &self.txs[by];
             self.stored.entry((by.sender, by.nonce)).or_default().insert(by.hash);
         }
-        let is_repeated = !self.justified.insert((hash, fate.to_string())) && self.is_shared;
+        let is_repeated = !self.justified.insert((hash, fate.to_string()));
         let objection = || self.refutes(node, tx, fate, now).or_else(|| self.protects(node, tx, fate));
         let objection = if is_repeated || is_oversized(tx, fate) { None } else { objection() };
         assert!(
@@ -294,7 +292,8 @@ impl Fates {
             Fate::Replaced(_) => Situation::TxReplaced,
             Fate::Expired => Situation::TxExpired,
             Fate::Evicted => Situation::TxEvicted,
-            Fate::DroppedUpstream(_) | Fate::Operator(_) => Situation::TxDroppedByLeader,
+            // No history has an operator's drops, or a follower with a local queue.
+            Fate::DroppedUpstream(_) | Fate::Operator(_) => return,
             Fate::NonceUsed | Fate::Invalid(_) | Fate::Skipped(_) => Situation::TxNonceUsed,
         });
     }

@@ -168,8 +168,7 @@ impl Pools {
             max_bytes: QUEUE_BYTES,
             max_waiting: usize::MAX,
         };
-        let fates =
-            SharedFates(Arc::new(Mutex::new(Fates::new(config, history.shape.tuning.quorum_nodes != 0))));
+        let fates = SharedFates(Arc::new(Mutex::new(Fates::new(config))));
         Self {
             abuse: Abuse::of(history),
             config,

@@ -115,14 +115,11 @@ pub enum Situation {
     TxEvicted,
     /// A pool dropped a transaction because another one had used its nonce.
     TxNonceUsed,
-    /// A member dropped a transaction because the leader's pool refused it.
-    TxDroppedByLeader,
 }
 
 impl Situation {
     /// The situations that only an app with a pool reaches.
-    pub const OF_POOLS: [Self; 5] =
-        [Self::TxReplaced, Self::TxExpired, Self::TxEvicted, Self::TxNonceUsed, Self::TxDroppedByLeader];
+    pub const OF_POOLS: [Self; 4] = [Self::TxReplaced, Self::TxExpired, Self::TxEvicted, Self::TxNonceUsed];
 
     /// All situations that the key-value app reaches.
     pub const ALL: [Self; 48] = [
@@ -232,7 +229,6 @@ impl fmt::Display for Situation {
             Self::TxExpired => "transaction expired",
             Self::TxEvicted => "transaction evicted",
             Self::TxNonceUsed => "nonce used by another transaction",
-            Self::TxDroppedByLeader => "transaction refused by the leader's pool",
         })
     }
 }

@@ -5,6 +5,7 @@
 use baton_messages::mutation::Mutation as M;
 use futures::executor::block_on;
 
+use super::queue;
 use crate::cluster::DaState;
 use crate::history::da::{DaHistory, Plot};
 use crate::history::{Broken, History};
@@ -29,7 +30,7 @@ pub(super) enum Directed {
     DaNodes(fn(&DaHistory) -> bool),
     /// A theme whose random seeds find the bug, and one such seed.
     Themed(Theme, u64),
-    /// A test of the store alone, for a bug that histories do not show.
+    /// A test of the store or of one actor, for a bug that histories do not show.
     Store(fn() -> Option<Broken>),
 }
 
@@ -45,7 +46,6 @@ pub(super) fn of(mutation: M) -> Directed {
         | M::GuardWithoutSync
         | M::AckBeforeSync
         | M::VoteWithoutSync
-        | M::AcceptBeforeSync
         | M::SnapshotMisnamed
         | M::ReadBeforeCommitIsKnown => Common(include_str!("calm.json")),
         M::IgnoreVerdict
@@ -55,13 +55,11 @@ pub(super) fn of(mutation: M) -> Directed {
         | M::NoGuardFence
         | M::NoTermFence
         | M::NoGuard => Common(include_str!("stale-requests.json")),
-        M::CommitWithoutQuorum
-        | M::DrainEarly
-        | M::ForgetForwarded
-        | M::CutMatchingEntry
-        | M::LocalForcedPosition => Common(include_str!("isolated-leaders.json")),
+        M::CommitWithoutQuorum | M::CutMatchingEntry | M::LocalForcedPosition => {
+            Common(include_str!("isolated-leaders.json"))
+        }
         M::LeadBeforeOwnEntry => Common(include_str!("crashing-leaders.json")),
-        M::SpeakWhileDiskHangs | M::DeafToDenial => Common(include_str!("trial-of-a-hanging-disk.json")),
+        M::SpeakWhileDiskHangs => Common(include_str!("trial-of-a-hanging-disk.json")),
         M::HangingEngineIsWell | M::LeadWithoutGuard => {
             Common(include_str!("trial-of-a-hanging-engine.json"))
         }
@@ -74,7 +72,6 @@ pub(super) fn of(mutation: M) -> Directed {
         M::GuardAfterSignature => Common(include_str!("crash-at-the-guard.json")),
         M::OldKeyAfterRotation => Common(include_str!("rotation.json")),
         M::RetryWithSibling => Common(include_str!("proposal-in-doubt.json")),
-        M::StrangerForEver => Common(include_str!("denied-newcomer.json")),
         M::ActivateEarly => Common(include_str!("older-voter.json")),
         M::UnsignedHeaders => Common(include_str!("forging-peer.json")),
         M::CursorAhead => Common(include_str!("full-node-crashes.json")),
@@ -83,6 +80,11 @@ pub(super) fn of(mutation: M) -> Directed {
         M::WorkLooksHung | M::SkippedStands | M::PositionLater | M::ReceiptStays => {
             Common(include_str!("ethereum.json"))
         }
+        M::AcceptBeforeSync => Rare(include_str!("sole-voter.json")),
+        M::DrainEarly => Store(queue::drained_before_the_commit),
+        M::ForgetForwarded => Store(queue::forgotten_after_forwarding),
+        M::StrangerForEver => Store(queue::refusing_after_a_denial),
+        M::DeafToDenial => Store(queue::removal_unnoticed),
         M::AcceptBeforeQuorum => Rare(include_str!("accept-before-the-quorum.json")),
         M::ExecutedAtCommit => Rare(include_str!("executed-at-commit.json")),
         M::HandOffUnexecuted => Rare(include_str!("hand-off-before-execution.json")),

@@ -6,7 +6,6 @@ use baton_actors::availability::da_submitter::batching::Batching;
 use baton_actors::execution::syncer;
 use baton_actors::leadership::supervisor::peers::Times;
 use baton_actors::production::executor;
-use baton_messages::relay::Acknowledge;
 use baton_messages::types::{DaHeight, Hash, Height, Member};
 use baton_storage::Store;
 use baton_wiring::options::{Identity, Options};
@@ -19,7 +18,6 @@ use super::{Plan, QUEUE_BYTES, QUEUE_TXS, REPLAY_WINDOW};
 #[must_use]
 pub fn recommended() -> Options {
     Options {
-        acknowledge: Acknowledge::Quorum,
         has_consistent_reads: true,
         trusted_tip: String::new(),
         times: Times::default(),
@@ -54,10 +52,9 @@ pub fn recommended() -> Options {
     }
 }
 
-/// Returns the options of a home that lacks those choices. Many tests rely on
-/// them, for example on a first transaction being accepted at once.
+/// Returns the options of a home that lacks those choices. Many tests rely on them.
 pub(super) fn unset() -> Options {
-    Options { acknowledge: Acknowledge::Local, has_consistent_reads: false, ..recommended() }
+    Options { has_consistent_reads: false, ..recommended() }
 }
 
 pub(super) fn options(plan: &Plan) -> Options {

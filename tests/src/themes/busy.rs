@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::evm::EvmChain;
 use crate::history::faults::Faults;
 use crate::history::swarm::SHORT_WINDOWS;
-use crate::history::{Deed, History, Left, SeededRng, Tuning, What, Who};
+use crate::history::{Deed, History, Left, SeededRng, What, Who};
 
 const FIRST_DEED_MS: u64 = 2_000;
 const SPAN_MS: u64 = 8_000;
@@ -33,7 +33,6 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
     shape.clients = 4;
     shape.client_ms = 40;
     shape.read_ms = 20;
-    shape.tuning.quorum_nodes = Tuning::ALL_NODES;
     // A follower then catches up by appends, and not by a snapshot.
     shape.snapshot_after = 1_000;
     shape.keep_entries = 1_000;

@@ -88,7 +88,6 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
     let shape = service::Shape {
         voters: rng.pick(&[3, 3, 3, 5]),
         is_ethereum: rng.percent(40),
-        checks_acknowledgements: is_kept("sequencer.acknowledge"),
         checks_reads: is_kept("rpc.reads"),
     };
     let mut service = Service::start(seed, shape, &File::with(&changed));

@@ -3,13 +3,10 @@
 use std::time::Duration;
 
 use crate::evm::{self, EvmChain};
-use crate::history::Tuning;
 use crate::history::faults::Faults;
 
 pub(super) fn play(seed: u64, faults: &mut Faults) {
     let mut history = evm::history(seed);
-    history.shape.tuning.quorum_nodes = Tuning::ALL_NODES;
-    history.shape.tuning.append_bytes = None;
     history
         .deeds
         .retain(|deed| faults.inject(Duration::from_millis(deed.at_ms), "deed", format!("{:?}", deed.what)));

@@ -8,7 +8,7 @@ use baton_evm_engine::dev::Key;
 use baton_messages::sequencer::{PostTxs, Receipt};
 use baton_messages::types::{Height, Tx};
 use sim::evm::EvmChain;
-use sim::history::{History, Tuning};
+use sim::history::History;
 use sim::{ChainApp, Cluster, ClusterPlan, SimApp, cluster_run};
 
 const MS: Duration = Duration::from_millis(1);
@@ -18,7 +18,6 @@ fn idle(seed: u64) -> (Cluster, usize) {
     let plan = ClusterPlan {
         app: ChainApp::new(EvmChain),
         pools: EvmChain.pools(&History::calm(seed)),
-        tuning: Tuning { quorum_nodes: 0b111, ..Tuning::default() },
         adjust: Some(Rc::new(|_, wiring| wiring.settings.executor.lazy = true)),
         fsync: MS * 2,
         ..ClusterPlan::default()

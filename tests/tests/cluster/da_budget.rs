@@ -10,7 +10,7 @@ use baton_messages::types::{DaHeight, Hash, Height};
 use baton_ports::da::{DaLayer, Proof};
 use baton_wiring::wiring::Wiring;
 use sim::evm::EvmChain;
-use sim::history::{History, Tuning};
+use sim::history::History;
 use sim::{ChainApp, Cluster, ClusterPlan, SimApp, cluster_run};
 
 use super::lowered_limits::call;
@@ -113,11 +113,9 @@ impl Chain {
             settings.da_submitter.da_block_time = TICK;
             settings.da_submitter.submit_within = TICK * 244;
         };
-        let mut history = History::calm(0);
-        history.shape.tuning.quorum_nodes = 0b111;
+        let history = History::calm(0);
         let plan = ClusterPlan {
             block_time: TICK,
-            tuning: Tuning { quorum_nodes: 0b111, ..Tuning::default() },
             adjust: Some(Rc::new(adjust)),
             app: ChainApp::new(EvmChain),
             pools: EvmChain.pools(&history),

@@ -40,11 +40,9 @@ fn a_corrupt_queue_is_reported_and_stops_the_node() {
         let mut cluster = running_cluster(seed);
         let leader = cluster.wait_for_leader();
         let victim = (leader + 1) % 3;
-        cluster.partition(&[victim]);
-        cluster.submit(victim, "a=1");
-        cluster.pass(Duration::from_secs(1));
         cluster.kill(victim);
-        cluster.heal();
+        cluster.queue_locally(victim, Tx("a=1".into()));
+        cluster.pass(Duration::from_secs(1));
         cluster.machine(victim).disk.damage_record(Family::Queue, 0_u64.to_be_bytes().to_vec());
         cluster.expect_damage(victim, true);
         cluster.restart(victim);

@@ -14,7 +14,6 @@ use baton_messages::types::{Hash, Height, Tx};
 use baton_wiring::wiring::Wiring;
 use futures::future::join_all;
 use sim::evm::{EvmChain, WalletPools};
-use sim::history::Tuning;
 use sim::{ChainApp, Cluster, ClusterPlan, Weather, address, cluster_run, name};
 use tokio::time::{Instant, sleep};
 
@@ -59,7 +58,6 @@ impl Site {
         let plan = ClusterPlan {
             app: ChainApp::new(EvmChain),
             pools: Some(pools.clone()),
-            tuning: Tuning { quorum_nodes: Tuning::ALL_NODES, ..Tuning::default() },
             adjust: Some(Rc::new(adjust)),
             block_time: ms(250),
             fsync: ms(2),

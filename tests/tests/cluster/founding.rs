@@ -8,7 +8,6 @@ use baton_messages::reads::Stage;
 use baton_messages::types::{Height, Tx};
 use bytes::Bytes;
 use futures::executor::block_on;
-use sim::history::Tuning;
 use sim::{Ack, Cluster, ClusterPlan, Readers, Weather, cluster_run};
 
 /// Starts three members, and returns the leader as soon as all have the first entry and it has applied that.
@@ -16,7 +15,6 @@ fn just_founded(seed: u64) -> (Cluster, usize) {
     let plan = ClusterPlan {
         weather: Weather { min_ms: 5, max_ms: 5, ..Weather::default() },
         readers: Some(Readers::every(Duration::ZERO)),
-        tuning: Tuning { quorum_nodes: Tuning::ALL_NODES, ..Tuning::default() },
         observed: true,
         ..ClusterPlan::default()
     };

@@ -11,7 +11,7 @@ use baton_messages::sequencer::{AwaitError, AwaitTx, Level, PostTxs, Receipt};
 use baton_messages::types::Tx;
 use baton_wiring::wiring::Wiring;
 use sim::evm::EvmChain;
-use sim::history::{History, Tuning};
+use sim::history::History;
 use sim::{ChainApp, Cluster, ClusterPlan, SimApp, cluster_run};
 
 const BLOCK_TIME: Duration = Duration::from_secs(1);
@@ -53,7 +53,7 @@ struct Rollout {
 }
 
 impl Rollout {
-    fn start(seed: u64, app: App, lowered: Lowered, members: usize, is_shared: bool) -> Self {
+    fn start(seed: u64, app: App, lowered: Lowered, members: usize) -> Self {
         let is_complete = Rc::new(Cell::new(false));
         let shared = is_complete.clone();
         let adjust = move |node: usize, wiring: &mut Wiring| {
@@ -64,12 +64,8 @@ impl Rollout {
                 }
             }
         };
-        let mut plan = ClusterPlan {
-            block_time: BLOCK_TIME,
-            tuning: Tuning { quorum_nodes: if is_shared { 0b111 } else { 0 }, ..Tuning::default() },
-            adjust: Some(Rc::new(adjust)),
-            ..ClusterPlan::default()
-        };
+        let mut plan =
+            ClusterPlan { block_time: BLOCK_TIME, adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() };
         if app != App::KeyValue {
             plan.app = ChainApp::new(EvmChain);
             // The seed of a history selects the order of its pools.
@@ -81,24 +77,32 @@ impl Rollout {
         Self { cluster, app, is_complete }
     }
 
-    fn post(&mut self, node: usize, sender: u64, bytes: usize) -> Tx {
-        let tx = match self.app {
+    fn tx(&self, sender: u64, bytes: usize) -> Tx {
+        match self.app {
             App::KeyValue => Tx(format!("key{sender}=1{}", "0".repeat(bytes)).into()),
             App::ByTip | App::ByArrival => call(sender, 0, bytes),
-        };
-        self.cluster.machine(node).oracle.attempt(&tx);
+        }
+    }
+
+    fn post(&mut self, node: usize, tx: &Tx) {
+        self.cluster.machine(node).oracle.attempt(tx);
         let post = PostTxs { txs: vec![tx.clone()], since: None };
         let reply = self.cluster.ask(node, async |node| node.ports().sequencer.post_txs.send(post).await);
         let posted = reply.expect("it runs").expect("it replies").expect("it accepts");
         assert!(!matches!(posted.receipts[0], Receipt::Dropped(..)), "{posted:?}");
-        tx
     }
 
     /// Lets n0 accept a large transaction between two blocks, and restarts it with the lower limit.
-    fn complete(&mut self) -> Tx {
+    fn complete(&mut self, is_shared: bool) -> Tx {
         self.cluster.reach_everywhere(super::highest_tip(&self.cluster).0 + 2);
-        let large = self.post(0, 0, 2 * LOW_BYTES);
-        self.cluster.kill(0);
+        let large = self.tx(0, 2 * LOW_BYTES);
+        if is_shared || self.cluster.len() == 1 {
+            self.post(0, &large);
+            self.cluster.kill(0);
+        } else {
+            self.cluster.kill(0);
+            self.cluster.queue_locally(0, large.clone());
+        }
         self.is_complete.set(true);
         sim::evm::pass(&mut self.cluster, BLOCK_TIME * 3);
         self.cluster.restart(0);
@@ -118,9 +122,10 @@ impl Rollout {
 fn check(lowered: Lowered, members: usize, is_shared: bool, reason: Option<&'static str>) {
     for app in [App::KeyValue, App::ByTip, App::ByArrival] {
         cluster_run(1, move |seed| {
-            let mut rollout = Rollout::start(seed, app, lowered, members, is_shared);
-            let large = rollout.complete();
-            let small = rollout.post(0, 1, 0);
+            let mut rollout = Rollout::start(seed, app, lowered, members);
+            let large = rollout.complete(is_shared);
+            let small = rollout.tx(1, 0);
+            rollout.post(0, &small);
             assert_eq!(rollout.outcome(0, &small), Ok(()), "P11: {app:?}");
             match (rollout.outcome(usize::from(is_shared), &large), reason) {
                 (Ok(()), None) => {}

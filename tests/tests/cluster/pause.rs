@@ -106,6 +106,8 @@ fn blocks_committed_before_a_pause_reach_a_slow_da_during_it() {
         let height = cluster.reader(leader).tip().height.0;
         cluster.reach(height + 30);
         cluster.submit(leader, "last=1");
+        cluster
+            .until("its block", |cluster| super::transactions::times(&cluster.reader(leader), "last=1") == 1);
         cluster.empty_queues();
         pause(&mut cluster, leader).expect("it leads");
         cluster.pass(Duration::from_millis(500));

@@ -6,7 +6,6 @@ use baton_messages::cluster::{ChangeError, MemberChange};
 use baton_messages::reads::Stage;
 use baton_messages::types::{Member, RECORD_NAME};
 use baton_storage::memory::Keep;
-use sim::history::Tuning;
 use sim::{Cluster, ClusterPlan, FakeVoteStore, RECORD_ADDRESS, Readers, RecordFault, cluster_run, name};
 
 use super::highest_tip;
@@ -47,9 +46,8 @@ fn wait_for_spare(cluster: &mut Cluster) -> usize {
 fn with_record(seed: u64, check: impl FnOnce(&mut Cluster, &FakeVoteStore, usize) + Send + 'static) {
     cluster_run(seed, move |seed| {
         let store = FakeVoteStore::default();
-        let tuning = Tuning { quorum_nodes: Tuning::ALL_NODES, ..Tuning::default() };
         let readers = Some(Readers::every(Duration::from_millis(200)));
-        let mut cluster = Cluster::start_with(2, seed, ClusterPlan { tuning, readers, ..plan(&store) });
+        let mut cluster = Cluster::start_with(2, seed, ClusterPlan { readers, ..plan(&store) });
         let leader = wait_for_spare(&mut cluster);
         check(&mut cluster, &store, leader);
         store.heal();

@@ -1,5 +1,6 @@
 //! Tests the removal of members that hold accepted transactions (P3).
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,14 +12,34 @@ use baton_messages::status::NodeStatus;
 use baton_messages::types::Tx;
 use baton_storage::StoreError;
 use baton_storage::memory::{Effect, EffectOutcome, Keep};
+use baton_wiring::wiring::Wiring;
 use bytes::Bytes;
-use sim::{Cluster, ClusterPlan, HEARTBEAT, address, cluster_run, name};
+use sim::{Cluster, ClusterPlan, HEARTBEAT, address, cluster_run, name, tx};
 
-use super::{highest_tip, running_cluster};
+use super::highest_tip;
 
 /// Returns a plan with a log long enough for a re-added member to catch up without a snapshot.
 fn long_log() -> ClusterPlan {
     ClusterPlan { keep_entries: 100_000, ..ClusterPlan::default() }
+}
+
+/// Like `long_log`, with queues that two transactions fill.
+fn small_queues() -> ClusterPlan {
+    let adjust = |_, wiring: &mut Wiring| wiring.settings.sequencer.max_txs = 2;
+    ClusterPlan { adjust: Some(Rc::new(adjust)), ..long_log() }
+}
+
+/// Restarts a member with transactions in its local queue. They stay there, because the paused leader's queue is full.
+fn hold_locally(cluster: &mut Cluster, leader: usize, member: usize, texts: &[&str]) {
+    for text in ["full=1", "full=2"] {
+        post(cluster, leader, text).expect("accepted");
+    }
+    cluster.kill(member);
+    for text in texts {
+        cluster.queue_locally(member, tx(text));
+    }
+    cluster.restart(member);
+    cluster.pass(Duration::from_secs(1));
 }
 
 /// Submits a transaction to a node, and returns the node's reply.
@@ -106,31 +127,17 @@ fn a_removed_member_rejects_transactions_until_it_is_readded() {
     });
 }
 
-/// A partitioned member is still a member, so it keeps accepting transactions.
-#[test]
-fn a_member_without_a_leader_accepts_txs_and_they_commit_later() {
-    cluster_run(72, |seed| {
-        let mut cluster = running_cluster(seed);
-        let away = (cluster.wait_for_leader() + 1) % 3;
-        cluster.partition(&[away]);
-        cluster.pass(Duration::from_secs(3));
-        post(&mut cluster, away, "away=1").expect("it is a member");
-        cluster.come_to_rest();
-    });
-}
-
 /// A removed member's queued transactions are never committed. So the leader must refuse to remove a member
 /// whose queue is not empty.
 #[test]
 fn removing_a_live_member_fails_while_it_holds_accepted_txs() {
     cluster_run(73, |seed| {
-        let mut cluster = Cluster::start_with(4, seed, long_log());
+        let mut cluster = Cluster::start_with(4, seed, small_queues());
         let fresh = cluster.join();
         cluster.reach_everywhere(10);
         let leader = pause(&mut cluster);
         let out = (leader + 1) % 4;
-        post(&mut cluster, out, "a=1").expect("accepted");
-        post(&mut cluster, out, "b=1").expect("accepted");
+        hold_locally(&mut cluster, leader, out, &["a=1", "b=1"]);
         let remove = MemberChange::Remove(name(out));
         let replace = MemberChange::Replace { old: name(out), new: name(fresh) };
         for change in [&remove, &replace] {
@@ -159,7 +166,10 @@ fn fail_disk(cluster: &mut Cluster, index: usize) {
         Effect::BeforeWrite => EffectOutcome::Fail(StoreError::Io("scripted".to_owned())),
         _ => EffectOutcome::Continue,
     })));
-    post(cluster, index, "fails=1").expect_err("it cannot be stored");
+    let written = cluster.ask(index, |node| async move {
+        node.store().queue().append(vec![tx("fails=1")], node.tip().height).await
+    });
+    assert!(matches!(written, Some(Err(_))), "{written:?}");
 }
 
 /// A member sends no status while it reopens its store. It is still alive and still holds its queue, so the
@@ -167,11 +177,11 @@ fn fail_disk(cluster: &mut Cluster, index: usize) {
 #[test]
 fn removal_does_not_treat_a_member_with_a_failed_disk_as_dead() {
     cluster_run(75, |seed| {
-        let mut cluster = Cluster::start_with(4, seed, long_log());
+        let mut cluster = Cluster::start_with(4, seed, small_queues());
         cluster.reach_everywhere(5);
         let leader = pause(&mut cluster);
         let out = (leader + 1) % 4;
-        post(&mut cluster, out, "a=1").expect("accepted");
+        hold_locally(&mut cluster, leader, out, &["a=1"]);
         fail_disk(&mut cluster, out);
         cluster.pass(Duration::from_secs(2));
         let refused = cluster.change(leader, MemberChange::Remove(name(out)), false);
@@ -206,11 +216,11 @@ fn a_removed_member_stays_removed_while_others_reopen_stores() {
 fn a_member_holding_txs_is_removed_if_forced_or_dead() {
     for by_force in [true, false] {
         cluster_run(74, move |seed| {
-            let mut cluster = Cluster::start_with(4, seed, long_log());
+            let mut cluster = Cluster::start_with(4, seed, small_queues());
             cluster.reach_everywhere(5);
             let leader = pause(&mut cluster);
             let out = (leader + 1) % 4;
-            post(&mut cluster, out, "a=1").expect("accepted");
+            hold_locally(&mut cluster, leader, out, &["a=1"]);
             if !by_force {
                 cluster.kill(out);
                 cluster.pass(Duration::from_secs(2));

@@ -54,11 +54,9 @@ fn an_empty_disk_and_then_the_right_one_get_the_vote() {
     cluster_run(2, |seed| {
         let mut cluster = repairing(seed, 1);
         let right = cluster.machine(2);
-        cluster.partition(&[2]);
-        cluster.submit(2, "only=here");
-        cluster.pass(SECOND / 4);
         cluster.kill(2);
-        cluster.heal();
+        cluster.queue_locally(2, sim::tx("only=here"));
+        cluster.pass(SECOND / 4);
         cluster.wipe(2);
         cluster.restart(2);
         cluster.until("the empty disk to vote", |it| it.votes(2) && members(it) == 4);

@@ -10,7 +10,7 @@ use baton_messages::raft::Record;
 use baton_messages::sequencer::{PostTxs, Receipt};
 use baton_messages::types::{Grant, Height, Tx};
 use sim::evm::EvmChain;
-use sim::history::{History, Tuning};
+use sim::history::History;
 use sim::{ChainApp, Cluster, ClusterPlan, SimApp, cluster_run};
 
 const MS: Duration = Duration::from_millis(1);
@@ -20,7 +20,6 @@ fn paused(seed: u64) -> (Cluster, usize) {
     let mut plan = ClusterPlan {
         app: ChainApp::new(EvmChain),
         pools: EvmChain.pools(&History::calm(seed)),
-        tuning: Tuning { quorum_nodes: 0b111, ..Tuning::default() },
         ..ClusterPlan::default()
     };
     plan.weather.max_ms = 1;

@@ -6,14 +6,9 @@ use baton_messages::cluster::{MemberChange, Pause, Resume};
 use baton_messages::sequencer::{DropTxs, GetQueueView, QueueView, Receipt, SubmitError, SubmitTxs};
 use baton_messages::types::{Hash, Tx};
 use bytes::Bytes;
-use sim::history::Tuning;
 use sim::{Cluster, ClusterPlan, cluster_run, name};
 
 use super::transactions::times;
-
-fn plan(quorum_nodes: u32) -> ClusterPlan {
-    ClusterPlan { tuning: Tuning { quorum_nodes, ..Tuning::default() }, ..ClusterPlan::default() }
-}
 
 fn activate(cluster: &mut Cluster) {
     cluster.reach_everywhere(3);
@@ -84,7 +79,7 @@ fn until_mined_once(cluster: &mut Cluster, texts: &[&str]) {
 #[test]
 fn an_acknowledgement_survives_the_leaders_machine() {
     cluster_run(1, |seed| {
-        let (mut cluster, leader, follower) = paused(seed, plan(Tuning::ALL_NODES));
+        let (mut cluster, leader, follower) = paused(seed, ClusterPlan::default());
         post(&mut cluster, follower, "first=1").unwrap();
         assert_eq!(view(&mut cluster, follower).txs, 1, "a member knows what it has acknowledged");
         post(&mut cluster, leader, "second=1").unwrap();
@@ -96,27 +91,9 @@ fn an_acknowledgement_survives_the_leaders_machine() {
 }
 
 #[test]
-fn a_leader_with_local_acknowledgements_serves_a_quorum() {
-    cluster_run(2, |seed| {
-        let mut cluster = Cluster::start_with(3, seed, plan(0b010));
-        activate(&mut cluster);
-        cluster.elect(0);
-        let pause = Pause { reason: "scripted".to_owned() };
-        cluster.ask(0, |node| async move { node.ports().pause.send(pause).await }).unwrap().unwrap().unwrap();
-        cluster.pass(Duration::from_millis(300));
-        post(&mut cluster, 0, "both=1").unwrap();
-        assert_eq!(shared(&cluster, 0), 0);
-        post(&mut cluster, 1, "both=1").unwrap();
-        assert_eq!(shared(&cluster, 1), 1, "the leader's local copy does not count");
-        resume(&mut cluster);
-        cluster.come_to_rest();
-    });
-}
-
-#[test]
 fn members_without_a_quorum_refuse_and_name_the_cause() {
     cluster_run(3, |seed| {
-        let (mut cluster, leader, follower) = paused(seed, plan(Tuning::ALL_NODES));
+        let (mut cluster, leader, follower) = paused(seed, ClusterPlan::default());
         cluster.partition(&[leader]);
         cluster.partition(&[follower]);
         for index in [leader, follower] {
@@ -132,7 +109,7 @@ fn members_without_a_quorum_refuse_and_name_the_cause() {
 #[test]
 fn a_post_waits_for_the_next_leader() {
     cluster_run(4, |seed| {
-        let (mut cluster, leader, follower) = paused(seed, plan(Tuning::ALL_NODES));
+        let (mut cluster, leader, follower) = paused(seed, ClusterPlan::default());
         cluster.freeze(leader, true);
         assert_eq!(
             post(&mut cluster, follower, "patient=1"),
@@ -148,7 +125,7 @@ fn a_post_waits_for_the_next_leader() {
 #[test]
 fn a_member_is_removed_without_draining_it() {
     cluster_run(5, |seed| {
-        let (mut cluster, leader, follower) = paused_of(4, seed, plan(Tuning::ALL_NODES));
+        let (mut cluster, leader, follower) = paused_of(4, seed, ClusterPlan::default());
         post(&mut cluster, follower, "stays=1").unwrap();
         cluster.change(leader, MemberChange::Remove(name(follower)), false).unwrap();
         cluster.kill(follower);
@@ -160,7 +137,7 @@ fn a_member_is_removed_without_draining_it() {
 #[test]
 fn only_the_leaders_drop_removes_a_transaction() {
     cluster_run(6, |seed| {
-        let (mut cluster, leader, follower) = paused(seed, plan(Tuning::ALL_NODES));
+        let (mut cluster, leader, follower) = paused(seed, ClusterPlan::default());
         post(&mut cluster, follower, "unwanted=1").unwrap();
         let drop_at = |cluster: &mut Cluster, index| {
             let drop = DropTxs { hashes: vec![Hash::of(b"unwanted=1")], reason: "scripted".to_owned() };
@@ -187,7 +164,7 @@ fn a_snapshot_carries_a_queue_of_several_parts() {
             adjust: Some(std::rc::Rc::new(adjust)),
             snapshot_after: 10,
             keep_entries: 1,
-            ..plan(Tuning::ALL_NODES)
+            ..ClusterPlan::default()
         };
         let (mut cluster, leader, follower) = paused(seed, plan);
         cluster.kill(follower);

@@ -6,7 +6,7 @@ use baton_messages::cluster::{ForwardError, ForwardTxs};
 use baton_messages::sequencer::Receipt;
 use baton_messages::types::{Hash, Height, MemberId, Tx};
 use baton_storage::Reader;
-use sim::{Cluster, ClusterPlan, cluster_run};
+use sim::{Cluster, ClusterPlan, cluster_run, tx};
 
 use super::highest_tip;
 
@@ -52,7 +52,7 @@ fn what_a_member_has_accepted_outlives_leader_after_leader() {
                 cluster.submit(other, &format!("follower{round}-{number}=1"));
                 cluster.submit(leader, &format!("leader{round}-{number}=1"));
             }
-            // At the kill, transactions may be accepted, forwarded or committed.
+            // At the kill, transactions may be relayed, accepted or committed.
             cluster.pass(Duration::from_millis(5 * round));
             cluster.kill(leader);
             let height = highest_tip(&cluster);
@@ -100,11 +100,9 @@ fn a_tx_stored_on_one_member_only_is_committed_after_a_restart() {
         let mut cluster = Cluster::start(3, seed);
         cluster.reach_everywhere(3);
         let away = follower(&mut cluster);
-        cluster.partition(&[away]);
-        cluster.submit(away, "alone=1");
-        cluster.pass(Duration::from_secs(2));
         cluster.kill(away);
-        cluster.heal();
+        cluster.queue_locally(away, tx("alone=1"));
+        cluster.pass(Duration::from_secs(2));
         cluster.restart(away);
         cluster.until("the transaction on every node", |cluster| {
             (0..3).all(|index| times(&cluster.reader(index), "alone=1") == 1)
@@ -113,7 +111,7 @@ fn a_tx_stored_on_one_member_only_is_committed_after_a_restart() {
     });
 }
 
-/// A partitioned member accepts a transaction. A client also submits the same transaction to the leader,
+/// A partitioned member has a local transaction. A client also submits the same transaction to the leader,
 /// which commits it. The member returns only after the transaction's block has left the replay window. By
 /// then the member needs a Raft snapshot to catch up. The transaction must not be committed a second time.
 #[test]
@@ -132,8 +130,10 @@ fn a_member_away_for_longer_than_the_window_runs_nothing_twice() {
         cluster.reach_everywhere(3);
         let away = follower(&mut cluster);
         cluster.partition(&[away]);
-        cluster.submit(away, "twice=1");
-        cluster.submit(away, "once=1");
+        cluster.kill(away);
+        cluster.queue_locally(away, tx("twice=1"));
+        cluster.queue_locally(away, tx("once=1"));
+        cluster.restart(away);
         cluster.pass(Duration::from_millis(500));
         let leader = cluster.wait_for_leader();
         cluster.submit(leader, "twice=1");

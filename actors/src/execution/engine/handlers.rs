@@ -212,8 +212,7 @@ impl Handler<Shutdown> for Engine {
     }
 }
 
-/// Adds transactions to the engine's pool, if the engine has one. In that case the RPC server sends clients'
-/// transactions to this handler, and the reaper later moves them to the sequencer.
+/// Adds transactions to the engine's pool, if the engine has one. The reaper later moves them to the sequencer.
 impl Handler<SubmitTxs> for Engine {
     type Result = ResponseFuture<Result<Vec<Receipt>, SubmitError>>;
 

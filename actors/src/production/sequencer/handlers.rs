@@ -372,7 +372,6 @@ impl Handler<GetQueueView> for Sequencer {
             max_bytes: self.config.max_bytes,
             waiting: self.waiters.len(),
             window: self.window.len(),
-            acknowledging: self.config.acknowledge,
         })
     }
 }

@@ -13,7 +13,7 @@ use actix::{ActorFutureExt, AsyncContext, Context, Handler, MailboxError, Recipi
 use baton_messages::command::{QueueEntry, SHARED_VERSION};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::ProposeError;
-use baton_messages::relay::{Acknowledge, HoldQueue, ProposeQueue};
+use baton_messages::relay::{HoldQueue, ProposeQueue};
 use baton_messages::sequencer::{QueueChanged, SubmitError, TxsProposed};
 use baton_messages::types::{Hash, Tx};
 use baton_ports::gathering::Gathering;
@@ -61,8 +61,7 @@ impl Sequencer {
     /// Notifies the pool whether it admits transactions itself. Until the shared queue is active they pass through
     /// the relay, which activates it.
     pub(super) fn review_admission(&mut self) {
-        let is_active = self.reader.command_version() >= SHARED_VERSION;
-        let admits = self.leads && (is_active || self.config.acknowledge == Acknowledge::Local);
+        let admits = self.leads && self.reader.command_version() >= SHARED_VERSION;
         if std::mem::replace(&mut self.pool_admits, admits) != admits {
             self.notify_pool(|| QueueChanged::Leads(admits));
         }
@@ -70,11 +69,10 @@ impl Sequencer {
 
     /// Returns whether new transactions go to the log instead of the local queue.
     ///
-    /// The only member's disk is a quorum by itself. A leader with local acknowledgements shares its queue once
-    /// another member needs that.
+    /// The only member's disk is a quorum by itself. If its cluster has just shrunk, new transactions still follow the
+    /// shared ones.
     pub(super) fn shares(&self) -> bool {
-        (self.config.acknowledge == Acknowledge::Quorum && self.reader.has_other_members())
-            || (self.leads && self.reader.is_queue_shared())
+        self.reader.has_other_members() || (self.leads && self.reader.is_queue_shared())
     }
 
     /// Proposes the next entry, if there is anything to write. No other write may be running.

@@ -49,7 +49,6 @@ pub(super) fn options(config: &Config, has_external_key: bool, app: Option<&Open
         max_waiting: config.queue.max_waiting,
         longest_wait: kv_http::Config::default().max_wait,
         replay_window: usize::try_from(config.replay_window).unwrap_or(usize::MAX),
-        acknowledge: baton_messages::relay::Acknowledge::Quorum,
         has_consistent_reads: config.settings.value(table::RPC_READS) == "consistent",
         namespace: config.da.namespace.clone(),
         data_namespace: config.da.data_namespace.clone(),

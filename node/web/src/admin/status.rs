@@ -1,6 +1,7 @@
 //! A member's view of the cluster, used by `baton cluster status`, `/raft/node` and `/status`.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use baton_messages::archive::ArchiveView;
 use baton_messages::cluster::{ClusterView, Condition, LeaderHint, MemberSettings, MemberView};
@@ -8,7 +9,6 @@ use baton_messages::history::HistoryView;
 use baton_messages::pause::Pause;
 use baton_messages::reads::ReadMode;
 use baton_messages::reason::{self, Effect, Ends, Kind, Reason, count_connected};
-use baton_messages::relay::Acknowledge;
 use baton_messages::status::NodeStatus;
 use baton_messages::types::{MemberId, Role};
 use baton_ports::health::MIN_SILENCE;
@@ -18,6 +18,25 @@ use crate::admin::history::Histories;
 use crate::admin::keys::{KeyStatus, Signing};
 use crate::pool::PoolStatus;
 use crate::spending::Spending;
+
+/// The durability of a member's acknowledgements.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Acknowledge {
+    /// The transaction is on the member's disk. Only a member of 0.6.0 reports this.
+    Local,
+    /// The transaction is on a majority of the voters' disks.
+    Quorum,
+}
+
+impl fmt::Display for Acknowledge {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Local => "local",
+            Self::Quorum => "quorum",
+        })
+    }
+}
 
 /// One member's view of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -228,7 +247,7 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
         joint: view.joint,
         command_version: view.command_version,
         reads: status.reads.as_ref().map(|reads| reads.mode),
-        acknowledge: status.queue.map(|queue| queue.acknowledging),
+        acknowledge: status.queue.map(|_| Acknowledge::Quorum),
         waits_for: view.waits_for.clone(),
         record_trouble: view.record_trouble.clone(),
         record_asked: view.record_asked,

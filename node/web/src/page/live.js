@@ -242,9 +242,6 @@ function own({ reasons, reads, queue, pool, signer, deadlines = [], disk }) {
     text: queue ? `${count(queue.txs)} of ${count(queue.max_txs)} transactions, ${bytes(queue.bytes)} of ${bytes(queue.max_bytes)}` : 'none',
     name: full ? 'odd' : '',
   });
-  const acks = queue?.acknowledge;
-  $('node-acks').parentElement.hidden = !acks;
-  put($('node-acks'), acks);
   $('node-reads').parentElement.hidden = !reads;
   put($('node-reads'), reads);
   $('node-pool').parentElement.hidden = !pool;

@@ -22,7 +22,7 @@ use tracing::debug;
 pub use self::reason::NO_QUORUM;
 use self::reason::{NotLeading, Unready};
 use crate::admin::status::{
-    MAX_CAUGHT_UP_LAG, leader, lost_quorum, silent_after_ms, status as cluster_status,
+    Acknowledge, MAX_CAUGHT_UP_LAG, leader, lost_quorum, silent_after_ms, status as cluster_status,
 };
 
 /// Timeout for the reply of the status board, the actor that collects the node's status.
@@ -350,7 +350,7 @@ pub(crate) fn status(chain_id: &str, node: &str, status: &NodeStatus, reasons: &
             "max_bytes": queue.max_bytes,
             "waiting": queue.waiting,
             "window": queue.window,
-            "acknowledge": queue.acknowledging,
+            "acknowledge": Acknowledge::Quorum,
         })),
         "signer": status.signer.as_ref().map(|signer| json!({
             "address": hex::encode(&signer.signer.address),

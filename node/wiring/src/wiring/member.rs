@@ -35,7 +35,7 @@ use baton_messages::archive::GetArchiveView;
 use baton_messages::control::ControlPorts;
 use baton_messages::da::{HasMempool, SubmitUntil, TryPosting};
 use baton_messages::key_proof::ProveKey;
-use baton_messages::relay::{Acknowledge, HoldQueue};
+use baton_messages::relay::HoldQueue;
 use baton_messages::signer::GetSignerView;
 use baton_messages::types::{Hash, MemberId};
 use baton_ports::barrier::Reads;
@@ -270,11 +270,11 @@ impl Wiring {
         events: &mut SequencerEvents,
     ) -> (Option<PoolPorts>, Addr<Relay>) {
         let (ctx, queue) = (context::<Relay>(), &self.settings.sequencer);
-        let relay = (queue.acknowledge == Acknowledge::Quorum).then(|| ctx.address());
+        let relay = ctx.address();
         let pool = self
             .pool
             .take()
-            .map(|pool| pool.start_before(builder.threads, sequencer, events, relay.as_ref(), port(raft)));
+            .map(|pool| pool.start_before(builder.threads, sequencer, events, &relay, port(raft)));
         let links = relay::Links {
             send: port(raft),
             pool: pool.as_ref().map(|pool| pool.admit.clone()),
@@ -283,12 +283,11 @@ impl Wiring {
             check_queued: events.which_wait.clone(),
             count_local: events.count_accepted.clone(),
         };
-        if let Some(relay) = &relay {
-            (sequencer.post_txs, events.post_each) = (port(relay), port(relay));
-            // With a pool, only the leader's reaper sends `SubmitTxs`, and the pool judges each transaction on its own.
-            if pool.is_none() {
-                sequencer.submit_txs = port(relay);
-            }
+        sequencer.post_txs = port(&relay);
+        events.post_each = port(&relay);
+        // With a pool, only the leader's reaper sends `SubmitTxs`, and the pool judges each transaction on its own.
+        if pool.is_none() {
+            sequencer.submit_txs = port(&relay);
         }
         let config = relay::Config {
             within: queue.quorum_within,

@@ -25,14 +25,14 @@ pub struct PoolLinks {
     pub forwarded: Recipient<ForwardedTxs>,
     pub drop_txs: Recipient<DropTxs>,
     pub find: Recipient<FindTxs>,
-    /// The relay, if this node acknowledges transactions only once a quorum has them.
+    /// The relay, which has the leader admit transactions. A member always has one.
     pub relay: Option<Recipient<RelayPosts>>,
 }
 
 /// The source of the members' keys. A full node has none.
 type Survey = Option<Recipient<SurveyKeys>>;
 
-/// The relay's port for posts with known senders. `None` if `PoolLinks::relay` is.
+/// The relay's port for posts with known senders. A full node has none.
 type BySender = Option<Recipient<RelayBySender>>;
 
 type Start = dyn FnOnce(Threads, Option<PoolLinks>, Survey, BySender) -> PoolPorts + Send;
@@ -94,7 +94,7 @@ impl Pool {
         threads: Threads,
         sequencer: &mut SequencerPorts,
         events: &mut SequencerEvents,
-        relay: Option<&Addr<Relay>>,
+        relay: &Addr<Relay>,
         survey: Recipient<SurveyKeys>,
     ) -> PoolPorts {
         let links = PoolLinks {
@@ -102,9 +102,9 @@ impl Pool {
             forwarded: sequencer.forwarded.clone(),
             drop_txs: sequencer.drop_txs.clone(),
             find: sequencer.find.clone(),
-            relay: relay.map(|relay| relay.clone().recipient()),
+            relay: Some(relay.clone().recipient()),
         };
-        let by_sender = relay.map(|relay| relay.clone().recipient());
+        let by_sender = Some(relay.clone().recipient());
         let pool = (self.0)(threads, Some(links), Some(survey), by_sender);
         sequencer.submit_txs = pool.submit_txs.clone();
         sequencer.post_txs = pool.post_txs.clone();

@@ -13,7 +13,6 @@ use sim::process::{CALM_FLAGS, Load, Members, RecordStore, StoreKind, Wish};
 /// Starts two members with a record in `store`, and their clients. Returns once the record is a voter.
 async fn under_load(store: &RecordStore, mut wish: Wish) -> (Members, Load) {
     wish.flags.extend(store.flags());
-    wish.flags.extend(["--sequencer.acknowledge", "quorum"].map(str::to_owned));
     let mut members = Members::new(wish).await;
     members.start_all().await;
     until_either_may_fail(&members).await;

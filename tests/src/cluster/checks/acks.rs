@@ -46,8 +46,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::history::Tuning;
-    use crate::{Cluster, ClusterPlan, cluster_run};
+    use crate::{Cluster, cluster_run};
 
     /// Returns whether a member would find the transaction after a power loss, among the accepted ones or in a block.
     fn is_on_disk(cluster: &Cluster, index: usize, tx: &Tx) -> bool {
@@ -64,8 +63,7 @@ mod tests {
     #[test]
     fn a_crash_right_after_an_acknowledgement_keeps_p3() {
         cluster_run(1, |seed| {
-            let tuning = Tuning { quorum_nodes: Tuning::ALL_NODES, ..Tuning::default() };
-            let mut cluster = Cluster::start_with(3, seed, ClusterPlan { tuning, ..ClusterPlan::default() });
+            let mut cluster = Cluster::start(3, seed);
             cluster.reach_everywhere(3);
             cluster.until("the shared queue", |cluster| {
                 cluster.up().all(|index| cluster.reader(index).command_version() >= SHARED_VERSION)

@@ -4,7 +4,7 @@
 //! Each feature appears in a fraction of the histories, independently of the other features.
 
 use super::{CALM_MS, SPAN_MS, SeededRng, a_while, left};
-use crate::history::{Among, Deed, DiskFault, EngineFault, Port, Shape, Strike, Trigger, Tuning, What, Who};
+use crate::history::{Among, Deed, DiskFault, EngineFault, Port, Shape, Strike, Trigger, What, Who};
 
 /// Seeds that get none of these features. `tests/seeds.txt` and the table of planted bugs list these seeds,
 /// so their histories must not change.
@@ -19,11 +19,14 @@ pub(super) const PINNED: [u64; 67] = [
 /// only a few such blocks fit together.
 const SMALL_APPEND_BYTES: u64 = 16_000;
 
+/// The size of a burst's transactions under that limit. All bursts of a history fit into one request together.
+const SMALL_APPEND_TX_BYTES: u64 = 150;
+
 /// Adds one feature to a history.
 type Feature = fn(&mut Draw<'_>);
 
 /// Each feature, with the percentage of histories that have it.
-const FEATURES: [(u64, Feature); 14] = [
+const FEATURES: [(u64, Feature); 13] = [
     (45, triggered_faults),
     (30, late_replies),
     (30, bursts),
@@ -37,7 +40,6 @@ const FEATURES: [(u64, Feature); 14] = [
     (10, torn_guards),
     (10, stale_tail),
     (40, posted_and_forced),
-    (50, shared_queue),
 ];
 
 struct Draw<'a> {
@@ -99,14 +101,6 @@ pub(super) fn deeds(seed: u64, shape: &mut Shape) -> Vec<Deed> {
     deeds
 }
 
-/// Makes all nodes, or now and then some of them, acknowledge by quorum.
-fn shared_queue(draw: &mut Draw<'_>) {
-    let some = u32::try_from(draw.rng.between(1, 255)).expect("it is small");
-    draw.shape.tuning.quorum_nodes = if draw.rng.percent(75) { Tuning::ALL_NODES } else { some };
-    // The reduced limit is sized for blocks. An entry of the shared queue can have a megabyte, which real limits allow.
-    draw.shape.tuning.append_bytes = None;
-}
-
 /// Draws chains of faults: a first fault causes events, and each event triggers the next fault.
 fn triggered_faults(draw: &mut Draw<'_>) {
     use Trigger::{
@@ -156,13 +150,17 @@ fn late_replies(draw: &mut Draw<'_>) {
 /// Draws bursts of transactions. A burst can exceed the capacity of a block, of a Raft append request or of
 /// the engine.
 fn bursts(draw: &mut Draw<'_>) {
-    if draw.rng.percent(60) {
+    // A sole voter moves its whole queue into one entry when a member joins.
+    let has_small_appends = draw.rng.percent(30) && draw.shape.voters > 1;
+    if has_small_appends {
         draw.shape.tuning.append_bytes = Some(SMALL_APPEND_BYTES);
     }
     for _ in 0..draw.rng.between(1, 3) {
         let (at_ms, node) = (draw.time(2_000), draw.member());
         let (txs, bytes) = (draw.rng.log_uniform(4, 24), draw.rng.pick(&[20, 900, 2_500]));
-        draw.add(at_ms, What::Burst { node, txs, bytes });
+        // A burst is one entry of the shared queue, which must fit into a request.
+        let posted_bytes = if has_small_appends { bytes.min(SMALL_APPEND_TX_BYTES) } else { bytes };
+        draw.add(at_ms, What::Burst { node, txs, bytes: posted_bytes });
         draw.add(at_ms, What::Rejected { node });
         if draw.shape.forced_ms > 0 {
             draw.add(at_ms, What::ForcedBurst { txs: txs.min(12), bytes: bytes.min(900) });

@@ -11,7 +11,6 @@ use baton_wiring::wiring::Wiring;
 use super::settings::File;
 use crate::evm::EvmChain;
 use crate::evm::plain::{PlainPools, first_call};
-use crate::history::Tuning;
 use crate::{ChainApp, ClusterPlan, DaCluster, P2pNet, Sender, Sources};
 
 /// The bound on each wait. It covers a timeout of DA, a hand-over, and the largest burst on the thinnest link.
@@ -28,8 +27,6 @@ const OLD_DA_BLOCKS: u64 = 30_000;
 pub(super) struct Shape {
     pub(super) voters: usize,
     pub(super) is_ethereum: bool,
-    /// Whether all members acknowledge by quorum throughout the history.
-    pub(super) checks_acknowledgements: bool,
     /// Whether all members have consistent reads throughout the history.
     pub(super) checks_reads: bool,
 }
@@ -60,9 +57,6 @@ impl Service {
             p2p: Some(peers.clone()),
             ..ClusterPlan::recommended()
         };
-        if !shape.checks_acknowledgements {
-            plan.tuning = Tuning::default();
-        }
         if !shape.checks_reads {
             plan.readers = None;
         }

@@ -7,7 +7,6 @@ use std::time::Duration;
 use baton_actors::availability::da_submitter::batching::{Batching, Strategy};
 use baton_actors::leadership::supervisor::peers::Times;
 use baton_evm_engine::pool::{self, Order};
-use baton_messages::relay::Acknowledge;
 use baton_messages::settings::ClusterSettings;
 use baton_messages::types::Hash;
 use baton_wiring::options::{Identity, Options};
@@ -54,7 +53,6 @@ pub const VARIED: &[Change] = &[
     ("queue.max_txs", |file| file.options.queue_txs = 8),
     ("queue.max_bytes", |file| file.options.queue_bytes = 80_000),
     ("queue.max_waiting", |file| file.options.max_waiting = 4),
-    ("sequencer.acknowledge", |file| file.options.acknowledge = Acknowledge::Local),
     ("sequencer.replay_window", |file| file.options.replay_window = 30),
     ("block.max_bytes", |file| file.options.max_block_bytes = 65_536),
     ("snapshot.interval", |file| file.snapshot_interval = 15),
@@ -85,7 +83,8 @@ pub const EXCLUDED: &[(&str, &str)] = &[
     ("it only sets other settings, which are varied", "node.archive raft.heartbeat_timeout"),
     ("only full nodes read it", "eth.forward"),
     ("it has no effect", "node.confirm_tip raft.detect_silence da.forced_omission"),
-    ("no client of a history uses an engine's own pool", "engine.kv_pool node.scrape_interval"),
+    ("no client of a history uses an engine's own pool", "node.scrape_interval"),
+    ("every transaction is acknowledged by quorum", "sequencer.acknowledge engine.kv_pool"),
     ("the oracles of the clock faults depend on one value", "node.max_clock_drift"),
     ("histories of the kind `archive` have an archive, and draw its limits", "archive.*"),
     ("histories of the kind `floor` draw it", "node.prune_headers"),

@@ -17,7 +17,7 @@ use baton_evm_engine::rules::proposer::{PRECOMPILE, SLOT, set_next_proposer};
 use baton_evm_engine::{Chain, Config, Evm, EvmHandle};
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::engine::EngineError;
-use baton_messages::sequencer::SubmitTxs;
+use baton_messages::sequencer::PostTxs;
 use baton_messages::types::{Hash, Tx};
 use baton_storage::Backend;
 use baton_wiring::{mempool, wiring};
@@ -133,10 +133,9 @@ impl Setup {
 
     fn submit(&mut self, member: usize, tx: &Tx) {
         self.cluster.machine(0).oracle.attempt(tx);
-        let submit = SubmitTxs { txs: vec![tx.clone()] };
-        let reply = self
-            .cluster
-            .ask(member, |node| async move { node.ports().sequencer.submit_txs.send(submit).await });
+        let post = PostTxs { txs: vec![tx.clone()], since: None };
+        let reply =
+            self.cluster.ask(member, |node| async move { node.ports().sequencer.post_txs.send(post).await });
         assert!(matches!(reply, Some(Ok(Ok(_)))), "{reply:?}");
     }
 

@@ -117,13 +117,13 @@ pub(crate) async fn admit(services: &Services, posts: AdmitPosts) -> Result<Admi
     if reader.command_version() < SHARED_VERSION {
         append(Command::Activate(SHARED_VERSION)).await?;
     }
-    // An entry in this term makes the sequencer share its queue, even if its own setting is `local`.
+    // An entry in this term makes the sequencer share its queue, even if the membership is changing.
     if reader.shared_queue_term() != term {
         append(Command::Queue(QueueEntry::default())).await?;
     }
     let results = services.admit.send(posts).timeout(within).await;
     let results = results.map_err(|error| no_leader(format!("the leader's queue: {error}")))?;
-    // Such a sequencer writes to its local queue again once it has lost the lead.
+    // Without other members, the sequencer writes to its local queue again once it has lost the lead.
     if led_term()? != term {
         return Err(no_leader("the leader has changed"));
     }

@@ -58,7 +58,7 @@ pub struct Queue {
     pub drop_txs: Recipient<DropTxs>,
     /// Makes the sequencer report what this node has applied.
     pub find: Recipient<FindTxs>,
-    /// Has the leader admit clients' transactions. `None` if this node acknowledges them locally.
+    /// Has the leader admit clients' transactions. Without it, as in unit tests, this pool admits them itself.
     pub relay: Option<Recipient<RelayPosts>>,
 }
 
