@@ -38,7 +38,7 @@ impl ArchiveView {
     }
 }
 
-/// Prune no block above this height; `None` lifts the limit. Sent by the archiver to the syncer.
+/// Prune no block above this height. Sent by the archiver to the syncer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
-pub struct LimitPruning(pub Option<Height>);
+pub struct LimitPruning(pub Height);

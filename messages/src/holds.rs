@@ -174,7 +174,7 @@ pub struct Facts {
     pub archived: Option<Height>,
     /// On a witness, the result of [`executed_after_any_loss`].
     pub voter_executed: Option<Height>,
-    /// Whether the disk is nearly full.
+    /// Whether the disk is nearly full. That never ends a hold on a last copy, because only a halt can be undone.
     pub is_disk_short: bool,
     /// The first block that the check of forced inclusion still reads.
     pub unchecked_from: Option<Height>,
@@ -214,9 +214,9 @@ impl Facts {
             _ => self.window_below(self.tip),
         };
         let has_engine = !matches!(self.role, Role::Witness | Role::Light);
-        // A power loss can take a member back by a few blocks. A full disk would stop the majority that still runs.
-        let voter = self.voter_executed.filter(|_| !self.is_disk_short);
-        let voter = voter.map(|executed| window_below(executed, self.keep_blocks.map(|keep| keep / 2)));
+        // A power loss can take a member back by a few blocks.
+        let margin = self.keep_blocks.map(|keep| keep / 2);
+        let voter = self.voter_executed.map(|executed| window_below(executed, margin));
         // A full disk takes no first snapshot. The member makes one as soon as pruning has made room.
         let snapshot = self.snapshot.filter(|height| *height > Height(0) || !self.is_disk_short);
         // The block at an engine's or a snapshot's height stays too, because its header checks the next block.

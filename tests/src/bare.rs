@@ -35,6 +35,7 @@ pub fn executor(
         check_clock: probe(|_: &CheckClock| ()).0,
         check_backlog: None,
         da_limit: None,
+        disk_budget: None,
         info: None,
         patience: Patience::default(),
         key_limits: executor::KeyLimits::default(),

@@ -27,8 +27,6 @@ pub struct Contents {
     /// The number of writes that succeed before one is delayed.
     pub delays_after: Option<u64>,
     delayed: Vec<(String, Bytes)>,
-    /// Whether the members' disks lack room for blocks that wait.
-    pub disks_are_full: bool,
     /// The objects in cold storage, until they are written again.
     pub cold: BTreeSet<String>,
     /// The number of versions of each object, if the bucket keeps them.
@@ -58,7 +56,6 @@ impl Bucket {
     /// Returns the set-up of members that upload every snapshot, and blocks twice a second.
     #[must_use]
     pub fn setup(&self, retention: Retention) -> Setup {
-        let this = self.clone();
         Setup {
             archive: self.archive(),
             interval: Duration::from_millis(500),
@@ -69,7 +66,6 @@ impl Bucket {
             retention,
             profile: Arc::new(|| Ok(("{}".to_owned(), None))),
             moved: Arc::new(Vec::new),
-            has_room: Arc::new(move || !this.lock().disks_are_full),
             metrics: Metrics::default(),
         }
     }

@@ -12,6 +12,7 @@ mod backlog;
 mod budget;
 mod building;
 mod clock_check;
+mod disk_budget;
 mod lazy;
 mod link_budget;
 mod links;
@@ -55,6 +56,7 @@ use tracing::{Instrument, Span, debug, info, info_span, warn};
 use self::backlog::ForcedBacklog;
 use self::budget::ExecutionBudget;
 use self::building::BlockBuilder;
+pub use self::disk_budget::DiskBudget;
 use self::link_budget::LinkBudget;
 pub use self::links::{Inbox, Links, Publish};
 pub use self::metrics::{Metrics, Operation};
@@ -201,6 +203,7 @@ pub struct Executor {
     /// The time of the first proposal of the current block.
     proposed_at: Instant,
     link_budget: LinkBudget,
+    disk_budget: Option<DiskBudget>,
     phase: Phase,
     signatures: Signatures,
     /// The next block's *slot*: the time at which it is due. It advances by the block time, so the schedule
@@ -260,6 +263,7 @@ impl Executor {
             check_clock,
             check_backlog,
             da_limit,
+            disk_budget,
             info,
             patience,
             key_limits,
@@ -269,6 +273,7 @@ impl Executor {
         Self {
             max_bytes,
             link_budget: LinkBudget::new(config.block_time),
+            disk_budget,
             budget: ExecutionBudget::new(config.block_time),
             da_limit,
             unlimited_until: Instant::now(),
@@ -420,13 +425,15 @@ impl Executor {
     }
 
     fn begin_building(&mut self, da_limit: Option<DaLimit>, ctx: &mut Context<Self>) {
+        let link_bytes = self.reader.has_other_members().then(|| self.link_budget.get());
+        let disk_bytes = self.disk_budget.as_ref().and_then(DiskBudget::get);
         let building = BlockBuilder {
             da_limit,
             has_ethereum_pool: self.check_backlog.is_some(),
             config: self.config.clone(),
             max_bytes: self.max_bytes,
             budget: self.budget.get(),
-            link_bytes: self.reader.has_other_members().then(|| self.link_budget.get()),
+            queued_bytes: link_bytes.into_iter().chain(disk_bytes).min(),
             links: self.links.clone(),
             metrics: self.metrics.clone(),
             world: self.world.clone(),

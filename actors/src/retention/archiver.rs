@@ -82,8 +82,6 @@ pub struct Setup {
     pub profile: Profile,
     /// Returns the value for [`Head::moved`].
     pub moved: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
-    /// Returns whether the disk has room for blocks that wait for the archive.
-    pub has_room: Arc<dyn Fn() -> bool + Send + Sync>,
     pub metrics: Metrics,
 }
 
@@ -244,7 +242,6 @@ pub struct Archiver {
     round_error: LastError,
     chore_error: LastError,
     reading_error: LastError,
-    room_throttle: LogThrottle,
     /// The problems that the supervisor has received.
     reported: Vec<String>,
 }
@@ -273,7 +270,6 @@ impl Archiver {
             round_error: LastError::default(),
             chore_error: LastError::default(),
             reading_error: LastError::default(),
-            room_throttle: LogThrottle::default(),
             reported: vec![],
         }
     }

@@ -16,7 +16,6 @@ mod transfers;
 
 use actix::{Actor, ActorContext, AsyncContext, Context, Handler};
 use baton_messages::holds::Role;
-use baton_messages::types::Height;
 
 use super::keeping::{Occasion, Setup, SyncReport, SyncState};
 
@@ -73,13 +72,6 @@ impl Keeper {
             self.begin_pruning(ctx);
         }
     }
-
-    fn limit_pruning(&mut self, limit: Option<Height>, ctx: &mut Context<Self>) {
-        // With a full disk no block becomes final, so nothing else would start the pruning.
-        if std::mem::replace(&mut self.holds.archived, limit).is_some() && limit.is_none() {
-            self.begin_pruning(ctx);
-        }
-    }
 }
 
 impl Actor for Keeper {
@@ -101,7 +93,7 @@ impl Handler<SyncReport> for Keeper {
             Occasion::Gap => self.begin_backfill(ctx),
             Occasion::Located => self.begin_asking_holders(ctx),
             Occasion::Final => self.begin_pruning(ctx),
-            Occasion::Archived(limit) => self.limit_pruning(limit, ctx),
+            Occasion::Archived(limit) => self.holds.archived = Some(limit),
             Occasion::Interval => self.review(ctx),
             Occasion::Shutdown => ctx.stop(),
         }

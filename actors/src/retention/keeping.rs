@@ -103,7 +103,7 @@ pub(crate) enum Occasion {
     /// More blocks are final.
     Final,
     /// The archive has set the highest block that pruning may remove.
-    Archived(Option<Height>),
+    Archived(Height),
     Interval,
     Shutdown,
 }

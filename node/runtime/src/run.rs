@@ -194,7 +194,7 @@ async fn serve(
         verifier.metrics.register(outside.registry.registry());
     }
     wiring.archiver = archive::writing(&mut outside)?;
-    wiring.scratch = archive::scratch(&outside, wiring.archiver.as_ref());
+    wiring.scratch = archive::scratch(&outside);
     wiring.ends_archive = config.settings.value(table::ARCHIVE_ENDED);
     wiring.retention = outside.retention.clone();
     wiring.retention.has_room = Some(outside.has_room());

@@ -1,15 +1,21 @@
 //! Tests the archive through failovers, late writes, outages and damage. A full node without peers and DA reads it.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use actix::{Actor, Addr, Context, Handler};
+use baton_actors::execution::syncer::Syncer;
 use baton_actors::retention::archive::{HEAD, Head, PROFILE};
 use baton_actors::retention::archiver::{Retention, Setup};
+use baton_messages::archive::LimitPruning;
 use baton_messages::command::Command;
+use baton_messages::raft::{Applied, TermApplied};
 use baton_messages::reason::Kind;
 use baton_messages::types::{Hash, Height};
 use baton_storage::Snapshots;
+use baton_wiring::wiring::Wiring;
 use sim::{
     Bucket, Cluster, ClusterPlan, FollowPlan, FollowingNode, Machine, Power, cluster_run, listed_seeds,
     sim_run,
@@ -31,13 +37,74 @@ fn plan(keep_blocks: Option<u64>) -> ClusterPlan {
 }
 
 pub(super) fn start(seed: u64, keep_blocks: Option<u64>, blocks: u64) -> (Cluster, Bucket) {
-    let (cluster, bucket) = (Cluster::start_with(3, seed, plan(keep_blocks)), Bucket::default());
+    start_with(seed, plan(keep_blocks), blocks)
+}
+
+fn start_with(seed: u64, plan: ClusterPlan, blocks: u64) -> (Cluster, Bucket) {
+    let keep_blocks = plan.keep_blocks;
+    let (cluster, bucket) = (Cluster::start_with(3, seed, plan), Bucket::default());
     cluster.machine(0).use_archive(bucket.setup(Retention {
         snapshots: 2,
         blocks,
         member_blocks: keep_blocks.unwrap_or(0),
     }));
     (cluster, bucket)
+}
+
+/// A syncer that can ignore the archive's hold, as that of version 0.6.0 does on a low disk.
+struct Hasty {
+    syncer: Addr<Syncer>,
+    ignores_hold: Rc<Cell<bool>>,
+}
+
+impl Actor for Hasty {
+    type Context = Context<Self>;
+}
+
+impl Handler<LimitPruning> for Hasty {
+    type Result = ();
+
+    fn handle(&mut self, limit: LimitPruning, _: &mut Context<Self>) {
+        let unlimited = LimitPruning(Height(u32::MAX.into()));
+        self.syncer.do_send(if self.ignores_hold.get() { unlimited } else { limit });
+    }
+}
+
+impl Handler<Applied> for Hasty {
+    type Result = ();
+
+    fn handle(&mut self, message: Applied, _: &mut Context<Self>) {
+        self.syncer.do_send(message);
+    }
+}
+
+impl Handler<TermApplied> for Hasty {
+    type Result = ();
+
+    fn handle(&mut self, message: TermApplied, _: &mut Context<Self>) {
+        self.syncer.do_send(message);
+    }
+}
+
+/// Makes a member prune blocks that the archive lacks, while `ignores_hold` is set.
+pub(super) fn prune_unarchived(wiring: &mut Wiring, ignores_hold: Rc<Cell<bool>>) {
+    wiring.replace_syncer(move |setup| Hasty { syncer: Syncer::from_setup(setup).start(), ignores_hold });
+}
+
+/// Starts a cluster that prunes. Its first `count` members ignore the archive's hold once the returned flag is set.
+fn start_hasty(seed: u64, count: usize) -> (Cluster, Bucket, Rc<Cell<bool>>) {
+    let ignores_hold = Rc::new(Cell::new(false));
+    let flag = ignores_hold.clone();
+    let plan = ClusterPlan {
+        adjust: Some(Rc::new(move |index, wiring| {
+            if index < count {
+                prune_unarchived(wiring, flag.clone());
+            }
+        })),
+        ..plan(Some(30))
+    };
+    let (cluster, bucket) = start_with(seed, plan, 0);
+    (cluster, bucket, ignores_hold)
 }
 
 /// Waits until the archive has `more` blocks above the current tip.
@@ -109,9 +176,9 @@ fn failovers_and_late_writes_leave_no_hole() {
 }
 
 #[test]
-fn an_outage_delays_no_block_and_holds_pruning_while_the_disk_has_room() {
+fn an_outage_delays_no_block_and_holds_pruning() {
     let (chain, bucket) = cluster_run(2, |seed| {
-        let (mut cluster, bucket) = start(seed, Some(30), 0);
+        let (mut cluster, bucket, ignores_hold) = start_hasty(seed, 3);
         let outage = |cluster: &mut Cluster| {
             let (before, time) = (highest_tip(cluster), ClusterPlan::default().block_time * 150);
             bucket.lock().hangs = true;
@@ -124,7 +191,7 @@ fn an_outage_delays_no_block_and_holds_pruning_while_the_disk_has_room() {
         assert_eq!(outage(&mut cluster), [false; 3]);
         archive(&mut cluster, &bucket, 150);
         assert!(bucket.head().first == Height(1) && cluster.reader(0).pruned() > Height(200));
-        bucket.lock().disks_are_full = true;
+        ignores_hold.set(true);
         assert_eq!(outage(&mut cluster), [true; 3]);
         let before_the_loss = bucket.lock().objects[HEAD].clone();
         archive(&mut cluster, &bucket, 0);
@@ -181,12 +248,11 @@ fn members_without_the_archive_prune_nothing_until_it_is_ended() {
 #[test]
 fn followers_upload_what_the_leader_has_pruned() {
     cluster_run(6, |seed| {
-        let (mut cluster, bucket) = start(seed, Some(30), 0);
+        let (mut cluster, bucket, ignores_hold) = start_hasty(seed, 1);
         archive(&mut cluster, &bucket, 20);
-        cluster
-            .machine(0)
-            .use_archive(Setup { has_room: Arc::new(|| false), ..bucket.setup(Retention::default()) });
+        cluster.machine(0).use_archive(bucket.setup(Retention::default()));
         cluster.kill(0);
+        ignores_hold.set(true);
         bucket.lock().hangs = true;
         cluster.restart(0);
         cluster.reach_everywhere(highest_tip(&cluster).0 + 120);

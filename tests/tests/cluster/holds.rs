@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use baton_actors::execution::syncer::Syncer;
@@ -14,6 +13,7 @@ use baton_storage::snapshots::SnapshotFiles;
 use sim::{Bucket, Cluster, ClusterPlan, cluster_run, name};
 use tokio::sync::watch;
 
+use super::archive::prune_unarchived;
 use super::floor::{plan, until_all};
 use super::highest_tip;
 
@@ -56,17 +56,24 @@ fn a_witness_keeps_the_blocks_that_an_absent_voter_needs() {
     });
 }
 
+/// Returns a plan in which only n2 keeps the old blocks, because n0 and n1 do not wait for the archive.
+fn plan_with_one_copy() -> ClusterPlan {
+    ClusterPlan {
+        adjust: Some(Rc::new(|index, wiring| {
+            wiring.settings.keep_blocks = (index != 2).then_some(24);
+            if index < 2 {
+                prune_unarchived(wiring, Rc::new(Cell::new(true)));
+            }
+        })),
+        ..plan()
+    }
+}
+
 #[test]
 fn no_change_of_members_loses_blocks_that_the_archive_lacks() {
     cluster_run(2, |seed| {
-        let plan = ClusterPlan {
-            adjust: Some(Rc::new(|index, wiring| wiring.settings.keep_blocks = (index != 2).then_some(24))),
-            ..plan()
-        };
-        let (mut cluster, bucket) = (Cluster::start_with(3, seed, plan), Bucket::default());
-        // The first members' disks are nearly full, so that only n2 keeps the old blocks.
-        let archive = bucket.setup(Retention::default());
-        cluster.machine(0).use_archive(Setup { has_room: Arc::new(|| false), ..archive.clone() });
+        let (mut cluster, bucket) = (Cluster::start_with(3, seed, plan_with_one_copy()), Bucket::default());
+        cluster.machine(0).use_archive(bucket.setup(Retention::default()));
         cluster.reach_everywhere(5);
         bucket.lock().fails = true;
         cluster.elect(0);
@@ -79,7 +86,6 @@ fn no_change_of_members_loses_blocks_that_the_archive_lacks() {
 
         // The new member's gap leaves its retention while no member can fill it.
         cluster.kill(2);
-        cluster.machine(0).use_archive(archive);
         let new = cluster.join();
         cluster.pass(SECOND * 15);
         assert!(cluster.reader(new).bodies_missing() > 0 && cluster.reader(new).pruned() == Height(0));
@@ -94,16 +100,10 @@ fn no_change_of_members_loses_blocks_that_the_archive_lacks() {
 fn an_empty_archive_begins_with_the_oldest_block_of_any_member() {
     for is_away in [false, true] {
         cluster_run(4, move |seed| {
-            let plan = ClusterPlan {
-                adjust: Some(Rc::new(|index, wiring| {
-                    wiring.settings.keep_blocks = (index != 2).then_some(24)
-                })),
-                ..plan()
-            };
+            let plan = plan_with_one_copy();
             let (mut cluster, bucket) = (Cluster::start_with(3, seed, plan), Bucket::default());
             let setup = bucket.setup(Retention::default());
-            let has_room = Arc::new(|| false);
-            cluster.machine(0).use_archive(Setup { interval: SECOND / 10, has_room, ..setup });
+            cluster.machine(0).use_archive(Setup { interval: SECOND / 10, ..setup });
             bucket.lock().fails = true;
             cluster.reach_everywhere(5);
             cluster.elect(0);

@@ -41,8 +41,8 @@ pub(super) struct BlockBuilder {
     /// their choice is cut afterwards.
     pub(super) has_ethereum_pool: bool,
     pub(super) links: Links,
-    /// The bytes of queued transactions that the quorum's links carry in time. The first transaction is exempt.
-    pub(super) link_bytes: Option<usize>,
+    /// The bytes of queued transactions that the quorum's links and the disk allow. The first transaction is exempt.
+    pub(super) queued_bytes: Option<usize>,
     pub(super) metrics: Metrics,
     pub(super) world: World,
     pub(super) reader: Reader,
@@ -184,8 +184,8 @@ impl BlockBuilder {
             return Err(Error::ForcedInclusion(reason.clone()));
         }
         let mut queued = if forced.behind.is_some() { vec![] } else { batch.txs };
-        if let Some(link_bytes) = self.link_bytes {
-            queued.truncate(signable::fitting(queued.iter(), link_bytes).max(1));
+        if let Some(queued_bytes) = self.queued_bytes {
+            queued.truncate(signable::fitting(queued.iter(), queued_bytes).max(1));
         }
         queued.truncate(MAX_TXS.saturating_sub(forced.txs.len()));
         queued.truncate(signable::fitting(queued.iter(), room.saturating_sub(bytes)));

@@ -12,7 +12,7 @@ use baton_messages::settings::Rules;
 use baton_ports::world::World;
 use baton_storage::Reader;
 
-use super::{Config, KeyLimits, Links, Metrics};
+use super::{Config, DiskBudget, KeyLimits, Links, Metrics};
 use crate::support::patience::Patience;
 
 /// Everything that an executor needs, except its grant.
@@ -31,6 +31,8 @@ pub struct Setup {
     pub check_backlog: Option<Recipient<CheckBacklog>>,
     /// Provides each block's byte budget while the DA layer's rate is the limit. `None` on a witness.
     pub da_limit: Option<Recipient<GetDaLimit>>,
+    /// Shrinks blocks while held blocks fill the disk. `None` if the free space is not measured.
+    pub disk_budget: Option<DiskBudget>,
     /// Reports the engine's limits. `None` without the built-in engine actor.
     pub info: Option<Recipient<GetExecutionInfo>>,
     /// Extends the timeouts of engine calls while the engine works.

@@ -3,9 +3,8 @@
 use actix::Context;
 use baton_messages::archive::{ArchiveView, LimitPruning};
 use baton_messages::reason::Kind;
-use tracing::warn;
 
-use super::{Archiver, Setup};
+use super::Archiver;
 use crate::retention::archive::Head;
 
 impl Archiver {
@@ -40,7 +39,7 @@ impl Archiver {
     pub(super) fn report(&mut self, _: &mut Context<Self>) {
         let view = self.view();
         self.report_problems(view.problems());
-        let Setup { metrics, has_room, .. } = &self.task.setup;
+        let metrics = &self.task.setup.metrics;
         let to_gauge = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         metrics.height.set(to_gauge(view.height.unwrap_or_default().0));
         metrics.snapshot.set(to_gauge(view.snapshot.unwrap_or_default().0));
@@ -54,10 +53,6 @@ impl Archiver {
         let last_missing = reader.gaps().pop().map(|(_, last)| last);
         let released =
             self.head.as_ref().map(|head| self.release.limit(head, reader.tip().height, last_missing));
-        let limit = has_room().then_some(released.unwrap_or_default());
-        if limit.is_none() && view.trouble.is_some() && self.room_throttle.should_log("no room") {
-            warn!("the disk is nearly full: pruning no longer waits for the archive");
-        }
-        self.links.pruning.do_send(LimitPruning(limit));
+        self.links.pruning.do_send(LimitPruning(released.unwrap_or_default()));
     }
 }

@@ -127,7 +127,7 @@ impl Keeper {
             repost_headers = self.setup.reader.first_lost(Lane::Header)?.map(|(from, _)| from);
         }
         let is_disk_short = self.setup.parts.holds.has_room.as_ref().is_some_and(|has_room| !has_room());
-        let unarchived = (self.lacks_archive() && !is_disk_short).then_some(Height(0));
+        let unarchived = self.lacks_archive().then_some(Height(0));
         Ok(Facts {
             role,
             tip: self.setup.reader.tip().height,

@@ -41,7 +41,6 @@ pub(super) fn writing(resources: &mut Resources) -> Result<Option<Setup>, ExitEr
         },
         profile: Arc::new(move || publisher.for_archive()),
         moved: Arc::new(move || signpost::due(&home)),
-        has_room: resources.has_room(),
         metrics,
     }))
 }
@@ -73,8 +72,11 @@ pub(super) fn is_restore(config: &Config) -> bool {
 }
 
 /// Returns the place in which a member with an archive rebuilds history, if its engine allows that.
-pub(super) fn scratch(resources: &Resources, archiver: Option<&Setup>) -> Option<Arc<dyn Scratch>> {
-    let archiver = archiver.filter(|_| can_rebuild_history(&resources.config.settings))?;
+pub(super) fn scratch(resources: &Resources) -> Option<Arc<dyn Scratch>> {
+    let settings = &resources.config.settings;
+    if settings.archive_url().is_none() || !can_rebuild_history(settings) {
+        return None;
+    }
     let (config, genesis) = (resources.config.clone(), resources.genesis.clone());
-    Some(Arc::new(ScratchStore { config, genesis, has_room: archiver.has_room.clone() }))
+    Some(Arc::new(ScratchStore { config, genesis, has_room: resources.has_room() }))
 }

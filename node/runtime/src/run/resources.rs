@@ -45,8 +45,8 @@ use crate::profile::publish::Publisher;
 /// Size of the reserve file, in bytes. The file is deleted when the disk is nearly full.
 const RESERVE_BYTES: u64 = 32 << 20;
 
-/// Free space, in multiples of `disk.min_free`, below which pruning stops waiting for the archive and for absent
-/// members. Snapshots need two, and the store needs room to free any.
+/// Free space, in multiples of `disk.min_free`, below which pruning stops waiting for transfers, and other holds
+/// shrink new blocks. Snapshots need two, and the store needs room to free any.
 const ROOM_FACTOR: u64 = 4;
 
 /// The resources that are opened at startup and used by the node's servers.

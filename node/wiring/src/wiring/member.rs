@@ -499,8 +499,17 @@ impl Wiring {
         .start();
     }
 
+    fn disk_budget(&self) -> Option<executor::DiskBudget> {
+        Some(executor::DiskBudget {
+            has_room: self.retention.has_room.clone()?,
+            free_bytes: self.retention.free_bytes.clone()?,
+            retention: self.retention.feed.subscribe(),
+        })
+    }
+
     fn producers(&mut self, actors: &Actors, supervisor: &SupervisorAddress) -> Producers {
         Producers {
+            disk_budget: self.disk_budget(),
             submit_until: actors.submit_until.clone(),
             da_tracking: actors.da_tracking.clone(),
             mempool_wait: port(supervisor),

@@ -46,6 +46,29 @@ async fn a_node_joins_a_pruned_chain_or_is_told_why_not() {
 }
 
 #[tokio::test]
+async fn a_low_disk_deletes_no_block_that_the_archive_lacks() {
+    let homes = Homes::new();
+    let (archive, away) = (homes.path("archive"), homes.path("away"));
+    fs::create_dir(&archive).unwrap();
+    homes
+        .init(0, &format!("{FOUNDER} {PRUNING} {} --archive.url {}", homes.member(0), archive.display()))
+        .await;
+    // Every threshold is a multiple of `disk.min_free`, so raising it stands for filling the file system.
+    let system = rustix::fs::statvfs(&archive).unwrap();
+    let _founder = homes.start(0, &format!("--disk.min_free {}", system.f_bavail * system.f_frsize / 3));
+    homes.until(0, "an upload", || async { archive.join("head.json").exists() }).await;
+    fs::rename(&archive, &away).unwrap();
+
+    let retention = || async { homes.json(0, "/status").await["retention"].clone() };
+    let is_held = || async {
+        let retention = retention().await;
+        retention["limit"]["holder"] == "archive" && retention["held_blocks"].as_u64() > Some(60)
+    };
+    homes.until(0, "the archive's hold", is_held).await;
+    assert_eq!(retention().await["first_block"], 1);
+}
+
+#[tokio::test]
 async fn status_and_doctor_name_the_block_that_no_source_has() {
     let homes = Homes::new();
     homes.init(0, &format!("{FOUNDER} {PRUNING} {}", homes.member(0))).await;

@@ -81,7 +81,7 @@ pub async fn account_empty(year: &mut Year) {
     finish(year, Outage::Funds).await;
 }
 
-/// One member's free space is below `disk.min_free`. Another's is so low that it prunes without waiting for the archive.
+/// One member's free space is below `disk.min_free`. Another's is so low that it ends the holds of transfers.
 ///
 /// Every threshold of a node is a multiple of that setting. So raising it stands for filling the shared file system.
 pub async fn disk_full(year: &mut Year) {
