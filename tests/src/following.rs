@@ -29,6 +29,7 @@ use baton_wiring::wiring::{Make, PeerPorts, Threads};
 
 use crate::P2pNet;
 use crate::da::FakeDa;
+use crate::node::scratch::MemoryScratch;
 use crate::node::{CHUNK, MAX_CLOCK_DRIFT, Machine, START, SendOnSameThread, hook};
 use crate::p2p_net::Peering;
 use crate::power::Power;
@@ -167,6 +168,7 @@ impl FollowingNode {
         });
         let mut following = Following {
             archive,
+            scratch: Some(Arc::new(MemoryScratch::beside(machine))),
             restore,
             retention: HoldSources { is_restoring: restore.is_some(), ..HoldSources::default() },
             on_omission,

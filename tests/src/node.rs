@@ -2,7 +2,7 @@
 //! stored chain.
 
 mod claims;
-mod scratch;
+pub(crate) mod scratch;
 pub(crate) mod settings;
 
 use std::collections::BTreeMap;

@@ -48,7 +48,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// Number of consecutive failures after which the backfill counts as stuck. The first ones may be harmless, such
 /// as a search before any peer has connected.
 const FAILURES_UNTIL_STUCK: u32 = 8;
-/// Number of consecutive failures after which a member turns to its reserves.
+/// Number of consecutive failures after which a node turns to its reserves.
 const FAILURES_UNTIL_RESERVES: u32 = 5;
 /// Maximum number of concurrent reads for other nodes.
 const MAX_READS: usize = 2;
@@ -74,7 +74,7 @@ pub struct Links {
     pub report: Option<Recipient<ReportPeer>>,
     /// Fetches headers for the keys of earlier proposers, which a full node lacks after a snapshot. `None` on a member.
     pub headers: Option<Recipient<FetchHeaders>>,
-    /// The sources that a member with an archive uses once the other members have failed.
+    /// The sources that a node with an archive uses once `fetch` has failed.
     pub reserves: Option<Reserves>,
     pub integrity_stop: Recipient<IntegrityStop>,
 }
@@ -86,9 +86,10 @@ pub struct EngineLinks {
     pub store: Recipient<StoreHistory>,
 }
 
-/// A member's sources for the records that no other member has.
+/// The sources for the history that the members, or a full node's peers, lack.
 #[derive(Clone, Debug)]
 pub struct Reserves {
+    /// A member's peers.
     pub peers: Option<Recipient<FetchHistory>>,
     pub replay: Recipient<ReplayHistory>,
     pub end_replay: Recipient<EndReplay>,
@@ -112,7 +113,7 @@ pub struct History {
     metrics: Metrics,
     reader: Reader,
     filler: Filler,
-    /// Whether the members have failed, so that rounds use the reserves until the history is complete.
+    /// Whether the other nodes have failed, so that rounds use the reserves until the history is complete.
     uses_reserves: bool,
     /// Whether the last round failed on a peer's false reply, which must not keep the replay from its turn.
     skips_peers: bool,
@@ -161,8 +162,10 @@ impl History {
 
     fn sources(&self) -> Sources {
         let reserves = self.links.reserves.as_ref().filter(|_| self.uses_reserves);
+        // A full node's peers are its first source.
+        let skips_nodes = self.skips_peers && reserves.is_some_and(|reserves| reserves.peers.is_none());
         Sources {
-            nodes: self.links.fetch.clone(),
+            nodes: self.links.fetch.clone().filter(|_| !skips_nodes),
             peers: reserves.and_then(|reserves| reserves.peers.clone()).filter(|_| !self.skips_peers),
             replay: reserves.map(|reserves| reserves.replay.clone()),
         }
@@ -204,9 +207,10 @@ impl History {
             if let Some(view) = view {
                 this.show_progress(&view);
             }
+            let is_delayed = outcome.as_ref().is_err_and(Error::delays_replay);
             let pause = this.end_round(outcome);
             if let Some(local) = &this.local {
-                local.engine.set_backfill_stuck(this.fetch_error.is_some());
+                local.engine.set_backfill_stuck(this.fetch_error.is_some() && !is_delayed);
             }
             if let Some(pause) = pause {
                 ctx.run_later(pause, Self::begin_round);

@@ -9,6 +9,7 @@
 //! runs the same actors.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use actix::{Actor, Context, Handler, MessageResult, Recipient};
 use baton_actors::availability::da;
@@ -18,6 +19,7 @@ use baton_actors::execution::syncer::{self, follow};
 use baton_actors::following::archive_source::Purpose;
 use baton_actors::following::{da_retriever, p2p, peer_sync};
 use baton_actors::retention::archive::Archive;
+use baton_actors::retention::history::replay::Scratch;
 use baton_actors::retention::keeping::HoldSources;
 use baton_messages::engine::GetNextProposer;
 use baton_messages::follow::{DaHint, ForkFound, GetObserverView, GetSyncView, Offer, ProductionWaits};
@@ -124,6 +126,8 @@ pub struct Following {
     pub pool: Option<crate::wiring::Pool>,
     /// An archive as a further source of blocks and snapshots.
     pub archive: Option<ReadArchive>,
+    /// The place in which a full node with an archive rebuilds the history that no peer has.
+    pub scratch: Option<Arc<dyn Scratch>>,
     /// The needs of a restored sequencer; `None` on any other node.
     pub restore: Option<syncer::Restore>,
     /// The sources of the holds on old data, and the targets of their report.

@@ -8,10 +8,10 @@ use parking_lot::Mutex;
 use super::Machine;
 
 #[derive(Debug)]
-pub(super) struct MemoryScratch(Mutex<Machine>);
+pub(crate) struct MemoryScratch(Mutex<Machine>);
 
 impl MemoryScratch {
-    pub(super) fn beside(machine: &Machine) -> Self {
+    pub(crate) fn beside(machine: &Machine) -> Self {
         Self(Mutex::new(machine.another(0)))
     }
 }

@@ -1,7 +1,8 @@
 //! Rebuilds the engine's records from the archive, if no other node has them.
 //!
 //! Open a scratch store -> import the newest archived snapshot below the wanted block -> execute up to that block ->
-//! serve the records. Below that snapshot, it starts again from an older one or from the genesis.
+//! serve the records, and their blocks if wanted. Below that snapshot, it starts again from an older one or from the
+//! genesis.
 //!
 //! Nothing here is trusted: the history actor verifies the records from above, as it does a peer's. Each request does a
 //! slice of the work, so the requester sets the pace. The scratch store survives a restart.
@@ -14,8 +15,9 @@ use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Message, ResponseFuture};
 use baton_messages::chain::Block;
+use baton_messages::cluster::FetchedBlock;
 use baton_messages::engine::{EngineError, InitChain};
-use baton_messages::history::{EngineHistory, HistoryItem, ReadHistory};
+use baton_messages::history::{EngineHistory, HistoryItem, Parts, ReadHistory};
 use baton_messages::snapshot::{ImportError, Manifest};
 use baton_messages::types::Height;
 use baton_ports::engine::{Execution, Importer};
@@ -25,7 +27,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::plan::MAX_BYTES;
+use super::plan::{MAX_BYTES, MAX_TXS};
 use crate::retention::archive::{self, Archive, Head, Run};
 use crate::support::planner::{self, Missing, Node, Offers, Role, Snapshot, Source, Way};
 
@@ -174,9 +176,12 @@ impl Work {
             let range = session.history.range()?;
             if (range.first..=range.last).contains(&wanted.from) {
                 let records = read_records(&*session.history, wanted.from, wanted.down_to.max(range.first))?;
-                return Ok(Some(
-                    records.into_iter().map(|record| HistoryItem { record, block: None }).collect(),
-                ));
+                return Ok(Some(match wanted.parts {
+                    Parts::Records => {
+                        records.into_iter().map(|record| HistoryItem { record, block: None }).collect()
+                    }
+                    Parts::RecordsAndBlocks => self.with_blocks(wanted.from, records).await?,
+                }));
             }
             if wanted.from < range.first {
                 self.discard();
@@ -199,6 +204,35 @@ impl Work {
             }
         }
         Ok(None)
+    }
+
+    /// Pairs the records from `from` downwards with their archived blocks, up to the start of a run or a batch's limits.
+    async fn with_blocks(
+        &self,
+        from: Height,
+        records: Vec<Bytes>,
+    ) -> Result<Vec<HistoryItem>, archive::Error> {
+        let head = self.archive.head().await?.of(self.reader.genesis())?;
+        let run = self.archive.run_with(from, &head).await?;
+        let mut items = vec![];
+        let mut bytes = 0;
+        let mut txs = 0;
+        for (height, record) in (run.first().0..=from.0).rev().zip(records) {
+            let (signed, data) = run.signed_block(Height(height))?;
+            // The requester would refuse the batch, and the replay would start again.
+            if signed.verify_signer().is_err() {
+                return Err(archive::Error::damaged(&format!("block {height}"), "its signature is invalid"));
+            }
+            let block = Block::shared(signed.header, data);
+            bytes += block.tx_bytes();
+            txs += block.txs().len();
+            let block = FetchedBlock { block, signature: Some(signed.signature), da: None };
+            items.push(HistoryItem { record, block: Some(block) });
+            if bytes >= MAX_BYTES || txs >= MAX_TXS {
+                break;
+            }
+        }
+        Ok(items)
     }
 
     /// Returns the snapshot from which an engine at `executed` best reaches `goal`, or `None` to execute from there.

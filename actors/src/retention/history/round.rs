@@ -22,6 +22,7 @@ use tracing::warn;
 use super::Config;
 use super::plan::{self, MAX_BYTES, MAX_TXS, Watermarks};
 use super::replay::{self, ReplayHistory, read_records};
+use crate::retention::archive;
 use crate::retention::old_blocks::{DataLink, Flaw, is_forged, linked, parent_hash, signer_of};
 use crate::support::blocking::blocking;
 use crate::support::history_pieces;
@@ -95,6 +96,17 @@ impl Error {
         };
         Cause { cause }
     }
+
+    /// Returns whether the archive may have the history, and only an outage or the disk delays its replay.
+    pub(super) const fn delays_replay(&self) -> bool {
+        matches!(
+            self,
+            Self::Replay(
+                _,
+                replay::Error::NoRoom | replay::Error::Archive(archive::Error::Unavailable { .. })
+            )
+        )
+    }
 }
 
 /// This node's blocks and records.
@@ -162,12 +174,14 @@ pub(super) async fn run(
         Some(Batch::Verified(verified)) => verified,
         Some(Batch::Missing(wanted, blocks)) => {
             let mut fetched = fetch_from(sources.nodes.as_ref(), &local, wanted, attempt).await?;
-            // The reserves supply only records, which the stored blocks prove.
+            // A member's reserves supply only records, which its stored blocks prove.
             let has_blocks = wanted.parts == Parts::Records;
             if has_blocks && fetched.is_none() {
                 fetched = fetch_from(sources.peers.as_ref(), &local, wanted, attempt).await?;
             }
-            if let Some(replay) = sources.replay.as_ref().filter(|_| has_blocks && fetched.is_none()) {
+            // A full node takes the blocks too, because it can fetch the keys that verify them.
+            let may_replay = has_blocks || headers.is_some();
+            if let Some(replay) = sources.replay.as_ref().filter(|_| may_replay && fetched.is_none()) {
                 began = Instant::now();
                 let items = replay.send(ReplayHistory(wanted)).timeout(REPLY_TIMEOUT).await?;
                 let Some(items) = items.map_err(|error| Error::Replay(wanted.from, error))? else {
@@ -333,7 +347,7 @@ impl Local {
         let sent: Option<Vec<_>> = sent.into_iter().collect();
         let sent = sent.filter(|sent| sent.first().is_some_and(|first| first.block.height() == top));
         let sent = sent.ok_or_else(|| invalid(format!("the blocks from {top} downwards are missing")))?;
-        let is_member = matches!(from, HistorySource::Member(_));
+        let is_member = matches!(from, HistorySource::Member(_)) && *from != replay_source();
         let checked = |FetchedBlock { block, signature, da }| {
             let is_forged = signature.as_ref().is_some_and(|signature| {
                 is_forged(&self.config.signer, &self.reader, block.header(), signature)

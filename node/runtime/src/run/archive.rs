@@ -71,7 +71,7 @@ pub(super) fn is_restore(config: &Config) -> bool {
     config.node.aggregator || config.files.root().join(crate::backup::DRILL_MARK).exists()
 }
 
-/// Returns the place in which a member with an archive rebuilds history, if its engine allows that.
+/// Returns the place in which a node with an archive rebuilds history, if its engine allows that.
 pub(super) fn scratch(resources: &Resources) -> Option<Arc<dyn Scratch>> {
     let settings = &resources.config.settings;
     if settings.archive_url().is_none() || !can_rebuild_history(settings) {

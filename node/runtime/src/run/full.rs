@@ -79,6 +79,7 @@ pub(super) async fn serve(
         },
         pool: outside.app.as_mut().and_then(|app| app.pool.take()),
         archive,
+        scratch: super::archive::scratch(&outside),
         restore,
         retention: HoldSources { is_restoring: catches_up, ..outside.retention.clone() },
         on_omission: following::OnOmission::Wait,

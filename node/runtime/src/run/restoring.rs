@@ -1,4 +1,4 @@
-//! What a restored sequencer may skip, and how a member brings the skipped history back (ADR 90).
+//! What a restored sequencer may skip, and how a node brings the skipped history back (ADR 90).
 
 use std::fmt;
 use std::io::ErrorKind;

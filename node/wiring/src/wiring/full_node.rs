@@ -14,6 +14,7 @@ use baton_actors::following::header_verifier::HeaderVerifier;
 use baton_actors::following::health_observer::{self, HealthObserver};
 use baton_actors::following::p2p::{self, P2p};
 use baton_actors::following::peer_sync::{self, PeerSync};
+use baton_actors::retention::history::replay::Replay;
 use baton_actors::retention::history::{self, History};
 use baton_messages::chain::Signer;
 use baton_messages::follow::DaHint;
@@ -131,11 +132,23 @@ impl Following {
             engine: engine.history_links(),
             fetch: actors.p2p.as_ref().map(port),
             report: actors.p2p.as_ref().map(port),
-            headers: actors.p2p.as_ref().map(port),
-            reserves: None,
+            headers: actors.peers.as_ref().map(|peers| peers.headers.clone()),
+            reserves: self.start_replay(engine),
             integrity_stop: self.integrity_stop.clone(),
         };
         History::new(config, links, self.metrics.history.clone(), &self.parts.store)
+    }
+
+    /// Starts a full node's replay of the archive. A restored sequencer replays only after its takeover.
+    fn start_replay(&self, engine: &StartedEngine) -> Option<history::Reserves> {
+        if self.restore.is_some() || engine.actor.is_none() {
+            return None;
+        }
+        let archive = self.archive.as_ref()?.archive.clone();
+        let scratch = self.scratch.clone()?;
+        let reader = self.parts.store.reader();
+        let replay = start_blocking(self.parts.threads, move || Replay::new(archive, scratch, reader));
+        Some(history::Reserves { peers: None, replay: port(&replay), end_replay: port(&replay) })
     }
 
     fn start_p2p(

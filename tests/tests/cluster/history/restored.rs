@@ -1,4 +1,4 @@
-//! Tests the restore of an Ethereum chain from a snapshot, and the return of its history.
+//! Tests restores and new full nodes that begin with a snapshot of an Ethereum chain, and the return of its history.
 
 use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
 use alloy_primitives::U256;
@@ -67,6 +67,33 @@ fn a_restore_produces_first_and_rebuilds_its_history_later() {
         cluster.kill(0);
         for machine in [lost, cluster.machine(0)] {
             app.check(Arc::new(machine.disk.attach()), &machine.open().reader());
+        }
+    });
+}
+
+#[test]
+fn a_full_node_rebuilds_its_history_from_the_archive() {
+    cluster_run(55, |seed| {
+        let app = ChainApp::new(EvmChain);
+        let tx = app.tx(Sender::Sitting(0), 0, String::new());
+        let (mut cluster, bucket) = (Cluster::start_with(1, seed, plan(app, SNAPSHOT)), Bucket::default());
+        cluster.machine(0).use_archive(bucket.setup(Retention::default()));
+        cluster.reach(1);
+        cluster.submit_tx(0, tx);
+        cluster.reach(SNAPSHOT + 10);
+        let tip = end_chain(&mut cluster);
+        cluster.until("the upload", |_| bucket.head().last == tip && !bucket.head().snapshots.is_empty());
+
+        cluster.add_full(Sources { peers: false, da: false }, false);
+        cluster.start_full();
+        cluster.until("all receipts", |cluster| {
+            cluster.full_node().is_some_and(|node| is_complete(&node.metrics.history))
+        });
+        assert_eq!(imports(&cluster), 1);
+        let (own, member) = (cluster.full_node().expect("it runs").reader(), cluster.reader(0));
+        for height in (1..SNAPSHOT).map(Height) {
+            assert_eq!(own.block(height), member.block(height));
+            assert_eq!(own.signature(height), member.signature(height));
         }
     });
 }
