@@ -163,8 +163,8 @@ impl Search {
     /// Returns the trial that the snapshot needs, if any. The outer `None` means that it cannot be verified.
     async fn trial(&self, source: Source, offer: &Offer) -> Option<Option<RequireTrial>> {
         let header = &offer.next.header;
-        // A sequencer would sign the results of a false record.
-        if let (Role::Restore { .. }, Source::Peers, Some(proofs)) = (self.node.role, source, &self.proofs)
+        // A full node would serve a false record, and a sequencer would sign its results.
+        if let (Source::Peers, Some(proofs)) = (source, &self.proofs)
             && !proofs.trial_proves_all(header).await
         {
             info!(

@@ -112,19 +112,38 @@ impl SimApp for OwnGenesis {
     }
 }
 
+fn app_with_eip_2935(has_contract: bool) -> ChainApp {
+    let funds = [genesis::Fund { address: Key::of(0).address(), balance: U256::from(u128::MAX) }];
+    let mut file: Value = serde_json::from_str(&genesis::new(31_337, &funds)).expect("a genesis is JSON");
+    if !has_contract {
+        let alloc = file["alloc"].as_object_mut().expect("a genesis has accounts");
+        alloc.remove(&HISTORY_STORAGE_ADDRESS.to_string()).expect("a new genesis has the contract");
+    }
+    ChainApp::new(OwnGenesis(Arc::new(Chain::read(&file.to_string()).expect("a valid genesis"))))
+}
+
+#[test]
+fn a_full_node_takes_a_peers_snapshot_only_with_eip_2935() {
+    for has_contract in [true, false] {
+        cluster_run(56, move |seed| {
+            let app = app_with_eip_2935(has_contract);
+            let plan = ClusterPlan { p2p: Some(P2pNet::new(seed)), ..plan(app, 100) };
+            let mut cluster = Cluster::start_with(1, seed, plan);
+            cluster.reach(110);
+            let tip = end_chain(&mut cluster);
+            cluster.add_full(Sources { peers: true, da: false }, false);
+            cluster.start_full();
+            cluster.until("the full node", |cluster| cluster.full_is_level(tip));
+            assert_eq!(imports(&cluster), u64::from(has_contract));
+        });
+    }
+}
+
 #[test]
 fn a_restore_takes_a_peers_snapshot_only_with_eip_2935() {
     for has_contract in [true, false] {
         cluster_run(56, move |seed| {
-            let funds = [genesis::Fund { address: Key::of(0).address(), balance: U256::from(u128::MAX) }];
-            let mut file: Value =
-                serde_json::from_str(&genesis::new(31_337, &funds)).expect("a genesis is JSON");
-            if !has_contract {
-                let alloc = file["alloc"].as_object_mut().expect("a genesis has accounts");
-                alloc.remove(&HISTORY_STORAGE_ADDRESS.to_string()).expect("a new genesis has the contract");
-            }
-            let app =
-                ChainApp::new(OwnGenesis(Arc::new(Chain::read(&file.to_string()).expect("a valid genesis"))));
+            let app = app_with_eip_2935(has_contract);
             let tx = app.tx(Sender::Sitting(0), 0, String::new());
             let plan = ClusterPlan { p2p: Some(P2pNet::new(seed)), keep_blocks: Some(40), ..plan(app, 20) };
             let mut cluster = Cluster::start_with(1, seed, plan);
