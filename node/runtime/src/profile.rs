@@ -43,6 +43,9 @@ pub struct Profile {
     pub settings: BTreeMap<String, String>,
     /// The engine's [`ChainFile`], if it has one.
     pub file: Option<FileDigest>,
+    /// [`Reply::proposer`] under the hash, so that a pin also names the key whose snapshots a new node trusts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposer: Option<String>,
 }
 
 /// The size and hash of a file.
@@ -139,7 +142,12 @@ mod tests {
         assert_eq!(serde_json::to_string(&Request::Profile).unwrap(), r#""profile""#);
         assert_eq!(serde_json::to_string(&Request::File { offset: 7 }).unwrap(), r#"{"file":{"offset":7}}"#);
         let file = Some(FileDigest { bytes: 2, sha256: "ab".to_owned() });
-        let profile = Profile { genesis: "g".to_owned(), settings: [("k".into(), "v".into())].into(), file };
+        let profile = Profile {
+            genesis: "g".to_owned(),
+            settings: [("k".into(), "v".into())].into(),
+            file,
+            proposer: None,
+        };
         assert_eq!(
             serde_json::to_string(&profile).unwrap(),
             r#"{"genesis":"g","settings":{"k":"v"},"file":{"bytes":2,"sha256":"ab"}}"#

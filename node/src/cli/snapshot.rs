@@ -176,6 +176,8 @@ fn restore(from: &Path, args: &NodeArgs) -> Result<(), ExitError> {
     }
     let trusted = place.settings.trusted_proposer()?;
     let store = place.open_store(&genesis)?;
+    // A full node that has blocks of the configured key knows that key's successor, if there is one.
+    let trusted = trusted.filter(|key| !follows || store.reader().signer_of(&key.0).is_none());
     let restored = expect_trusted(&store.reader(), trusted, &folder.offer().next.header).and_then(|()| {
         if follows || is_restoring(&place, &store)? {
             take_with_base(&place, &genesis, &store, &folder)

@@ -322,7 +322,7 @@ settings! {
         scope(Retention, EXECUTORS);
     SNAPSHOT_KEEP = own("snapshot.keep", Count, "2").rule(Rule::Between(1, 1_000)).doc("Number of complete snapshots to keep, in `snapshots` beside the store. Each is about as large as the state.");
     SNAPSHOT_JOIN_BLOCKS = own("snapshot.join_blocks", Count, "2000").doc("Download a snapshot if it is at least this many blocks ahead and the node loses no history by it, or if no source has the next block; 0: never. A full node that keeps all blocks, and has this many, waits for a source instead.");
-    SNAPSHOT_TRUSTED_PROPOSER = own("snapshot.trusted_proposer", Text, "").doc("Address of the chain's current proposer, in hex. A full node accepts only snapshots signed with this key; empty: the proposer after its own last block, which on a new node is that of the genesis.");
+    SNAPSHOT_TRUSTED_PROPOSER = own("snapshot.trusted_proposer", Text, "").doc("Address of the chain's current proposer, in hex. A full node accepts only snapshots signed with this key; empty or retired: the proposer after its own last block, which on a new node is that of the genesis. `baton init` takes it from the chain's profile.");
     // archive
     ARCHIVE_URL = own("archive.url", Text, "").doc("The chain's archive: `s3://BUCKET/PREFIX` or an absolute directory, or `https://…` for reading only. The leader uploads signed blocks and snapshots; other kinds of node read them.");
     ARCHIVE_ENDED = own("archive.ended", Bool, "false").doc("End the chain's archive when this member leads without `archive.url`. Until then, a member without it prunes nothing.");

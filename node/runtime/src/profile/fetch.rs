@@ -222,16 +222,23 @@ pub struct Fetched {
     pub history: History,
     /// The current proposer, if it is not that of the genesis.
     pub proposer: Option<Hash>,
+    /// The proposer that the profile's hash covers, if it is not that of the genesis.
+    pub hashed_proposer: Option<Hash>,
+}
+
+fn read_proposer(address: Option<&str>) -> Result<Option<Hash>, Error> {
+    address.map(crate::keys::parse_address).transpose().map_err(|_| invalid("the proposer is not an address"))
 }
 
 impl Fetched {
     fn read(reply: &[u8]) -> Result<Self, Error> {
         let Reply { profile, standing, history, proposer } =
             serde_json::from_slice(reply).map_err(invalid)?;
-        let proposer = proposer.as_deref().map(crate::keys::parse_address).transpose();
-        let proposer = proposer.map_err(|_| invalid("the proposer is not an address"))?;
+        let proposer = read_proposer(proposer.as_deref())?;
         let hash = Hash::of(profile.as_bytes());
-        let Profile { genesis, settings, file } = serde_json::from_str(&profile).map_err(invalid)?;
+        let Profile { genesis, settings, file, proposer: hashed_proposer } =
+            serde_json::from_str(&profile).map_err(invalid)?;
+        let hashed_proposer = read_proposer(hashed_proposer.as_deref())?;
         let genesis = Genesis::from_json(&genesis).map_err(invalid)?;
         let proposer = proposer.filter(|proposer| genesis.proposer_address != proposer.0[..]);
         if genesis.chain_id.chars().any(char::is_control) {
@@ -261,6 +268,7 @@ impl Fetched {
             standing,
             history,
             proposer,
+            hashed_proposer,
         })
     }
 }

@@ -126,7 +126,7 @@ impl Publisher {
                     profile: self.profile()?,
                     standing: self.standing(),
                     history: self.history(),
-                    proposer: self.proposer(),
+                    proposer: self.proposer()?,
                 };
                 let da_network = self.store.reader().da_network().ok().flatten();
                 let last_moved = self.store.reader().da_move().map(|record| record.last_moved.0);
@@ -160,7 +160,12 @@ impl Publisher {
         // Without the data key and header pruning, the profile has the same hash as in earlier versions.
         settings.retain(|name, value| name != table::SIGNER_DATA_KEY_FROM.name || value != "0");
         settings.retain(|name, value| name != table::NODE_PRUNE_HEADERS.name || value != "false");
-        let profile = Profile { genesis: self.genesis.clone(), settings, file: self.digest.clone() };
+        let profile = Profile {
+            genesis: self.genesis.clone(),
+            settings,
+            file: self.digest.clone(),
+            proposer: self.proposer()?,
+        };
         Ok(serde_json::to_string(&profile).expect("a profile is valid JSON"))
     }
 
@@ -171,10 +176,10 @@ impl Publisher {
         if follows || self.store.cluster().is_some() { Standing::Established } else { self.first_standing }
     }
 
-    fn proposer(&self) -> Option<String> {
+    fn proposer(&self) -> Result<Option<String>, String> {
         let reader = self.store.reader();
-        let proposer = reader.tip_proposer().ok()?;
-        (proposer != reader.genesis().proposer_address).then(|| hex::encode(proposer))
+        let proposer = reader.tip_proposer().map_err(|error| error.to_string())?;
+        Ok((proposer != reader.genesis().proposer_address).then(|| hex::encode(proposer)))
     }
 
     fn history(&self) -> History {

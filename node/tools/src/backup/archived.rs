@@ -533,6 +533,7 @@ mod tests {
             standing: baton_runtime::profile::Standing::Established,
             history: Default::default(),
             proposer: None,
+            hashed_proposer: None,
         }
     }
 

@@ -111,6 +111,16 @@ async fn from(
     if let Some(shortage) = judge::shortage(Needs::of(&config), fetched.history, &fetched.settings) {
         return Err(ExitError::config(shortage));
     }
+    // By default, a new node trusts the key of the genesis, which may be retired because it was stolen.
+    if let Some(proposer) = fetched.hashed_proposer
+        && role == Role::Full
+        && config.snapshot.join_blocks > 0
+        && config.snapshot.trusted_proposer.is_none()
+    {
+        return Err(ExitError::config(format!(
+            "the chain has rotated its key: set snapshot.trusted_proposer to {proposer}"
+        )));
+    }
     let file = download(&mut session, &config, &fetched).await?;
     for difference in judge::differences(Binding::Shared, role, &own, &fetched.settings) {
         note(&format!("warning: {difference}"));
@@ -195,6 +205,13 @@ impl Given<'_> {
             fetched.proposer.filter(|_| role == Role::Member && !given.setting(rotated).is_set())
         {
             adopted.0.insert(rotated.name, proposer.to_string());
+        }
+        let trusted = table::SNAPSHOT_TRUSTED_PROPOSER;
+        if let Some(proposer) = fetched.hashed_proposer
+            && role == Role::Full
+            && !given.setting(trusted).is_set()
+        {
+            adopted.0.insert(trusted.name, proposer.to_string());
         }
         let with = |adopted: &Flags| Flags(flags.0.clone().into_iter().chain(adopted.0.clone()).collect());
         let settings = Settings::gather(None, &with(&adopted), env)?;

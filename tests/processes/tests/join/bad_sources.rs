@@ -3,6 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 
+use baton_messages::types::Hash;
 use baton_runtime::profile::{FileDigest, History, Profile, Reply, Request, Standing};
 use baton_transport::cluster::hello::{Cause, Refusal};
 use baton_transport::inquiry::Responder;
@@ -38,6 +39,7 @@ async fn a_wrong_profile_creates_no_file_and_no_other_setting() {
         genesis: fs::read_to_string(homes.home(0).genesis()).unwrap(),
         settings: [("engine.kind".into(), "kv".into())].into(),
         file: None,
+        proposer: None,
     };
     let served = Arc::new(Mutex::new(honest.clone()));
     let responder: Responder = {
@@ -99,4 +101,16 @@ async fn a_wrong_profile_creates_no_file_and_no_other_setting() {
     assert!(homes.init(1, &homes.follower()).await.contains("ignored settings"));
     assert_eq!(homes.settings(1, local), ["data", "", "audit.jsonl", "", "false"]);
     assert!(!homes.path("outside").exists());
+    assert_eq!(homes.settings(1, ["snapshot.trusted_proposer"]), [""]);
+
+    // After a rotation, the pin covers the key whose snapshots the node trusts.
+    let current = Hash::of(b"current").to_string();
+    let rotated = Profile { proposer: Some(current.clone()), ..honest.clone() };
+    let pin = Hash::of(serde_json::to_string(&rotated).unwrap().as_bytes());
+    let pinned = format!("{} --profile-hash {pin}", homes.follower());
+    *served.lock() = honest.clone();
+    homes.init_refuses(2, &pinned, 78, "--profile-hash").await;
+    *served.lock() = rotated;
+    homes.init(2, &pinned).await;
+    assert_eq!(homes.settings(2, ["snapshot.trusted_proposer"]), [current]);
 }

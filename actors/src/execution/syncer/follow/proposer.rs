@@ -75,11 +75,18 @@ impl Following {
         self.proposer.claimed > self.floor()
     }
 
-    /// Returns the address whose signature makes a snapshot trusted, or `None` if the configured key is retired.
+    /// Returns the address whose signature makes a snapshot trusted.
+    ///
+    /// A full node knows only the keys of its blocks, so a known key other than the expected one is retired. A restored
+    /// sequencer may also know later keys, and then trusts none.
     pub(in crate::execution::syncer) fn snapshot_key(&self) -> Option<Bytes> {
         let expected = &self.proposer.expected;
         let key = self.config.trusted_proposer.map_or_else(|| expected.clone(), |key| key.to_bytes());
-        (key == *expected || self.store.reader().signer_of(&key).is_none()).then_some(key)
+        if key == *expected || self.store.reader().signer_of(&key).is_none() {
+            return Some(key);
+        }
+        let is_restore = self.links.trusted.is_some();
+        (!is_restore).then(|| expected.clone())
     }
 
     /// Returns the height of the highest header of the expected key or of the key that is trusted for snapshots.
