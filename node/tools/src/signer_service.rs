@@ -27,7 +27,7 @@ use baton_web::service::Manager;
 use serde::{Deserialize, Serialize};
 use serde_with::hex::Hex;
 use serde_with::serde_as;
-use tracing::{info, warn};
+use tracing::info;
 
 use self::args::{ServeArgs, SignerCommand};
 
@@ -123,9 +123,6 @@ pub fn prepare(args: &ServeArgs) -> Result<(Config, GuardedKey), ExitError> {
 ///
 /// Returns an error if a certificate file is invalid, or a port cannot be bound.
 pub async fn serve(config: Config, key: GuardedKey, stop: impl Future<Output = ()>) -> Result<(), ExitError> {
-    if config.allowed.is_empty() {
-        warn!("every node certificate of the authority can sign: list the members with --allow");
-    }
     let server = Server::bind(config, key).await.map_err(|error| match error {
         StartError::Tls(error) => {
             ExitError::config(format!("{error}; `baton tls node` creates the service's certificate files"))

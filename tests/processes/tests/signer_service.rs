@@ -86,7 +86,8 @@ async fn chain_and_guard_survive_a_kill_of_the_signer_service() {
     std::fs::remove_file(root.join("s/config/signer-service.guard")).unwrap();
     expect_exit(root, init, 78).await;
     expect_exit(root, &set_guard, 64).await;
-    expect_exit(root, "signer --home @/s --listen 127.0.0.1:0", 70).await;
+    expect_exit(root, "signer --home @/s --listen 127.0.0.1:0", 64).await;
+    expect_exit(root, "signer --home @/s --allow n1 --listen 127.0.0.1:0", 70).await;
     expect_exit(root, &format!("{set_guard} --yes"), 0).await;
     let _service = serve(root, port).await;
     assert!(sign(&conflicting).await.unwrap_err().0.contains("FailedPrecondition"));

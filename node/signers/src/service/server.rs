@@ -41,7 +41,7 @@ pub struct Config {
     /// The address for health checks and metrics.
     pub metrics_listen: Option<String>,
     pub tls: Files,
-    /// Common names or SHA-256 fingerprints of the allowed certificates. If empty, all of nodes are allowed.
+    /// Common names or SHA-256 fingerprints of the allowed certificates.
     pub allowed: Vec<String>,
 }
 
@@ -193,12 +193,11 @@ fn admit(allowed: &[String], client: &ClientCertificate, now: i64) -> Result<(),
         Ok(fingerprint) if fingerprint.len() == 32 => fingerprint == client.fingerprint.0,
         _ => entry.eq_ignore_ascii_case(name),
     };
-    if (allowed.is_empty() && client.can_serve) || allowed.iter().any(matches) {
+    if allowed.iter().any(matches) {
         return Ok(());
     }
-    let fault = if allowed.is_empty() { "not a node's, and not" } else { "not" };
     Err(Status::permission_denied(format!(
-        "the certificate of {name:?} is {fault} in the service's --allow list"
+        "the certificate of {name:?} is not in the service's --allow list"
     )))
 }
 
@@ -228,7 +227,7 @@ mod tests {
     fn clients_are_allowed_by_name_or_fingerprint() {
         let (own, other) = (["AB"; 32].join(":"), "cd".repeat(32));
         let cases = [
-            (None, "n1", 10, Ok(())),
+            (None, "n1", 10, Err(Code::PermissionDenied)),
             (None, "alice", 10, Err(Code::PermissionDenied)),
             (Some("alice"), "alice", 10, Ok(())),
             (Some("N1"), "n1", 10, Ok(())),

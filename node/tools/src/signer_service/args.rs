@@ -9,7 +9,7 @@ use clap::{Arg, Args, Subcommand};
 
 /// Arguments of `signer`.
 #[derive(Clone, Debug, Args)]
-#[command(args_conflicts_with_subcommands = true)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct SignerArgs {
     /// A subcommand to run instead of the service.
     #[command(subcommand)]
@@ -28,8 +28,8 @@ pub struct ServeArgs {
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7340")]
     pub listen: SocketAddr,
 
-    /// The common names or SHA-256 fingerprints of the certificates that may sign [default: those of all nodes].
-    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = client)]
+    /// The common names or SHA-256 fingerprints of the certificates that may sign: those of the members.
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = client, required = true)]
     pub allow: Vec<String>,
 
     /// The authority of the clients' certificates, relative to the home.
