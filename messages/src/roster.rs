@@ -119,6 +119,21 @@ impl Roster {
         }
     }
 
+    /// Returns the roster after the removal of `leaver`, which can then not join again.
+    ///
+    /// Open admission ends, because it would admit the same machine. The `remaining` members get names in that case.
+    #[must_use]
+    pub fn without(mut self, leaver: &str, remaining: &[&str]) -> Self {
+        if !self.is_closed {
+            self.set_admission("named");
+            for name in remaining {
+                self.members.entry(name.to_lowercase()).or_default();
+            }
+        }
+        self.members.remove(&leaver.to_lowercase());
+        self
+    }
+
     fn edit(&mut self, words: &[&str]) -> Result<(), String> {
         if self.is_auto() && matches!(*words, ["admit" | "members" | "forget", ..]) {
             self.set_admission("named");

@@ -261,3 +261,14 @@ fn only_automatic_admission_closes_at_the_first_name() {
     let text = auto.to_string();
     assert_eq!(Roster::default().edited(&text.lines().collect::<Vec<_>>()), Ok(auto));
 }
+
+#[test]
+fn a_removal_ends_open_admission_and_deletes_the_name() {
+    for mode in ["admission auto", "admission open", "admission named"] {
+        let before = Roster::default().edited(&["admit a=2 b", mode]).unwrap();
+        let after = before.without("B", &["a", "C"]);
+        assert!(!after.admits("b") && !after.admits("stranger"), "{mode}");
+        assert!(after.names("a") && after.priority("a") == 2, "{mode}");
+        assert_eq!(after.names("c"), mode != "admission named", "{mode}");
+    }
+}

@@ -8,7 +8,7 @@ use baton_messages::cluster::{ChangeError, MemberChange, PlannedChange};
 use baton_messages::repair::{Repair, RepairMembers};
 use baton_messages::types::{LogIndex, Member, MemberId, is_record_address};
 use baton_ports::transport::CallError;
-use baton_storage::raft_types::{Payload, TypeConfig};
+use baton_storage::raft_types::{Membership, Payload, TypeConfig};
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::membership::{RaftMembership, RaftMembershipEdit};
 use openraft::raft::Precondition;
@@ -16,7 +16,7 @@ use openraft::{ChangeMembers, ServerState};
 use tracing::{debug, info, warn};
 
 use super::membership::{self, Change, QueueLength, Situation, leaver, names};
-use super::{Openraft, release_check};
+use super::{Openraft, release_check, roster};
 use crate::consensus::members::question;
 use crate::consensus::members::shared::{self, ClusterState, View};
 use crate::consensus::members::wire::{Identity, JoinRefusal};
@@ -125,6 +125,9 @@ pub(crate) async fn carry_out(
         prepare(shared, change, expected, force, identified).await?;
     let current = shared::version(&view);
     let Some(planned) = planned else { return Ok(current) };
+    if let Some(name) = leaver(change) {
+        roster::withdraw(shared, &view, name, &planned).await?;
+    }
     info!(version = current.0, "changing the membership: {change}");
     commit(shared, &raft, &view, planned).await
 }
@@ -156,6 +159,14 @@ pub(crate) async fn repair(shared: &ClusterState, order: RepairMembers) -> Resul
     }
 }
 
+impl Change {
+    /// Returns the membership that results from this change.
+    pub(super) fn goal(&self, current: &Membership) -> Result<Membership, ChangeError> {
+        let goal = self.change.clone().apply(current, self.retain);
+        goal.map_err(|error| ChangeError::Refused(error.to_string()))
+    }
+}
+
 /// Commits a change, unless the membership differs from that in `view`.
 pub(super) async fn commit(
     shared: &ClusterState,
@@ -166,8 +177,7 @@ pub(super) async fn commit(
     let after = |last_membership_log_id| [Precondition::LastMembershipLogId { last_membership_log_id }];
     let current = view.membership_config.membership();
     let mut last = *view.membership_config.log_id();
-    let goal = planned.change.clone().apply(current, planned.retain);
-    let goal = goal.map_err(|error| ChangeError::Refused(error.to_string()))?;
+    let goal = planned.goal(current)?;
     // openraft would change a single voter in one step, without a quorum of the old voters (I12).
     if goal.get_joint_config() != current.get_joint_config() {
         let joint = raft.append_membership(current.joint_with(&goal), Payload::Blank, after(last)).await;

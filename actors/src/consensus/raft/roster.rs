@@ -1,13 +1,19 @@
-//! Checks a new roster against the members, and requests of other nodes against the roster.
+//! Checks a new roster against the members, and requests of other nodes against the roster. Withdraws the name of a
+//! removed member.
 
 use std::collections::BTreeSet;
 
 use baton_messages::cluster::ChangeError;
+use baton_messages::control::KeyEntry;
 use baton_messages::roster::Roster;
 use baton_messages::types::MemberId;
 use baton_ports::transport::Caller;
+use baton_storage::raft_types::Membership;
+use tracing::info;
 
 use super::change::reachable;
+use super::membership::Change;
+use super::requests::control::write_key;
 use crate::consensus::members::admit::MemberStatus;
 use crate::consensus::members::shared::{ClusterState, View};
 use crate::consensus::members::wire::Request;
@@ -38,6 +44,52 @@ pub(super) fn check_revocations(shared: &ClusterState, view: &View, value: &[u8]
 fn is_quorum(view: &View, members: &BTreeSet<MemberId>) -> bool {
     let configs = view.membership_config.membership().get_joint_config();
     configs.iter().all(|voters| voters.intersection(members).count() > voters.len() / 2)
+}
+
+/// Takes `leaver` out of the roster, if the `planned` change leaves no member with that name.
+///
+/// The roster changes first, so that an interrupted removal leaves no machine that could join again.
+pub(super) async fn withdraw(
+    shared: &ClusterState,
+    view: &View,
+    leaver: &str,
+    planned: &Change,
+) -> Result<(), ChangeError> {
+    let certificates = shared.transport.certificates().into_iter();
+    let own = certificates.filter(|(storage, _)| MemberId::of(*storage) == shared.id());
+    if !names_a_machine(&own.map(|(_, label)| label).collect::<Vec<_>>(), leaver) {
+        return Ok(());
+    }
+    let current = view.membership_config.membership();
+    let goal = planned.goal(current)?;
+    let remaining = machines(&goal);
+    // The vote record is no machine, and a name can have two disks during a repair.
+    if !machines(current).contains(&leaver) || remaining.contains(&leaver) {
+        return Ok(());
+    }
+    let before = shared.reader().roster().unwrap_or_default();
+    let after = before.clone().without(leaver, &remaining);
+    if after == before {
+        return Ok(());
+    }
+    if write_key(shared, KeyEntry::next_roster(after)).await?.is_some() {
+        return Err(ChangeError::InProgress);
+    }
+    info!(name = leaver, "withdrew a name from the roster: only named nodes can join");
+    Ok(())
+}
+
+/// Returns whether a name stands for one machine, given the labels of this node's certificate.
+///
+/// Any node can claim the name if there is no TLS, or if the members share a certificate, as the chart's pods do.
+fn names_a_machine(own_labels: &[String], name: &str) -> bool {
+    !own_labels.is_empty() && own_labels.iter().all(|label| !label.eq_ignore_ascii_case(name))
+}
+
+/// Returns the names of the members, without the vote record.
+fn machines(membership: &Membership) -> Vec<&str> {
+    let members = membership.nodes().map(|(_, member)| member);
+    members.filter(|member| !member.is_record()).map(|member| member.name.as_str()).collect()
 }
 
 /// Returns the reason if a request needs a name in the roster, and the caller has none.
@@ -84,4 +136,17 @@ pub(super) fn awaits_repair(shared: &ClusterState, caller: &Caller) -> bool {
         && roster.names(&caller.name)
         && membership.get_node(&caller.id).is_none()
         && membership.nodes().any(|(_, member)| member.name == caller.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_own_certificate_ties_a_name_to_a_machine() {
+        let labels = ["baton-0", "baton-1"].map(str::to_owned);
+        assert!(names_a_machine(&labels[..1], "baton-1"));
+        assert!(!names_a_machine(&labels, "Baton-1"));
+        assert!(!names_a_machine(&[], "baton-1"));
+    }
 }

@@ -46,6 +46,34 @@ async fn a_cluster_of_processes_grows_to_five_and_shrinks_under_load() {
     stop_and_verify(members, load).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_machine_joins_again_only_once_it_is_admitted() {
+    let mut members = Members::new(Wish { later: 1, tls: true, ..Wish::of(3, &TIMES) }).await;
+    members.start_all().await;
+    members.start(3, &[]);
+    joined(&members, 3).await;
+    members.kill(3).await;
+    let remove = || async {
+        let (_, text) = members.command(members.leader().await, &["cluster", "remove", "n3"]).await;
+        // An earlier attempt may have succeeded without a confirmation.
+        text.contains("n3 is removed") || text.contains("n3 is not a member")
+    };
+    members.until("the removal", remove).await;
+
+    members.replace_disk(3).await;
+    members.start(3, &[]);
+    let is_refused = || async {
+        let node = members.get(3, "/raft/node").await.unwrap_or_default();
+        node["waits_for"].as_str().is_some_and(|reason| reason.contains("roster admit n3"))
+    };
+    members.until("the refusal", is_refused).await;
+    assert_eq!(members.height_of(3).await, 0);
+
+    let admit = || async { members.command(0, &["cluster", "roster", "admit", "n3"]).await.0 == Some(0) };
+    members.until("the admission", admit).await;
+    joined(&members, 3).await;
+}
+
 /// Stops the clients, and verifies that no acknowledged transaction is missing from the chain.
 ///
 /// Removing members must not lose a transaction either. The removed members had empty queues when they left,
