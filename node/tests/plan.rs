@@ -411,21 +411,33 @@ fn a_plan_takes_the_fees_and_admins_of_init() {
 }
 
 #[test]
-fn the_plan_of_any_release_gets_the_defaults() {
+fn a_plan_gets_the_defaults_and_records_no_recommendations() {
     let chain =
         HEAD.replace("one", &format!("one\n  eth_chain_id: 726001\n  fund: ['0x{}=1']", "11".repeat(20)));
     let plan = format!("{chain}engine: evm\n{HOSTS}");
     let site = Site::planned(&plan);
     let keys = ["node.confirm_tip", "raft.detect_silence", "eth.max_tx_tip", "rpc.reads", "eth.order"];
-    for _ in 0..2 {
-        site.plan(&plan).unwrap();
-        assert_eq!(
-            keys.map(|key| site.setting("out/hosts/a/home", key)),
-            ["wait", "true", "1", "consistent", "tip"]
-        );
-        // The chain of an earlier release lacks this file.
-        site.run("rm", &["-f", "out/chain/recommended.txt"]).unwrap();
-    }
+    assert_eq!(
+        keys.map(|key| site.setting("out/hosts/a/home", key)),
+        ["wait", "true", "1", "consistent", "tip"]
+    );
+    assert!(!site.path("out/chain/recommended.txt").exists());
+    let hosts = site.files("out/hosts");
+    // Earlier releases wrote this file.
+    fs::write(site.path("out/chain/recommended.txt"), "rpc.reads\n").unwrap();
+    site.plan(&plan).unwrap();
+    assert!(site.files("out/hosts") == hosts);
+}
+
+#[test]
+fn a_plan_deletes_headers_only_if_it_says_so() {
+    let plan = format!("{HEAD}{HOSTS}node.keep_blocks: 5000\n");
+    let site = Site::planned(&plan);
+    let prunes =
+        || ["a", "w"].map(|host| site.setting(&format!("out/hosts/{host}/home"), "node.prune_headers"));
+    assert_eq!(prunes(), ["false"; 2]);
+    site.plan(&format!("{plan}node.prune_headers: true\n")).unwrap();
+    assert_eq!(prunes(), ["true"; 2]);
 }
 
 #[test]
@@ -675,13 +687,6 @@ fn a_restore_without_full_nodes_asks_before_its_first_step() {
     let shown = site.operate("restore", "--others-are-gone");
     assert!(shown.contains("add --archive.restore_without_peers") && !shown.contains("[1/"), "{shown}");
     assert!(site.files("out/ca") == before);
-    // The plan of an earlier release may rely on a full node that connects by itself.
-    fs::remove_file(site.path("out/chain/recommended.txt")).unwrap();
-    let shown = site.operate("restore", "--others-are-gone");
-    assert!(
-        shown.contains("warning: a restore waits") && shown.contains("restore the chain on a"),
-        "{shown}"
-    );
 }
 
 #[test]
@@ -692,9 +697,6 @@ fn a_full_node_that_keeps_everything_executes_the_archive() {
     let takes_snapshot =
         |host| site.setting(&format!("out/hosts/{host}/home"), "snapshot.join_blocks") != "0";
     assert!(!takes_snapshot("f") && takes_snapshot("a"));
-    fs::remove_file(site.path("out/chain/recommended.txt")).unwrap();
-    site.plan(&plan).unwrap();
-    assert!(takes_snapshot("f"), "the plan of an earlier release keeps its settings");
 }
 
 #[test]
@@ -725,8 +727,6 @@ fn a_restore_leaves_the_retention_of_the_plan() {
     let kept = ["a", "b", "c", "d", "f"]
         .map(|host| site.setting(&format!("out/hosts/{host}/home"), "node.keep_blocks"));
     assert_eq!(kept, ["0", "0", "2000", "9000", "0"]);
-    let prunes = ["a", "c"].map(|host| site.setting(&format!("out/hosts/{host}/home"), "node.prune_headers"));
-    assert_eq!(prunes, ["false", "true"]);
 
     // The journal is left over when the next total loss occurs.
     let shown = site.operate("restore", "--others-are-gone");

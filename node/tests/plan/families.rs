@@ -6,6 +6,7 @@ use super::{HEAD, Site};
 
 const HOSTS: &str = "hosts:\n  name: a.example\n  v4: 10.0.0.2\n  v6: '[fd00::3]'\n";
 const SETTINGS: &str = "control.address: ':7000'\ninstrumentation.prometheus: true\n";
+const IPV4_ONLY: &str = "0.0.0.0:5001 0.0.0.0:7331 0.0.0.0:9090 :7000 :26660 /ip4/0.0.0.0/tcp/7676";
 
 fn listeners(site: &Site, host: &str) -> String {
     let keys = [
@@ -44,19 +45,30 @@ fn a_new_chain_listens_wherever_a_host_may_be_dialled() {
 fn an_existing_chain_listens_on_no_further_address() {
     let plan = format!("{HEAD}{HOSTS}{SETTINGS}");
     let site = Site::planned(&plan);
-    let earlier = read(&site, "chain/recommended.txt").replace("ipv6\n", "");
-    fs::write(site.path("out/chain/recommended.txt"), earlier).unwrap();
-    // Still earlier releases wrote no such file.
-    for _ in 0..2 {
-        site.plan(&plan).unwrap();
-        assert_eq!(
-            listeners(&site, "name"),
-            "0.0.0.0:5001 0.0.0.0:7331 0.0.0.0:9090 :7000 :26660 /ip4/0.0.0.0/tcp/7676"
-        );
+    // The files of a chain whose first release listened only on IPv4.
+    for name in ["hosts/name/home/config/evnode.yaml", "hosts/v6/home/config/evnode.yaml", "haproxy.cfg"] {
+        let mut text = read(&site, name).replace(",/ip6/::/tcp/7676", "");
+        for port in [7000, 8545, 26660] {
+            text = text.replace(&format!("[::]:{port}"), &format!(":{port}"));
+        }
+        fs::write(site.path("out").join(name), text.replace("[::]", "0.0.0.0")).unwrap();
+    }
+    let grown = format!("{HEAD}{HOSTS}  later: b.example\n{SETTINGS}");
+    for plan in [&plan, &grown] {
+        site.plan(plan).unwrap();
+        assert_eq!(listeners(&site, "name"), IPV4_ONLY);
         assert_eq!(site.setting("out/hosts/v6/home", "control.address"), ":7000");
         assert!(read(&site, "haproxy.cfg").contains("bind \":8545\""));
-        site.run("rm", &["-f", "out/chain/recommended.txt"]).unwrap();
     }
+    assert_eq!(listeners(&site, "later"), IPV4_ONLY);
+}
+
+#[test]
+fn an_existing_chain_keeps_listening_on_ipv6() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}rpc.address: 0.0.0.0:7331\n"));
+    site.plan(&format!("{HEAD}{HOSTS}{SETTINGS}")).unwrap();
+    assert!(listeners(&site, "name").starts_with("[::]:5001 [::]:7331 [::]:9090 [::]:7000 [::]:26660"));
+    assert!(read(&site, "haproxy.cfg").contains("bind \"[::]:8545\""));
 }
 
 #[test]

@@ -65,7 +65,8 @@ fn a_plan_without_the_keys_has_all_methods_and_its_members_behind_the_url() {
 
 #[test]
 fn full_nodes_behind_the_url_keep_what_the_members_prune() {
-    let more = "balancer: { addresses: [10.0.0.10], role: full }\nnode.keep_blocks: 5000\nsnapshot.join_blocks: 100\n";
+    let more = "balancer: { addresses: [10.0.0.10], role: full }\nnode.keep_blocks: 5000\n\
+                node.prune_headers: true\nsnapshot.join_blocks: 100\n";
     let plan = ethereum_plan(&format!("{FULL_NODES}{more}"));
     let site = Site::new();
     assert!(warnings(&site, &plan).contains("f cannot get pruned blocks from the members"));
@@ -98,10 +99,8 @@ fn full_nodes_behind_the_url_keep_what_the_members_prune() {
 fn a_later_full_node_is_told_how_to_get_all_blocks() {
     let (site, more) = (Site::new(), "node.keep_blocks: 5000\narchive.url: /mnt/archive\n");
     warnings(&site, &ethereum_plan(more));
-    // The plan of an earlier release does not set `snapshot.join_blocks` itself.
-    fs::remove_file(site.path("out/chain/recommended.txt")).unwrap();
-    let explorers = "  f: { address: 10.0.0.8, role: full, settings: { node.keep_blocks: 0 } }\n  \
-                     g: { address: 10.0.0.9, role: full, settings: { node.keep_blocks: 0, snapshot.join_blocks: 0 } }\n";
+    let explorers = "  f: { address: 10.0.0.8, role: full, settings: { node.keep_blocks: 0, snapshot.join_blocks: 100 } }\n  \
+                     g: { address: 10.0.0.9, role: full, settings: { node.keep_blocks: 0 } }\n";
     let shown = warnings(&site, &ethereum_plan(&format!("{explorers}{more}")));
     assert!(shown.contains("f will start from a snapshot") && !shown.contains("g will start"), "{shown}");
 }

@@ -159,7 +159,7 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
             node.host.address
         );
     }
-    let services = services::files(&plan, &nodes, &chain::advice(&out)?);
+    let services = services::files(&plan, &nodes, &out);
     for (name, text) in services.into_iter().chain(operations::scripts()) {
         let path = out.join(name);
         let _ = writeln!(summary, "{:<9}  {}", update(&path, text.as_bytes())?, path.display());

@@ -34,8 +34,6 @@ const DIRECTORY: &str = "chain";
 const UNFINISHED: &str = "chain.unfinished";
 /// The file with the values that never change, except for the namespaces in a move.
 const FIXED: &str = "fixed.json";
-/// The file that names the settings with a recommended value at the chain's creation, one per line.
-const ADVICE: &str = "recommended.txt";
 /// The file with the members' highest `node.keep_blocks`, which a restore of version 0.3.0 may have written.
 pub(super) const KEEP_BLOCKS: &str = "keep_blocks";
 /// The file that the first complete operation writes.
@@ -173,28 +171,6 @@ pub(super) fn exists(out: &Path) -> bool {
     out.join(DIRECTORY).exists()
 }
 
-fn advised() -> impl Iterator<Item = &'static str> {
-    [
-        table::RAFT_ROSTER.name,
-        table::NODE_PRUNE_HEADERS.name,
-        table::SNAPSHOT_JOIN_BLOCKS.name,
-        table::ARCHIVE_RESTORE_WITHOUT_PEERS.name,
-        super::listen::IPV6,
-    ]
-    .into_iter()
-}
-
-/// Returns the settings that get their recommended values. A later release adds none to an existing chain.
-pub(super) fn advice(out: &Path) -> Result<Vec<&'static str>, ExitError> {
-    let (root, all) = (out.join(DIRECTORY), advised());
-    if !root.join(ADVICE).exists() {
-        return Ok(all.filter(|_| !root.exists()).collect());
-    }
-    let names = files::read_public(&root.join(ADVICE), MAX_BYTES).map_err(ExitError::config)?;
-    let names = String::from_utf8_lossy(&names);
-    Ok(all.filter(|key| names.lines().any(|name| name == *key)).collect())
-}
-
 /// Reads the chain's keys, including those that were added for a rotation.
 fn key_files(
     home: &Home,
@@ -312,8 +288,6 @@ fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool)
     provide_genesis(config, &args, &provide_key(config, insecure_fast_kdf)?)?;
     // Without this marker, `baton init` refuses to start a second chain in this directory.
     std::fs::remove_dir_all(home.data()).map_err(failed("remove", home.data()))?;
-    let advice: String = advised().flat_map(|key| [key, "\n"]).collect();
-    update(&home.root().join(ADVICE), advice.as_bytes())?;
     update(&home.root().join(draft::MARKER), b"")?;
     record_fixed(home.root(), fixed)
 }

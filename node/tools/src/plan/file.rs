@@ -308,14 +308,6 @@ impl Plan {
         self.stolen.iter().map(|name| format!("revoke {name}")).collect()
     }
 
-    /// Returns whether the plan asks for self-repair or a preferred leader.
-    pub(super) fn needs_roster(&self) -> bool {
-        self.repair_after.is_some()
-            || self.prefer_after.is_some()
-            || !self.stolen.is_empty()
-            || self.hosts.iter().any(|host| host.priority > 0)
-    }
-
     /// Returns whether the nodes serve Ethereum's JSON-RPC.
     pub(super) fn is_ethereum(&self) -> bool {
         matches!(self.settings.value(table::ENGINE_KIND).as_str(), "evm" | "engine-api")

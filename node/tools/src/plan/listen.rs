@@ -2,11 +2,52 @@
 
 use std::net::IpAddr;
 
+use baton_runtime::config::key::TypedKey;
+use baton_runtime::config::{Settings, table};
+
 use super::file::Host;
 
-/// The entry in `chain/recommended.txt` of a chain whose hosts listen on IPv6 without an explicit setting. The hosts
-/// of earlier chains may be behind firewalls that only filter IPv4.
-pub(super) const IPV6: &str = "ipv6";
+/// The address families of a plan's wildcard addresses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Families {
+    /// IPv4 and IPv6, on each host that may be dialled by IPv6.
+    Both,
+    /// Only IPv4. Hosts that were installed so may be behind firewalls that do not filter IPv6.
+    Ipv4,
+}
+
+impl Families {
+    /// Returns the choice that each listen address in a host's `earlier` settings shows.
+    ///
+    /// `both` and `ipv4` are the settings that the choices yield. An address that is the same in these shows nothing.
+    pub(super) fn shown_by(earlier: &Settings, both: &Settings, ipv4: &Settings) -> Vec<Self> {
+        let mut shown = vec![];
+        for key in servers(earlier).into_iter().chain([table::P2P_LISTEN_ADDRESS]) {
+            let address = earlier.value(key);
+            match (address == both.value(key), address == ipv4.value(key)) {
+                (true, false) => shown.push(Self::Both),
+                (false, true) => shown.push(Self::Ipv4),
+                (true, true) | (false, false) => {}
+            }
+        }
+        shown
+    }
+}
+
+/// Returns the settings with the `host:port` of a node's servers.
+pub(super) fn servers(settings: &Settings) -> Vec<TypedKey<String>> {
+    let mut keys = vec![
+        table::RAFT_RAFT_ADDR,
+        table::RPC_ADDRESS,
+        table::CONTROL_ADDRESS,
+        table::ETH_ADDRESS,
+        table::KV_LISTEN,
+    ];
+    if settings.value(table::INSTRUMENTATION_PROMETHEUS) {
+        keys.push(table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR);
+    }
+    keys
+}
 
 /// The rules for the listen addresses of one host.
 #[derive(Clone, Copy)]
@@ -17,10 +58,9 @@ pub(super) struct Listen<'a> {
 }
 
 impl<'a> Listen<'a> {
-    /// Takes the chain's recommendations in `advice`.
-    pub(super) fn of(host: &'a Host, advice: &[&str]) -> Self {
+    pub(super) fn of(host: &'a Host, families: Families) -> Self {
         let may_have_ipv6 = !matches!(host.ip(), Some(IpAddr::V4(_)));
-        Self { host, is_dual_stack: may_have_ipv6 && advice.contains(&IPV6) }
+        Self { host, is_dual_stack: may_have_ipv6 && families == Families::Both }
     }
 
     /// Returns the default `host:port` of a server.

@@ -1,4 +1,4 @@
-//! Derives the configuration of every host from a plan. Nothing here reads or writes a file.
+//! Derives the configuration of every host from a plan. Nothing here writes a file.
 //!
 //! A setting comes from the first of these that has it: the host, the plan's top level, the hosts' addresses and
 //! roles, the defaults.
@@ -12,12 +12,17 @@ use baton_base::home::Home;
 use baton_messages::types::Hash;
 use baton_runtime::config::cluster::{is_dialled, is_loopback};
 use baton_runtime::config::key::TypedKey;
-use baton_runtime::config::{Config, ConfigError, Settings, Source, Warning, batching, rules, table};
+use baton_runtime::config::{
+    Config, ConfigError, Env, Flags, Settings, Source, Warning, batching, config_file, rules, table,
+};
 use baton_runtime::keys::{layout, parse_address};
 
 use super::certificates::TLS_DIRECTORY;
 use super::file::{Host, Plan, Role};
-use super::listen::{Listen, multiaddr};
+use super::listen::{Families, Listen, multiaddr, servers};
+
+/// The home in a host's directory.
+const HOME: &str = "home";
 
 const RAFT_PORT: u16 = 5001;
 const RPC_PORT: u16 = 7331;
@@ -68,9 +73,9 @@ pub(super) fn configure<'a>(
     out: &Path,
     peer_ids: &PeerIds<'_>,
 ) -> Result<Vec<Node<'a>>, ExitError> {
-    let advice = super::chain::advice(out)?;
+    let families = families(plan, out)?;
     let mut all =
-        plan.hosts.iter().map(|host| Draft::of(plan, host, &advice)).collect::<Result<Vec<_>, _>>()?;
+        plan.hosts.iter().map(|host| Draft::of(plan, host, families)).collect::<Result<Vec<_>, _>>()?;
     limit_history(&mut all, &super::chain::root(out))?;
     select_branch(&mut all, &super::chain::root(out))?;
     trust_proposer(&mut all, &super::chain::root(out))?;
@@ -81,6 +86,31 @@ pub(super) fn configure<'a>(
     };
     let named = |draft: &Draft<'_>, error| ExitError::config(format!("{}: {error}", draft.host.name));
     all.iter().map(|draft| configure(draft).map_err(|error| named(draft, error))).collect()
+}
+
+/// Returns the address families of the plan. Once it is installed, its hosts keep those of their homes.
+fn families(plan: &Plan, out: &Path) -> Result<Families, ExitError> {
+    if super::draft::is_draft(out) {
+        return Ok(Families::Both);
+    }
+    let mut shown = vec![];
+    for host in &plan.hosts {
+        let path = config_file(&host_directory(out, host).join(HOME));
+        if !path.exists() {
+            continue;
+        }
+        let earlier = Settings::gather(Some(&path), &Flags::default(), &Env::default())?;
+        let both = Draft::of(plan, host, Families::Both)?;
+        let ipv4 = Draft::of(plan, host, Families::Ipv4)?;
+        shown.extend(Families::shown_by(&earlier, &both.settings, &ipv4.settings));
+    }
+    // The majority decides, because an earlier plan may have stated single addresses.
+    let ipv4 = shown.iter().filter(|families| **families == Families::Ipv4).count();
+    Ok(if 2 * ipv4 > shown.len() { Families::Ipv4 } else { Families::Both })
+}
+
+fn host_directory(out: &Path, host: &Host) -> PathBuf {
+    out.join("hosts").join(&host.name)
 }
 
 /// Lowers the members' `node.keep_blocks` to the limit that a restore of version 0.3.0 has stored with the plan.
@@ -183,7 +213,7 @@ fn dial(host: &Host, bound: &str) -> Option<String> {
 
 impl<'a> Draft<'a> {
     /// Merges the settings of the plan and the host, and adds those that follow from the host alone.
-    fn of(plan: &Plan, host: &'a Host, advice: &[&str]) -> Result<Self, ConfigError> {
+    fn of(plan: &Plan, host: &'a Host, families: Families) -> Result<Self, ConfigError> {
         let mut draft = Self { host, settings: Settings::defaults() };
         let is_public = plan.is_public_full_node(host);
         let applies = |name: &str| match name.split('.').next() {
@@ -196,7 +226,7 @@ impl<'a> Draft<'a> {
         for setting in shared.into_iter().chain(host.settings.iter()).filter(|setting| setting.is_set()) {
             draft.settings.put(setting.clone());
         }
-        let listen = Listen::of(host, advice);
+        let listen = Listen::of(host, families);
         draft.or_set(table::NODE_AGGREGATOR, &draft.is_voter().to_string())?;
         // A host would otherwise infer its engine from other settings.
         draft.or_set(table::ENGINE_KIND, &plan.settings.value(table::ENGINE_KIND))?;
@@ -215,8 +245,7 @@ impl<'a> Draft<'a> {
             draft.or_set(table::SNAPSHOT_JOIN_BLOCKS, "0")?;
         }
         // Below a snapshot, a full node can fetch only what its peers have. It executes the archive's blocks instead.
-        if advice.contains(&table::SNAPSHOT_JOIN_BLOCKS.name)
-            && host.role == Role::Full
+        if host.role == Role::Full
             && draft.settings.value(table::NODE_KEEP_BLOCKS) == 0
             && plan.settings.value(table::NODE_KEEP_BLOCKS) > 0
             && draft.settings.non_empty(table::ARCHIVE_URL).is_some()
@@ -224,18 +253,9 @@ impl<'a> Draft<'a> {
         {
             draft.set(table::SNAPSHOT_JOIN_BLOCKS.name, "0")?;
         }
-        // Only the operator knows whether an external engine keeps its state.
-        if advice.contains(&table::NODE_PRUNE_HEADERS.name)
-            && draft.settings.value(table::NODE_KEEP_BLOCKS) > 0
-            && baton_runtime::app::keeps_state_in_store(&plan.settings.value(table::ENGINE_KIND))
-        {
-            draft.or_set(table::NODE_PRUNE_HEADERS, "true")?;
-        }
         if draft.is_voter() {
             draft.or_set(table::RAFT_ENABLE, "true")?;
-            if plan.needs_roster() || advice.contains(&table::RAFT_ROSTER.name) {
-                draft.or_set(table::RAFT_ROSTER, &[plan.roster(), plan.revocations()].concat().join("; "))?;
-            }
+            draft.or_set(table::RAFT_ROSTER, &[plan.roster(), plan.revocations()].concat().join("; "))?;
             draft.or_set(table::RAFT_NODE_ID, &host.name)?;
             draft.or_set(table::RAFT_WITNESS, &(host.role == Role::Witness).to_string())?;
             draft.or_set(table::RAFT_RAFT_ADDR, &listen.at(RAFT_PORT))?;
@@ -292,16 +312,7 @@ impl<'a> Draft<'a> {
 
     /// Makes each server that has only a port listen on the families under which this host may be dialled.
     fn widen_ports(&mut self, listen: Listen<'_>) -> Result<(), ConfigError> {
-        let has_metrics = self.settings.value(table::INSTRUMENTATION_PROMETHEUS);
-        let metrics = has_metrics.then_some(table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR);
-        let servers = [
-            table::RAFT_RAFT_ADDR,
-            table::RPC_ADDRESS,
-            table::CONTROL_ADDRESS,
-            table::ETH_ADDRESS,
-            table::KV_LISTEN,
-        ];
-        for key in servers.into_iter().chain(metrics) {
+        for key in servers(&self.settings) {
             if let Some(address) = listen.widened(&self.settings.value(key)) {
                 self.set(key.name, &address)?;
             }
@@ -338,8 +349,8 @@ impl<'a> Draft<'a> {
     }
 
     fn finish(mut self, all: &[Self], out: &Path) -> Result<Node<'a>, ConfigError> {
-        let directory = out.join("hosts").join(&self.host.name);
-        let home = directory.join("home");
+        let directory = host_directory(out, self.host);
+        let home = directory.join(HOME);
         let (config, warnings) = rules::build(&home, self.settings.clone())?;
         // The unit provides the passphrase.
         Config { passphrase_file: Some(PathBuf::new()), ..config.clone() }.check_start()?;

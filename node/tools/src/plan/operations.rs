@@ -228,8 +228,7 @@ impl Run<'_> {
         Ok(steps::list(self.operation, &hosts, &first, joining, undisturbed, can_restart))
     }
 
-    /// Stops a restore from the archive that would wait for a full node, although it knows none. One outside the plan
-    /// may still connect, so the plans of earlier releases only get a warning.
+    /// Stops a restore from the archive that would wait for a full node, although it knows none.
     fn check_peers(&self) -> Result<(), ExitError> {
         let Operation::Restore { backup: None, flags, common, .. } = self.operation else { return Ok(()) };
         let member = self.first_member()?;
@@ -247,7 +246,7 @@ impl Run<'_> {
             "a restore waits for a full node, which may have later blocks than the archive, but this one knows none: \
              name one with --p2p.peers or, if the chain has none, add --{flag}"
         );
-        if common.dry_run || !chain::advice(&self.out)?.contains(&flag) {
+        if common.dry_run {
             note(&format!("warning: {text}"));
             return Ok(());
         }

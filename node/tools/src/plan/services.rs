@@ -1,15 +1,17 @@
 //! Derives the configuration of HAProxy, Prometheus and `ssh`, and provides the script that renews certificates.
 
 use std::fmt::Write;
+use std::path::Path;
 
 use baton_runtime::config::table;
 use serde::Deserialize;
 
+use super::draft;
 use super::file::{Host, Plan, Role, SshBy};
 use super::hosts::GENERATED;
-use super::listen::IPV6;
 use super::nodes::{ETH_PORT, Node};
 
+const HAPROXY_FILE: &str = "haproxy.cfg";
 const HAPROXY: &str = include_str!("../../../../contrib/haproxy.cfg");
 const RENEW: &str = include_str!("../../../../contrib/renew.sh");
 const ALERTS: &str = include_str!("../../../../docs/alerts.yml");
@@ -36,9 +38,9 @@ impl TryFrom<String> for SshName {
 }
 
 /// Returns the name and the text of each file.
-pub(super) fn files(plan: &Plan, nodes: &[Node<'_>], advice: &[&str]) -> [(&'static str, String); 5] {
+pub(super) fn files(plan: &Plan, nodes: &[Node<'_>], out: &Path) -> [(&'static str, String); 5] {
     [
-        ("haproxy.cfg", haproxy(plan, nodes, advice)),
+        (HAPROXY_FILE, haproxy(plan, nodes, out)),
         ("prometheus.yml", prometheus(nodes)),
         ("alerts.yml", ALERTS.to_owned()),
         ("renew.sh", RENEW.to_owned()),
@@ -62,8 +64,8 @@ fn logins(plan: &Plan) -> String {
 }
 
 /// Returns `contrib/haproxy.cfg` with the plan's addresses in place of its variables.
-fn haproxy(plan: &Plan, nodes: &[Node<'_>], advice: &[&str]) -> String {
-    let listen = plan.balancer.listen.clone().unwrap_or_else(|| default_listen(plan, advice));
+fn haproxy(plan: &Plan, nodes: &[Node<'_>], out: &Path) -> String {
+    let listen = plan.balancer.listen.clone().unwrap_or_else(|| default_listen(plan, out));
     let public = nodes.iter().filter(|node| node.host.role == plan.balancer.role);
     // HAProxy's resolver needs `/etc/resolv.conf`, which a network without names may lack.
     let has_names = public.clone().any(|node| node.host.ip().is_none());
@@ -126,11 +128,15 @@ pub(super) fn history_warnings(nodes: &[Node<'_>]) -> Vec<String> {
 }
 
 /// Returns HAProxy's address. It would not start with `[::]` on a kernel without IPv6, so the plan must show IPv6.
-fn default_listen(plan: &Plan, advice: &[&str]) -> String {
+///
+/// An installed balancer that listens only on IPv4 stays so, because its firewall may not filter IPv6.
+fn default_listen(plan: &Plan, out: &Path) -> String {
     let hosts = plan.hosts.iter().filter_map(Host::ip);
     let has_ipv6 = hosts.chain(plan.balancer.addresses.iter().copied()).any(|address| address.is_ipv6());
-    let host = if has_ipv6 && advice.contains(&IPV6) { "[::]" } else { "" };
-    format!("{host}:{ETH_PORT}")
+    let ipv4 = format!(":{ETH_PORT}");
+    let earlier = std::fs::read_to_string(out.join(HAPROXY_FILE)).unwrap_or_default();
+    let keeps_ipv4 = !draft::is_draft(out) && earlier.contains(&format!("bind \"{ipv4}\""));
+    if has_ipv6 && !keeps_ipv4 { format!("[::]{ipv4}") } else { ipv4 }
 }
 
 /// Returns a node's line in a backend, unless clients cannot reach it.
