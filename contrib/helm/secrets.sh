@@ -18,10 +18,6 @@ quietly() {
 namespace=$1 name=$2 directory=$3
 shift 3
 config=$directory/config
-for flag; do
-    case $flag in *da.auth_token*) die 64 'the token would be stored in a ConfigMap: export BATON_DA_AUTH_TOKEN instead' ;; esac
-    case $flag in *grpc_auth_token | *grpc_auth_token=*) die 64 'the token would be stored in a ConfigMap: use existing.daGrpcToken' ;; esac
-done
 
 genesis=$(kubectl get --namespace "$namespace" configmap "$name-chain" --ignore-not-found --output 'jsonpath={.data.genesis\.json}')
 if [ -e "$config/genesis.json" ]; then
@@ -49,6 +45,16 @@ else
     [ -e "$config/signer.json" ] || rm "$directory/passphrase"
     echo "created a chain in $directory: keep this directory secret, and keep a copy" >&2
 fi
+
+# A ConfigMap must not hold what `baton config show` hides. It needs no da.address, which the chart's values replace.
+public=$(mktemp -d)
+trap 'rm -r "$public"' EXIT
+mkdir "$public/config"
+sed '/^da:/,/^[^ #]/ s/^  address: .*/  address: ""/' "$config/evnode.yaml" >"$public/config/evnode.yaml"
+shown=$(env -i PATH="$PATH" baton config show --home "$public") || die 78 "$config/evnode.yaml is invalid"
+hidden=$(printf '%s\n' "$shown" | grep -E '^[^ ]+: "(\(secret\)"|.*(…@|/…))' | cut -d : -f 1 | grep -vx 'eth.public_url' | paste -sd ' ' -)
+[ -z "$hidden" ] ||
+    die 78 "a ConfigMap would show $hidden: remove that from $config/evnode.yaml, and let the chart's settings name a Secret"
 
 [ -e "$directory/ca/ca.pem" ] || quietly baton tls ca --out "$directory/ca"
 if [ ! -e "$directory/tls/node.pem" ]; then
@@ -83,7 +89,7 @@ object=$(manifest secret generic "$name-tls" --type kubernetes.io/tls --from-fil
     --from-file "tls.crt=$directory/tls/node.pem" --from-file "tls.key=$directory/tls/node.key")
 apply "$object"
 
-set -- --from-file "$config/genesis.json" --from-file "$config/evnode.yaml"
+set -- --from-file "$config/genesis.json" --from-file "$public/config/evnode.yaml"
 ethereum=$config/eth-genesis.json
 if [ -e "$ethereum" ] && [ "$(wc -c <"$ethereum")" -gt 1000000 ]; then
     echo "warning: $ethereum is too large for a ConfigMap: mount it with extraVolumes, and set settings.eth.genesis" >&2

@@ -8,7 +8,7 @@ file=$root/contrib/helm/baton/files/settings.yaml
 list() {
     echo "# The name and type of each setting. Written by scripts/chart/settings.sh."
     awk '/^## / { inside = $0 == "## All settings" }
-        inside && /^\| `/ { gsub(/[`,]/, ""); print $2 ": " ($4 ~ /^(bool|number|duration|bytes)$/ ? $4 : "text") }' "$root/docs/reference/config.md"
+        inside && /^\| `/ { gsub(/[`,]/, ""); print $2 ": " ($4 ~ /^(bool|number|duration|bytes|secret)$/ ? $4 : "text") }' "$root/docs/reference/config.md"
 }
 
 case ${1:-} in

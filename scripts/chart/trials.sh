@@ -7,7 +7,7 @@
 declare -A series=([values]='
     bad_values_are_refused
     no_injected_container_outlives_the_check
-    a_secret_in_values_gets_a_warning
+    secrets_come_only_from_secrets
 ' [three]='
     three_members_start_once
     the_full_node_follows
@@ -61,12 +61,21 @@ members.checkLabels.sidecar\.istio\.io/inject=true "sidecar.istio.io/inject":"tr
 END
 }
 
-a_secret_in_values_gets_a_warning() {
-    local place install=(helm install notes "$chart" --dry-run=client --set "image.repository=r,settings.da.address=http://da")
-    [[ $("${install[@]}") != *'WARNING: archive'* ]] || die "there is a warning without a secret"
+secrets_come_only_from_secrets() {
+    local place setting render=(helm template baton "$chart" --set "image.repository=r,settings.da.address=http://da,fullNodes.replicas=1")
     for place in settings members.settings fullNodes.settings; do
-        [[ $("${install[@]}" --set "$place.archive.secret_access_key=s") == *'WARNING: archive'* ]] || die "$place gives no warning"
+        for setting in archive.secret_access_key=s da.auth_token=s da.tx_signer.grpc_auth_token=s da.address=https://da/KEY \
+            'da.address=https://da?key=KEY' da.address=https://me:KEY@da da.tx_signer.grpc_address=da:9090/KEY \
+            'eth.forward={http://a:1,http://b:1/KEY}' engine.options=http://KEY@engine:1; do
+            refused "${setting%%=*} may hold a credential" "${render[@]}" --set "$place.$setting"
+        done
     done
+    mentions '"BATON_DA_ADDRESS", valueFrom: {"secretKeyRef":{"key":"url","name":"da"}}' helm template baton "$chart" \
+        --set image.repository=r,settings.da.address.secretKeyRef.name=da,settings.da.address.secretKeyRef.key=url
+    refused 'may hold a credential' "${render[@]}" --set-json 'members.extraEnv=[{"name":"BATON_DA_AUTH_TOKEN","value":"s"}]'
+    refused 'must be { secretKeyRef' "${render[@]}" --set settings.da.auth_token.secretKeyRef=da
+    "${render[@]}" --set settings.archive.url=s3://bucket/prefix,settings.eth.public_url=https://rpc/chain \
+        --set settings.engine.options=unix:///tmp/engine,settings.archive.endpoint=http://s3:9000/ >/dev/null
 }
 
 bad_values_are_refused() {
@@ -77,7 +86,6 @@ bad_values_are_refused() {
     refused settings.da.address "${render[@]}" --set settings.da.address=
     refused lease.enabled "${render[@]}" --set members.replicas=2
     refused replica "${render[@]}" --set members.replica=5
-    refused existing.daToken "${render[@]}" --set settings.da.auth_token=secret
     refused 'sets raft.peers itself' "${render[@]}" --set members.settings.raft.peers=a@b:1
     refused 'sets signer.signer_path itself' "${render[@]}" --set settings.signer.signer_path=keys
     "${render[@]}" --set settings.signer.signer_type=vault,members.serviceAccountAnnotations.role=signer >"$work/signer.yaml"
@@ -98,7 +106,6 @@ settings.node.lazy_mode=maybe must be true or false
 settings.queue.max_txs=-1 must be a whole number
 settings.disk.min_free=1Gi must be a number of bytes
 settings.da.address=da:26658 must be an http
-settings.da.tx_signer.grpc_auth_token=secret existing.daGrpcToken
 settings.da.tx_signer.enabled=true existing.daAccounts
 existing.daAccounts=accounts needs settings.da.tx_signer.grpc_address
 settings.engine=evm pass --engine.kind to secrets.sh

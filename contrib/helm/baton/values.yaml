@@ -35,10 +35,9 @@ existing:
   daGrpcToken: ""
 
 # Settings of docs/reference/config.md for all nodes. They override the chain's evnode.yaml.
+# `da.address` is required. A secret, or an address with a user, path or query, must come from a Secret:
+#   da: { address: { secretKeyRef: { name: SECRET, key: KEY } } }
 settings:
-  da:
-    # Required.
-    address: ""
   raft:
     # Safe on any network. `baton cluster timing` proposes a faster one.
     heartbeat_timeout: 2s

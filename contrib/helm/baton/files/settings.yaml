@@ -20,7 +20,7 @@ node.prune_headers: bool
 node.readiness_window_seconds: number
 node.readiness_max_blocks_behind: number
 da.address: text
-da.auth_token: text
+da.auth_token: secret
 da.submit_options: text
 da.signing_addresses: text
 da.submits_per_account: number
@@ -40,7 +40,7 @@ da.max_blob_bytes: bytes
 da.max_response_bytes: bytes
 da.tx_signer.enabled: bool
 da.tx_signer.grpc_address: text
-da.tx_signer.grpc_auth_token: text
+da.tx_signer.grpc_auth_token: secret
 da.tx_signer.grpc_tls: bool
 da.tx_signer.keyring_dir: text
 da.tx_signer.keyring_backend: text
@@ -51,7 +51,7 @@ archive.ended: bool
 archive.endpoint: text
 archive.region: text
 archive.access_key_id: text
-archive.secret_access_key: text
+archive.secret_access_key: secret
 archive.interval: duration
 archive.idle_interval: duration
 archive.snapshot_interval: duration

@@ -5,6 +5,7 @@
 {{- $types := .root.Files.Get "files/settings.yaml" | fromYaml -}}
 {{- $rules := dict
   "text" (list `` "")
+  "secret" (list `` "")
   "bool" (list `^(true|True|TRUE|false|False|FALSE|[01tTfF])$` "true or false")
   "number" (list `^[0-9]+$` "a whole number, 0 or more")
   "bytes" (list `^[0-9]+ *([KMG]iB|[kMG]B)?$` "a number of bytes, like 1048576 or 64MiB")
@@ -14,17 +15,55 @@
     {{- fail (printf "unknown setting %s: docs/reference/config.md lists the settings of Baton %s" $key $.root.Chart.AppVersion) -}}
   {{- end -}}
   {{- $rule := get $rules (get $types $key) -}}
-  {{- if not (regexMatch (first $rule) (trim $value)) -}}
+  {{- if kindIs "map" $value -}}
+    {{- $reference := kindIs "map" $value.secretKeyRef | ternary $value.secretKeyRef dict -}}
+    {{- if not (and (eq (len $value) 1) $reference.name $reference.key) -}}
+      {{- fail (printf "the setting %s must be { secretKeyRef: { name: SECRET, key: KEY } }" $key) -}}
+    {{- end -}}
+  {{- else if not (regexMatch (first $rule) (trim $value)) -}}
     {{- fail (printf "the setting %s is %q, but must be %s" $key $value (last $rule)) -}}
   {{- end -}}
 {{- end -}}
-{{- if not (regexMatch `^(http|ws)s?://\S+$` (get .settings "da.address" | trim)) -}}
+{{- $address := get .settings "da.address" -}}
+{{- if and (kindIs "string" $address) (not (regexMatch `^(http|ws)s?://\S+$` (trim $address))) -}}
   {{- fail "settings.da.address must be an http(s):// or ws(s):// URL, like http://celestia.da:26658" -}}
+{{- end -}}
+{{- end }}
+
+{{/*
+Refuses plain values that `baton config show` would hide: secrets, and the user, path or query of an address.
+Takes `root`, the flat map `settings`, and `extraEnv`.
+*/}}
+{{- define "baton.checkSecrets" -}}
+{{- $variables := dict -}}
+{{- range .extraEnv -}}
+  {{- $_ := set $variables (toString .name) .value -}}
+{{- end -}}
+{{- range $key, $type := .root.Files.Get "files/settings.yaml" | fromYaml -}}
+  {{- range $value := list (get $.settings $key) (get $variables (include "baton.variable" $key)) -}}
+    {{- /* Wallets get eth.public_url, and the path of archive.url names the archive. */ -}}
+    {{- if and $value (kindIs "string" $value) (not (has $key (list "eth.public_url" "archive.url"))) -}}
+      {{- $isSecret := eq $type "secret" -}}
+      {{- if or (regexMatch `(address|addr|endpoint|forward|url)$` $key) (regexMatch `^\s*https?://` $value) -}}
+        {{- range regexSplit `[,;\s]+` $value -1 -}}
+          {{- $isSecret = or $isSecret (regexReplaceAll `^\w+://` . "" | regexMatch `^[^/]*[@?#]|^[^/]+/.`) -}}
+        {{- end -}}
+      {{- end -}}
+      {{- if $isSecret -}}
+        {{- fail (printf "%s may hold a credential, which every reader of the pods would see: put it into a Secret, and give the setting the value { secretKeyRef: { name: SECRET, key: KEY } }" $key) -}}
+      {{- end -}}
+    {{- end -}}
+  {{- end -}}
 {{- end -}}
 {{- end }}
 
 {{/* Refuses a port that the node cannot bind. Takes `root`, and the flat map `settings`. */}}
 {{- define "baton.checkPorts" -}}
+{{- range list "control.address" "instrumentation.prometheus" "instrumentation.prometheus_listen_addr" -}}
+  {{- if kindIs "map" (get $.settings .) -}}
+    {{- fail (printf "the chart must know the ports: %s cannot come from a Secret" .) -}}
+  {{- end -}}
+{{- end -}}
 {{- $ports := dict "apiPort" (int .root.Values.apiPort) -}}
 {{- with get .settings "control.address" -}}
   {{- $_ := set $ports "control.address" (splitList ":" . | last | int) -}}

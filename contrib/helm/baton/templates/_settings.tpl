@@ -1,8 +1,10 @@
-{{/* Adds the nested settings in `from` to the map `to`, under dotted keys and as text. */}}
+{{/* Adds the nested settings in `from` to the map `to`, under dotted keys and as text. A reference to a Secret stays a map. */}}
 {{- define "baton.flatten" -}}
 {{- range $key, $value := .from -}}
   {{- $name := print $.prefix (lower $key) -}}
-  {{- if kindIs "map" $value -}}
+  {{- if and (kindIs "map" $value) (hasKey $value "secretKeyRef") -}}
+    {{- $_ := set $.to $name $value -}}
+  {{- else if kindIs "map" $value -}}
     {{- include "baton.flatten" (dict "from" $value "to" $.to "prefix" (print $name ".")) -}}
   {{- else if kindIs "slice" $value -}}
     {{- $_ := set $.to $name (join "," $value) -}}
@@ -13,6 +15,11 @@
     {{- $_ := set $.to $name (toJson $value) -}}
   {{- end -}}
 {{- end -}}
+{{- end }}
+
+{{/* The environment variable of a setting. Takes its key. */}}
+{{- define "baton.variable" -}}
+{{ print "BATON_" . | replace "." "_" | upper }}
 {{- end }}
 
 {{/* A node's environment. Takes `root`, `role` (member or full) and that role's values as `group`. */}}
@@ -28,11 +35,7 @@
   {{- fail "settings.da.address is required: the URL of your DA node" -}}
 {{- end -}}
 {{- range $key, $_ := $given -}}
-  {{- if eq $key "da.auth_token" -}}
-    {{- fail "da.auth_token does not belong in values: name a Secret in existing.daToken" -}}
-  {{- else if eq $key "da.tx_signer.grpc_auth_token" -}}
-    {{- fail "da.tx_signer.grpc_auth_token does not belong in values: name a Secret in existing.daGrpcToken" -}}
-  {{- else if regexMatch `^da\.tx_signer\.(enabled|keyring_dir|key_name|passphrase_file)$` $key -}}
+  {{- if regexMatch `^da\.tx_signer\.(enabled|keyring_dir|key_name|passphrase_file)$` $key -}}
     {{- fail (printf "the chart sets %s itself: remove the setting, and name the Secret of accounts.sh in existing.daAccounts" $key) -}}
   {{- else if regexMatch `^(engine(\.kind)?|da\.(data_)?namespace)$` $key -}}
     {{- fail (printf "%s is fixed for a chain, and comes from its evnode.yaml: remove the setting, and pass --%s to secrets.sh for a new chain" $key (eq $key "engine" | ternary "engine.kind" $key)) -}}
@@ -41,6 +44,7 @@
   {{- end -}}
 {{- end -}}
 {{- include "baton.checkSettings" (dict "root" .root "settings" $given) -}}
+{{- include "baton.checkSecrets" (dict "root" .root "settings" $given "extraEnv" .group.extraEnv) -}}
 {{- include "baton.checkPorts" (dict "root" .root "settings" $given) -}}
 - name: POD_NAME
   valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -96,8 +100,13 @@
 {{- end }}
 {{- range $key, $value := $given }}
 {{- if or $isMember (not (regexMatch `^(raft|control|signer|da\.tx_signer)\.` $key)) }}
+{{- $variable := include "baton.variable" $key }}
+{{- if kindIs "map" $value }}
+- { name: {{ quote $variable }}, valueFrom: {{ toJson $value }} }
+{{- else }}
 {{- /* Kubernetes would expand $(NAME) in the value. */}}
-- { name: {{ print "BATON_" $key | replace "." "_" | upper | quote }}, value: {{ replace "$" "$$" $value | quote }} }
+- { name: {{ quote $variable }}, value: {{ replace "$" "$$" $value | quote }} }
+{{- end }}
 {{- end }}
 {{- end }}
 {{- with .group.extraEnv }}

@@ -152,6 +152,8 @@ pub fn page() -> String {
 fn row(page: &mut String, key: &Key) {
     let (kind, rule) = (key.kind.unit(), key.rule.text());
     let value = match (key.kind, key.rule) {
+        // The chart refuses a plain value for each key with this word.
+        _ if key.secret => "secret".to_owned(),
         // For `OneOf`, the key's description already lists the choices.
         (_, Rule::Any | Rule::OneOf(_)) => kind.to_owned(),
         (Kind::Text, _) => rule,
