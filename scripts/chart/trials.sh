@@ -8,6 +8,7 @@ declare -A series=([values]='
     bad_values_are_refused
     no_injected_container_outlives_the_check
     secrets_come_only_from_secrets
+    only_monitors_reach_the_status_port
 ' [three]='
     three_members_start_once
     the_full_node_follows
@@ -76,6 +77,22 @@ secrets_come_only_from_secrets() {
     refused 'must be { secretKeyRef' "${render[@]}" --set settings.da.auth_token.secretKeyRef=da
     "${render[@]}" --set settings.archive.url=s3://bucket/prefix,settings.eth.public_url=https://rpc/chain \
         --set settings.engine.options=unix:///tmp/engine,settings.archive.endpoint=http://s3:9000/ >/dev/null
+}
+
+# Prints the ports that the NetworkPolicy names, each after the peers to which it is restricted.
+policy_ports() { # values
+    helm template baton "$chart" --show-only templates/network-policy.yaml --set "image.repository=r,settings.da.address=http://da,$1" |
+        grep -oE 'from: \[.*|port: [0-9]+' | sed 's/^port: //' | paste -sd ' '
+}
+
+only_monitors_reach_the_status_port() {
+    local prometheus='{"namespaceSelector":{},"podSelector":{"matchLabels":{"app.kubernetes.io/name":"prometheus"}}}'
+    prints '8545 5001 7676' policy_ports networkPolicy=null
+    prints '9000 5001 7676 7332' policy_ports apiPort=9000,members.settings.control.address=:7332
+    prints "8545 5001 7676 from: [$prometheus] 7331" policy_ports serviceMonitor.enabled=true
+    prints '8545 5001 7676 from: [{"ipBlock":{"cidr":"10.1.0.0/16"}}] 7331' policy_ports \
+        'serviceMonitor.enabled=true,networkPolicy.monitors[0].ipBlock.cidr=10.1.0.0/16'
+    refused 'could not find template' policy_ports networkPolicy.enabled=false
 }
 
 bad_values_are_refused() {

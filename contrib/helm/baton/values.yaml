@@ -126,6 +126,14 @@ fullNodes:
   extraVolumeMounts: []
   extraEnv: []
 
+# Closes port 7331, which has no login, to other pods. The node's other ports stay open. A port of a sidecar or a
+# service mesh needs a policy of your own.
+networkPolicy:
+  enabled: true
+  # The peers that may reach port 7331, as in a NetworkPolicy's `from`.
+  # Empty: with serviceMonitor.enabled, the pods with the label app.kubernetes.io/name=prometheus; otherwise none.
+  monitors: []
+
 # Needs the Prometheus Operator.
 serviceMonitor:
   enabled: false

@@ -57,20 +57,29 @@ Takes `root`, the flat map `settings`, and `extraEnv`.
 {{- end -}}
 {{- end }}
 
-{{/* Refuses a port that the node cannot bind. Takes `root`, and the flat map `settings`. */}}
-{{- define "baton.checkPorts" -}}
+{{/* The ports that settings turn on, by setting. Takes the flat map of settings. */}}
+{{- define "baton.optionalPorts" -}}
 {{- range list "control.address" "instrumentation.prometheus" "instrumentation.prometheus_listen_addr" -}}
-  {{- if kindIs "map" (get $.settings .) -}}
+  {{- if kindIs "map" (get $ .) -}}
     {{- fail (printf "the chart must know the ports: %s cannot come from a Secret" .) -}}
   {{- end -}}
 {{- end -}}
-{{- $ports := dict "apiPort" (int .root.Values.apiPort) -}}
-{{- with get .settings "control.address" -}}
+{{- $ports := dict -}}
+{{- with get . "control.address" -}}
   {{- $_ := set $ports "control.address" (splitList ":" . | last | int) -}}
 {{- end -}}
-{{- if regexMatch `^[1tT]` (get .settings "instrumentation.prometheus") -}}
+{{- if regexMatch `^[1tT]` (get . "instrumentation.prometheus") -}}
   {{- $key := "instrumentation.prometheus_listen_addr" -}}
-  {{- $_ := set $ports $key (get .settings $key | default ":26660" | splitList ":" | last | int) -}}
+  {{- $_ := set $ports $key (get . $key | default ":26660" | splitList ":" | last | int) -}}
+{{- end -}}
+{{- toYaml $ports -}}
+{{- end }}
+
+{{/* Refuses a port that the node cannot bind. Takes `root`, and the flat map `settings`. */}}
+{{- define "baton.checkPorts" -}}
+{{- $ports := dict "apiPort" (int .root.Values.apiPort) -}}
+{{- range $key, $port := include "baton.optionalPorts" .settings | fromYaml -}}
+  {{- $_ := set $ports $key (int $port) -}}
 {{- end -}}
 {{- $owners := dict "5001" "Raft" "7331" "status and metrics" "7676" "P2P" -}}
 {{- range $key, $port := $ports -}}
