@@ -76,3 +76,20 @@ fn an_explicit_ipv4_wildcard_is_kept() {
     let site = Site::planned(&format!("{HEAD}{HOSTS}rpc.address: 0.0.0.0:7000\n"));
     assert_eq!(site.setting("out/hosts/name/home", "rpc.address"), "0.0.0.0:7000");
 }
+
+#[test]
+fn the_status_port_binds_a_public_address_only_on_request() {
+    let plan = |entry: &str| format!("{HEAD}{HOSTS}  x: {entry}\n");
+    let site = Site::new();
+    for address in ["203.0.113.7", "100.128.0.1", "'[2001:db8::7]'"] {
+        site.refuses(&plan(address), &["hosts.x", "public address", "rpc.address"]);
+    }
+    for (plan, bound) in [
+        (plan("100.64.0.1"), "100.64.0.1:7331"),
+        (plan("203.0.113.7\nrpc.address: ':7331'"), ":7331"),
+        (plan("{ address: 203.0.113.7, settings: { rpc.address: '10.0.0.7:7331' } }"), "10.0.0.7:7331"),
+    ] {
+        site.plan(&plan).unwrap();
+        assert_eq!(site.setting("out/hosts/x/home", "rpc.address"), bound);
+    }
+}

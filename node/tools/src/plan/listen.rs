@@ -89,6 +89,16 @@ impl<'a> Listen<'a> {
     }
 }
 
+/// Returns whether the Internet can route to an address.
+pub(super) fn is_routable(address: IpAddr) -> bool {
+    let is_internal = match address.to_canonical() {
+        // The last range is 100.64.0.0/10, which clouds and VPNs use.
+        IpAddr::V4(ip) => ip.is_private() || ip.is_link_local() || matches!(ip.octets(), [100, 64..=127, ..]),
+        IpAddr::V6(ip) => ip.is_unique_local() || ip.is_unicast_link_local(),
+    };
+    !is_internal && !address.to_canonical().is_loopback()
+}
+
 /// Returns the host's address as the first part of a multiaddress.
 pub(super) fn multiaddr(host: &Host) -> String {
     match host.ip() {

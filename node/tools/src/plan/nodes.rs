@@ -19,7 +19,7 @@ use baton_runtime::keys::{layout, parse_address};
 
 use super::certificates::TLS_DIRECTORY;
 use super::file::{Host, Plan, Role};
-use super::listen::{Families, Listen, multiaddr, servers};
+use super::listen::{Families, Listen, is_routable, multiaddr, servers};
 
 /// The home in a host's directory.
 const HOME: &str = "home";
@@ -80,6 +80,7 @@ pub(super) fn configure<'a>(
     select_branch(&mut all, &super::chain::root(out))?;
     trust_proposer(&mut all, &super::chain::root(out))?;
     check_addresses(&all)?;
+    plan.hosts.iter().try_for_each(|host| check_status_port(plan, host))?;
     let configure = |own: &Draft<'a>| {
         let mut draft = Draft { host: own.host, settings: own.settings.clone() };
         draft.connect(plan, &all, peer_ids).and_then(|()| draft.finish(&all, out))
@@ -197,6 +198,19 @@ fn check_addresses(all: &[Draft<'_>]) -> Result<(), ExitError> {
         }
     }
     Ok(())
+}
+
+/// Refuses to put `rpc.address`, which has no login, on a public address unless the plan sets it.
+fn check_status_port(plan: &Plan, host: &Host) -> Result<(), ExitError> {
+    let key = table::RPC_ADDRESS;
+    let is_chosen = plan.settings.setting(key).is_set() || host.settings.setting(key).is_set();
+    if is_chosen || !host.ip().is_some_and(is_routable) {
+        return Ok(());
+    }
+    Err(host.refused(&format!(
+        "has a public address, where anyone could read the status and the members on port {RPC_PORT}: use its private \
+         address, or close that port in a firewall and add `{key}: \":{RPC_PORT}\"` to the plan"
+    )))
 }
 
 /// Returns the address at which other machines reach a server that listens on `bound`, if they can.
