@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod accounts;
+#[cfg(feature = "evm")]
+mod agreement;
 mod chart;
 mod families;
 mod files;
