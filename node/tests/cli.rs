@@ -4,6 +4,8 @@
 
 #[cfg(feature = "evm")]
 mod forks;
+#[cfg(feature = "evm")]
+mod new_chain;
 
 use std::fs;
 use std::io::{Read, Write};

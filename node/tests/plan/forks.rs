@@ -111,3 +111,18 @@ fn a_plan_takes_a_list_of_senders() {
     assert_eq!((&evolve["senderListMode"], &evolve["senderList"]), (&json!("allow"), &json!([admin])));
     site.refuses(&plan(&keys.replace("allow", "deny")), &["chain.sender_list", "was created with"]);
 }
+
+#[test]
+fn a_plan_without_a_chain_id_draws_one_and_keeps_it() {
+    let id = |site: &Site| read(site, OF_HOST)["config"]["chainId"].as_u64().unwrap();
+    let site = Site::planned(&plan(FUND));
+    let drawn = id(&site);
+    assert_ne!(drawn, id(&Site::planned(&plan(FUND))));
+    site.plan(&plan(&format!("{FUND}, gas_limit: 30000000"))).unwrap();
+    assert_eq!(id(&site), drawn);
+
+    site.plan(&plan(&format!("{FUND}, eth_chain_id: 77"))).unwrap();
+    assert_eq!(id(&site), 77);
+    site.plan(&plan(FUND)).unwrap();
+    assert_ne!(id(&site), 77);
+}

@@ -54,7 +54,7 @@ pub struct InitArgs {
     #[arg(long)]
     pub fund_dev_accounts: bool,
 
-    /// With `--engine.kind evm`: the Ethereum chain id, part of every signature [default: derived from the chain's name].
+    /// With `--engine.kind evm`: the Ethereum chain id, part of every signature [default: random].
     #[arg(long, value_name = "NUMBER")]
     pub eth_chain_id: Option<u64>,
 

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use rand::RngExt;
 
 /// The heading of these flags in `--help`.
 const HEADING: &str = "A new Ethereum chain (--engine.kind evm)";
@@ -113,4 +114,12 @@ impl EthereumArgs {
     pub fn is_given(&self) -> bool {
         *self != Self::default()
     }
+}
+
+/// Returns the Ethereum chain id of a new chain. A signature is valid on every chain that has its id, so no two chains
+/// may share one.
+#[must_use]
+#[allow(clippy::disallowed_methods, reason = "a command, outside of any simulation")]
+pub fn random_chain_id() -> u64 {
+    rand::rng().random_range(1 << 20..1 << 31)
 }

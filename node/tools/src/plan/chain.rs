@@ -100,7 +100,7 @@ pub(super) fn provide(
     let has_moved = follow_move(&mut recorded, &fixed, &plan.chain.former_namespaces);
     let is_draft = draft::is_draft(out);
     if is_draft && recorded != fixed {
-        redraft(plan, member, out, &fixed)?;
+        redraft(plan, member, out, &recorded, &fixed)?;
         recorded.clone_from(&fixed);
     }
     // Chains of earlier versions, and those from a genesis file, got none of these from the plan.
@@ -293,10 +293,21 @@ fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool)
 }
 
 /// Gives a draft's genesis files the plan's values.
-fn redraft(plan: &Plan, member: &Config, out: &Path, fixed: &Values) -> Result<(), ExitError> {
+fn redraft(
+    plan: &Plan,
+    member: &Config,
+    out: &Path,
+    recorded: &Values,
+    fixed: &Values,
+) -> Result<(), ExitError> {
     let (home, scratch) = (Home::new(root(out)), at(&out.join(UNFINISHED), member)?);
     layout::remove(scratch.files.root())?;
-    let created = create_engine_file(plan, &scratch, &init_args(plan, &scratch.files, false));
+    let mut args = init_args(plan, &scratch.files, false);
+    // A random id stays, so that the former values give the former chain again.
+    if args.eth_chain_id.is_none() && recorded.get("chain.eth_chain_id").is_some_and(String::is_empty) {
+        args.eth_chain_id = eth_chain_id(&home);
+    }
+    let created = create_engine_file(plan, &scratch, &args);
     let read =
         |kind: &dyn profile::ChainFile| read_checked(kind, &kind.path(&scratch.files, &scratch.settings));
     let engine_file = created.and_then(|()| chain_file(member).map(read).transpose());
@@ -315,6 +326,12 @@ fn redraft(plan: &Plan, member: &Config, out: &Path, fixed: &Values) -> Result<(
         "changed the chain, which is not launched yet. If you have launched it by hand, restore the former values",
     );
     record_fixed(home.root(), fixed)
+}
+
+/// Returns the id in a generated Ethereum genesis, if the chain has one.
+fn eth_chain_id(home: &Home) -> Option<u64> {
+    let bytes = files::read_public(&home.root().join("config/eth-genesis.json"), MAX_FILE_BYTES).ok()?;
+    serde_json::from_slice::<serde_json::Value>(&bytes).ok()?["config"]["chainId"].as_u64()
 }
 
 fn record_fixed(root: &Path, fixed: &Values) -> Result<(), ExitError> {

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use baton_base::exit::ExitError;
 use baton_base::logging::note;
 use baton_ports::signer::files::{self, Overwrite};
+use baton_runtime::init::ethereum::random_chain_id;
 use clap::Args;
-use rand::RngExt;
 
 use super::file::Plan;
 use crate::tls_tool::is_host_name;
@@ -70,7 +70,6 @@ fn parse_owner(_: &str) -> Result<String, String> {
 /// # Errors
 ///
 /// Returns an error if the file exists, or if the plan would be invalid. No file is left then.
-#[allow(clippy::disallowed_methods, reason = "a command, outside of any simulation")]
 pub fn run(args: &StarterArgs) -> Result<(), ExitError> {
     let path = &args.output;
     if !(3..=7).contains(&args.members.len()) {
@@ -92,9 +91,7 @@ pub fn run(args: &StarterArgs) -> Result<(), ExitError> {
             format!("http://{listen}")
         }
     };
-    // Transactions are bound to this number, so no other chain may have it.
-    let eth_chain_id = rand::rng().random_range(1 << 20..1 << 31);
-    let text = text(args, &da, eth_chain_id);
+    let text = text(args, &da, random_chain_id());
     files::write_private(path, text.as_bytes(), Overwrite::Refuse).map_err(ExitError::config)?;
     Plan::read(path).map_err(|error| {
         drop(std::fs::remove_file(path));
@@ -125,7 +122,7 @@ pub(super) fn own_address(host: &str) -> Result<IpAddr, ExitError> {
     })
 }
 
-fn text(args: &StarterArgs, da: &str, eth_chain_id: u32) -> String {
+fn text(args: &StarterArgs, da: &str, eth_chain_id: u64) -> String {
     // A JSON string is also one of YAML.
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let (owner, da_address, ssh_user) = (&args.owner, quoted(da), quoted(&args.ssh_user));

@@ -21,6 +21,7 @@ use super::new_genesis;
 use crate::config::{Settings, table};
 use crate::import::record::Record;
 use crate::init::args::InitArgs;
+use crate::init::ethereum::random_chain_id;
 use crate::keys::KeysError;
 
 /// Maximum size of the genesis file, in bytes.
@@ -122,7 +123,7 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
     };
     if path.exists() {
         let reading = read_with(&path, Reading::for_empty_store)?;
-        refuse_unused_flags(&path, settings, args)?;
+        refuse_unused_flags(&path, &reading.chain, settings, args)?;
         refuse_for_new_chain(&reading.chain, &path)?;
         note(&format!("using the Ethereum genesis {}", path.display()));
         show(&reading, settings);
@@ -139,7 +140,7 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
             ))
         })?;
         let reading = read_with(&other, Reading::for_empty_store)?;
-        refuse_unused_flags(&other, settings, args)?;
+        refuse_unused_flags(&other, &reading.chain, settings, args)?;
         refuse_for_new_chain(&reading.chain, &other)?;
         write(&bytes)?;
         note(&format!("copied {}", other.display()));
@@ -147,7 +148,17 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
         return Ok(());
     }
     new_genesis::refuse_repeated_funds(&args.fund)?;
-    let text = new_genesis::text(settings, args)?;
+    let id = match args.eth_chain_id {
+        Some(id) => id,
+        None if is_new_chain => random_chain_id(),
+        None => {
+            return Err(ExitError::usage(format!(
+                "this home is for an existing chain, but lacks its Ethereum genesis: copy that file from another node to {}",
+                path.display()
+            )));
+        }
+    };
+    let text = new_genesis::text(settings, args, id)?;
     let reading = Reading::for_empty_store(&text).map_err(ExitError::usage)?;
     write(text.as_bytes())?;
     note(&format!("created {} with Ethereum chain id {}", path.display(), reading.chain.id()));
@@ -165,9 +176,14 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
 
 /// Refuses flags for a new genesis if the home takes the file `other`, unless they describe that file. An
 /// interrupted command can then be repeated.
-fn refuse_unused_flags(other: &Path, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
+fn refuse_unused_flags(
+    other: &Path,
+    chain: &Chain,
+    settings: &Settings,
+    args: &InitArgs,
+) -> Result<(), ExitError> {
     let is_described = || {
-        new_genesis::text(settings, args).is_ok_and(|text| {
+        new_genesis::text(settings, args, args.eth_chain_id.unwrap_or(chain.id())).is_ok_and(|text| {
             let old = std::fs::read(other).unwrap_or_default();
             decode(&old).is_ok_and(|old| new_genesis::describes(&text, &old))
         })

@@ -15,7 +15,6 @@ use baton_evm_engine::rules::fees::{Change, DEFAULT_GAS_PER_BYTE, PRECOMPILE};
 use baton_evm_engine::rules::genesis::standard::{self, Contract};
 use baton_evm_engine::rules::genesis::{self, Fund};
 use baton_messages::text::{decode, decode_lossy};
-use baton_messages::types::Hash;
 use baton_ports::signer::files::read_public;
 use flate2::read::GzDecoder;
 use serde_json::{Map, Value, json};
@@ -31,19 +30,13 @@ const MAX_IMPORT_BYTES: u64 = 256 << 20;
 pub(super) const CONTRACTS_FLAG: &str =
     r#"--standard-contracts "$(npm pack --silent @eth-optimism/contracts-bedrock@0.17.3)""#;
 
-/// Returns the genesis that the flags describe.
-pub(super) fn text(settings: &Settings, args: &InitArgs) -> Result<String, ExitError> {
+/// Returns the genesis that the flags describe, for the chain `id`.
+pub(super) fn text(settings: &Settings, args: &InitArgs, id: u64) -> Result<String, ExitError> {
     let funds = args.fund.iter().map(|fund| fund.parse::<Fund>()).collect::<Result<Vec<_>, _>>();
     let mut funds = funds.map_err(invalid("--fund"))?;
     if args.fund_dev_accounts {
         funds.extend(genesis::dev_accounts());
     }
-    // Transaction signatures are bound to the Ethereum chain id. Derive the default id from the chain's
-    // name, so that a transaction for one chain is not valid on another.
-    let name = args.chain_id.as_deref().unwrap_or("baton");
-    let of_name = Hash::of(name.as_bytes()).0;
-    let number = u32::from_be_bytes([of_name[0], of_name[1], of_name[2], of_name[3]]) >> 1;
-    let id = args.eth_chain_id.unwrap_or(u64::from(number).max(1 << 20));
     let mut file: Value = serde_json::from_str(&genesis::new(id, &funds)).map_err(ExitError::other)?;
     if args.ethereum.amsterdam {
         genesis::add_amsterdam(&mut file, 0);
@@ -279,6 +272,7 @@ fn install(alloc: &mut Value, Contract { name, address, account }: &Contract) {
 mod tests {
     use baton_evm_engine::Chain;
     use baton_evm_engine::rules::fees::FeeRules;
+    use baton_messages::types::Hash;
     use clap::Parser;
 
     use super::*;
@@ -293,9 +287,9 @@ mod tests {
     }
 
     fn created(flags: &str) -> Result<String, String> {
-        let Init { args } = Init::parse_from(format!("init --eth-chain-id 7 {flags}").split_whitespace());
+        let Init { args } = Init::parse_from(format!("init {flags}").split_whitespace());
         let settings = Settings::gather(None, &args.node.flags, &Env::default()).unwrap();
-        text(&settings, &args).map_err(|error| error.message)
+        text(&settings, &args, 7).map_err(|error| error.message)
     }
 
     fn chain(flags: &str) -> Chain {

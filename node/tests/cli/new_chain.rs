@@ -1,0 +1,44 @@
+//! Tests of the values that a new Ethereum chain gets if nobody chooses them.
+
+use serde_json::Value;
+
+use super::*;
+
+const OWNER: &str = "0x1212121212121212121212121212121212121212";
+
+fn genesis_path(node: &Node) -> PathBuf {
+    node.home().root().join("config/eth-genesis.json")
+}
+
+fn genesis_of(node: &Node) -> Value {
+    serde_json::from_slice(&fs::read(genesis_path(node)).unwrap()).unwrap()
+}
+
+/// Runs `baton init` for an Ethereum chain, and returns its exit code and its messages.
+fn init(node: &Node, flags: &str) -> (i32, String) {
+    let line = format!("--engine.kind evm {flags}");
+    let (code, _, message) = node.init(&line.split_whitespace().collect::<Vec<_>>());
+    (code, message)
+}
+
+fn made(flags: &str) -> Node {
+    let node = Node::new();
+    let (code, message) = init(&node, flags);
+    assert_eq!(code, 0, "{flags}: {message}");
+    node
+}
+
+#[test]
+fn two_chains_from_one_command_have_different_ids() {
+    let flags = format!("--chain_id my-chain --fund {OWNER} --mint-admin {OWNER}");
+    let [first, second] = [made(&flags), made(&flags)];
+    assert_ne!(genesis_of(&first)["config"]["chainId"], genesis_of(&second)["config"]["chainId"]);
+
+    // An interrupted command has written only this file.
+    let resumed = Node::new();
+    fs::create_dir_all(resumed.home().root().join("config")).unwrap();
+    fs::copy(genesis_path(&first), genesis_path(&resumed)).unwrap();
+    let (code, message) = init(&resumed, &flags);
+    assert_eq!(code, 0, "{message}");
+    assert_eq!(genesis_of(&resumed), genesis_of(&first));
+}
