@@ -175,7 +175,6 @@ async fn the_recommended_fee_covers_da_with_ethereums_gas() {
         format!("--eth-chain-id={CHAIN_ID}"),
         format!("--fund={}=10", key.address()),
         format!("--fee-recipient={RECIPIENT}"),
-        format!("--min-base-fee={FEE}"),
     ];
     let mut members = Members::new(wish).await;
     members.set_flags(0, &[&format!("--eth.address={}", eth.server())]);

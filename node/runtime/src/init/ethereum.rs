@@ -39,7 +39,7 @@ pub struct EthereumArgs {
     #[arg(long, value_name = "ADDRESS", help_heading = HEADING, value_delimiter = ',', alias = "listed-sender")]
     pub listed_senders: Vec<String>,
 
-    /// The minimum base fee, in wei or like `4.5gwei`. Without it, the base fee of an idle chain falls to 7 wei.
+    /// The minimum base fee, in wei or like `9gwei`; 0 for none [default: 4.5gwei, or 0 with `--fund-dev-accounts`].
     #[arg(long, value_name = "FEE", help_heading = HEADING)]
     pub min_base_fee: Option<String>,
 

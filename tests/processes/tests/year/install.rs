@@ -197,6 +197,8 @@ impl Year {
             init += &format!(
                 " --min-base-fee 0.45gwei --gas-per-byte 0 --fee-recipient {admin} --parameter-admin {admin}"
             );
+        } else {
+            init += " --min-base-fee 0";
         }
         self.sh.run(&format!("mkdir -p cluster/chain {ARCHIVE}")).await;
         self.sh.write("cluster/chain/passphrase", "a passphrase for tests\n");

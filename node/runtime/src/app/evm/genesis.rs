@@ -164,7 +164,10 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
     note(&format!("created {} with Ethereum chain id {}", path.display(), reading.chain.id()));
     show(&reading, settings);
     let low = low_fee(&reading.chain).filter(|_| args.ethereum.gas_per_byte.is_none());
-    missing_fees(&reading.chain).chain(low).for_each(|warning| note(&format!("warning: {warning}")));
+    missing_recipient(&reading.chain)
+        .into_iter()
+        .chain(low)
+        .for_each(|warning| note(&format!("warning: {warning}")));
     if args.ethereum.standard_contracts.is_none() && !args.ethereum.no_standard_contracts {
         note(&format!(
             "for Multicall3 and Permit2, create the chain with {}; in a plan, name that file in chain.standard_contracts",
@@ -182,13 +185,16 @@ fn refuse_unused_flags(
     settings: &Settings,
     args: &InitArgs,
 ) -> Result<(), ExitError> {
-    let is_described = || {
+    let describes = |args: &InitArgs| {
         new_genesis::text(settings, args, args.eth_chain_id.unwrap_or(chain.id())).is_ok_and(|text| {
             let old = std::fs::read(other).unwrap_or_default();
             decode(&old).is_ok_and(|old| new_genesis::describes(&text, &old))
         })
     };
-    if !args.ethereum.is_given() || is_described() {
+    // Earlier releases had no default for the minimum fee.
+    let mut earlier = args.clone();
+    earlier.ethereum.min_base_fee.get_or_insert_with(|| "0".to_owned());
+    if !args.ethereum.is_given() || describes(args) || describes(&earlier) {
         return Ok(());
     }
     Err(ExitError::usage(format!(
@@ -198,27 +204,13 @@ fn refuse_unused_flags(
     )))
 }
 
-/// Describes the fee rules that a new chain lacks.
-fn missing_fees(chain: &Chain) -> impl Iterator<Item = String> {
-    let rules = chain.fee_rules_at(0).unwrap_or_default();
-    let missing = [
-        (
-            chain.fee_recipient_at(0).is_zero(),
-            "no fee recipient, so base fees are burnt and tips go to the zero address",
-            ("--fee-recipient", "feeRecipient"),
-        ),
-        (
-            rules.min_base_fee == 0,
-            "no minimum base fee, so transactions become almost free while the operator pays for their DA",
-            ("--min-base-fee", "minBaseFee"),
-        ),
-    ];
-    missing.into_iter().filter(|(is_missing, ..)| *is_missing).map(|(_, effect, (flag, key))| {
-        let planned = flag.trim_start_matches('-').replace('-', "_");
-        format!(
-            "the chain has {effect}: create it with {flag}, or chain.{planned} in a plan, or set config.evolve.{key} \
-             before its first start (docs/ethereum/fees.md)"
-        )
+/// Returns a warning if nobody receives the fees of a new chain.
+fn missing_recipient(chain: &Chain) -> Option<String> {
+    chain.fee_recipient_at(0).is_zero().then(|| {
+        "the chain has no fee recipient, so base fees are burnt and tips go to the zero address: create it with \
+         --fee-recipient, or chain.fee_recipient in a plan, or set config.evolve.feeRecipient before its first start \
+         (docs/ethereum/fees.md)"
+            .to_owned()
     })
 }
 

@@ -26,6 +26,9 @@ use crate::init::ethereum::EthereumArgs;
 /// Maximum size of a file of accounts, in bytes.
 const MAX_IMPORT_BYTES: u64 = 256 << 20;
 
+/// The minimum base fee of a new chain, in wei. It covers DA with a margin, at the prices in `docs/ethereum/fees.md`.
+const DEFAULT_MIN_BASE_FEE: u64 = 4_500_000_000;
+
 /// The flag that installs Multicall3 and Permit2 from Optimism's package.
 pub(super) const CONTRACTS_FLAG: &str =
     r#"--standard-contracts "$(npm pack --silent @eth-optimism/contracts-bedrock@0.17.3)""#;
@@ -59,7 +62,8 @@ pub(super) fn text(settings: &Settings, args: &InitArgs, id: u64) -> Result<Stri
     let safe = admins::preinstall(&mut file["alloc"], id, &args.ethereum)?;
     let flags = safe.as_ref().map_or_else(|| args.ethereum.clone(), |safe| safe.named_in(&args.ethereum));
     let configured = configured_recipient(settings).map_err(ExitError::config)?;
-    add_rules(&mut file, &flags, configured, admins::sender_list(&args.ethereum, safe.as_ref())?)?;
+    let sender_list = admins::sender_list(&args.ethereum, safe.as_ref())?;
+    add_rules(&mut file, &flags, min_base_fee(args)?, configured, sender_list)?;
     // The precompile keeps its values in this account, so an import could bring another chain's admin.
     let parameters = &file["alloc"][PRECOMPILE.to_string()];
     if flags.parameter_admin.is_some() && !(parameters["code"].is_null() && parameters["storage"].is_null()) {
@@ -91,15 +95,29 @@ fn account(flag: &'static str, text: &str) -> Result<Address, ExitError> {
     }
 }
 
+fn fee(flag: &'static str, text: Option<&str>) -> Result<Option<u64>, ExitError> {
+    text.map(parse_fee).transpose().map_err(invalid(flag))
+}
+
+/// Returns the minimum base fee, unless the chain is free. A fee deters nobody if the keys of funded accounts are public.
+fn min_base_fee(args: &InitArgs) -> Result<Option<u64>, ExitError> {
+    let begins_free = fee("--initial-base-fee", args.ethereum.initial_base_fee.as_deref())? == Some(0);
+    Ok(match fee("--min-base-fee", args.ethereum.min_base_fee.as_deref())? {
+        Some(0) => None,
+        Some(given) => Some(given),
+        None if begins_free || args.fund_dev_accounts => None,
+        None => Some(DEFAULT_MIN_BASE_FEE),
+    })
+}
+
 fn add_rules(
     file: &mut Value,
     args: &EthereumArgs,
+    min_base_fee: Option<u64>,
     configured: Option<Address>,
     sender_list: Vec<(&'static str, Value)>,
 ) -> Result<(), ExitError> {
-    let fee = |flag, text: &Option<String>| text.as_deref().map(parse_fee).transpose().map_err(invalid(flag));
     let optional = |flag, text: &Option<String>| text.as_deref().map(|text| account(flag, text)).transpose();
-    let min_base_fee = fee("--min-base-fee", &args.min_base_fee)?;
     let gas_per_byte = args.gas_per_byte;
     let (admin, sink) = (
         optional("--parameter-admin", &args.parameter_admin)?,
@@ -113,8 +131,8 @@ fn add_rules(
     if let Some(gas) = args.gas_limit {
         file["gasLimit"] = json!(format!("{gas:#x}"));
     }
-    if let Some(fee) =
-        fee("--initial-base-fee", &args.initial_base_fee)?.or(min_base_fee.filter(|fee| *fee > GWEI))
+    if let Some(fee) = fee("--initial-base-fee", args.initial_base_fee.as_deref())?
+        .or(min_base_fee.filter(|fee| *fee > GWEI))
     {
         file["baseFeePerGas"] = json!(format!("{fee:#x}"));
     }
@@ -365,7 +383,20 @@ mod tests {
     #[test]
     fn the_setting_is_the_default_fee_recipient() {
         let rules = chain(&format!("--fund {ONE} --evm.fee_recipient {ONE}")).fee_rules_at(0);
-        assert_eq!(rules, Some(FeeRules { fee_recipient: Some(ONE), ..FeeRules::default() }));
+        assert_eq!(rules.unwrap().fee_recipient, Some(ONE));
+    }
+
+    #[test]
+    fn fees_cover_da_unless_the_chain_is_free() {
+        let paid = chain(&format!("--fund {ONE}"));
+        assert_eq!(
+            paid.fee_rules_at(0),
+            Some(FeeRules { min_base_fee: 4_500_000_000, ..FeeRules::default() })
+        );
+        assert_eq!(paid.first_header(Default::default()).base_fee_per_gas, Some(4_500_000_000));
+        for free in ["--min-base-fee 0", "--initial-base-fee 0", "--fund-dev-accounts"] {
+            assert_eq!(chain(&format!("--fund {ONE} {free}")).extensions(), None, "{free}");
+        }
     }
 
     #[test]
