@@ -44,7 +44,7 @@ services:
       da: { condition: service_healthy }
     healthcheck: { disable: true }
     environment:
-      # OWNER gets all ether. The default is the first account of development tools, whose key is public.
+      # OWNER gets all ether. Without it, the accounts of development tools do, whose keys are public.
       PLAN: |
         chain:
           id: my-chain
@@ -63,6 +63,9 @@ services:
         # This runs once: new homes for a key that has signed blocks would start a second chain.
         [ ! -e complete ] || exit 0
         printf %s "$$PLAN" >cluster.yaml
+        if grep -q 0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266 cluster.yaml; then
+          sed -i 's/^chain:/&\n  fund_dev_accounts: true/' cluster.yaml
+        fi
         baton cluster plan cluster.yaml
         for node in node1 node2 node3; do
           chown -R 0:0 /homes/$$node

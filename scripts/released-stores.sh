@@ -81,7 +81,7 @@ write() { # engine
     cd "$work/chains/$1"
     (umask 077 && echo 'only a test' >passphrase)
     start_da
-    if [ "$1" = evm ]; then flags=(--engine.kind evm --eth-chain-id 726001 --fund "$OWNER=1000"); fi
+    if [ "$1" = evm ]; then flags=(--engine.kind evm --eth-chain-id 726001 --fund "$OWNER=1000" --fund-dev-accounts); fi
     "$program" init --home home --chain_id "stored-$1" --insecure-fast-kdf --signer.passphrase_file passphrase \
         --da.address http://$DA --da.namespace stored --da.block_time 1s --node.block_time 200ms "${flags[@]}" >&2
     flags=(--signer.passphrase_file passphrase)

@@ -236,7 +236,7 @@ fn init_keeps_a_genesis_and_refuses_one_of_another_key() {
 #[test]
 fn an_evm_chain_needs_funded_accounts_and_its_genesis_file() {
     let evm = &["--engine.kind", "evm"][..];
-    let account = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266";
+    let account = "0x52908400098527886E0F7030069857D2E4169EE7";
     for (flags, expected) in [
         (evm.to_vec(), "--fund-dev-accounts"),
         ([evm, &["--fund", "0x12"]].concat(), "\"0x12\""),
@@ -268,10 +268,10 @@ fn an_evm_chain_needs_funded_accounts_and_its_genesis_file() {
 
 #[cfg(feature = "evm")]
 #[test]
-fn an_import_warns_of_ether_under_public_keys() {
+fn an_import_refuses_ether_under_public_keys() {
     let public = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266";
     let other = format!("0x{}", "12".repeat(20));
-    for (fund, warns) in [(format!("{other}=1"), true), (format!("{public}=0"), false)] {
+    for (fund, is_refused) in [(format!("{other}=1"), true), (format!("{public}=0"), false)] {
         let node = Node::new();
         let dump = node.write(
             "dump",
@@ -281,7 +281,11 @@ fn an_import_warns_of_ether_under_public_keys() {
         init.current_dir(&node.dir).args(["--home", "home", "--signer.passphrase_file", "passphrase"]);
         let output = init.arg("--import-accounts").arg(dump).output().unwrap();
         let shown = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success() && shown.contains("keys are public") == warns, "{shown}");
+        assert_eq!(
+            (!output.status.success(), shown.contains("key is public")),
+            (is_refused, is_refused),
+            "{shown}"
+        );
     }
 }
 

@@ -2,8 +2,8 @@
 # Helpers for the scenarios. tests/hosts/run.sh sources this file in namespaces that have no route to the outside.
 
 export HOME=$PWD AWS_EC2_METADATA_DISABLED=true
-# The key of $OWNER, the first account of a devnet.
-ADMIN_KEY=ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80
+# The key of $OWNER.
+ADMIN_KEY=a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1
 secret() { (umask 077 && echo "$2" >"$1"); } # file, content
 secret admin.key $ADMIN_KEY
 ln -s "$SOURCE"/{contrib,messages} .

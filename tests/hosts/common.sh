@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # Helpers of runbooks.sh and scripts.sh.
 
-# The first account of a devnet, which is $OWNER.
-(umask 077 && echo ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80 >admin.key)
+# The key of $OWNER.
+(umask 077 && echo a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1 >admin.key)
 
 refuses() { # text of the refusal, command...
     local - said

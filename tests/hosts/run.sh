@@ -101,7 +101,7 @@ for name in "${!hosts[@]}"; do
 done
 
 cd "$STAGE/operator"
-export DA=http://10.0.0.100:26658 OWNER=0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266
+export DA=http://10.0.0.100:26658 OWNER=0x5d5c99EdF529335160FF180fA141Dd4967fc00D2
 baton da --listen "${DA#http://}" >"$STAGE/da.log" 2>&1 &
 until_true curl -s -o /dev/null "$DA"
 

@@ -29,10 +29,10 @@ give_credentials() { # host
 make_host node7
 for host in node{1..7} full1; do give_credentials "$host"; done
 
-# The second account of a devnet pays for the load.
-payer=0x70997970C51812dc3A010C7d01b50e0d17dc79C8
+# This account pays for the load.
+payer=0x75E0De31eCa89159a26b09cc3b5eF4736A4f8969
 load() { # rate, time
-    baton load --eth http://10.0.0.10:8545 --eth-key 59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d \
+    baton load --eth http://10.0.0.10:8545 --eth-key b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2b2 \
         --connections 2 --json --rate "$1" --for "$2"
 }
 

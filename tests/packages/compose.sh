@@ -75,11 +75,11 @@ rpc() { # member, method, parameters
     curl -fsS -H 'content-type: application/json' "http://${wallet[$1]}" \
         -d "{\"jsonrpc\": \"2.0\", \"id\": 1, \"method\": \"$2\", \"params\": [$3]}" | jq -er .result
 }
-received() { [ "$(rpc "$1" eth_getBalance '"0x70997970C51812dc3A010C7d01b50e0d17dc79C8", "latest"')" = 0xde0b6b3a7640000 ]; } # member
+received() { [ "$(rpc "$1" eth_getBalance '"0x70997970C51812dc3A010C7d01b50e0d17dc79C8", "latest"')" = 0x21e27c1806e59a40000 ]; } # member
 
 up
 equal "voters" "$(curl -fsS "http://${page[node1]}/raft/node" | jq -c '[.voters[].name] | sort')" '["node1","node2","node3"]'
-# One ether from the first development account to the second, with nonce 0 on chain 31337.
+# One ether from the first development account to the second, which has 10 000, with nonce 0 on chain 31337.
 transfer=0xf86e8085174876e8008252089470997970c51812dc3a010c7d01b50e0d17dc79c8880de0b6b3a76400008082f4f5a094930b77940e68edc04e0489c260c69d6463100ecdadffec4b99093a5de855aaa01537763ecd924219e8047f7bb428f64e7e2fb6f39a552f9fb1f19cb606ce24bc
 rpc node2 eth_sendRawTransaction "\"$transfer\"" >/dev/null
 for name in "${members[@]}"; do until_true received "$name"; done

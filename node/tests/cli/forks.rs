@@ -88,7 +88,7 @@ fn only_a_new_chain_must_state_an_ambiguous_deploy_height() {
     assert_eq!(code, 0, "{message}");
 
     let own_file = format!("--eth.genesis={}", genesis_path(&first).display());
-    let begin = || Node::new().init(&["--engine.kind=evm", &own_file]);
+    let begin = || Node::new().init(&[&EVM[..], &[&own_file]].concat());
     let (code, _, message) = begin();
     assert!(code == 78 && message.contains("ev-reth assumes 0, and Baton 3"), "{code} {message}");
     genesis["config"]["evolve"]["deployAllowlistPrecompileActivationHeight"] = json!(4);

@@ -42,3 +42,37 @@ fn two_chains_from_one_command_have_different_ids() {
     assert_eq!(code, 0, "{message}");
     assert_eq!(genesis_of(&resumed), genesis_of(&first));
 }
+
+#[test]
+fn a_development_account_gets_no_role_without_its_flag() {
+    // The first account of a devnet, and the last one of Hardhat.
+    let (first, last) =
+        ("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266", "0x8626f6940E2eb28930eFb4CeF49B2d1F2C9C1199");
+    let senders = format!("--sender-list allow --sender-list-admin {OWNER} --listed-senders");
+    for (flag, account) in [
+        ("--fund", first),
+        ("--fund", last),
+        ("--fee-recipient", first),
+        ("--evm.fee_recipient", first),
+        ("--base-fee-sink", first),
+        ("--parameter-admin", first),
+        ("--proposer-admin", first),
+        ("--mint-admin", first),
+        ("--deploy-allowlist", first),
+        ("--sender-list deny --sender-list-admin", first),
+        (senders.as_str(), first),
+        ("--safe-threshold 1 --safe-owners", first),
+    ] {
+        let node = Node::new();
+        let (code, message) = init(&node, &format!("--fund {OWNER} {flag} {account}"));
+        assert!(code == 64 && message.contains("key is public"), "{flag}: {code} {message}");
+        assert!(!genesis_path(&node).exists(), "{flag}");
+    }
+    made(&format!("--fund {OWNER} --sender-list deny --sender-list-admin {OWNER} --listed-senders {first}"));
+
+    let trial = made(&format!("--fund-dev-accounts --mint-admin {first}"));
+    let own_file = format!("--eth.genesis={}", genesis_path(&trial).display());
+    let (code, message) = init(&Node::new(), &own_file);
+    assert!(code == 78 && message.contains("is the mint admin"), "{code} {message}");
+    made(&format!("{own_file} --fund-dev-accounts"));
+}

@@ -126,3 +126,17 @@ fn a_plan_without_a_chain_id_draws_one_and_keeps_it() {
     site.plan(&plan(FUND)).unwrap();
     assert_ne!(id(&site), 77);
 }
+
+#[test]
+fn a_plan_gives_a_development_account_no_role_without_its_key() {
+    let keys = format!("{FUND}, proposer_admin: '0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266'");
+    let refusal = ["key is public", "chain.fund_dev_accounts"];
+    Site::new().refuses(&plan(&keys), &refusal);
+    let trial = Site::planned(&plan(&format!("{keys}, fund_dev_accounts: yes")));
+
+    let site = Site::new();
+    fs::copy(trial.path(OF_HOST), site.path("own.json")).unwrap();
+    site.refuses(&plan("eth_genesis: own.json"), &refusal);
+    site.plan(&plan("eth_genesis: own.json, fund_dev_accounts: true")).unwrap();
+    site.refuses(&plan("eth_genesis: own.json"), &refusal);
+}

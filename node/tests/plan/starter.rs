@@ -37,6 +37,7 @@ fn wrong_arguments_leave_no_plan() {
     let site = Site::new();
     for (words, expected) in [
         (format!("--owner {OWNER} a b"), "three to seven"),
+        ("--owner 0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266 a b c".to_owned(), "key is public"),
         (format!("--owner {OWNER} a b b"), "has the address of"),
         (format!("--owner {OWNER} root@a b c"), "without a user"),
         (format!("--owner {} a b c", OWNER.replacen('E', "e", 1)), "checksum"),

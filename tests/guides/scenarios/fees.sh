@@ -20,7 +20,7 @@ finish $server
 baton start --eth.announced_proposer $successor >>node.log 2>&1 &
 caught_up node
 # The owner's second transaction.
-call=0x02f893830b13f101843b9aca0085174876e80083030d4094000000000000000000000000000000000000f10180a475e26c7aababababababababababababababababababababababababababababababababc080a049513922b0a08b23784df0979b912f8f2dcc603be4862e365e227c83c569c1b0a002be6304114404641ac7331c724a8a69336cb4c28d0118f055506d9ff1e97db4
+call=0x02f893830b13f101843b9aca0085174876e80083030d4094000000000000000000000000000000000000f10180a475e26c7aababababababababababababababababababababababababababababababababc001a0c259122fadb34a43e235834910ef575ce5beaec103eff0bf68d530fd4a8f0a70a05bace0d3d99734fbd4a7708eef013cfec8c1e4b37ef15846ed1b897b023d2397
 hash=$(eth 127.0.0.1:8545 eth_sendRawTransaction "\"$call\"" | field result)
 until_true prints '"status"' eth 127.0.0.1:8545 eth_getTransactionReceipt "\"${hash:?}\""
 prints '"status":"0x1"' eth 127.0.0.1:8545 eth_getTransactionReceipt "\"$hash\""

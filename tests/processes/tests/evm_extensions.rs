@@ -22,8 +22,11 @@ async fn edens_genesis_files_start_with_their_hashes() {
         let eth = Eth::new(free_ports(1));
         let (genesis, address) =
             (format!("--eth.genesis={}", file.display()), format!("--eth.address={}", eth.server()));
-        let site =
-            Site::new(&["--engine.kind=evm", "--evnode.node.block_time=100ms", &genesis, &address]).await;
+        let site = Site::made_with(
+            &["--engine.kind=evm", "--evnode.node.block_time=100ms", &genesis, &address],
+            &["--fund-dev-accounts"],
+        )
+        .await;
         let node = site.started().await;
         let has_child = || async {
             let block = eth.ask("eth_getBlockByNumber", json!(["0x1", false])).await;

@@ -85,6 +85,7 @@ async fn an_owner_changes_fees_under_load_and_they_cover_da() {
         format!("--eth-chain-id={CHAIN_ID}"),
         format!("--parameter-admin={}", admin.address()),
         format!("--fee-recipient={RECIPIENT}"),
+        "--fund-dev-accounts".to_owned(),
         "--gas-per-byte=100".to_owned(),
         "--min-base-fee=0.35gwei".to_owned(),
         "--initial-base-fee=0.35gwei".to_owned(),

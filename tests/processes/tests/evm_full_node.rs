@@ -26,7 +26,8 @@ async fn a_full_node_forwards_txs_to_the_first_member_that_replies() {
     let address = |offset: u16| format!("127.0.0.1:{}", port + offset);
     let (member, follower, nobody) = (address(0), address(1), address(2));
     let evm = ["--engine.kind", "evm", "--eth.genesis", &rules, "--eth.address"];
-    let site = Site::new(&[&evm[..], &[&member, "--evnode.node.block_time", "100ms"]].concat()).await;
+    let own = [&evm[..], &[&member, "--evnode.node.block_time", "100ms"]].concat();
+    let site = Site::made_with(&own, &["--fund-dev-accounts"]).await;
     let node = site.started().await;
     let members = format!("http://{nobody},http://{member}");
     let peer = site.peer_address().await;

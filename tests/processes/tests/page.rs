@@ -433,7 +433,8 @@ async fn a_full_nodes_page_shows_calls_and_logs_of_contracts() {
     let (rules, port) = (rules.display().to_string(), free_ports(2));
     let (member, follower) = (format!("127.0.0.1:{port}"), format!("127.0.0.1:{}", port + 1));
     let evm = ["--engine.kind", "evm", "--eth.genesis", &rules, "--eth.address"];
-    let site = Site::new(&[&evm[..], &[&member, "--evnode.node.block_time", "100ms"]].concat()).await;
+    let own = [&evm[..], &[&member, "--evnode.node.block_time", "100ms"]].concat();
+    let site = Site::made_with(&own, &["--fund-dev-accounts"]).await;
     let node = site.started().await;
     let forward = format!("http://{member}");
     let peer = site.peer_address().await;

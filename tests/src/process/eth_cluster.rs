@@ -70,6 +70,8 @@ impl EthCluster {
         let file = directory.path().join("eth-genesis.json");
         std::fs::write(&file, genesis.to_string()).expect("a file is written");
         wish.flags.extend(["--engine.kind=evm".to_owned(), format!("--eth.genesis={}", file.display())]);
+        // With an existing file, this flag only allows the development accounts in it.
+        wish.genesis_flags.push("--fund-dev-accounts".to_owned());
         let first = wish.first;
         let mut members = Members::new(wish).await;
         let eth: Vec<Eth> = (0..members.count()).map(|_| Eth::new(free_ports(1))).collect();

@@ -33,6 +33,15 @@ pub trait ChainFile: Send + Sync {
         Ok(())
     }
 
+    /// Checks that the file of a new chain gives nothing to an account whose key is public.
+    ///
+    /// # Errors
+    ///
+    /// Returns a text that names such an account.
+    fn check_accounts(&self, _bytes: &[u8]) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Describes why a node with the file `own` cannot execute the blocks that were made with the file `chain`.
     /// Returns `None` if it can.
     fn difference(&self, own: &[u8], chain: &[u8]) -> Option<String>;

@@ -5,6 +5,7 @@ mod explorer;
 mod genesis;
 mod member;
 mod new_genesis;
+mod public_keys;
 
 use std::path::Path;
 use std::sync::Arc;

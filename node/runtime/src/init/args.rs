@@ -50,7 +50,7 @@ pub struct InitArgs {
     #[arg(long, value_name = "ADDRESS[=ETHER]")]
     pub fund: Vec<String>,
 
-    /// With `--engine.kind evm`: fund the ten known accounts of development tools. Their keys are public.
+    /// With `--engine.kind evm`: fund the ten known accounts of development tools, and allow them roles. Their keys are public.
     #[arg(long)]
     pub fund_dev_accounts: bool,
 

@@ -256,7 +256,7 @@ fn init_args(plan: &Plan, home: &Home, insecure_fast_kdf: bool) -> InitArgs {
         signer_from: None,
         forced_inclusion_epoch: epoch(plan),
         fund: chain.fund.clone(),
-        fund_dev_accounts: false,
+        fund_dev_accounts: chain.fund_dev_accounts,
         eth_chain_id: chain.eth_chain_id,
         insecure_fast_kdf,
         ethereum: chain.flags(),
@@ -271,7 +271,9 @@ fn create_engine_file(plan: &Plan, config: &Config, args: &InitArgs) -> Result<(
         return Ok(());
     };
     if let Some(own) = &plan.chain.eth_genesis {
-        update(&kind.path(home, settings), &read_checked(kind, own)?)?;
+        let bytes = read_checked(kind, own)?;
+        check_own_file(plan, kind, own, &bytes)?;
+        update(&kind.path(home, settings), &bytes)?;
     }
     let created = app.init(home, settings, args);
     created.map_err(|error| ExitError::config(plan.chain.with_keys(error.message)))
@@ -365,13 +367,27 @@ fn engine_file(
     let Some(own) = &plan.chain.eth_genesis else { return Ok(Some(current)) };
     let bytes = read_checked(kind, own)?;
     if is_draft {
-        let refuse = |reason| ExitError::config(format!("{}: {reason}", own.display()));
-        kind.check_new_chain(&bytes).map_err(refuse)?;
+        check_own_file(plan, kind, own, &bytes)?;
     } else if let Some(difference) = kind.difference(&bytes, &current) {
         return Err(ExitError::config(format!("chain.eth_genesis {} {difference}", own.display())));
     }
     update(&path, &bytes)?;
     Ok(Some(bytes))
+}
+
+/// Checks that a new chain can begin with the plan's own genesis.
+fn check_own_file(
+    plan: &Plan,
+    kind: &dyn profile::ChainFile,
+    path: &Path,
+    bytes: &[u8],
+) -> Result<(), ExitError> {
+    let refuse = |reason| ExitError::config(format!("{}: {}", path.display(), plan.chain.with_keys(reason)));
+    kind.check_new_chain(bytes).map_err(refuse)?;
+    if !plan.chain.fund_dev_accounts {
+        kind.check_accounts(bytes).map_err(refuse)?;
+    }
+    Ok(())
 }
 
 fn read_checked(kind: &dyn profile::ChainFile, path: &Path) -> Result<Vec<u8>, ExitError> {
@@ -393,7 +409,10 @@ fn fixed_values(plan: &Plan, member: &Config) -> Values {
     ]);
     if chain.eth_genesis.is_none() {
         fixed.insert("chain.eth_chain_id", chain.eth_chain_id.map(|id| id.to_string()).unwrap_or_default());
-        fixed.insert("chain.fund", chain.fund.join(","));
+        // A key of its own would be a difference in each draft of an earlier release.
+        let development = chain.fund_dev_accounts.then(|| "chain.fund_dev_accounts".to_owned());
+        let funds: Vec<_> = chain.fund.iter().cloned().chain(development).collect();
+        fixed.insert("chain.fund", funds.join(","));
         fixed.extend(chain.options().into_iter().map(|(key, value)| (key, value.unwrap_or_default())));
     }
     let used = values(&member.settings, profile::Role::Member);

@@ -333,7 +333,7 @@ impl Plan {
 
     fn check_chain(&self, file: File<'_>) -> Result<(), ExitError> {
         let refuse = |key: &str, rule: &str| Err(refused(&file.source(key), key, rule));
-        let Chain { id, eth_chain_id, fund, eth_genesis, .. } = &self.chain;
+        let Chain { id, eth_chain_id, fund, fund_dev_accounts, eth_genesis, .. } = &self.chain;
         if id.is_empty()
             || id != baton_runtime::config::text::tidy(id)
             || baton_runtime::config::text::hidden(id).is_some()
@@ -344,6 +344,7 @@ impl Plan {
             ("chain.eth_genesis", eth_genesis.is_some()),
             ("chain.eth_chain_id", eth_chain_id.is_some()),
             ("chain.fund", !fund.is_empty()),
+            ("chain.fund_dev_accounts", *fund_dev_accounts && eth_genesis.is_none()),
         ];
         let options = self.chain.options().into_iter().map(|(key, value)| (key, value.is_some()));
         let given: Vec<_> =
@@ -367,7 +368,7 @@ impl Plan {
             _ if given.contains(&"chain.base_fee_sink") && given.contains(&"chain.fee_recipient") => {
                 return refuse("chain.base_fee_sink", "contradicts chain.fee_recipient: remove one");
             }
-            _ if kind == "evm" && fund.is_empty() && eth_genesis.is_none() => {
+            _ if kind == "evm" && fund.is_empty() && !fund_dev_accounts && eth_genesis.is_none() => {
                 return refuse(
                     "chain.fund",
                     "is missing: list ADDRESS=ETHER, or no transaction can be paid for",

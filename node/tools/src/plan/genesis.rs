@@ -15,6 +15,9 @@ pub(super) struct Chain {
     /// The DA namespaces that the chain may leave. They are in no genesis file.
     #[serde(default)]
     pub(super) former_namespaces: Vec<String>,
+    /// Funds the development accounts, and allows them roles. With `eth_genesis`, it only allows them.
+    #[serde(default)]
+    pub(super) fund_dev_accounts: bool,
     /// An Ethereum genesis in place of all following values.
     pub(super) eth_genesis: Option<PathBuf>,
     pub(super) eth_chain_id: Option<u64>,
@@ -118,7 +121,8 @@ impl Chain {
 
     /// Replaces the flags in an error of `baton init` by the plan's keys.
     pub(super) fn with_keys(&self, error: String) -> String {
-        let keys = self.options().into_iter().map(|(key, _)| key).chain(["chain.fund"]);
+        let keys =
+            self.options().into_iter().map(|(key, _)| key).chain(["chain.fund_dev_accounts", "chain.fund"]);
         keys.fold(error, |error, key| error.replace(&key.replace("chain.", "--").replace('_', "-"), key))
     }
 }

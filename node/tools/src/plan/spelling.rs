@@ -4,7 +4,7 @@ use baton_runtime::config::value::parse_duration;
 use serde_yaml_ng::{Mapping, Value as Yaml};
 
 /// The keys of `chain` and of a host that take a boolean.
-const SWITCHES: [&str; 2] = ["spare", "batch_transactions"];
+const SWITCHES: [&str; 3] = ["spare", "batch_transactions", "fund_dev_accounts"];
 
 /// Replaces each `<<` by the entries that its map lacks. `Value::apply_merge` would reorder the hosts, and miss a merge
 /// in a merged map. The parser bounds the depth.

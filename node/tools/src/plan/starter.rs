@@ -55,6 +55,8 @@ fn parse_owner(text: &str) -> Result<String, String> {
     let owner = owner.map_err(|_| "it must be an address: 0x and 40 hex digits, with a valid checksum")?;
     if owner.is_zero() {
         Err("nobody has the key of the zero address".to_owned())
+    } else if baton_evm_engine::rules::genesis::has_public_key(owner) {
+        Err("it is a development account, whose key is public: name your own wallet".to_owned())
     } else {
         Ok(owner.to_string())
     }

@@ -18,8 +18,7 @@ impl Homes {
 
     /// Writes an Ethereum genesis into a home, which need not exist.
     fn put_eth_genesis(&self, node: u16, padding: usize, edit: impl FnOnce(&mut Value)) {
-        let mut file =
-            serde_json::from_str(&genesis::new(4242, &genesis::dev_accounts())).expect("it is JSON");
+        let mut file = serde_json::from_str(&genesis::new(4242, &[])).expect("it is JSON");
         edit(&mut file);
         fs::create_dir_all(self.home(node).root().join("config")).expect("a directory");
         fs::write(self.eth_genesis(node), format!("{}{file}", " ".repeat(padding)))

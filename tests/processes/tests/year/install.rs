@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use baton_evm_engine::dev::{FIRST_KEY, Key};
+use alloy_primitives::B256;
+use baton_evm_engine::dev::Key;
 use serde_json::{Value, json};
 
 use crate::clients::{self, CHAIN_ID};
@@ -21,6 +22,7 @@ use crate::year::Year;
 pub const CHAIN: &str = "cluster/chain/config";
 pub const PASSPHRASE: &str = "--signer.passphrase_file $PWD/cluster/chain/passphrase";
 pub const ETH_GENESIS: &str = "eth-genesis.json";
+const ADMIN_KEY: B256 = B256::repeat_byte(0xa1);
 const PLAN: &str = "baton cluster plan cluster.yaml --insecure-fast-kdf";
 /// The flag with which a new chain reaches its first pruning in seconds.
 const FAST_BLOCKS: &str = "--node.block_time 30ms";
@@ -180,8 +182,8 @@ impl Year {
     }
 
     async fn create_homes(&mut self) {
-        let (first, admin) = (self.voters[0], Key::new(FIRST_KEY).expect("a key").address());
-        self.sh.write("admin.key", &hex::encode(FIRST_KEY));
+        let (first, admin) = (self.voters[0], Key::new(ADMIN_KEY).expect("a key").address());
+        self.sh.write("admin.key", &hex::encode(ADMIN_KEY));
         if let Some(vault) = &self.vault {
             vault.create_key(FIRST_VAULT_KEY);
         }

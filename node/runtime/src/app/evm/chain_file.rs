@@ -42,6 +42,11 @@ impl ChainFile for EthereumGenesis {
         Chain::read(&text).and_then(|chain| chain.check_deploy_height()).map_err(|error| error.to_string())
     }
 
+    fn check_accounts(&self, bytes: &[u8]) -> Result<(), String> {
+        let text = decode(bytes).map_err(|error| error.to_string())?;
+        super::public_keys::check(&Chain::read(&text).map_err(|error| error.to_string())?)
+    }
+
     /// A file that cannot be read is no difference: opening the engine reports the reason.
     fn difference(&self, own: &[u8], chain: &[u8]) -> Option<String> {
         // The comparison needs no accounts, so only one file's are in memory at a time.

@@ -17,7 +17,7 @@ use baton_ports::signer::files::{Overwrite, write_private};
 use baton_storage::{Backend, Direction, Family};
 use tracing::{info, warn};
 
-use super::new_genesis;
+use super::{new_genesis, public_keys};
 use crate::config::{Settings, table};
 use crate::import::record::Record;
 use crate::init::args::InitArgs;
@@ -117,9 +117,14 @@ fn show(reading: &Reading, settings: &Settings) {
 pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result<(), ExitError> {
     let path = path(files, settings);
     let is_new_chain = args.new_chain || (args.genesis.is_none() && !files.genesis().exists());
-    let refuse_for_new_chain = |chain: &Chain, path: &Path| match chain.check_deploy_height() {
-        Err(error) if is_new_chain => Err(ExitError::config(format!("{}: {error}", path.display()))),
-        _ => Ok(()),
+    let check_keys = |chain: &Chain| if args.fund_dev_accounts { Ok(()) } else { public_keys::check(chain) };
+    let refuse_for_new_chain = |chain: &Chain, path: &Path| {
+        if !is_new_chain {
+            return Ok(());
+        }
+        let checked = chain.check_deploy_height().map_err(|error| error.to_string());
+        let checked = checked.and_then(|()| check_keys(chain));
+        checked.map_err(|why| ExitError::config(format!("{}: {why}", path.display())))
     };
     if path.exists() {
         let reading = read_with(&path, Reading::for_empty_store)?;
@@ -160,6 +165,7 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
     };
     let text = new_genesis::text(settings, args, id)?;
     let reading = Reading::for_empty_store(&text).map_err(ExitError::usage)?;
+    check_keys(&reading.chain).map_err(ExitError::usage)?;
     write(text.as_bytes())?;
     note(&format!("created {} with Ethereum chain id {}", path.display(), reading.chain.id()));
     show(&reading, settings);

@@ -38,7 +38,9 @@ pub(super) fn text(settings: &Settings, args: &InitArgs, id: u64) -> Result<Stri
     let funds = args.fund.iter().map(|fund| fund.parse::<Fund>()).collect::<Result<Vec<_>, _>>();
     let mut funds = funds.map_err(invalid("--fund"))?;
     if args.fund_dev_accounts {
-        funds.extend(genesis::dev_accounts());
+        let is_unlisted = |dev: &Fund| funds.iter().all(|fund| fund.address != dev.address);
+        let unlisted: Vec<_> = genesis::dev_accounts().into_iter().filter(is_unlisted).collect();
+        funds.extend(unlisted);
     }
     let mut file: Value = serde_json::from_str(&genesis::new(id, &funds)).map_err(ExitError::other)?;
     if args.ethereum.amsterdam {
@@ -59,7 +61,7 @@ pub(super) fn text(settings: &Settings, args: &InitArgs, id: u64) -> Result<Stri
             install(&mut file["alloc"], &contract);
         }
     }
-    let safe = admins::preinstall(&mut file["alloc"], id, &args.ethereum)?;
+    let safe = admins::preinstall(&mut file["alloc"], id, args)?;
     let flags = safe.as_ref().map_or_else(|| args.ethereum.clone(), |safe| safe.named_in(&args.ethereum));
     let configured = configured_recipient(settings).map_err(ExitError::config)?;
     let sender_list = admins::sender_list(&args.ethereum, safe.as_ref())?;
@@ -215,20 +217,6 @@ fn import(alloc: &mut Value, paths: &[PathBuf], funds: &[Fund]) -> Result<bool, 
             }
             *entry = account;
         }
-    }
-    let is_imported_with_ether = |fund: &&Fund| {
-        let balance = alloc[fund.address.to_string()]["balance"].as_str();
-        seen.contains_key(&fund.address) && balance.is_some_and(|balance| balance != "0x0")
-    };
-    let public = genesis::dev_accounts();
-    let public: Vec<_> = public.iter().filter(is_imported_with_ether).collect();
-    if let Some(first) = public.first() {
-        note(&format!(
-            "warning: the import funds {} development accounts of anvil and Hardhat, such as {}. Their keys are public, \
-             so anyone can take that ether: remove them from the file, or add --fund ADDRESS=0 for each",
-            public.len(),
-            first.address
-        ));
     }
     dumps.check().map_err(|error| ExitError::usage(format!("--import-accounts: {error}")))?;
     Ok(has_funds)

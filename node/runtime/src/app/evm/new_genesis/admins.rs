@@ -5,10 +5,13 @@ use std::collections::BTreeSet;
 use alloy_primitives::Address;
 use baton_base::exit::ExitError;
 use baton_base::logging::note;
+use baton_evm_engine::rules::genesis::has_public_key;
 use baton_evm_engine::rules::genesis::preinstalled::{Error, Preinstalled};
 use serde_json::{Value, json};
 
 use super::{account, install, invalid, read_package};
+use crate::app::evm::public_keys;
+use crate::init::args::InitArgs;
 use crate::init::ethereum::EthereumArgs;
 
 /// The word that stands for the Safe's address in other flags.
@@ -24,17 +27,17 @@ pub(super) struct Safe {
 pub(super) fn preinstall(
     alloc: &mut Value,
     chain_id: u64,
-    args: &EthereumArgs,
+    args: &InitArgs,
 ) -> Result<Option<Safe>, ExitError> {
     let mut preinstalled = Preinstalled::new(chain_id);
-    for path in &args.preinstall {
+    for path in &args.ethereum.preinstall {
         let refuse = |why: String| ExitError::usage(format!("--preinstall {}: {why}", path.display()));
         let names = preinstalled.add(&read_package(path).map_err(refuse)?);
         let names =
             names.map_err(|error| refuse(format!("{error}; see docs/ethereum/genesis.md for a source")))?;
         note(&format!("read {} from {}", names.join(", "), path.display()));
     }
-    let safe = add_safe(&mut preinstalled, args)?;
+    let safe = add_safe(&mut preinstalled, &args.ethereum, args.fund_dev_accounts)?;
     for contract in preinstalled.contracts() {
         // An imported Safe may have other owners, and other code may give it any.
         let is_safe = safe.as_ref().is_some_and(|safe| safe.address == contract.address);
@@ -50,7 +53,11 @@ pub(super) fn preinstall(
     Ok(safe)
 }
 
-fn add_safe(preinstalled: &mut Preinstalled, args: &EthereumArgs) -> Result<Option<Safe>, ExitError> {
+fn add_safe(
+    preinstalled: &mut Preinstalled,
+    args: &EthereumArgs,
+    allows_public_keys: bool,
+) -> Result<Option<Safe>, ExitError> {
     let threshold = match (args.safe_owners.is_empty(), args.safe_threshold) {
         (true, None) => return Ok(None),
         (false, Some(threshold)) => threshold,
@@ -58,6 +65,9 @@ fn add_safe(preinstalled: &mut Preinstalled, args: &EthereumArgs) -> Result<Opti
     };
     let owners = args.safe_owners.iter().map(|text| account("--safe-owners", text));
     let owners = owners.collect::<Result<Vec<_>, _>>()?;
+    if !allows_public_keys && let Some(owner) = owners.iter().find(|owner| has_public_key(**owner)) {
+        return Err(ExitError::usage(public_keys::refusal(*owner, "an owner of the Safe")));
+    }
     let address = preinstalled.add_safe(&owners, threshold).map_err(|error| match error {
         Error::NoSafe => ExitError::usage(format!(
             "{error}: name the file of `npm pack @safe-global/safe-contracts@1.4.1` in --preinstall"
