@@ -19,6 +19,20 @@ tests:
               runbook: "docs/ethereum/transactions.md#monitoring"
               summary: "Chain c: 8 senders are stuck at a nonce gap"
               description: "baton queue list on the leader shows their nonces. Each sender must send its missing nonce."
+  - name: a missing protective rule is a ticket until every node has it
+    interval: 1m
+    input_series:
+      - { series: 'evnode_eth_missing_protections{chain_id="c", instance="a"}', values: 2 0x5 }
+      - { series: 'evnode_eth_missing_protections{chain_id="c", instance="b"}', values: 2x2 0x3 }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: BatonChainUnprotected
+        exp_alerts:
+          - exp_labels: { chain_id: c, severity: ticket }
+            exp_annotations:
+              runbook: "docs/ethereum/extensions.md#protective-rules"
+              summary: "Chain c lacks a protective rule: schedule it with `baton chain protect --height HEIGHT`"
+      - { eval_time: 4m, alertname: BatonChainUnprotected }
   - name: an old ready transaction alerts, except during a pause
     interval: 1m
     input_series:

@@ -426,6 +426,12 @@ groups:
           runbook: "docs/ethereum/transactions.md#monitoring"
           summary: "{{ $labels.instance }}: a ready transaction has waited {{ $value }} s for a block"
           description: "If blocks are full, higher tips overtake it. Otherwise check this node's connection to the leader."
+      - alert: BatonChainUnprotected
+        expr: max by (chain_id) (evnode_eth_missing_protections) > 0
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/ethereum/extensions.md#protective-rules"
+          summary: "Chain {{ $labels.chain_id }} lacks a protective rule: schedule it with `baton chain protect --height HEIGHT`"
       - alert: BatonSendersStuck
         # From the leader: a follower lacks the nonces that went to other members. Any user can create a gap, so never page.
         expr: max by (chain_id) (evnode_eth_pool_stuck_senders and on (chain_id, instance) evnode_node_leader == 1) >= 5

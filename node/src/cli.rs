@@ -167,6 +167,11 @@ fn run(cli: Cli) -> Result<(), ExitError> {
             {
                 owner::switch_with_file(args.home.as_deref(), Some(("--stdin", &accept.file)))?;
             }
+            if let ChainCommand::Protect(protect) = &args.command
+                && protect.plan.is_none()
+            {
+                owner::switch_with_file(args.home.as_deref(), None)?;
+            }
             chain_tool::run(&args)
         }
         Command::Cluster(args) => cluster::run(args.command.with_home(before)),

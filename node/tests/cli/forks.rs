@@ -80,7 +80,7 @@ fn doctor_prepares_the_embedded_evm_for_amsterdam() {
 fn only_a_new_chain_must_state_an_ambiguous_deploy_height() {
     let first = made(&EVM);
     let (mut genesis, admin) = (genesis_of(&first), format!("0x{}", "12".repeat(20)));
-    genesis["config"]["evolve"] = json!({ "deployAllowlist": [admin], "deployAllowlistActivationHeight": 3, "deployAllowlistAdmin": admin });
+    genesis["config"]["evolve"] = json!({ "deployAllowlist": [admin], "deployAllowlistActivationHeight": 3, "deployAllowlistAdmin": admin, "strictPrecompiles": true, "batchTransactions": false });
     fs::write(genesis_path(&first), genesis.to_string()).unwrap();
     let chain = format!("--genesis={}", first.home().genesis().display());
     let follower = ["init", "--engine.kind=evm", "--node.aggregator=false", "--da.namespace=n", &chain];

@@ -1,6 +1,6 @@
 //! Tests of the values that a new Ethereum chain gets if nobody chooses them.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::*;
 
@@ -75,4 +75,47 @@ fn a_development_account_gets_no_role_without_its_flag() {
     let (code, message) = init(&Node::new(), &own_file);
     assert!(code == 78 && message.contains("is the mint admin"), "{code} {message}");
     made(&format!("{own_file} --fund-dev-accounts"));
+}
+
+#[test]
+fn only_a_new_chain_gets_the_protective_rules_in_its_own_file() {
+    let first = made(&format!("--fund {OWNER}"));
+    let mut own = genesis_of(&first);
+    own["config"]["evolve"] = json!({ "mintAdmin": OWNER, "proposerControlAdmin": OWNER });
+    fs::write(genesis_path(&first), own.to_string()).unwrap();
+
+    let with_own_file = || {
+        let node = Node::new();
+        fs::create_dir_all(node.home().root().join("config")).unwrap();
+        fs::write(genesis_path(&node), own.to_string()).unwrap();
+        node
+    };
+    let founder = with_own_file();
+    let (code, message) = init(&founder, "");
+    assert_eq!(code, 0, "{message}");
+    let protected = json!({
+        "mintAdmin": OWNER, "proposerControlAdmin": OWNER,
+        "strictPrecompiles": true, "pendingRotations": true, "batchTransactions": false,
+    });
+    assert_eq!(genesis_of(&founder)["config"]["evolve"], protected);
+
+    let (code, message) = init(&Node::new(), &format!("--eth.genesis={}", genesis_path(&first).display()));
+    assert!(code == 78 && message.contains(r#"add "strictPrecompiles": true"#), "{code} {message}");
+    assert_eq!(genesis_of(&first), own, "a file outside the home stays");
+
+    // A node of an existing chain gets that chain's rules, also if it has the original file.
+    for source in [&first, &founder] {
+        for follower in [Node::new(), with_own_file()] {
+            let chain = format!("--genesis={}", source.home().genesis().display());
+            let (code, _, message) = follower.run(&[
+                "init",
+                "--engine.kind=evm",
+                "--node.aggregator=false",
+                "--da.namespace=n",
+                &chain,
+            ]);
+            assert_eq!(code, 0, "{message}");
+            assert_eq!(genesis_of(&follower), genesis_of(source));
+        }
+    }
 }

@@ -140,3 +140,25 @@ fn a_plan_gives_a_development_account_no_role_without_its_key() {
     site.plan(&plan("eth_genesis: own.json, fund_dev_accounts: true")).unwrap();
     site.refuses(&plan("eth_genesis: own.json"), &refusal);
 }
+
+#[test]
+fn a_plan_needs_the_protective_rules_or_schedules_them() {
+    let mut genesis = read(&Site::planned(&plan(FUND)), OF_HOST);
+    let (site, own) = (Site::new(), plan("eth_genesis: own.json"));
+    genesis["config"]["evolve"]["mintAdmin"] = json!(format!("0x{}", "12".repeat(20)));
+    genesis["config"]["evolve"]["strictPrecompiles"] = Value::Null;
+    fs::write(site.path("own.json"), genesis.to_string()).unwrap();
+    site.refuses(&own, &["own.json", "strictPrecompiles"]);
+
+    genesis["config"]["evolve"]["strictPrecompiles"] = json!(false);
+    fs::write(site.path("own.json"), genesis.to_string()).unwrap();
+    site.plan(&own).unwrap();
+    site.run(BATON, &["chain", "protect", "--height", "90", "--plan", "out.yaml"]).unwrap();
+    fs::remove_file(site.path("out/chain/draft")).unwrap();
+    site.plan(&own).unwrap();
+    let evolve = &read(&site, OF_HOST)["config"]["evolve"];
+    assert_eq!(
+        [&evolve["strictPrecompiles"], &evolve["strictPrecompilesActivationHeight"]],
+        [&json!(true), &json!(90)]
+    );
+}

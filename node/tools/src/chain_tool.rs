@@ -3,9 +3,13 @@
 #[cfg(feature = "evm")]
 mod accept;
 #[cfg(feature = "evm")]
+mod genesis_file;
+#[cfg(feature = "evm")]
 mod multisig;
 #[cfg(feature = "evm")]
 pub mod proposer;
+#[cfg(feature = "evm")]
+mod protect;
 #[cfg(feature = "evm")]
 mod send;
 #[cfg(feature = "evm")]
@@ -57,6 +61,8 @@ pub enum ChainCommand {
     Senders(SendersCommand),
     /// Add a change of state at a height to the Ethereum genesis of a home or a plan. It can alter any account.
     Accept(AcceptArgs),
+    /// Schedule the protective rules that the Ethereum genesis of a home or a plan lacks.
+    Protect(ProtectArgs),
 }
 
 /// Arguments of `chain set`.
@@ -166,6 +172,26 @@ pub struct AcceptArgs {
     pub stdin: bool,
 }
 
+/// Arguments of `chain protect`.
+#[derive(Clone, Debug, Args)]
+pub struct ProtectArgs {
+    /// The first block with the rules. Give every node the same one, and restart all before it.
+    #[arg(long, value_name = "HEIGHT")]
+    pub height: u64,
+
+    /// Change the genesis of this plan instead of a home's.
+    #[arg(long, value_name = "FILE")]
+    pub plan: Option<PathBuf>,
+
+    /// The plan's directory [default: the plan's file without its extension].
+    #[arg(long, value_name = "DIR", requires = "plan")]
+    pub out: Option<PathBuf>,
+
+    /// Print the rules, but write nothing.
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
 /// Runs a subcommand.
 ///
 /// # Errors
@@ -180,6 +206,7 @@ pub fn run(args: &ChainArgs) -> Result<(), ExitError> {
         ChainCommand::Set(set) => this_thread()?.block_on(set::run(args, set)),
         ChainCommand::Senders(command) => this_thread()?.block_on(senders::run(args, command)),
         ChainCommand::Accept(accept) => accept::run(args, accept),
+        ChainCommand::Protect(protect) => protect::run(args, protect),
     }
 }
 

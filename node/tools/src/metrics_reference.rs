@@ -75,6 +75,8 @@ fn add_ethereum(registrar: &mut Registrar<'_>) {
     baton_evm_engine::pool::Metrics::default().add_to(registrar);
     #[cfg(feature = "evm")]
     baton_eth_rpc::Metrics::default().add_to(registrar);
+    #[cfg(feature = "evm")]
+    baton_runtime::app::evm::protections::Metrics::default().add_to(registrar);
     #[cfg(not(feature = "evm"))]
     let _ = registrar;
 }

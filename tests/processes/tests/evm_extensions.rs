@@ -3,9 +3,11 @@
 use std::path::Path;
 
 use alloy_primitives::{Address, U256, b256};
+use baton_evm_engine::Chain;
 use baton_evm_engine::dev::Key;
+use baton_evm_engine::rules::chain::protections;
 use serde_json::json;
-use sim::process::{CALM_FLAGS, Eth, EthCluster, Site, Wish, free_ports, quantity};
+use sim::process::{CALM_FLAGS, Eth, EthCluster, Site, Wish, baton, free_ports, quantity};
 
 /// The hashes were computed from the files by a separate program, and have not been compared with the live chains.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -18,10 +20,16 @@ async fn edens_genesis_files_start_with_their_hashes() {
         ("mainnet", b256!("0x3847d64000fab3d4f5c9cbe0257a73d88f8bb38e625fcee3ca0e266f53101795")),
         ("testnet", b256!("0x915128c096aac37917bd6b987190ee22d9f1c8421b990c5896a6b300795fab90")),
     ] {
-        let file = Path::new(&directory).join(network).join("ev-reth.genesis.json");
+        let text = std::fs::read_to_string(Path::new(&directory).join(network).join("ev-reth.genesis.json"));
+        let text = text.expect("the file is there");
+        // A new chain needs the protective rules, which do not affect block 0.
+        let missing = Chain::read(&text).expect("it is valid").missing_protections();
+        let file = tempfile::NamedTempFile::new().expect("a temporary file");
+        std::fs::write(&file, protections::add(&text, &missing).expect("it is valid"))
+            .expect("it is written");
         let eth = Eth::new(free_ports(1));
         let (genesis, address) =
-            (format!("--eth.genesis={}", file.display()), format!("--eth.address={}", eth.server()));
+            (format!("--eth.genesis={}", file.path().display()), format!("--eth.address={}", eth.server()));
         let site = Site::made_with(
             &["--engine.kind=evm", "--evnode.node.block_time=100ms", &genesis, &address],
             &["--fund-dev-accounts"],
@@ -89,4 +97,32 @@ async fn a_member_without_a_scheduled_rule_stops_before_it() {
     cluster.members.terminate(forgotten).await;
     cluster.members.start(forgotten, &[]);
     cluster.members.until("the repaired member", || has_fees(stopped)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_running_chain_reports_and_schedules_a_missing_protection() {
+    let mut genesis = EthCluster::genesis([]);
+    genesis["config"]["evolve"] =
+        json!({ "mintAdmin": Key::of(0).address(), "strictPrecompiles": false, "batchTransactions": false });
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let file = directory.path().join("eth-genesis.json");
+    std::fs::write(&file, genesis.to_string()).expect("a file is written");
+    let path = format!("--eth.genesis={}", file.display());
+    let site =
+        Site::new(&["--engine.kind=evm", "--eth.address=", "--evnode.node.block_time=100ms", &path]).await;
+    let missing = async || site.scrape().await.value("evnode_eth_missing_protections");
+    let node = site.started().await;
+    site.until("three blocks", || async { site.height().await >= 3 }).await;
+    assert_eq!(missing().await, Some(1.0));
+    node.terminate().await;
+
+    let protect = |height: &str| {
+        let mut command = std::process::Command::new(baton());
+        command.args(["chain", "protect", "--height", height, "--home"]).arg(site.home.root());
+        command.output().expect("it runs").status.code()
+    };
+    assert_eq!([protect("2"), protect("1000000")], [Some(64), Some(0)]);
+    let node = site.started().await;
+    assert_eq!(missing().await, Some(0.0));
+    node.terminate().await;
 }

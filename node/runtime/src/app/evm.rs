@@ -5,6 +5,7 @@ mod explorer;
 mod genesis;
 mod member;
 mod new_genesis;
+pub mod protections;
 mod public_keys;
 
 use std::path::Path;
@@ -197,7 +198,7 @@ impl App for EvmApp {
         };
         let server = server.map(|address| (address, serve(Arc::clone(store), metrics.clone())));
         let (admit, explorer) = (Some(admit), Some(explorer));
-        Ok(pool::add(
+        let opened = pool::add(
             Opened {
                 server,
                 agreement,
@@ -210,7 +211,8 @@ impl App for EvmApp {
             pool,
             pool_ledger,
             metrics,
-        ))
+        );
+        Ok(protections::report(&chain, opened))
     }
 
     fn open_stopped(&self, site: &Site<'_>) -> Result<StoppedEngine, ExitError> {

@@ -1,8 +1,6 @@
 //! `baton chain accept`: read the change -> amend the genesis in memory -> check the height -> replace the file.
 
-use std::fs::File;
 use std::io::Read;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use baton_base::exit::ExitError;
@@ -11,18 +9,13 @@ use baton_evm_engine::rules::amendment::{self, Amended};
 use baton_evm_engine::rules::state_change::{self, StateChange};
 use baton_evm_engine::state::records;
 use baton_messages::text::decode;
-use baton_ports::signer::files::{self, Overwrite};
-use baton_runtime::app;
-use baton_runtime::backup::failed;
-use baton_runtime::config::{Flags, table};
-use baton_runtime::place::{NodeArgs, StoppedNode, open_options};
-use baton_runtime::profile::MAX_FILE_BYTES;
+use baton_ports::signer::files;
+use baton_runtime::place::{StoppedNode, open_options};
 use baton_storage::Store;
 use baton_storage::rocks::{Rocks, retry_while_changing};
 
+use super::genesis_file::{GenesisFile, Owner};
 use super::{AcceptArgs, ChainArgs};
-use crate::plan::PlanArgs;
-use crate::plan::amendment::PlannedChain;
 
 /// Adds a change to the genesis of a home or a plan.
 ///
@@ -30,29 +23,8 @@ use crate::plan::amendment::PlannedChain;
 ///
 /// Returns an error if the change is invalid, or too late. No file has changed then.
 pub(super) fn run(chain: &ChainArgs, args: &AcceptArgs) -> Result<(), ExitError> {
-    if chain.rpc_url.is_some() || (args.plan.is_some() && chain.home.is_some()) {
-        return Err(ExitError::usage("`chain accept` changes a file: name either --home or --plan"));
-    }
     let change = read_change(&args.file, args.stdin)?;
-    if let Some(file) = &args.plan {
-        let plan = PlannedChain::read(PlanArgs {
-            file: file.clone(),
-            out: args.out.clone(),
-            insecure_fast_kdf: false,
-        })?;
-        return accept(args, &change, &plan.genesis(), |amended| {
-            plan.next_steps(change.height(), amended.text.is_some())
-        });
-    }
-    let node = StoppedNode::to_write(&NodeArgs { home: chain.home.clone(), flags: Flags::default() })?;
-    let kind = node.settings.value(table::ENGINE_KIND);
-    let Some(genesis) = app::find(&kind).and_then(|app| app.chain_file()).filter(|_| kind == "evm") else {
-        let home = node.files.root().display();
-        return Err(ExitError::usage(format!("{home} is not the home of an evm node: set --home or --plan")));
-    };
-    accept(args, &change, &genesis.path(&node.files, &node.settings), |amended| {
-        next_steps(&node, amended, change.height())
-    })
+    accept(args, &change, &Owner::of(chain, args.plan.as_deref(), args.out.as_deref())?)
 }
 
 /// Returns the height and the hash of the change in a file.
@@ -77,22 +49,10 @@ fn read_change(file: &Path, is_stdin: bool) -> Result<StateChange, ExitError> {
     StateChange::read(&text).map_err(|error| refuse(&error))
 }
 
-/// `judge` refuses the change, or returns the operator's next steps.
-fn accept(
-    args: &AcceptArgs,
-    change: &StateChange,
-    genesis: &Path,
-    judge: impl FnOnce(&Amended) -> Result<String, ExitError>,
-) -> Result<(), ExitError> {
-    // A link must keep leading to the file.
-    let path = genesis.canonicalize().map_err(failed("read", genesis))?;
-    let directory = path.parent().unwrap_or(&path);
-    let lock = File::open(directory).map_err(failed("open", directory))?;
-    lock.try_lock()
-        .map_err(|_| ExitError::retry_later(format!("another command is writing {}", directory.display())))?;
-    let bytes = files::read_public(&path, MAX_FILE_BYTES).map_err(ExitError::config)?;
-    let text = decode(&bytes).map_err(|error| ExitError::config(format!("{}: {error}", path.display())))?;
-    let amended = amendment::amend(&text, change).map_err(|error| match error {
+fn accept(args: &AcceptArgs, change: &StateChange, owner: &Owner) -> Result<(), ExitError> {
+    let file = GenesisFile::open(&owner.genesis()?)?;
+    let path = &file.path;
+    let amended = amendment::amend(&file.text, change).map_err(|error| match error {
         amendment::Error::Genesis(_) => ExitError::config(format!("{}: {error}", path.display())),
         _ => ExitError::usage(format!("{}: {error}", args.file.display())),
     })?;
@@ -105,14 +65,14 @@ fn accept(
             heights.join(" and ")
         )));
     }
-    let steps = judge(&amended)?;
+    let steps = judge_for(owner, &amended, height)?;
     let (effects, hash) = (change.summary().join("\n  "), change.hash());
     print(&format!("before the transactions of block {height}:\n  {effects}\nhash {hash}\n"))?;
     match &amended.text {
         _ if args.dry_run => return print("dry run: nothing was changed\n"),
         None => print(&format!("{} already has this change\n", path.display()))?,
         Some(text) => {
-            replace(&path, text)?;
+            file.replace(text)?;
             print(&format!("added the change to {}\n", path.display()))?;
         }
     }
@@ -120,15 +80,12 @@ fn accept(
     Ok(())
 }
 
-/// Replaces a file atomically, and keeps its owner and its mode.
-fn replace(path: &Path, text: &str) -> Result<(), ExitError> {
-    let before = path.metadata().map_err(failed("read", path))?;
-    files::write_private(path, text.as_bytes(), Overwrite::Replace).map_err(ExitError::other)?;
-    if rustix::process::geteuid().is_root() {
-        std::os::unix::fs::chown(path, Some(before.uid()), Some(before.gid()))
-            .map_err(failed("restore the owner of", path))?;
+/// Refuses an amendment that is too late for block `height`, or returns the operator's next steps.
+pub(super) fn judge_for(owner: &Owner, amended: &Amended, height: u64) -> Result<String, ExitError> {
+    match owner {
+        Owner::Home(node) => next_steps(node, amended, height),
+        Owner::Plan(plan) => plan.next_steps(height, amended.text.is_some()),
     }
-    std::fs::set_permissions(path, before.permissions()).map_err(failed("restore the mode of", path))
 }
 
 /// The progress of a node, as its store has it.
@@ -196,7 +153,7 @@ fn judge(node: Progress, height: u64) -> Result<String, String> {
     }
     if is_undecided {
         return Ok(format!(
-            "next: accept the file on every member and full node, and restart each. The members must restart before \
+            "next: run this command on every member and full node, and restart each. The members must restart before \
              block {height}, so keep the chain paused until then if that is near: its last block is {}",
             node.tip
         ));

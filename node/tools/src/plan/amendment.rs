@@ -1,4 +1,4 @@
-//! The Ethereum genesis of a plan, for `baton chain accept --plan`.
+//! The Ethereum genesis of a plan, for `baton chain accept` and `protect`.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -22,7 +22,7 @@ impl PlannedChain {
     pub(crate) fn read(args: PlanArgs) -> Result<Self, ExitError> {
         let (plan, out) = super::read(&args)?;
         if plan.settings.value(table::ENGINE_KIND) != "evm" {
-            return Err(ExitError::usage("a change of state needs a plan with the engine evm"));
+            return Err(ExitError::usage("this command needs a plan with the engine evm"));
         }
         if !chain::exists(&out) {
             return Err(ExitError::config(format!("{} has no chain: check --out", out.display())));

@@ -12,7 +12,8 @@ use sim::process::{Eth, EthCluster, Site, free_ports};
 async fn an_account_lists_mints_and_its_share_of_a_batch() {
     let (key, shop, eth) = (Key::of(0), Address::repeat_byte(0x55), Eth::new(free_ports(1)));
     let mut genesis = EthCluster::genesis([key.address()]);
-    genesis["config"]["evolve"] = json!({ "mintAdmin": key.address() });
+    genesis["config"]["evolve"] =
+        json!({ "mintAdmin": key.address(), "strictPrecompiles": false, "batchTransactions": true });
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&file, genesis.to_string()).expect("it is written");
     let (path, address) =

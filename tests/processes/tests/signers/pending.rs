@@ -38,7 +38,9 @@ async fn mined(cluster: &EthCluster, raw: &Bytes) -> u64 {
 async fn a_plain_call_rotates_after_a_forced_mistake() {
     let admin = Key::new(FIRST_KEY).unwrap().address();
     let mut genesis = EthCluster::genesis([admin]);
-    genesis["config"]["evolve"] = json!({ "proposerControlAdmin": admin, "pendingRotations": true });
+    genesis["config"]["evolve"] = json!({
+        "proposerControlAdmin": admin, "pendingRotations": true, "strictPrecompiles": false, "batchTransactions": true,
+    });
     let genesis_flags = vec!["--forced-inclusion-epoch=5".to_owned()];
     let mut cluster = EthCluster::new(Wish { genesis_flags, ..wish(1, &[FORCED]) }, &genesis, &[]).await;
     let new = run(&cluster.members, 0, &["keys", "add", "--generate", "--insecure-fast-kdf"]).await;

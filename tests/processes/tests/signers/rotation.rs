@@ -31,7 +31,10 @@ pub(super) async fn rotatable(wish: Wish) -> EthCluster {
 
 pub(super) async fn rotatable_with(wish: Wish, needs_proof: bool) -> EthCluster {
     let mut genesis = EthCluster::genesis([admin().address(), Key::of(1).address()]);
-    genesis["config"]["evolve"] = json!({ "proposerControlAdmin": admin().address() });
+    genesis["config"]["evolve"] = json!({
+        "proposerControlAdmin": admin().address(),
+        "strictPrecompiles": false, "pendingRotations": false, "batchTransactions": true,
+    });
     if needs_proof {
         genesis["config"]["evolve"]["provenRotations"] = json!(true);
     }

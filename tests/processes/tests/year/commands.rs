@@ -58,6 +58,7 @@ const COMMANDS: &[(Coverage, &str)] = &[
         Reason("they bar senders and rewrite balances, for which the clients' record has no model"),
         "chain senders add, chain senders remove, chain accept",
     ),
+    (Reason("a chain from `init` lacks no protective rule"), "chain protect"),
     (Reason("they begin a chain, and a year begins with `init`"), "import, store generate"),
     (Reason("it is the signal of every restart, after the check of `cluster wait --can-stop`"), "stop"),
     (Reason("its effect ends with the process"), "log-level"),

@@ -64,7 +64,7 @@ fn name_in(chain: &Chain, change: &StateChange) -> Option<String> {
     chain.announced_at(change.height()).into_iter().find(|name| name.contains(&hash))
 }
 
-fn read(text: &str) -> Result<Chain, GenesisError> {
+pub(super) fn read(text: &str) -> Result<Chain, GenesisError> {
     Ok(Reading::for_existing_chain(text)?.chain.release_accounts("".as_ref()))
 }
 
@@ -100,14 +100,19 @@ fn is_only_for_later_changes(evolve: &str, height: u64) -> bool {
 }
 
 /// Returns the part of `object` that is the value of a field.
-fn field<'a>(object: &'a str, name: &str) -> Result<Option<&'a str>, String> {
+pub(super) fn field<'a>(object: &'a str, name: &str) -> Result<Option<&'a str>, String> {
     let fields: BTreeMap<String, &RawValue> =
         serde_json::from_str(object).map_err(|error| error.to_string())?;
     Ok(fields.get(name).copied().map(RawValue::get))
 }
 
 /// Sets a field of `object`. The object and the field's `present` value are parts of `text`.
-fn with_field(text: &str, object: &str, (name, present): (&str, Option<&str>), value: &str) -> String {
+pub(super) fn with_field(
+    text: &str,
+    object: &str,
+    (name, present): (&str, Option<&str>),
+    value: &str,
+) -> String {
     let offset = |part: &str| part.as_ptr().addr() - text.as_ptr().addr();
     let mut changed = text.to_owned();
     if let Some(present) = present {

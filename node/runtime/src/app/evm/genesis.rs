@@ -17,7 +17,7 @@ use baton_ports::signer::files::{Overwrite, write_private};
 use baton_storage::{Backend, Direction, Family};
 use tracing::{info, warn};
 
-use super::{new_genesis, public_keys};
+use super::{new_genesis, protections, public_keys};
 use crate::config::{Settings, table};
 use crate::import::record::Record;
 use crate::init::args::InitArgs;
@@ -126,13 +126,22 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
         let checked = checked.and_then(|()| check_keys(chain));
         checked.map_err(|why| ExitError::config(format!("{}: {why}", path.display())))
     };
+    let protect_and_show = |mut reading: Reading| -> Result<(), ExitError> {
+        let of_chain = args.genesis.as_ref().map(|other| other.with_file_name("eth-genesis.json"));
+        let follows =
+            of_chain.is_some_and(|other| protections::is_completed_in(&path, &reading.chain, &other));
+        if (is_new_chain || follows) && protections::complete(files, &path, &reading.chain)? {
+            reading = read_with(&path, Reading::for_empty_store)?;
+        }
+        show(&reading, settings);
+        Ok(())
+    };
     if path.exists() {
         let reading = read_with(&path, Reading::for_empty_store)?;
         refuse_unused_flags(&path, &reading.chain, settings, args)?;
         refuse_for_new_chain(&reading.chain, &path)?;
         note(&format!("using the Ethereum genesis {}", path.display()));
-        show(&reading, settings);
-        return Ok(());
+        return protect_and_show(reading);
     }
     let write = |bytes: &[u8]| write_private(&path, bytes, Overwrite::Refuse).map_err(KeysError::from);
     if let Some(other) = &args.genesis {
@@ -149,8 +158,7 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
         refuse_for_new_chain(&reading.chain, &other)?;
         write(&bytes)?;
         note(&format!("copied {}", other.display()));
-        show(&reading, settings);
-        return Ok(());
+        return protect_and_show(reading);
     }
     new_genesis::refuse_repeated_funds(&args.fund)?;
     let id = match args.eth_chain_id {

@@ -159,9 +159,7 @@ fn add_rules(
     let mut evolve: Map<String, Value> = given.map(|(key, value)| (key.to_owned(), value)).collect();
     if args.evolve || !evolve.is_empty() {
         evolve.insert("strictPrecompiles".to_owned(), json!(true));
-        if !args.evolve {
-            evolve.insert("batchTransactions".to_owned(), json!(false));
-        }
+        evolve.insert("batchTransactions".to_owned(), json!(args.evolve));
         file["config"]["evolve"] = evolve.into();
     }
     Ok(())
@@ -178,7 +176,11 @@ pub(super) fn refuse_repeated_funds(funds: &[String]) -> Result<(), ExitError> {
 
 /// Returns whether the flags that give `text` gave `existing`, in this release or in one with other defaults.
 pub(super) fn describes(text: &str, existing: &str) -> bool {
-    let mut proven: Value = serde_json::from_str(text).unwrap_or_default();
+    let mut implied: Value = serde_json::from_str(text).unwrap_or_default();
+    if let Some(Value::Object(evolve)) = implied.pointer_mut("/config/evolve") {
+        evolve.retain(|key, value| key != "batchTransactions" || *value == false);
+    }
+    let mut proven = implied.clone();
     if let Some(Value::Object(evolve)) = proven.pointer_mut("/config/evolve") {
         evolve.remove("pendingRotations");
     }
@@ -195,7 +197,7 @@ pub(super) fn describes(text: &str, existing: &str) -> bool {
     }
     text == existing
         || serde_json::from_str(existing)
-            .is_ok_and(|existing: Value| [proven, unproven, earlier].contains(&existing))
+            .is_ok_and(|existing: Value| [implied, proven, unproven, earlier].contains(&existing))
 }
 
 /// Adds the accounts in these files to `alloc`. Returns whether one of them has a balance.
@@ -353,7 +355,8 @@ mod tests {
             earlier["config"]["evolve"].as_object_mut().unwrap().remove(key);
             assert!(describes(&file.to_string(), &earlier.to_string()), "{key}");
         }
-        assert!(!created(&format!("{flags} --batch-transactions")).unwrap().contains("batchTransactions"));
+        let batched = chain(&format!("{flags} --batch-transactions"));
+        assert!(batched.missing_protections().is_empty() && !batched.summary().contains("batchTransactions"));
         let first = chain(&flags).first_header(Default::default());
         assert_eq!((first.gas_limit, first.base_fee_per_gas), (9_000_000, Some(2 * GWEI)));
     }
