@@ -2,7 +2,7 @@
 //!
 //! Read-only methods are passed to the client, with limits on size, concurrency and time. A submitted
 //! transaction is offered to the client's pool, which validates it, and then goes into the node's durable queue.
-//! With a private pool, only the node validates it.
+//! With a private pool, the node validates it, and the client learns at most its sender.
 
 mod filters;
 
@@ -12,8 +12,9 @@ use std::time::Duration;
 use alloy_consensus::Transaction as _;
 use alloy_primitives::{Bytes, U128};
 use baton_evm_engine::remote::client::{CallError, Client};
-use baton_evm_engine::remote::{RemoteHandle, code_limit};
-use baton_evm_engine::rules::tx::{self, Refusal};
+use baton_evm_engine::remote::{RemoteHandle, code_limit, deployers};
+use baton_evm_engine::rules::admission;
+use baton_evm_engine::rules::tx::{self, Refusal, Rules};
 use baton_messages::types::Tx;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -183,7 +184,8 @@ impl Gateway {
     /// Returns the client's refusal, whose wording wallets expect.
     pub(crate) async fn offer(&self, tx: &Tx) -> Result<(), RpcError> {
         if !self.shares_pool() {
-            return check_protection(tx);
+            check_protection(tx)?;
+            return self.check_deployer(tx).await;
         }
         let _slot = self.capacity.enter(Cost::Submit).await?;
         match self.eth.call::<IgnoredAny>("eth_sendRawTransaction", [Bytes(tx.0.clone())]).await {
@@ -199,6 +201,26 @@ impl Gateway {
             }
             // The queue works without the client. The leader's engine then checks the state.
             Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Refuses a creation that ev-reth's list of deployers forbids.
+    async fn check_deployer(&self, tx: &Tx) -> Result<(), RpcError> {
+        let senders = &self.shared.senders;
+        if senders.rules() != Rules::EvReth {
+            return Ok(());
+        }
+        let (senders, tx) = (senders.clone(), tx.clone());
+        let creator = move || {
+            let tx = admission::read(&senders, &tx)?;
+            Ok(tx.init_code_size().map(|_| tx.sender))
+        };
+        let Some(sender) = self.capacity.run(Cost::Submit, creator).await? else { return Ok(()) };
+        let _slot = self.capacity.enter(Cost::Submit).await?;
+        match deployers::allows(&self.eth, sender).await {
+            Ok(false) => Err(Refusal::Deployer(sender).into()),
+            // The queue works without the client. The leader checks again when it fills a block.
+            Ok(true) | Err(_) => Ok(()),
         }
     }
 

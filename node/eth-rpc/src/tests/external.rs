@@ -31,6 +31,10 @@ fn answer(method: &str, params: &Value) -> Value {
         // Like ev-reth, the pool keeps Ethereum's limit for init code on a chain that allows more.
         "eth_sendRawTransaction" if bytes(&params[0]) > 49_152 => return too_large,
         "eth_call" if bytes(&params[0]["data"]) > 65_536 => return too_large,
+        // Only key 0 is on the list of deployers.
+        "eth_call" if params[0]["data"] == "0x00" && params[0]["from"] != json!(Key::of(0).address()) => {
+            return json!({ "error": { "code": -32603, "message": "contract deployment not allowed" } });
+        }
         "eth_sendRawTransaction" => {
             return json!({ "error": { "code": -32000, "message": "txpool is full" } });
         }

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_consensus::{TxEip1559, TxLegacy};
-use alloy_primitives::{B256, Bytes, U256, hex, keccak256};
+use alloy_primitives::{B256, Bytes, TxKind, U256, hex, keccak256};
 use baton_evm_engine::Clock;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::remote::RemoteHandle;
+use baton_evm_engine::rules::senders::Senders;
+use baton_evm_engine::rules::tx::Rules;
 use baton_messages::types::Tx;
 use serde_json::{Value, json};
 
@@ -215,4 +217,20 @@ async fn an_external_client_gets_no_pending_transaction() {
     let refusal = gateway.offer(&Tx(unprotected.0)).await.unwrap_err();
     assert!(refusal.message.contains("replay-protected"), "{refusal}");
     assert_eq!(*received.lock(), [""; 0]);
+}
+
+#[actix::test]
+async fn ev_reths_list_of_deployers_refuses_a_private_creation() {
+    let senders = Senders::default().with_rules(Rules::EvReth);
+    let (server, received) =
+        external(Config::default(), RemoteHandle { senders, ..RemoteHandle::default() }).await;
+    let Server::External(gateway) = server.with_visibility(Visibility::Private) else {
+        unreachable!("it is external");
+    };
+    let tx = |key: u64, to: TxKind| Tx(Key::of(key).raw(plain(0, to, &[])).0);
+    assert_eq!(gateway.offer(&tx(0, TxKind::Create)).await, Ok(()));
+    assert_eq!(gateway.offer(&tx(1, TARGET.into())).await, Ok(()));
+    let refusal = gateway.offer(&tx(1, TxKind::Create)).await.unwrap_err();
+    assert!(refusal.message.contains("deploy allow-list"), "{refusal}");
+    assert_eq!(*received.lock(), ["eth_call"; 2]);
 }

@@ -11,6 +11,7 @@ pub mod accounts;
 mod building;
 pub mod client;
 pub mod code_limit;
+pub mod deployers;
 pub mod driver;
 pub mod durability;
 mod evolve;

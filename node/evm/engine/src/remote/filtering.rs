@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use alloy_consensus::Transaction;
 use alloy_primitives::{Address, Bytes as Raw};
 use baton_messages::engine::{EngineError, FilterStatus, FilterTxs};
 use baton_messages::types::Tx;
@@ -11,10 +10,9 @@ use revm::primitives::eip7825::TX_GAS_LIMIT_CAP;
 use serde_json::{Map, Value};
 
 use super::client::CallError;
+use super::deployers::Deployers;
 use super::{Dialect, Remote, accounts, code_limit, proposer};
 use crate::execution::filter::{self, Filter};
-use crate::rules::ev_tx::SignedEvTx;
-use crate::rules::pending::PendingTx;
 use crate::rules::tx::{self, Refusal};
 
 /// Limits how many queued transactions the filter examines: as many as this number of blocks can hold. The
@@ -26,16 +24,6 @@ const MIN_GAS: u64 = 21_000;
 
 /// Maximum number of transactions fetched from the client's pool per call.
 const MAX_POOL_TXS: usize = 5_000;
-
-/// Returns the size of a transaction's init code, or zero if it creates no contract.
-fn init_code_size(tx: &PendingTx) -> usize {
-    match &tx.decoded {
-        Some(sent) if sent.is_create() => sent.input().len(),
-        Some(_) => 0,
-        None => SignedEvTx::decode(&tx.raw.0)
-            .map_or(0, |signed| signed.tx.init_code().map_or(0, |code| code.len())),
-    }
-}
 
 impl Remote {
     /// Selects and orders the transactions for the next block, based on the client's state.
@@ -60,11 +48,14 @@ impl Remote {
             self.detect_osaka().await?;
         }
         let chain = self.chain()?;
-        let excess = match self.config.dialect {
-            Dialect::Evolve => {
-                code_limit::first_excess(eth, queued.iter().flatten().map(|tx| init_code_size(tx))).await?
-            }
-            Dialect::Testing => None,
+        let (creators, sizes): (Vec<Address>, Vec<usize>) =
+            queued.iter().flatten().filter_map(|tx| Some((tx.sender, tx.init_code_size()?))).unzip();
+        let (excess, deployers) = match self.config.dialect {
+            Dialect::Evolve => (
+                code_limit::first_excess(eth, sizes.into_iter()).await?,
+                Deployers::probe(eth, &creators).await?,
+            ),
+            Dialect::Testing => (None, Deployers::All),
         };
         let named = match self.config.dialect {
             Dialect::Evolve => proposer::named_by_admin(eth, queued.iter().flatten().map(|tx| &**tx)).await?,
@@ -73,19 +64,27 @@ impl Remote {
         self.rotations.begin_block(head.number + 1);
         let mut addresses = BTreeSet::<Address>::new();
         for (index, read) in (forced.len()..).zip(queued) {
-            match read {
-                Ok(tx) if excess.is_none_or(|excess| init_code_size(&tx) < excess) => {
-                    if let Some(status) =
-                        named.get(&tx.id).and_then(|key| self.rotations.judge(pool, &tx, *key))
-                    {
-                        statuses[index] = status;
-                        continue;
-                    }
-                    addresses.extend(tx.costs().map(|(payer, _)| payer));
-                    ours.push(index);
+            let Ok(tx) = read else {
+                statuses[index] = FilterStatus::Remove;
+                continue;
+            };
+            if let Some(size) = tx.init_code_size() {
+                let is_allowed = deployers.allows(tx.sender);
+                if excess.is_some_and(|excess| size >= excess) || is_allowed == Some(false) {
+                    statuses[index] = FilterStatus::Remove;
+                    continue;
                 }
-                Ok(_) | Err(_) => statuses[index] = FilterStatus::Remove,
+                // Its sender is probed for a later block.
+                if is_allowed.is_none() {
+                    continue;
+                }
             }
+            if let Some(status) = named.get(&tx.id).and_then(|key| self.rotations.judge(pool, &tx, *key)) {
+                statuses[index] = status;
+                continue;
+            }
+            addresses.extend(tx.costs().map(|(payer, _)| payer));
+            ours.push(index);
         }
         let request = FilterTxs {
             txs: ours.iter().map(|index| request.txs[*index].clone()).collect(),

@@ -7,6 +7,7 @@ use alloy_primitives::{Address, B256, U256};
 use baton_messages::types::{Hash, Tx};
 
 use super::envelope::{self, Batch, Sent};
+use super::ev_tx::SignedEvTx;
 use super::tx::Refusal;
 
 /// Minimum fee increase for a replacement transaction, in percent.
@@ -51,6 +52,15 @@ impl PendingTx {
             sponsorship: None,
             raw,
             decoded: Some(Arc::new(tx)),
+        }
+    }
+
+    /// Returns the size of the init code, or `None` if the transaction creates no contract.
+    #[must_use]
+    pub fn init_code_size(&self) -> Option<usize> {
+        match &self.decoded {
+            Some(sent) => sent.is_create().then(|| sent.input().len()),
+            None => SignedEvTx::decode(&self.raw.0).ok()?.tx.init_code().map(|code| code.len()),
         }
     }
 

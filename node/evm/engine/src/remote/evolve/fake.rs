@@ -38,6 +38,8 @@ pub(crate) struct Chain {
     pub balances: HashMap<Address, U256>,
     /// `config.evolve.contractSizeLimit`.
     pub contract_size_limit: Option<usize>,
+    /// `config.evolve.deployAllowlist`.
+    pub deployers: Option<Vec<Address>>,
     /// The numbers of the payload requests whose job is lost, as in a restart.
     pub lost: HashSet<usize>,
     /// Transactions whose payloads a gateway fails with its own error.
@@ -123,6 +125,7 @@ impl Chain {
                 size if size > 2 * self.contract_size_limit.unwrap_or(24_576) => {
                     Err((-32000, "max initcode size exceeded"))
                 }
+                _ if !self.may_deploy(&params[0]["from"]) => Err((-32603, "contract deployment not allowed")),
                 _ => Ok(json!("0x")),
             },
             "eth_getBlockByNumber" => Ok(self.blocks.get(number()).map_or(Value::Null, |(header, txs)| {
@@ -152,6 +155,11 @@ impl Chain {
             }
             _ => Err((-32601, "Method not found")),
         }
+    }
+
+    fn may_deploy(&self, sender: &Value) -> bool {
+        let sender = read::<Option<Address>>(sender).unwrap_or_default();
+        self.deployers.as_ref().is_none_or(|listed| listed.contains(&sender))
     }
 
     fn forkchoice(&mut self, head: B256, attributes: &Value) -> Value {

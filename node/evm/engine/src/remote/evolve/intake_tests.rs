@@ -217,6 +217,22 @@ async fn deployments_are_limited_by_the_chains_own_limit() {
     }
 }
 
+#[tokio::test]
+async fn a_creation_by_an_unlisted_sender_takes_no_block_space() {
+    let deploy =
+        |from| Key::of(from).raw(TxEip1559 { to: TxKind::Create, gas_limit: 100_000, ..unsigned(0) });
+    let batch = EvTx { calls: vec![Call::default()], ..transfer(CHAIN_ID, 0, 0) };
+    let txs = [deploy(1), Key::of(2).raw(unsigned(0)), deploy(3), sign(batch, &Key::of(4), None).encoded()];
+    let mut node = Node::start().await;
+    (1..=100).for_each(|key| node.fund(key, GAS_COST));
+    assert_eq!(node.choose(&txs[..3], 0).await.unwrap(), [At(0), At(1), At(2)], "there is no list");
+    node.client.chain().deployers = Some(vec![Key::of(1).address()]);
+    assert_eq!(node.choose(&txs, 0).await.unwrap(), [At(0), At(1), Remove, Remove]);
+
+    let flood: Vec<Raw> = (2..=100).map(deploy).collect();
+    assert_eq!(node.choose(&flood, 0).await.unwrap(), [vec![Remove; 64], vec![Later; 35]].concat());
+}
+
 /// Full nodes of earlier versions halt unless every forced transaction with the status `Ok` is in a block.
 #[tokio::test]
 async fn the_statuses_of_forced_transactions_are_stable() {
