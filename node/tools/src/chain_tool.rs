@@ -97,7 +97,7 @@ pub struct SetArgs {
     #[arg(long, value_name = "FILE", group = "delivery")]
     pub key_file: Option<PathBuf>,
 
-    /// Print the calldata instead of sending it, for a multisig or a hardware wallet.
+    /// Print the calldata instead of sending it, one call per line, for a multisig or a hardware wallet.
     #[arg(long, group = "delivery")]
     pub calldata: bool,
 

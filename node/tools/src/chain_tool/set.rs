@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
-use alloy_primitives::{Address, B256, Bytes};
+use alloy_primitives::{Address, B256, Bytes, U64};
 use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
 use baton_evm_engine::dev::Key;
+use baton_evm_engine::remote::client::Client;
 use baton_evm_engine::rules::fees::units::{parse_address, parse_fee};
 use baton_evm_engine::rules::fees::{Change, PRECOMPILE, Report, abi};
 use baton_messages::text::decode;
@@ -19,39 +20,44 @@ use super::{ChainArgs, SetArgs, send, show};
 #[derive(Debug, PartialEq, Eq)]
 enum Wanted {
     Call(Bytes),
-    /// Two or three values. The call must repeat the current values of the others.
+    /// Two or three values, for which the precompile has no function.
     Several(Change),
+}
+
+impl Wanted {
+    /// Returns the calls for another signer. They may run much later, so they repeat no current value.
+    fn calls(&self) -> Vec<Bytes> {
+        match self {
+            Self::Call(data) => vec![data.clone()],
+            Self::Several(change) => change.calls(),
+        }
+    }
 }
 
 pub(super) async fn run(chain: &ChainArgs, args: &SetArgs) -> Result<(), ExitError> {
     let wanted = wanted(args)?;
     let key = args.key_file.as_deref().map(read_key).transpose()?;
-    if let Wanted::Call(data) = &wanted
-        && args.calldata
-    {
-        return print_call(PRECOMPILE, data);
+    if args.calldata {
+        return wanted.calls().iter().try_for_each(|data| print_call(PRECOMPILE, data));
     }
     let node = show::client(chain)?;
+    if let (Wanted::Several(_), Some(key)) = (&wanted, &key) {
+        check_idle(&node, key.address()).await?;
+    }
     let report = show::parameters(&node).await?.report;
     let admin = check_admin(&report)?;
+    let Some(key) = key else {
+        let admin = report.pending_admin.filter(|_| args.accept_admin).unwrap_or(admin);
+        let calls = Calls { admin, to: PRECOMPILE, data: &wanted.calls(), purpose: &purpose(args) };
+        return calls.print(&node).await;
+    };
     let data = match wanted {
         Wanted::Call(data) => data,
+        // One transaction makes the whole change or none of it.
         Wanted::Several(change) => {
-            if key.is_none() {
-                note(
-                    "the call sets all four parameters: those without a flag get the values that they have now",
-                );
-            }
             let all = Change::from(change.applied_to(report.parameters()));
             all.calldata().expect("all four values have a call")
         }
-    };
-    let Some(key) = key else {
-        if args.calldata {
-            return print_call(PRECOMPILE, &data);
-        }
-        let admin = report.pending_admin.filter(|_| args.accept_admin).unwrap_or(admin);
-        return Calls { admin, to: PRECOMPILE, data: &[data], purpose: &purpose(args) }.print(&node).await;
     };
     let Report { chain_id, base_fee, .. } = report;
     let target = send::Target { to: PRECOMPILE, chain_id, base_fee, shown_by: "baton chain show" };
@@ -64,6 +70,19 @@ pub(super) async fn run(chain: &ChainArgs, args: &SetArgs) -> Result<(), ExitErr
             Ok(())
         }
     }
+}
+
+/// Refuses a sender with a pending transaction. That could be a change which a call of all four values would undo.
+async fn check_idle(node: &Client, sender: Address) -> Result<(), ExitError> {
+    let mined: U64 = node.call("eth_getTransactionCount", (sender, "latest")).await.map_err(show::failed)?;
+    let next: U64 = node.call("eth_getTransactionCount", (sender, "pending")).await.map_err(show::failed)?;
+    if next > mined {
+        return Err(ExitError::retry_later(format!(
+            "{sender} has a pending transaction, whose effect this change could undo: wait for its receipt, or set \
+             one value at a time"
+        )));
+    }
+    Ok(())
 }
 
 /// Describes the change for a multisig's signers.
@@ -163,13 +182,22 @@ mod tests {
     }
 
     #[test]
-    fn only_two_or_three_values_need_a_node() {
+    fn only_two_or_three_values_lack_a_single_call() {
         let fee = Change { min_base_fee: Some(500_000_000), ..Change::default() };
         assert_eq!(parsed("--calldata --min-base-fee 0.5gwei"), Ok(Wanted::Call(fee.calldata().unwrap())));
         let both = parsed("--calldata --min-base-fee 0.5gwei --gas-per-byte 0");
         assert_eq!(both, Ok(Wanted::Several(Change { gas_per_byte: Some(0), ..fee })));
         assert_eq!(parsed("--key-file - --accept-admin"), Ok(Wanted::Call(abi::accept_admin())));
         assert_eq!(parsed("--accept-admin"), Ok(Wanted::Call(abi::accept_admin())), "a Safe has no key");
+    }
+
+    #[test]
+    fn printed_calls_set_only_the_given_values() {
+        let calls = |flags: &str| parsed(&format!("--calldata {flags}")).unwrap().calls();
+        let (fee, gas) = ("--min-base-fee 5gwei", "--gas-limit 9000000");
+        assert_eq!(calls(&format!("{fee} {gas}")), [calls(gas), calls(fee)].concat());
+        let recipient = Address::repeat_byte(1);
+        assert_eq!(calls(&format!("{fee} {gas} --gas-per-byte 0 --fee-recipient {recipient}")).len(), 1);
     }
 
     #[test]

@@ -53,6 +53,24 @@ impl Change {
         };
         Some(data.into())
     }
+
+    /// Returns calls that make this change and touch no other value: one for all four, or else one for each.
+    ///
+    /// The minimum base fee comes last, because a rise could hold up the transactions after it.
+    #[must_use]
+    pub fn calls(&self) -> Vec<Bytes> {
+        if let Some(call) = self.calldata() {
+            return vec![call];
+        }
+        let none = Self::default();
+        let singles = [
+            Self { gas_limit: self.gas_limit, ..none },
+            Self { fee_recipient: self.fee_recipient, ..none },
+            Self { gas_per_byte: self.gas_per_byte, ..none },
+            Self { min_base_fee: self.min_base_fee, ..none },
+        ];
+        singles.iter().filter_map(Self::calldata).collect()
+    }
 }
 
 /// Returns the call with which the admin names its successor.
