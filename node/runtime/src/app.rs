@@ -200,6 +200,9 @@ pub struct Opened {
     pub routes: Option<Serve>,
     /// The listen address and routes of the app's own server.
     pub server: Option<(String, Serve)>,
+    /// Whether `routes` and `server` decide themselves which web pages may use them. Otherwise the node refuses
+    /// all foreign pages.
+    pub checks_origins: bool,
     /// A summary of the app settings that must be equal on all members. A member whose summary differs from
     /// that of the other members is not chosen as leader.
     pub agreement: String,
@@ -252,6 +255,7 @@ impl Opened {
             engine,
             routes: None,
             server: None,
+            checks_origins: false,
             agreement: String::new(),
             rules: Rules::default(),
             admit: None,

@@ -50,6 +50,7 @@ use baton_base::body::{Budget, Unread};
 
 use self::answer::{Answer, Stats, accepted, error_text, json_line, refusal, text, value};
 pub use self::batcher::PostBatcher;
+pub use self::browsers::refuse_foreign_pages;
 use crate::da_limit::Meter;
 
 /// Limits of the sequencer's queue.

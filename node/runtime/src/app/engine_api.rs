@@ -234,7 +234,16 @@ impl App for EngineApi {
         let engine = Remote::new(config, Arc::clone(store), shared).map_err(ExitError::retry_later)?;
         let engine = engine.with_record_pruning(settings.value(table::NODE_PRUNE_HEADERS));
         let opened = pool::add(Opened::engine(engine), pool, ledger, metrics);
-        Ok(Opened { server, agreement, rules, rising_seconds, has_pool: true, shares_builds: true, ..opened })
+        Ok(Opened {
+            server,
+            checks_origins: true,
+            agreement,
+            rules,
+            rising_seconds,
+            has_pool: true,
+            shares_builds: true,
+            ..opened
+        })
     }
 
     /// Validates the settings, so that `baton init` does not create a home that cannot start.

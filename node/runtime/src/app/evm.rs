@@ -201,6 +201,7 @@ impl App for EvmApp {
         let opened = pool::add(
             Opened {
                 server,
+                checks_origins: true,
                 agreement,
                 rules: chain.rules(),
                 admit,

@@ -11,7 +11,7 @@ use baton_web::da_limit::Meter;
 use baton_web::deadlines::Deadlines;
 use baton_web::explorer::Queue;
 use baton_web::explorer::kv::Keys;
-use baton_web::kv_http::KvHttp;
+use baton_web::kv_http::{KvHttp, refuse_foreign_pages};
 use baton_web::metrics;
 use baton_web::rpc::serve::{BindError, Listener};
 use baton_web::rpc::{self, ForwardTrouble, Limits};
@@ -121,6 +121,9 @@ impl Ports {
         intake: &Intake,
         servers: &mut Servers,
     ) {
+        let checks_origins = app.as_ref().is_some_and(|app| app.checks_origins);
+        let guarded =
+            |routes: axum::Router| if checks_origins { routes } else { refuse_foreign_pages(routes) };
         let (routes, own, explorer) =
             app.map(|app| (app.routes, app.server, app.explorer)).unwrap_or_default();
         rpc.about.explorer = match (explorer, kv.as_ref().and_then(|kv| kv.view.clone())) {
@@ -144,14 +147,14 @@ impl Ports {
         servers.add(|closed| server.serve(closed));
         if let (Some((listener, threads)), Some(kv)) = (self.kv, kv) {
             info!(address = %listener.local_addr(), "serving the key-value app");
-            let routes = routes.map(|routes| routes(intake)).unwrap_or_default();
+            let routes = routes.map(|routes| guarded(routes(intake))).unwrap_or_default();
             let _on_its_threads = threads.enter();
             servers.add(|closed| listener.with_half_close().serve(kv.router(meter).merge(routes), closed));
         }
         if let (Some((listener, threads)), Some((_, serve))) = (self.app, own) {
             info!(address = %listener.local_addr(), "serving the app");
             let _on_its_threads = threads.enter();
-            let router = serve(intake);
+            let router = guarded(serve(intake));
             let listener = listener.with_fair_shares().with_short_send_queues().with_health_checks();
             servers.add(|closed| listener.serve(router, closed));
         }

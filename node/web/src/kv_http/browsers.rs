@@ -5,8 +5,26 @@
 
 use std::net::IpAddr;
 
+use axum::Router;
+use axum::extract::Request;
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, header};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::middleware::{self, Next};
+use axum::response::Response;
+
+use super::answer::error_text;
+
+/// Makes an app's own routes refuse foreign pages.
+pub fn refuse_foreign_pages(routes: Router) -> Router {
+    routes.layer(middleware::from_fn(check))
+}
+
+async fn check(request: Request, next: Next) -> Response {
+    match refusal(request.headers()) {
+        Some(reason) => error_text(StatusCode::FORBIDDEN, reason),
+        None => next.run(request).await,
+    }
+}
 
 /// Returns the reason to refuse a request, if it may come from a foreign page.
 pub(super) fn refusal(headers: &HeaderMap) -> Option<&'static str> {
@@ -43,7 +61,10 @@ fn names_an_address(headers: &HeaderMap) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use axum::body::Body;
     use axum::http::HeaderValue;
+    use axum::routing::post;
+    use tower::ServiceExt;
 
     use super::*;
 
@@ -75,6 +96,19 @@ mod tests {
         assert!(is_refused("page.test:9090", &[], &[("origin", "http://page.test:9090")]));
         for host in ["10.0.0.1:9090", "[::1]:9090", "localhost:9090"] {
             assert!(!is_refused(host, BROWSER, &[]), "{host}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_apps_own_routes_refuse_a_foreign_page() {
+        let routes = refuse_foreign_pages(Router::new().route("/own", post(|| async { "done" })));
+        let fallback = Router::new().fallback(|| async { StatusCode::GONE });
+        let routes = fallback.merge(routes);
+        for (path, name, status) in
+            [("/own", "origin", 403), ("/own", "referer", 200), ("/other", "referer", 410)]
+        {
+            let request = Request::post(path).header(name, "https://page.test").body(Body::empty()).unwrap();
+            assert_eq!(routes.clone().oneshot(request).await.unwrap().status(), status, "{path} {name}");
         }
     }
 
