@@ -27,6 +27,8 @@ mkdir bridge
 cp "$root"/contrib/bridge/*.{mjs,sol,sh} "$root"/tests/bridge/*.mjs bridge
 ln -s "$packages" bridge/node_modules
 ln -s "$weed" bin/weed
+# A check finds the relayer's pending transaction.
+export BATON_ETH_PRIVATE_POOL=false
 export SOURCE=$root PORT=${BASE_PORT:-28800}
 export NODE_OPTIONS="--import=$work/bridge/loopback.mjs" NODE_COMPILE_CACHE=$work/compiled
 

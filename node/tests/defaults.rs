@@ -76,6 +76,7 @@ const GUARANTEES: &[(&str, &str)] = &[
     ("eth.client_filters", "256"),
     ("eth.order", "tip"),
     ("eth.min_tip", "1"),
+    ("eth.private_pool", "true"),
     ("eth.sender_txs", "4096"),
     ("eth.max_tx_gas", "60000000"),
     ("eth.max_tx_tip", "1"),

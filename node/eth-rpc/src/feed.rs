@@ -14,7 +14,6 @@ use tokio::sync::{broadcast, watch};
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::blocks;
 use super::capacity::Cost;
 use super::error::RpcError;
 use super::gateway::Gateway;
@@ -22,6 +21,7 @@ use super::log_query::LogQuery;
 use super::params::{Params, parse_argument};
 use super::receipt_query::ReceiptQuery;
 use super::table::to_raw;
+use super::{SharedVisibility, blocks};
 
 /// Block fields that are not part of the header.
 const NON_HEADER_FIELDS: [&str; 5] = ["transactions", "uncles", "withdrawals", "size", "totalDifficulty"];
@@ -39,6 +39,7 @@ pub(crate) enum Feed {
     Pending {
         txs: broadcast::Receiver<Arc<Sent>>,
         full: bool,
+        visibility: SharedVisibility,
     },
     /// Changes of the sync status, of which there are none.
     Syncing,
@@ -94,7 +95,8 @@ impl Gateway {
             }),
             "newPendingTransactions" => {
                 let full = params.optional()?.unwrap_or(false);
-                return Ok(Feed::Pending { txs: self.listable_pool()?.subscribe(), full });
+                let txs = self.listable_pool()?.subscribe();
+                return Ok(Feed::Pending { txs, full, visibility: self.visibility.clone() });
             }
             "syncing" => return Ok(Feed::Syncing),
             other => return Err(RpcError::no_subscription(other)),
@@ -114,14 +116,18 @@ impl Feed {
     pub(crate) async fn next(&mut self) -> Result<Vec<Box<RawValue>>, RpcError> {
         match self {
             Self::Blocks(blocks) => blocks.next().await,
-            Self::Pending { txs, full } => match txs.recv().await {
-                Ok(tx) if *full => Ok(vec![to_raw(&blocks::pending((*tx).clone()))?]),
-                Ok(tx) => Ok(vec![to_raw(tx.tx_hash())?]),
-                Err(RecvError::Lagged(missed)) => Err(RpcError::limit(format!(
-                    "the subscriber reads too slowly and missed {missed} transactions"
-                ))),
-                Err(RecvError::Closed) => Err(RpcError::stopping()),
-            },
+            Self::Pending { txs, full, visibility } => {
+                let received = txs.recv().await;
+                visibility.expect_public()?;
+                match received {
+                    Ok(tx) if *full => Ok(vec![to_raw(&blocks::pending((*tx).clone()))?]),
+                    Ok(tx) => Ok(vec![to_raw(tx.tx_hash())?]),
+                    Err(RecvError::Lagged(missed)) => Err(RpcError::limit(format!(
+                        "the subscriber reads too slowly and missed {missed} transactions"
+                    ))),
+                    Err(RecvError::Closed) => Err(RpcError::stopping()),
+                }
+            }
             Self::Syncing => std::future::pending().await,
         }
     }

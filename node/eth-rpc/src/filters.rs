@@ -143,6 +143,7 @@ impl Source {
                 .await
             }
             (Self::Pending(watch), _) => {
+                server.listable_pool()?;
                 let events = server.run(Cost::Scan, move |server| {
                     let convert = lock(&watch).take_lazily(budget(server.config()).bytes)?;
                     encode(server.capacity(), &convert(), limit).inspect_err(|_| lock(&watch).skip())

@@ -27,7 +27,7 @@ use super::error::RpcError;
 use super::front::Front;
 use super::table::{Answer, Handler};
 use super::watch::MAX_EXTERNAL_TERMS;
-use super::{Config, Visibility, methods};
+use super::{Config, SharedVisibility, Visibility, methods};
 
 /// The server's back end for an external Ethereum client. Clones share their state.
 #[derive(Clone)]
@@ -38,7 +38,7 @@ pub struct Gateway {
     pub(crate) contact: Contact,
     eth: Client,
     pub(crate) shared: RemoteHandle,
-    pub(crate) visibility: Visibility,
+    pub(crate) visibility: SharedVisibility,
 }
 
 baton_ports::debug_with!(Gateway { eth, config });
@@ -127,7 +127,7 @@ impl Gateway {
             contact: Contact::default(),
             eth,
             shared,
-            visibility: Visibility::Public,
+            visibility: Visibility::Public.into(),
         }
     }
 

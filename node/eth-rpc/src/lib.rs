@@ -117,7 +117,7 @@ use self::error::RpcError;
 use self::forward::Forward;
 use self::gateway::Gateway;
 pub use self::metrics::Metrics;
-pub use self::privacy::Visibility;
+pub use self::privacy::{SharedVisibility, Visibility};
 
 /// Limits and access rules of the JSON-RPC server.
 #[derive(Clone, Debug)]
@@ -212,7 +212,7 @@ pub struct Api {
     backend: Arc<dyn Backend>,
     reader: Reader,
     submission: Arc<Submission>,
-    visibility: Visibility,
+    visibility: SharedVisibility,
     next_block: Arc<next_block::Latest>,
     tips: Arc<oracle::Samples>,
     front: front::Front,
@@ -255,7 +255,7 @@ impl Api {
             backend,
             reader,
             submission: Arc::new(submission),
-            visibility: Visibility::Public,
+            visibility: Visibility::Public.into(),
             next_block: Arc::default(),
             tips: Arc::default(),
             front: front::Front::new(watch::MAX_TERMS),

@@ -259,6 +259,7 @@ methods! {
     Read baton_getTransactionStatus(hash: B256) -> TransactionStatus = shared(server) {
         server.transaction_status(hash).await?
     }
+    Memory baton_getPoolVisibility() -> crate::Visibility = shared(server) { server.visibility() }
     Read baton_getAddressIndex() -> Option<addresses::Status> = local(api) { api.address_index_status()? }
 
     // evolve

@@ -261,6 +261,7 @@ impl Feed {
                 Ok(chunk)
             }
             Source::Pending { watch, not_before } => {
+                api.listable_pool()?;
                 let changes = watch.take_lazily(CHUNK_BYTES)?;
                 if watch.is_drained() {
                     *not_before = Instant::now() + PENDING_PAUSE;

@@ -16,6 +16,8 @@ pub mod evm;
 pub mod forced;
 pub mod grpc;
 #[cfg(feature = "evm")]
+mod open_pool;
+#[cfg(feature = "evm")]
 pub mod pool;
 mod repair;
 #[cfg(feature = "evm")]
@@ -33,6 +35,7 @@ use baton_base::engines::KV;
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_messages::app_calls::AppCalls;
+use baton_messages::cluster::CompareSettings;
 use baton_messages::genesis::Genesis;
 use baton_messages::p2p::GetNetInfo;
 pub use baton_messages::reads::Stage;
@@ -296,6 +299,8 @@ pub struct Intake {
     pub probes: Router,
     /// Carries requests to the app's server on another member. `None` on a full node.
     pub app_calls: Option<AppCalls>,
+    /// Reports the settings of all members. `None` on a full node.
+    pub member_settings: Option<Recipient<CompareSettings>>,
     /// The read barrier. A route that awaits `reads.wait(Stage::Executed)` before it reads the app's state never
     /// answers from an older state than another member has shown.
     pub reads: Reads,

@@ -370,6 +370,7 @@ fn intake(node: &Node, condition: &rpc::Condition) -> Intake {
         net_info: node.p2p.as_ref().map(|p2p| p2p.net_info.clone()),
         probes: condition.probes(),
         app_calls: Some(node.app_calls.clone()),
+        member_settings: Some(node.cluster.settings.clone()),
         reads: node.reads.clone(),
         reader: node.reader.clone(),
     }

@@ -106,6 +106,8 @@ impl Rig {
             &first,
             "--evm.fee-recipient",
             FEES,
+            // The clients' pools then get the transactions too.
+            sim::process::EthCluster::PUBLIC_POOL,
             // An unoptimised ev-reth needs longer.
             if geths[0].is_ev_reth() { "--node.block_time=3s" } else { "--node.block_time=1s" },
             // Use long timeouts. On a machine with few cores, the load of three members and three geths

@@ -51,17 +51,24 @@ async fn expect_dropped(cluster: &EthCluster, nodes: &[&Eth], witnesses: &[&Eth]
 async fn a_dropped_tx_leaves_every_node_and_has_a_fate() {
     let genesis = EthCluster::genesis((0..6).map(|number| Key::of(number).address()));
     let wish = Wish::of(3, &[&CALM_FLAGS[..], &["--node.block_time=100ms"]].concat());
-    let settings = ["--eth.order=tip", "--eth.tx_lifetime=1s", "--queue.max_txs=4", "--eth.client_rate=0"];
+    let settings = [
+        "--eth.order=tip",
+        "--eth.tx_lifetime=1s",
+        "--queue.max_txs=4",
+        "--eth.client_rate=0",
+        EthCluster::PUBLIC_POOL,
+    ];
     let cluster = EthCluster::start(wish, &genesis, &settings).await;
     let (members, first) = (&cluster.members, cluster.leader().await.0);
     let [leader, entry, other] = [0, 1, 2].map(|offset| &cluster.eth[(first + offset) % 3]);
     let (flags, public) = cluster.full_node_flags();
     let (forward, peer) = (format!("http://{}", entry.server()), members.peer_address(first).await);
     let place = [("--eth.forward", &*forward), ("--p2p.peers", &peer), ("--eth.client_rate", "0")];
-    let mut full =
-        Follower::of(&members.home(0).genesis(), &place, &flags.each_ref().map(String::as_str)).await;
+    let flags: Vec<&str> = flags.iter().map(String::as_str).chain([EthCluster::PUBLIC_POOL]).collect();
+    let mut full = Follower::of(&members.home(0).genesis(), &place, &flags).await;
     full.start();
     full.execute(1).await;
+    cluster.await_public_pool(cluster.eth.iter().chain([&public])).await;
     cluster.pause().await;
 
     // These pass from the full node through a follower to the leader. Ready transactions do not expire.

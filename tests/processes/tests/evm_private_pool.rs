@@ -1,4 +1,4 @@
-//! Tests that no public port of a node with `eth.private_pool` shows a stranger's pending transaction.
+//! Tests that no public port of a node shows a stranger's pending transaction by default.
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, B256, Bytes, TxKind, U256, hex, keccak256};
@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use sim::process::{CALM_FLAGS, Eth, EthCluster, FEES, Follower, Geth, Members, Wish, free_ports};
 use sim::skip;
 
-const PRIVATE: &str = "--eth.private_pool=true";
 const ORDER: &[u8] = b"an order that only its sender knows";
 
 fn order() -> Bytes {
@@ -62,13 +61,17 @@ async fn await_receipt(members: &Members, node: &Eth, hash: B256) {
 async fn only_its_sender_and_the_operator_see_a_pending_tx() {
     let genesis = EthCluster::genesis([Key::of(0).address()]);
     let wish = Wish::of(3, &[&CALM_FLAGS[..], &["--node.block_time=100ms"]].concat());
-    let cluster = EthCluster::start(wish, &genesis, &[PRIVATE]).await;
+    // One member and the full node ask for a public pool, which the other members overrule.
+    let mut cluster = EthCluster::new(wish, &genesis, &[]).await;
+    let address = cluster.eth[0].server().to_string();
+    cluster.members.set_flags(0, &["--eth.address", &address, EthCluster::PUBLIC_POOL]);
+    cluster.start_all().await;
     let (members, leader) = (&cluster.members, cluster.leader().await.0);
     let (flags, public) = cluster.full_node_flags();
     let forward = format!("http://{}", cluster.eth[leader].server());
     let peer = members.peer_address(leader).await;
     let place = [("--eth.forward", &*forward), ("--p2p.peers", &peer)];
-    let flags: Vec<&str> = flags.iter().map(String::as_str).chain([PRIVATE]).collect();
+    let flags: Vec<&str> = flags.iter().map(String::as_str).chain([EthCluster::PUBLIC_POOL]).collect();
     let mut full = Follower::of(&members.home(0).genesis(), &place, &flags).await;
     full.start();
     full.execute(1).await;
@@ -82,7 +85,7 @@ async fn only_its_sender_and_the_operator_see_a_pending_tx() {
     }
     let account = format!("/explorer/account/{}", Key::of(0).address());
     for path in [&account, "/explorer/latest/txs", "/status"] {
-        for sheet in [members.get(leader, path).await, full.get(path).await] {
+        for sheet in [members.get(0, path).await, members.get(leader, path).await, full.get(path).await] {
             assert_hidden(path, &sheet.expect("the node answers").to_string(), hash);
         }
     }
@@ -109,7 +112,6 @@ async fn geth_sees_a_private_tx_only_in_its_block() {
         "--engine.kind=engine-api".to_owned(),
         "--evm.dialect=testing".to_owned(),
         "--node.block_time=1s".to_owned(),
-        PRIVATE.to_owned(),
         format!("--evm.jwt-secret-file={}", geth.secret()),
         format!("--evm.genesis-hash={}", geth.hash(0).await.expect("block 0")),
         format!("--evm.fee-recipient={FEES}"),

@@ -29,6 +29,9 @@ pub struct EthCluster {
 impl EthCluster {
     pub const CHAIN_ID: u64 = 4_545;
 
+    /// The flag with which a node lists pending transactions.
+    pub const PUBLIC_POOL: &str = "--eth.private_pool=false";
+
     /// A contract that emits events with two topics: a chosen one, and the caller. Their data is the number of
     /// that caller's calls, so results do not depend on other senders.
     pub const EMITTER: Address = Address::repeat_byte(0x11);
@@ -98,6 +101,14 @@ impl EthCluster {
         let (file, eth) = (self.directory.path().join("eth-genesis.json"), Eth::new(free_ports(1)));
         let genesis = format!("--eth.genesis={}", file.display());
         (["--engine.kind=evm".to_owned(), genesis, format!("--eth.address={}", eth.server())], eth)
+    }
+
+    /// Waits until each of `nodes` lists its pool. They and the members need [`Self::PUBLIC_POOL`].
+    pub async fn await_public_pool(&self, nodes: impl IntoIterator<Item = &Eth>) {
+        for node in nodes {
+            let is_public = || async { node.ask("txpool_contentFrom", json!([Address::ZERO])).await.is_ok() };
+            self.members.until("a public pool", is_public).await;
+        }
     }
 
     /// Returns the `/raft/node` of every running member, or null for one that does not respond.

@@ -264,6 +264,7 @@ fn node_member(shared: &CommonSettings<'_>, ports: Ports, number: u16) -> Member
     }
     if wish.engine == EVM {
         args.push("--eth.allow_unprotected_txs=true".to_owned());
+        args.push("--eth.private_pool=false".to_owned());
     }
     args.extend(flags.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]));
     args.extend(wish.node_flags.iter().cloned());
@@ -427,6 +428,7 @@ mod tests {
         assert!(members[1].init.contains(&"--proposer-admin=0x12".to_owned()));
         assert_eq!(value(&members[2], "--eth.address"), Some("127.0.0.1:27024"));
         assert!(members[2].args.contains(&"--eth.allow_unprotected_txs=true".to_owned()));
+        assert!(members[2].args.contains(&"--eth.private_pool=false".to_owned()));
         assert!(members[1].init.contains(&"--fund-dev-accounts".to_owned()));
         assert!(!members[2].init.contains(&"--fund-dev-accounts".to_owned()), "it copies the first one's");
     }

@@ -18,7 +18,7 @@ use super::limits::{exchange, request};
 use super::sockets::{connect, receive, send};
 use super::{LocalMember, Node};
 use crate::methods::METHODS;
-use crate::{Config, Server, Visibility};
+use crate::{Config, Server, SharedVisibility, Visibility};
 
 /// The ways to serve clients.
 #[derive(Clone, Copy, Debug)]
@@ -182,6 +182,43 @@ async fn pending_is_an_empty_block_on_the_latest_state() {
     assert_eq!((&block["number"], &block["transactions"]), (&json!("0x1"), &json!([])));
     let balance = async |tag| get(&api, "eth_getBalance", json!([Key::of(0).address(), tag])).await;
     assert_eq!(balance("pending").await, balance("latest").await);
+}
+
+#[actix::test]
+async fn a_subscription_ends_once_the_pool_closes() {
+    for setup in [Setup::Member, Setup::External] {
+        let (server, _nodes) = start(setup, Visibility::Public).await;
+        let visibility = SharedVisibility::from(Visibility::Public);
+        let server = server.with_visibility(visibility.clone());
+        let (mut socket, _served) = connect(&server).await;
+        send(&mut socket, request("eth_subscribe", json!(["newPendingTransactions"]))).await;
+        assert!(receive(&mut socket).await.unwrap()["result"].is_string(), "{setup:?}");
+        visibility.replace(Visibility::Private);
+        assert!(ask(&server, "eth_sendRawTransaction", json!([order(1)])).await["result"].is_string());
+        let closed = receive(&mut socket).await;
+        assert!(closed.is_err(), "{setup:?}: {closed:?}");
+    }
+}
+
+#[actix::test]
+async fn a_filter_fails_once_the_pool_closes() {
+    let (server, _nodes) = start(Setup::Member, Visibility::Public).await;
+    let visibility = SharedVisibility::from(Visibility::Public);
+    let server = server.with_visibility(visibility.clone());
+    let filter = ask(&server, "eth_newPendingTransactionFilter", json!([])).await["result"].take();
+    visibility.replace(Visibility::Private);
+    let polled = ask(&server, "eth_getFilterChanges", json!([filter])).await;
+    assert!(polled["error"]["message"].to_string().contains("eth.private_pool"), "{polled}");
+}
+
+#[actix::test]
+async fn a_full_node_learns_the_visibility_from_its_member() {
+    for visibility in [Visibility::Public, Visibility::Private] {
+        let (Server::Embedded(full), _nodes) = start(Setup::FullNode, visibility).await else {
+            unreachable!("it is embedded");
+        };
+        assert_eq!(full.with_visibility(Visibility::Public).visibility_at_member().await, Some(visibility));
+    }
 }
 
 #[actix::test]

@@ -140,8 +140,15 @@ fn serve(
     Box::new(move |intake| {
         let client = client.expect("the engine has made such a client");
         let gateway = Gateway::new(rpc::Config { reads: intake.reads.clone(), ..rpc }, client, shared)
-            .with_visibility(submissions.visibility);
-        tokio::spawn(gateway.clone().refill(queued));
+            .with_visibility(submissions.open_pool.visibility.clone());
+        submissions.open_pool.track(intake, None);
+        if submissions.open_pool.is_wanted {
+            let (visibility, gateway) = (submissions.open_pool.visibility.clone(), gateway.clone());
+            tokio::spawn(async move {
+                visibility.opened().await;
+                gateway.refill(queued).await;
+            });
+        }
         let server = submissions.apply(Server::External(gateway)).with_metrics(metrics);
         super::eth_server::router(server, intake, &stop)
     })

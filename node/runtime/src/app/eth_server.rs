@@ -5,11 +5,12 @@ use std::time::Duration;
 use axum::Router;
 use baton_base::exit::ExitError;
 use baton_eth_rpc::clients::{ClientLimits, Network};
-use baton_eth_rpc::{Config, Server, Visibility, history};
+use baton_eth_rpc::{Config, Server, history};
 use baton_messages::types::MemberId;
 use baton_storage::Reader;
 use tokio::runtime::Handle;
 
+use super::open_pool::OpenPool;
 use super::{Intake, ServerStop};
 use crate::config::key::TypedKey;
 use crate::config::{Settings, table};
@@ -45,18 +46,13 @@ pub(super) fn config(settings: &Settings) -> Result<Config, ExitError> {
     Ok(Config { origins, hosts, history, namespaces, clients, ..Config::default() })
 }
 
-/// Returns the visibility of pending transactions, for the server and the explorer.
-pub(super) fn visibility(settings: &Settings) -> Visibility {
-    if settings.value(table::ETH_PRIVATE_POOL) { Visibility::Private } else { Visibility::Public }
-}
-
 /// The settings of the server's path for new transactions.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Submissions {
     client_backlog: usize,
     /// The block time, if transactions wait for a quorum. Otherwise zero.
     block_time: Duration,
-    pub(super) visibility: Visibility,
+    pub(super) open_pool: OpenPool,
 }
 
 impl Submissions {
@@ -65,7 +61,7 @@ impl Submissions {
         Self {
             client_backlog: usize::try_from(settings.value(table::ETH_CLIENT_BACKLOG)).unwrap_or(usize::MAX),
             block_time: if needs_quorum { settings.value(table::NODE_BLOCK_TIME) } else { Duration::ZERO },
-            visibility: visibility(settings),
+            open_pool: OpenPool::of(settings),
         }
     }
 
@@ -73,7 +69,7 @@ impl Submissions {
         server
             .with_client_backlog(self.client_backlog)
             .with_block_time(self.block_time)
-            .with_visibility(self.visibility)
+            .with_visibility(self.open_pool.visibility)
     }
 }
 

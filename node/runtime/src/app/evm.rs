@@ -159,9 +159,11 @@ impl App for EvmApp {
         let submission = |has_queue, members| {
             if has_queue { Submission::Queue } else { Submission::Forward(Forward::new(members)) }
         };
+        let submissions = super::eth_server::Submissions::of(settings);
         let explorer: MakeExplorer = {
+            let open_pool = submissions.open_pool.clone();
             let (rpc, shared, store) = (rpc.clone(), shared.clone(), Arc::clone(store));
-            let mut network = Network::of(chain.id(), settings);
+            let mut network = Network::of(chain.id(), settings, open_pool.visibility.clone());
             network.sender_list = chain.sender_list().map(|(from, mode)| (from, mode.to_string()));
             let members = members()?;
             Box::new(move |intake| {
@@ -173,10 +175,11 @@ impl App for EvmApp {
                     reader.clone(),
                     submission(intake.which_wait.is_some(), members),
                 );
+                // The server shares the result, but a node may run without it.
+                open_pool.track(intake, Some(api.clone()));
                 Arc::new(Accounts::new(api, reader, network))
             })
         };
-        let submissions = super::eth_server::Submissions::of(settings);
         let (metrics, members) = (rpc::Metrics::default(), members()?);
         let serve = |store: Arc<dyn Backend>, metrics| -> Serve {
             Box::new(move |intake| {

@@ -2,7 +2,7 @@
 //!
 //! A setting with a scope is in the chain's profile, so it must not be a secret, a path or an address.
 
-use crate::config::{Config, Settings};
+use crate::config::Config;
 
 /// The kind of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,23 +66,13 @@ pub struct SharedKey {
     engines: &'static [&'static str],
     /// Whether the log records the value.
     pub(crate) is_recorded: bool,
-    /// Whether a profile also lists the default value.
-    publishes_default: bool,
     /// With a line in the hash, a member that differs is not eligible.
     pub(crate) hash_line: Option<HashLine>,
 }
 
 impl SharedKey {
     pub(super) const fn new(name: &'static str, binding: Binding, roles: &'static [Role]) -> Self {
-        Self {
-            name,
-            binding,
-            roles,
-            engines: &[],
-            is_recorded: false,
-            publishes_default: true,
-            hash_line: None,
-        }
+        Self { name, binding, roles, engines: &[], is_recorded: false, hash_line: None }
     }
 
     pub(super) const fn with(self, engines: &'static [&'static str]) -> Self {
@@ -95,17 +85,6 @@ impl SharedKey {
 
     pub(super) const fn hashed(self, line: HashLine) -> Self {
         Self { hash_line: Some(line), ..self }
-    }
-
-    /// Keeps the default out of the profile, so that a new setting does not change the hash that operators have pinned.
-    pub(super) const fn published_unless_default(self) -> Self {
-        Self { publishes_default: false, ..self }
-    }
-
-    /// Returns whether the profile of a node with these settings lists this one.
-    pub(crate) fn is_published(&self, settings: &Settings) -> bool {
-        let setting = settings.get(self.name);
-        self.publishes_default || setting.value != setting.key.default_value()
     }
 
     /// Returns whether a node of this role and `engine.kind` uses the setting.

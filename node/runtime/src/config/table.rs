@@ -279,8 +279,8 @@ settings! {
         scope(Shared, EXECUTORS).with(&["evm", "engine-api"]);
     ETH_MIN_TIP = own("eth.min_tip", Count, "1").doc("Minimum tip per gas, in wei; same on every member. It does not apply while the base fee is zero."),
         scope(Shared, EXECUTORS).with(&["evm", "engine-api"]);
-    ETH_PRIVATE_POOL = own("eth.private_pool", Bool, "false").doc("Show a pending transaction only to clients that know its hash, so that nobody can read and overtake it; same on every node. The `pending` block is then empty."),
-        scope(Shared, EXECUTORS).with(&["evm", "engine-api"]).published_unless_default();
+    ETH_PRIVATE_POOL = own("eth.private_pool", Bool, "true").doc("Show a pending transaction only to clients that know its hash, so that nobody can read and overtake it. The `pending` block is then empty. `false` takes effect only once a majority of the voters with an engine has it."),
+        scope(Shared, EXECUTORS).with(&["evm", "engine-api"]);
     ETH_ALLOW_UNPROTECTED_TXS = own("eth.allow_unprotected_txs", Bool, "false").doc("Accept transactions without a chain id, as keyless deployments use, with `evm` (geth's `--rpc.allow-unprotected-txs`); same on every node. Anyone can then replay such a transaction from another chain."),
         scope(Shared, EXECUTORS).with(&["evm"]);
     ETH_SENDER_TXS = own("eth.sender_txs", Count, "4096").doc("Maximum pending transactions per sender; 0: no limit.");

@@ -63,10 +63,7 @@ impl Publisher {
         let role = Role::of(config);
         let is_founder =
             role == Role::Member && config.node.catch_up.is_none() && !config.files.member_mark().exists();
-        let mut settings = keys::values(&config.settings, role);
-        for key in keys::KEYS.iter().filter(|key| !key.is_published(&config.settings)) {
-            settings.remove(key.name);
-        }
+        let settings = keys::values(&config.settings, role);
         Ok(Arc::new(Self {
             role,
             first_standing: if is_founder { Standing::Founder } else { Standing::New },

@@ -125,6 +125,7 @@ pub(super) async fn serve(
             net_info: node.net_info.clone(),
             probes: condition.probes(),
             app_calls: None,
+            member_settings: None,
             reads: crate::app::Reads::default(),
             reader: store.reader(),
         },

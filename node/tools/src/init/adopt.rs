@@ -196,7 +196,8 @@ impl Given<'_> {
         let limits = [table::NODE_KEEP_BLOCKS.name, table::ETH_KEEP_STATES.name];
         let unset = unset.filter(|key| !(given.value(table::NODE_ARCHIVE) && limits.contains(&key.name)));
         // A weaker guarantee is a choice for one member, and may be only the default of that member's release.
-        let guarantees = [table::RPC_READS.name, table::SEQUENCER_ACKNOWLEDGE.name];
+        let guarantees =
+            [table::RPC_READS.name, table::SEQUENCER_ACKNOWLEDGE.name, table::ETH_PRIVATE_POOL.name];
         let unset = unset.filter(|key| !guarantees.contains(&key.name));
         let values = unset.filter_map(|key| Some((key.name, fetched.settings.get(key.name)?.clone())));
         let mut adopted = Flags(values.collect());

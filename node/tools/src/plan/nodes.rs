@@ -311,6 +311,7 @@ impl<'a> Draft<'a> {
         self.state_default(table::ETH_CLIENT_CONCURRENCY)?;
         self.state_default(table::ETH_ORDER)?;
         self.state_default(table::ETH_MIN_TIP)?;
+        self.state_default(table::ETH_PRIVATE_POOL)?;
         self.state_default(table::ETH_SENDER_TXS)?;
         self.state_default(table::ETH_MAX_TX_GAS)?;
         self.state_default(table::ETH_MAX_TX_TIP)?;

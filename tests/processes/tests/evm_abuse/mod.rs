@@ -43,7 +43,7 @@ static ABUSERS: LazyLock<Runtime> = LazyLock::new(|| {
 });
 
 /// The queue holds more than one block of transfers, and the abusers can fill it within seconds.
-const SETTINGS: [&str; 2] = ["--queue.max_txs=5000", "--eth.order=tip"];
+const SETTINGS: [&str; 3] = ["--queue.max_txs=5000", "--eth.order=tip", EthCluster::PUBLIC_POOL];
 
 /// The pause between phases, in which abandoned requests end.
 const REST: Duration = Duration::from_secs(2);

@@ -128,7 +128,8 @@ impl Pair {
         };
         let cluster = async {
             let wish = Wish::of(3, &[&CALM_FLAGS[..], &["--node.block_time=50ms"]].concat());
-            let pool = ["--eth.order=tip", "--eth.min_tip", &min_tip, "--eth.sender_txs=0"];
+            let pool =
+                ["--eth.order=tip", "--eth.min_tip", &min_tip, "--eth.sender_txs=0", EthCluster::PUBLIC_POOL];
             let clients = ["--eth.client_rate=0", "--eth.client_concurrency=0", "--eth.client_filters=0"];
             let cluster = EthCluster::start(wish, &genesis, &[&pool[..], &clients].concat()).await;
             let (mut entries, mut full_nodes) = (cluster.eth.clone(), vec![]);
@@ -147,6 +148,7 @@ impl Pair {
                 }
                 entries[2] = entries[0].clone();
             }
+            cluster.await_public_pool(cluster.eth.iter().chain(&entries)).await;
             (cluster, entries, full_nodes)
         };
         let (geth, (cluster, entries, full_nodes)) = tokio::join!(geth, cluster);

@@ -17,7 +17,7 @@ mod transaction;
 
 use alloy_primitives::{Address, B256};
 use baton_eth_rpc::error::RpcError;
-use baton_eth_rpc::{Api, Visibility};
+use baton_eth_rpc::{Api, SharedVisibility};
 use baton_messages::chain::Block;
 use baton_messages::types::{Hash, Height, Tx};
 use baton_storage::Reader;
@@ -32,26 +32,25 @@ use self::answers::Header;
 use self::cache::Cache;
 use self::cells::{Unit, unreadable};
 use self::tokens::Token;
-use crate::app::eth_server;
 use crate::config::{Settings, table};
 
 /// The chain's id, URL and coin, as users know them, and the visibility of its pool.
 pub(super) struct Network {
     wallet: Option<Wallet>,
     coin: Unit,
-    visibility: Visibility,
+    visibility: SharedVisibility,
     /// The first block and the mode of the chain's list of senders.
     pub(super) sender_list: Option<(u64, String)>,
 }
 
 impl Network {
-    pub(super) fn of(chain_id: u64, settings: &Settings) -> Self {
+    pub(super) fn of(chain_id: u64, settings: &Settings, visibility: SharedVisibility) -> Self {
         let (url, symbol) =
             (settings.non_empty(table::ETH_PUBLIC_URL), settings.value(table::ETH_COIN_SYMBOL));
         let port = settings.value(table::ETH_ADDRESS).rsplit(':').next().and_then(|port| port.parse().ok());
         let (coin, chain_id) = (Unit::coin(&symbol), format!("{chain_id:#x}"));
         let wallet = (url.is_some() || port.is_some()).then_some(Wallet { chain_id, symbol, url, port });
-        Self { wallet, coin, visibility: eth_server::visibility(settings), sender_list: None }
+        Self { wallet, coin, visibility, sender_list: None }
     }
 }
 
@@ -67,7 +66,7 @@ pub(super) struct Accounts {
 
 impl Accounts {
     pub(super) fn new(api: Api, reader: Reader, network: Network) -> Self {
-        let api = api.with_visibility(network.visibility);
+        let api = api.with_visibility(network.visibility.clone());
         Self { api, reader, network, tokens: Cache::new(), reasons: Cache::new() }
     }
 

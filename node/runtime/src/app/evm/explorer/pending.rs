@@ -47,7 +47,7 @@ impl Accounts {
         let (count, tables) = match self.waiting_table(sender).await {
             Ok(None) => (Cell::text("none on this node"), vec![]),
             Ok(Some((count, table))) => (Cell::text(count.to_string()).state(State::Waits), vec![table]),
-            Err(_) if self.network.visibility == Visibility::Private => {
+            Err(_) if self.network.visibility.get() == Visibility::Private => {
                 (Cell::text("private: search for one by its hash"), vec![])
             }
             Err(error) => (unreadable(&error), vec![]),
