@@ -49,12 +49,6 @@ pub trait EngineHistory: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Notifies the engine whether the backfill has found no source for older records, so that its clients need not
-    /// wait for them.
-    fn set_backfill_stuck(&self, is_stuck: bool) {
-        let _ = is_stuck;
-    }
-
     /// Verifies the records of consecutive blocks. The first block is the one below [`HistoryRange::first`], and
     /// the heights descend. Stores nothing.
     ///

@@ -234,7 +234,7 @@ pruned_members() {
 balance() { sh cluster/host.sh front run 'cat >/etc/haproxy/haproxy.cfg && systemctl restart haproxy' <cluster/haproxy.cfg; }
 call() { curl -fsS --json "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"$2\",\"params\":[$3]}" "http://$1:8545"; } # host, method, parameters
 replies() { [[ $(call "${@:1:3}") == *"$4"* ]]; } # the same, and a part of the reply
-lacks_receipt() { replies "$1" eth_getTransactionReceipt "\"$2\"" '"result":null'; }
+lacks_receipt() { replies "$1" eth_getTransactionReceipt "\"$2\"" '"code":4444'; }
 transfer() { baton load --eth http://10.0.0.10:8545 --eth-key "$(cat admin.key)" --connections 1 --rate 2 --for 1s; }
 first_transaction() {
     local - height

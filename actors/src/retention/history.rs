@@ -207,12 +207,7 @@ impl History {
             if let Some(view) = view {
                 this.show_progress(&view);
             }
-            let is_delayed = outcome.as_ref().is_err_and(Error::delays_replay);
-            let pause = this.end_round(outcome);
-            if let Some(local) = &this.local {
-                local.engine.set_backfill_stuck(this.fetch_error.is_some() && !is_delayed);
-            }
-            if let Some(pause) = pause {
+            if let Some(pause) = this.end_round(outcome) {
                 ctx.run_later(pause, Self::begin_round);
             }
         }));

@@ -183,7 +183,7 @@ impl Api {
         }
         match waiting {
             Some(waiting) => Ok(Some(pending((*waiting).clone()))),
-            None => self.expect_unknown_tx().map(|()| None),
+            None => self.expect_unmined(hash).map(|()| None),
         }
     }
 
@@ -238,7 +238,7 @@ impl Api {
         let is_pending = self.shared.pool.get(hash).is_some();
         let receipt = self.receipt(hash)?;
         if receipt.is_none() && !is_pending {
-            self.expect_unknown_tx()?;
+            self.expect_unmined(hash)?;
         }
         let raw = || receipt.as_ref().and_then(|_| self.raw(hash).ok()?);
         baton_ports::step!("tx.receipt", raw().map(|raw| Trace::Tx(Hash::of(&raw))), began.elapsed());

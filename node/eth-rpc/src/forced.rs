@@ -185,6 +185,7 @@ impl Port {
         let own = match method {
             "eth_getTransactionCount" => self.pending_nonce(Params::parse(params)?).await?,
             "eth_getTransactionByHash" => self.unmined(Params::parse(params)?.next()?).await?,
+            "eth_getTransactionReceipt" => self.awaited(Params::parse(params)?.next()?).await?,
             _ => None,
         };
         match own {
@@ -235,6 +236,14 @@ impl Port {
         }
         let posted = lock(&self.ledger).posted(hash);
         posted.map(|tx| to_raw(&txpool::listed(&tx)?)).transpose()
+    }
+
+    /// Answers `eth_getTransactionReceipt` for a posted transaction that has no receipt yet.
+    async fn awaited(&self, hash: B256) -> Result<Option<Box<RawValue>>, RpcError> {
+        if lock(&self.ledger).posted(hash).is_none() || self.upstream.has_receipt(hash).await? {
+            return Ok(None);
+        }
+        to_raw(&()).map(Some)
     }
 
     /// Reads the latest block, and forgets the transactions that were due before it.

@@ -30,8 +30,6 @@ pub struct Config {
     pub search_timeout: Duration,
     /// Maximum number of installed filters per client address. Zero disables the limit.
     pub filters_per_client: usize,
-    /// Whether an unknown transaction hash is an error if this node lacks old blocks.
-    pub strict_lookups: bool,
     /// Number of recent blocks that the node keeps, as reported to clients. Zero means all.
     pub keep_blocks: u64,
     /// Number of states before the latest that the engine keeps, as reported to clients. Zero means all.
@@ -45,7 +43,6 @@ impl Default for Config {
         Self {
             search_timeout: Duration::from_secs(10),
             filters_per_client: 0,
-            strict_lookups: false,
             keep_blocks: 0,
             keep_states: baton_evm_engine::Config::default().keep_states,
             address_index: None,
@@ -175,20 +172,6 @@ impl Api {
                 let RpcError { code, message, .. } = RpcError::pruned(first);
                 Err(RpcError::new(code, format!("{message}, and the hash is not in them")))
             }
-        }
-    }
-
-    /// Checks that `null` is a valid response for a transaction that is neither pending nor in a stored block.
-    ///
-    /// Wallets poll for transactions that they sent through other nodes, and give up on an error. A node that
-    /// prunes old blocks therefore responds with `null` too, unless [`Config::strict_lookups`] is set. A node that
-    /// is still fetching history does not, because clients expect it to have those blocks, unless no source has them.
-    pub(super) fn expect_unknown_tx(&self) -> Result<(), RpcError> {
-        let expects_blocks = self.is_fetching_history()? && !self.shared.is_backfill_stuck();
-        if self.config.history.strict_lookups || expects_blocks {
-            self.expect_full_index()
-        } else {
-            self.position().map(drop)
         }
     }
 

@@ -52,6 +52,7 @@ mod inline;
 mod lanes;
 mod log_query;
 mod logs;
+mod lookups;
 mod memory;
 mod message;
 mod methods;

@@ -78,6 +78,8 @@ impl Api {
         let pooled = TransactionStatus::in_pool(&self.shared.pool, hash);
         Ok(match records::place(self.backend.as_ref(), hash)? {
             Some(place) => TransactionStatus::Mined { block_number: U64::from(place.number) },
+            // A dropped transaction can still be mined from another member's queue.
+            None if records::is_pruned(self.backend.as_ref(), hash)? => TransactionStatus::Unknown,
             None => pooled,
         })
     }

@@ -103,9 +103,11 @@ impl Server {
     pub(super) async fn transaction(&self, hash: B256) -> Answer {
         match self {
             Self::Embedded(api) => {
-                match api.run(Cost::Read, move |api| to_raw(&api.transaction(&hash)?)).await? {
-                    found if found.get() == "null" => to_raw(&api.transaction_at_member(hash).await?),
-                    found => Ok(found),
+                let encoded =
+                    |api: &Api, hash: &B256| api.transaction(hash)?.map(|tx| to_raw(&tx)).transpose();
+                match api.look_up(hash, encoded).await? {
+                    Some(found) => Ok(found),
+                    None => to_raw(&api.transaction_at_member(hash).await?),
                 }
             }
             Self::External(gateway) => {
@@ -129,7 +131,7 @@ impl Server {
     pub(super) async fn raw_transaction(&self, hash: B256) -> Result<Option<Bytes>, RpcError> {
         match (self, self.pool().get(&hash)) {
             (_, Some(pending)) => Ok(Some(Bytes(pending.raw.0.clone()))),
-            (Self::Embedded(api), None) => match api.run(Cost::Read, move |api| api.raw(&hash)).await? {
+            (Self::Embedded(api), None) => match api.look_up(hash, Api::raw).await? {
                 None => api.look_up_at_member("eth_getRawTransactionByHash", hash).await,
                 found => Ok(found),
             },

@@ -21,7 +21,7 @@ use super::metrics::OTHER_METHOD;
 use super::params::{Params, respelled};
 use super::socket::Subscriptions;
 use super::table::{Answer, Handler, Local, Shared};
-use super::{Api, Server, body, methods};
+use super::{Api, Server, body, lookups, methods};
 
 /// Time after which a batch releases its slot, so that other requests can run.
 const TIME_SLICE: Duration = Duration::from_millis(10);
@@ -193,6 +193,9 @@ impl Server {
     fn route(&self, method: &str, params: Option<&RawValue>) -> Result<(Cost, Route<'_>), RpcError> {
         match (methods::find(method).map(|method| (method.cost, method.handler)), self) {
             (Some((cost, Handler::Shared(handler))), _) => Ok((cost, Route::Shared(handler))),
+            (Some((cost, _)), Self::Embedded(api)) if api.awaits_receipt(method) => {
+                Ok((cost, Route::Shared(lookups::awaited_receipt)))
+            }
             (Some((cost, Handler::Local(handler))), Self::Embedded(api)) => {
                 Ok((cost.with_params(params.map_or("", RawValue::get)), Route::Local(api, handler)))
             }
@@ -281,7 +284,9 @@ impl Api {
             if since.elapsed() >= TIME_SLICE || out.len() > self.config.answer_bytes {
                 return;
             }
-            let next = left.front().filter(|(_, next)| *next == Ok(cost));
+            let next = left
+                .front()
+                .filter(|(request, next)| *next == Ok(cost) && !self.awaits_receipt(&request.method));
             let method = next.and_then(|(request, _)| methods::find(&request.method));
             let Some(Handler::Local(next)) = method.map(|method| method.handler) else { return };
             (request, handler) = (left.pop_front().expect("it was just seen").0, next);

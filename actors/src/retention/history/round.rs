@@ -97,16 +97,6 @@ impl Error {
         Cause { cause }
     }
 
-    /// Returns whether the archive may have the history, and only an outage or the disk delays its replay.
-    pub(super) const fn delays_replay(&self) -> bool {
-        matches!(
-            self,
-            Self::Replay(
-                _,
-                replay::Error::NoRoom | replay::Error::Archive(archive::Error::Unavailable { .. })
-            )
-        )
-    }
 }
 
 /// This node's blocks and records.

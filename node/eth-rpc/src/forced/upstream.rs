@@ -84,9 +84,12 @@ impl Upstream {
         }
     }
 
+    /// Returns whether a posted transaction is mined. Its nonce was unused, so it is in no block that the node lacks.
     pub(super) async fn has_receipt(&self, hash: B256) -> Result<bool, RpcError> {
-        let receipt: Option<Box<RawValue>> = self.read("eth_getTransactionReceipt", [hash]).await?;
-        Ok(receipt.is_some())
+        match self.read::<Option<Box<RawValue>>>("eth_getTransactionReceipt", [hash]).await {
+            Err(error) if error.code == RpcError::PRUNED => Ok(false),
+            receipt => Ok(receipt?.is_some()),
+        }
     }
 
     /// Passes a client's request on. It is serialised anew, so the upstream reads no other method than the checked one.

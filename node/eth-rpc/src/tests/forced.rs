@@ -185,6 +185,18 @@ async fn no_hash_is_returned_unless_da_has_the_blob() {
 }
 
 #[actix::test]
+async fn a_posted_tx_is_awaited_at_an_upstream_that_lacks_blocks() {
+    let mut node = Node::at(0);
+    (0..8).for_each(|_| node.execute(vec![]));
+    super::history::prune_without_marks(&node);
+    let (stage, raw) = (Stage::of(node).await, Key::of(0).raw(terms(0)));
+    let receipt = async || stage.ask("eth_getTransactionReceipt", json!([hash(&raw)])).await;
+    assert_eq!(receipt().await["error"]["code"], 4444);
+    assert_eq!(stage.send(&raw).await, hash(&raw));
+    assert_eq!(receipt().await.get("result"), Some(&Value::Null));
+}
+
+#[actix::test]
 async fn only_reads_reach_the_upstream() {
     let stage = Stage::of(Node::at(0)).await;
     assert_eq!(stage.ask("eth_blockNumber", Value::Null).await["result"], "0x0");

@@ -24,12 +24,15 @@ use futures::FutureExt;
 use futures::executor::block_on;
 use serde_json::{Value, json};
 
-use super::Node;
 use super::events::{
     changes, configured, emit, install, logs_of, next_numbers, poll, query, range, subscribe,
 };
+use super::{LocalMember, Node};
 use crate::Api;
 use crate::filters::Criteria;
+
+const LOOKUPS: [&str; 3] =
+    ["eth_getTransactionReceipt", "eth_getTransactionByHash", "eth_getRawTransactionByHash"];
 
 type Action = Box<dyn FnOnce() -> Result<(), StoreError> + Send>;
 
@@ -152,11 +155,10 @@ async fn readers_of_pruned_history_get_code_4444() {
     }
     assert_eq!(api.find_logs(&query(range(4, 259))).unwrap().len(), 1);
 
-    let strict = configured(&node, |config| config.history.strict_lookups = true);
-    for method in ["eth_getTransactionReceipt", "eth_getTransactionByHash", "eth_getRawTransactionByHash"] {
-        assert_eq!(api.answer(method, json!([tx])).await, Ok(Value::Null));
-        assert_eq!(code(&strict, method, json!([tx])).await, Some(4444));
-        assert_eq!(code(&strict, method, json!([hash(&emit(3, 1, 0))])).await, None);
+    for method in LOOKUPS {
+        assert_eq!(code(&api, method, json!([tx])).await, Some(4444));
+        assert_eq!(code(&api, method, json!([hash(&emit(3, 1, 0))])).await, None);
+        assert_eq!(api.answer(method, json!([B256::ZERO])).await, Ok(Value::Null));
     }
 
     let windowed = configured(&node, |config| config.history.keep_blocks = 200);
@@ -202,7 +204,7 @@ fn a_search_from_earliest_outlasts_pruning() {
 
 #[tokio::test]
 async fn a_node_with_all_history_reports_unknown_hashes_as_null() {
-    let api = configured(&Node::at(1), |config| config.history.strict_lookups = true);
+    let api = Node::at(1).reads();
     for method in ["eth_getTransactionReceipt", "eth_getTransactionByHash", "eth_getHeaderByHash"] {
         assert_eq!(api.answer(method, json!([B256::ZERO])).await, Ok(Value::Null));
     }
@@ -424,23 +426,55 @@ async fn history_that_is_still_fetched_gets_code_4444() {
         assert_eq!(code(&api, method, params).await, Some(4444), "{method}");
     }
     assert_eq!(api.find_logs(&query(range(3, 4))).unwrap().len(), 2);
+    // The blocks that a node does not fetch may have the transaction too.
     let at_its_limit = configured(&node, |config| config.history.keep_blocks = 2);
-    assert_eq!(at_its_limit.answer("eth_getTransactionReceipt", json!([B256::ZERO])).await, Ok(Value::Null));
-
-    // A wallet's unknown transaction is no error once no source has the missing blocks.
-    let history = baton_ports::engine::Execution::history(&node.engine).unwrap();
-    history.set_backfill_stuck(true);
-    assert_eq!(api.answer("eth_getTransactionReceipt", json!([B256::ZERO])).await, Ok(Value::Null));
-    assert_eq!(code(&api, "eth_getLogs", json!([{ "fromBlock": "earliest" }])).await, Some(4444));
-    history.set_backfill_stuck(false);
+    assert_eq!(code(&at_its_limit, "eth_getTransactionReceipt", json!([B256::ZERO])).await, Some(4444));
 
     // The backfill also ends at the cluster's floor, whatever the retention.
     let floor = Floor { height: Height(3), ..Floor::default() };
     let command = Command::Key(KeyEntry::Claim(FLOOR_KEY, codec::encode(&floor).into()));
     let entry = Entry { log_id: log_id(1, 5), payload: Payload::Normal(command) };
     node.store.writer(Box::new(|_| {})).import(&[entry]).unwrap();
-    assert_eq!(api.answer("eth_getTransactionReceipt", json!([B256::ZERO])).await, Ok(Value::Null));
+    assert_eq!(code(&api, "eth_getTransactionReceipt", json!([B256::ZERO])).await, Some(4444));
     assert_eq!(api.find_logs(&query(json!({ "fromBlock": "earliest" }))).unwrap().len(), 2);
+}
+
+/// Prunes the transaction of block 1 as version 0.6.0 does.
+pub(super) fn prune_without_marks(node: &Node) {
+    let mut batch = Batch::default();
+    batch.put(Family::KvMeta, &b"evm_first_block"[..], 2_u64.to_be_bytes().to_vec());
+    batch.delete(Family::KvState, StoreKey::Place(hash(&emit(0, 1, 0))).bytes());
+    node.store.backend().write(batch).unwrap();
+}
+
+#[tokio::test]
+async fn later_pruning_does_not_hide_a_gap_in_the_marks() {
+    let mut node = Node::at(0);
+    grow_prunable(&mut node);
+    prune_without_marks(&node);
+    block_on(node.engine.prune(Height(3))).unwrap();
+    for method in LOOKUPS {
+        assert_eq!(code(&node.reads(), method, json!([hash(&emit(0, 1, 0))])).await, Some(4444), "{method}");
+    }
+}
+
+#[actix::test]
+async fn a_wallet_can_wait_at_a_node_that_lacks_marks() {
+    let nodes = [(); 2].map(|()| {
+        let mut node = Node::at(0);
+        grow(&mut node, 2);
+        prune_without_marks(&node);
+        node
+    });
+    let (member, _queue) = nodes[0].member(10).await;
+    let full = nodes[1].full_node(vec![Box::new(LocalMember(member.clone()))]).await;
+    let raw = Key::of(0).transfer(CHAIN_ID, 2, Address::ZERO, U256::ONE, 2_000_000_000);
+    let sent = member.answer("eth_sendRawTransaction", json!([raw])).await.unwrap();
+    for api in [&member, &full] {
+        assert_eq!(api.answer("eth_getTransactionReceipt", json!([sent])).await, Ok(Value::Null));
+        assert_eq!(api.answer("eth_getTransactionByHash", json!([sent])).await.unwrap()["hash"], sent);
+        assert_eq!(code(api, "eth_getTransactionReceipt", json!([hash(&emit(0, 1, 0))])).await, Some(4444));
+    }
 }
 
 #[tokio::test]

@@ -522,8 +522,7 @@ impl Execution for Evm {
 
     fn history(&self) -> Option<Arc<dyn EngineHistory>> {
         let (backend, chain) = (Arc::clone(&self.backend), Arc::clone(&self.shared.chain));
-        let is_backfill_stuck = Arc::clone(&self.shared.is_backfill_stuck);
-        Some(Arc::new(StoredHistory { backend, chain, is_backfill_stuck }))
+        Some(Arc::new(StoredHistory { backend, chain }))
     }
 
     async fn store_history(&mut self, verified: VerifiedHistory) -> Result<(), EngineError> {

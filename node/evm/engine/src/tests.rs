@@ -491,6 +491,7 @@ fn pruning_keeps_block_0_and_the_last_256_blocks() {
     assert!(block(44).is_none() && block(45).is_some() && block(0).is_some());
     assert_eq!(records::receipts(&backend, 44), Ok(None));
     assert_eq!(records::place(&backend, &tx), Ok(None));
+    assert_eq!([records::is_pruned(&backend, &tx), records::has_all_hashes(&backend)], [Ok(true), Ok(true)]);
     assert!(matches!(now(rig.engine.rollback(Height(44))), Err(EngineError::CannotRollBack { .. })));
     assert_eq!(now(rig.engine.rollback(Height(45))).unwrap().height, Height(45));
     rig.blocks.truncate(45);

@@ -114,7 +114,6 @@ impl App for EvmApp {
             },
             log_blocks: settings.value(table::ETH_LOG_BLOCKS),
             history: rpc::history::Config {
-                strict_lookups: settings.value(table::ETH_STRICT_LOOKUPS),
                 keep_blocks: settings.value(table::NODE_KEEP_BLOCKS),
                 keep_states: config.keep_states,
                 address_index: match settings.value(table::ETH_ADDRESS_INDEX).as_str() {

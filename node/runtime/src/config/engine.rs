@@ -28,7 +28,7 @@ const READERS: &[(&str, &[&str])] = &[
     ("evm.", &["engine-api"]),
     (
         "eth.address_index eth.allow_unprotected_txs eth.call_ eth.client_filters eth.coin_symbol eth.forward \
-         eth.genesis eth.keep_states eth.log_blocks eth.proof_ eth.public_url eth.strict_lookups eth.trace_bytes",
+         eth.genesis eth.keep_states eth.log_blocks eth.proof_ eth.public_url eth.trace_bytes",
         &["evm"],
     ),
     ("eth.", &["evm", "engine-api"]),

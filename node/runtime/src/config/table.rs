@@ -291,7 +291,7 @@ settings! {
     ETH_CLIENT_FILTERS = own("eth.client_filters", Count, "256").doc("Maximum installed filters per client address; 0: no limit.");
     ETH_PROOF_BLOCKS = own("eth.proof_blocks", Count, "4096").doc("Number of blocks below the final one that have proofs and execution witnesses, with `evm`; 0: all whose state is kept. The final block and newer ones are always in the window.");
     ETH_PROOF_CHANGES = own("eth.proof_changes", Count, "32768").rule(Rule::Between(0, 1_000_000)).doc("Maximum changed accounts and slots that a proof or witness reverts, with `evm`: the spacing of trie checkpoints. A lower value makes proofs faster, and blocks write more. At most 2048 with `node.archive`; 0: no checkpoints.");
-    ETH_STRICT_LOOKUPS = own("eth.strict_lookups", Bool, "false").doc("If the node lacks old blocks, answer an unknown transaction hash with error 4444 instead of `null`, with `evm`. For indexers: wallets expect `null` while they wait for a receipt.");
+    ETH_STRICT_LOOKUPS = retired("eth.strict_lookups", Bool, "false", "a lookup always fails if its transaction may be in a block that the node lacks");
     ETH_ADDRESS_INDEX = own("eth.address_index", Text, "off").rule(Rule::OneOf(&["off", "transactions", "calls"])).doc("Index by address for Otterscan and `trace_filter`, with `evm`: `transactions` finds senders, recipients and emitters of logs; `calls` also finds internal calls, but begins at the oldest state. It is built in the background, and needs `eth.address`.");
     // evm
     EVM_ETH_URL = own("evm.eth_url", Text, "http://localhost:8545").rule(Rule::Url).doc("JSON-RPC URL of the Ethereum client, with `engine-api`.");

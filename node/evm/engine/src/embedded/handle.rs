@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256};
@@ -53,7 +53,6 @@ pub struct EvmHandle {
     /// Header of the last executed block. Set only if the engine runs in this process.
     newest: Arc<Mutex<Option<Newest>>>,
     rollbacks: Arc<AtomicU64>,
-    is_backfill_stuck: Arc<AtomicBool>,
 }
 
 impl EvmHandle {
@@ -69,7 +68,6 @@ impl EvmHandle {
             code: CodeCache::default(),
             newest: Arc::default(),
             rollbacks: Arc::default(),
-            is_backfill_stuck: Arc::default(),
         }
     }
 
@@ -97,11 +95,6 @@ impl EvmHandle {
         self.clock.0.as_ref().map_or(0, |now| now())
     }
 
-    /// Returns whether no source serves the old blocks that the node lacks.
-    pub fn is_backfill_stuck(&self) -> bool {
-        self.is_backfill_stuck.load(Ordering::Relaxed)
-    }
-
     /// Returns how often the head has moved backwards.
     pub fn rollbacks(&self) -> u64 {
         self.rollbacks.load(Ordering::SeqCst)
@@ -114,7 +107,6 @@ pub(crate) struct EngineSide {
     pub(crate) chain: Arc<Chain>,
     pub(crate) senders: Senders,
     pub(crate) pool: PoolLink,
-    pub(crate) is_backfill_stuck: Arc<AtomicBool>,
     head: Arc<watch::Sender<u64>>,
     newest: Arc<Mutex<Option<Newest>>>,
     rollbacks: Arc<AtomicU64>,
@@ -122,10 +114,10 @@ pub(crate) struct EngineSide {
 
 impl EngineSide {
     pub(crate) fn of(handle: EvmHandle) -> Self {
-        let EvmHandle { chain, senders, pool, head, newest, rollbacks, is_backfill_stuck, .. } = handle;
+        let EvmHandle { chain, senders, pool, head, newest, rollbacks, .. } = handle;
         // The results of blocks depend on the types that are decoded.
         let senders = senders.with_rules(chain.tx_rules());
-        Self { chain, senders, pool: pool.link(), is_backfill_stuck, head, newest, rollbacks }
+        Self { chain, senders, pool: pool.link(), head, newest, rollbacks }
     }
 
     pub(crate) fn set_head(&self, BlockRecord { header, hash, .. }: &BlockRecord) {

@@ -8,7 +8,6 @@
 pub(crate) mod checks;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use alloy_consensus::Header;
 use alloy_consensus::proofs::calculate_transaction_root;
@@ -59,7 +58,6 @@ struct Verified {
 pub(crate) struct StoredHistory {
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) chain: Arc<Chain>,
-    pub(crate) is_backfill_stuck: Arc<AtomicBool>,
 }
 
 baton_ports::debug_with!(StoredHistory {});
@@ -69,10 +67,6 @@ fn no_state() -> EngineError {
 }
 
 impl EngineHistory for StoredHistory {
-    fn set_backfill_stuck(&self, is_stuck: bool) {
-        self.is_backfill_stuck.store(is_stuck, Ordering::Relaxed);
-    }
-
     fn range(&self) -> Result<HistoryRange, EngineError> {
         let backend = self.backend.as_ref();
         let last = records::head(backend)?.ok_or_else(no_state)?.number;

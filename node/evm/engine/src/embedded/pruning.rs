@@ -1,4 +1,6 @@
 //! Prunes old blocks: their records, receipts, hash indexes and undo logs.
+//!
+//! Each transaction leaves a small mark, so that a lookup can tell it from one that was never mined.
 
 use std::sync::Arc;
 
@@ -8,7 +10,7 @@ use bytes::Bytes;
 
 use super::Evm;
 use crate::state;
-use crate::state::records::{self, FIRST_BLOCK, HISTORY};
+use crate::state::records::{self, FIRST_BLOCK, FIRST_UNMARKED, HISTORY};
 use crate::state::tables::{Head, Key};
 
 /// `BLOCKS_PER_BATCH` is the maximum number of blocks pruned in one write batch. `MAX_BLOCKS_PER_CALL` is the
@@ -52,6 +54,9 @@ impl Evm {
                 let places = block.txs.iter().map(|hash| Key::Place(*hash));
                 let own = [Key::Number(block.hash), Key::Block(number), Key::Receipts(number)];
                 own.into_iter().chain(places).for_each(|key| batch.delete(Family::KvState, key.bytes()));
+                for hash in &block.txs {
+                    batch.put(Family::KvState, Key::Pruned(*hash).bytes(), Bytes::new());
+                }
             }
             Ok(())
         };
@@ -63,7 +68,11 @@ impl Evm {
                 batch.delete_range(Family::KvState, key(first).bytes(), key(last + 1).bytes());
             }
         }
-        batch.put(Family::KvMeta, FIRST_BLOCK, Bytes::copy_from_slice(&(last + 1).to_be_bytes()));
+        let kept = Bytes::copy_from_slice(&(last + 1).to_be_bytes());
+        if records::has_all_hashes(backend.as_ref())? {
+            batch.put(Family::KvMeta, FIRST_UNMARKED, kept.clone());
+        }
+        batch.put(Family::KvMeta, FIRST_BLOCK, kept);
         self.commit(batch, head, None)
     }
 }

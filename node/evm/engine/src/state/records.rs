@@ -87,5 +87,23 @@ pub fn first_complete(backend: &dyn Backend) -> Result<u64, StoreError> {
     Ok(first_block(backend)?.max(first_verified(backend)?.unwrap_or(1)))
 }
 
+/// Key in `Family::KvMeta` of the first block whose transactions may lack their [`Key::Pruned`]. If the key is absent,
+/// that number is 1. A snapshot, or pruning by version 0.6.0, leaves it below the first block.
+pub(crate) const FIRST_UNMARKED: &[u8] = b"evm_first_unmarked";
+
+/// Returns whether every executed transaction has either a [`place`] or [a mark](is_pruned).
+pub fn has_all_hashes(backend: &dyn Backend) -> Result<bool, StoreError> {
+    // Pruning raises both numbers in one batch, so this order sees no false gap.
+    let first = first_complete(backend)?;
+    let Some(bytes) = backend.get(Family::KvMeta, FIRST_UNMARKED)? else { return Ok(first <= 1) };
+    let number = <[u8; 8]>::try_from(&bytes[..]).map(u64::from_be_bytes);
+    Ok(first <= number.map_err(|_| damaged("the first unmarked block", &"it is no number"))?)
+}
+
+/// Returns whether this node has pruned a transaction whose hash begins like this one.
+pub fn is_pruned(backend: &dyn Backend, hash: &B256) -> Result<bool, StoreError> {
+    Ok(backend.get(Family::KvState, &Key::Pruned(*hash).bytes())?.is_some())
+}
+
 /// Number of recent blocks that `BLOCKHASH` can access.
 pub const HISTORY: u64 = 256;

@@ -35,6 +35,8 @@ pub enum Key {
     Number(B256),
     /// The location of the transaction with this hash.
     Place(B256),
+    /// A mark without a value for a transaction of a pruned block. The key has the first eight bytes of its hash.
+    Pruned(B256),
 }
 
 impl Key {
@@ -62,6 +64,7 @@ impl Key {
             Self::Receipts(number) => put(b'r', &[&number.to_be_bytes()]),
             Self::Number(hash) => put(b'n', &[hash.as_slice()]),
             Self::Place(hash) => put(b't', &[hash.as_slice()]),
+            Self::Pruned(hash) => put(b'h', &[&hash[..8]]),
         }
         key.into()
     }
