@@ -96,7 +96,6 @@ impl Error {
         };
         Cause { cause }
     }
-
 }
 
 /// This node's blocks and records.
