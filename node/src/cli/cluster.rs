@@ -176,7 +176,8 @@ pub(crate) struct ChangeOptions {
     #[arg(long, value_name = "N")]
     pub version: Option<u64>,
 
-    /// Allow a cluster of two voters, and voters that have not caught up. A quorum is always required.
+    /// Allow a cluster of two voters, voters that have not caught up, and the loss of old receipts. A quorum is always
+    /// required.
     #[arg(long)]
     pub force: bool,
 
@@ -362,9 +363,14 @@ async fn change_members(change: Change, how: ChangeOptions) -> Result<(), ExitEr
         _ => None,
     };
     if let Change::Remove { name } | Change::Replace { old: name, .. } = &change
-        && let Some(warning) = last_copy(&histories(&node).await, name)
+        && let Some(loss) = last_copy(&histories(&node).await, name)
     {
-        note(&format!("warning: {warning}; keep its disk until another node has them"));
+        if !force {
+            return Err(ExitError::usage(format!(
+                "{loss}: run `baton cluster wait --history` on another member first, or pass --force to give it up"
+            )));
+        }
+        note(&format!("warning: {loss}; keep its disk until another node has them"));
     }
     let done = done(&change);
     match ask(&node, Command::Change { change, version, force, dry_run }).await? {

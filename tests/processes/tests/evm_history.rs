@@ -76,3 +76,26 @@ async fn nodes_from_a_snapshot_serve_the_first_receipt() {
     assert_eq!(answers(&eth, &receipt).await, expected);
     full.terminate().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_last_member_with_old_receipts_is_not_removed() {
+    let shared = [&FLAGS[..], &["--sequencer.replay_window=10"]].concat();
+    let wish = Wish { later: 1, ..Wish::of(1, &shared) };
+    let mut cluster = EthCluster::start(wish, &EthCluster::genesis([Key::of(0).address()]), &[]).await;
+    cluster.members.reach(400).await;
+    let (code, output) = cluster.members.command(0, &["snapshot", "create"]).await;
+    assert_eq!(code, Some(0), "{output}");
+    let snapshot = Path::new(output.lines().next().expect("it prints the folder")).to_owned();
+
+    // The second member begins at the snapshot, and wants no older block.
+    let (flags, _) = cluster.full_node_flags();
+    let members = &mut cluster.members;
+    restore(&snapshot, members.home(1).root(), &flags.each_ref().map(String::as_str));
+    members.start(1, &[("BATON_NODE_KEEP_BLOCKS", "20".to_owned())]);
+    let loss = "n0 is the last member with the history of blocks 1 to";
+    let is_reported = || async { members.command(0, &["cluster", "status"]).await.1.contains(loss) };
+    members.until("the status names the last copy", is_reported).await;
+
+    let (code, output) = members.command(0, &["cluster", "remove", "n0"]).await;
+    assert!(code == Some(64) && output.contains(loss) && output.contains("--force"), "{code:?} {output}");
+}

@@ -48,7 +48,7 @@ impl TipVerifier {
         }
         self.has_diverged = true;
         let reason = self.alert(height, other, &source);
-        self.tell(TipDoubted::new(reason.clone(), true), true);
+        self.tell(TipDoubted::new(reason.clone(), true));
         // The survey lets the other side compare this block, even if its chain is the shorter one.
         let kept = self.keep(height, SignedHeader::default(), format!("{source}: {other}"));
         let survey = self.survey(height);

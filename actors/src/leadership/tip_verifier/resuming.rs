@@ -253,7 +253,7 @@ impl Handler<CheckResume> for TipVerifier {
                 Some(doubt) if this.code(&doubt) == this.setup.trusted_tip => {
                     let trusted = this.overrule(&doubt);
                     this.setup.metrics.confirmed.set(1);
-                    this.tell(trusted, false);
+                    this.tell(trusted);
                     Ok(())
                 }
                 Some(doubt @ Doubt::Blind(_)) => {

@@ -22,7 +22,6 @@ use tracing::warn;
 use super::Config;
 use super::plan::{self, MAX_BYTES, MAX_TXS, Watermarks};
 use super::replay::{self, ReplayHistory, read_records};
-use crate::retention::archive;
 use crate::retention::old_blocks::{DataLink, Flaw, is_forged, linked, parent_hash, signer_of};
 use crate::support::blocking::blocking;
 use crate::support::history_pieces;

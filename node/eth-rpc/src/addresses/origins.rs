@@ -25,7 +25,8 @@ impl Api {
             return Ok(None);
         }
         let Some(block) = self.first_block_with(sender, |account| account.nonce > nonce)? else {
-            return self.look_up(Scope::Transactions, |backend| address_index::sent(backend, sender, nonce));
+            return self
+                .look_up_origin(Scope::Transactions, |backend| address_index::sent(backend, sender, nonce));
         };
         let found = self.bodies(&block)?.into_iter().find(|tx| (tx.signer(), tx.nonce()) == (sender, nonce));
         if found.is_none() {
@@ -67,7 +68,7 @@ impl Api {
                 return Ok(entries.creations.remove(&contract));
             }
         }
-        self.look_up(Scope::Calls, |backend| address_index::creation(backend, contract))
+        self.look_up_origin(Scope::Calls, |backend| address_index::creation(backend, contract))
     }
 
     /// Returns the block since which `holds` is true of an account. It must be true at the head.
@@ -98,7 +99,7 @@ impl Api {
     }
 
     /// Reads an entry of a block whose state is gone. `None` requires that all such blocks are indexed for `scope`.
-    fn look_up<T>(
+    fn look_up_origin<T>(
         &self,
         scope: Scope,
         read: impl FnOnce(&dyn Backend) -> Result<Option<T>, StoreError>,
