@@ -604,6 +604,22 @@ impl Node {
         Ok(tx.hash())
     }
 
+    /// Submits a transaction like a client that repeats it while the node is not ready, as after a start.
+    ///
+    /// # Errors
+    ///
+    /// Returns the last refusal after ten seconds, and any other error at once.
+    pub async fn submit_when_ready(&self, text: &str) -> Result<Hash, SubmitError> {
+        let deadline = tokio::time::Instant::now() + Duration::from_secs(10);
+        loop {
+            match self.submit(text).await {
+                Err(SubmitError::NotReady(_)) if tokio::time::Instant::now() < deadline => {}
+                outcome => return outcome,
+            }
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    }
+
     /// Submits a transaction and waits until it reaches `level`. Returns `None` on an error or a timeout.
     pub async fn submit_and_wait(&self, text: &str, level: Level) -> Option<Outcome> {
         let hash = self.submit(text).await.ok()?;

@@ -61,7 +61,7 @@ fn run_until_executed(machine: &Machine, script: &Script, seed: u64, height: u64
         let power = Power::default();
         let node = Node::start(&Plan { power: power.clone(), ..plan(&machine, &script) });
         for number in 0..height {
-            node.submit(&format!("s{seed}n{number}=v")).await.expect("accepted");
+            node.submit_when_ready(&format!("s{seed}n{number}=v")).await.expect("accepted");
         }
         node.until("execution", |_| script.executed().last() >= Some(&Height(height))).await;
         power.cut();

@@ -28,7 +28,7 @@ pub(crate) fn produced(seed: u64, blocks: u64) -> Machine {
     sim_run(seed, move || async move {
         let node = Node::start(&Plan::on(made, Power::default()));
         for number in 0..blocks / 3 {
-            node.submit(&format!("k{number}=v")).await.expect("accepted");
+            node.submit_when_ready(&format!("k{number}=v")).await.expect("accepted");
             node.reach(number * 3).await;
         }
         node.reach(blocks).await;

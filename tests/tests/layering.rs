@@ -32,7 +32,7 @@ const FIXTURES: &[&str] = &["tests/gateway", "tests/signers"];
 
 /// The only top-level modules that import each other. Remove entries, and add none.
 const CYCLES: &[(&str, &str)] = &[
-    ("messages", "cluster command commitment control da raft relay sequencer settings"),
+    ("messages", "cluster commitment control da"),
     (
         "storage",
         "base chain checkpoint filler follow head log log_store memory queue reader replicated rocks \

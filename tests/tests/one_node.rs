@@ -104,6 +104,7 @@ fn blobs_that_are_too_big_together_go_in_smaller_groups() {
     sim_run(4, || async {
         let machine = Machine::new(4);
         let node = Node::start(&Plan::on(machine.clone(), Power::default()));
+        node.reach(1).await;
         machine.ledger.set_away(true);
         for number in 0..40 {
             node.submit(&format!("k{number}={}", "v".repeat(500))).await.expect("accepted");

@@ -39,6 +39,7 @@ async fn wait_for_raft_trouble(node: &Node, error: &str) {
 async fn check_working(node: &Node, machine: &Machine) {
     let before = node.tip().height;
     let text = format!("working{before}=1");
+    node.reach(before.0 + 1).await;
     until_accepted(node, &text).await;
     node.submit_and_wait(&text, Level::Executed).await.expect("executed");
     node.reach(before.0 + 5).await;

@@ -115,7 +115,8 @@ fn a_plan_takes_a_list_of_senders() {
 #[test]
 fn a_plan_without_a_chain_id_draws_one_and_keeps_it() {
     let id = |site: &Site| read(site, OF_HOST)["config"]["chainId"].as_u64().unwrap();
-    let site = Site::planned(&plan(FUND));
+    let site = Site::new();
+    site.plan(&plan(FUND)).unwrap();
     let drawn = id(&site);
     assert_ne!(drawn, id(&Site::planned(&plan(FUND))));
     site.plan(&plan(&format!("{FUND}, gas_limit: 30000000"))).unwrap();

@@ -118,6 +118,10 @@ fn a_chain_that_was_down_for_a_day_starts_by_itself() {
     {
         with_members(count, move |cluster| {
             restart_all(cluster, 24);
+            // If the DA head does not fit the clock, only a marker confirms the tip.
+            while cluster.reader(0).tip().time < time(cluster, HOUR_MS) && elapsed_ms(cluster) < 120_000 {
+                pass(cluster, 1, da);
+            }
             pass(cluster, 7, da);
             expect_ahead(cluster, 24);
             assert_eq!(alerts(cluster, 0), !is_confirmed);

@@ -17,6 +17,7 @@ use futures::executor::block_on;
 use sim::{Cluster, ClusterPlan, FakeDa, FollowPlan, FollowingNode, Ledger, Power, cluster_run, sim_run};
 
 use super::highest_tip;
+use super::tips::{assert_refuses, restart_all};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// Time for which a light node searches for a block.
@@ -134,6 +135,13 @@ fn finalize_on(cluster: &mut Cluster, id: &str) {
     });
 }
 
+/// Acts as the operator of a single node whose DA node cannot confirm its last block.
+fn overrule(cluster: &mut Cluster) {
+    let code = assert_refuses(cluster, 0, "(code ");
+    cluster.machine(0).confirm_tips(true, &code);
+    restart_all(cluster);
+}
+
 fn assert_unused(networks: &Networks) {
     assert_eq!((networks.second.blobs(), networks.forced_reads.get()), (0, 0), "blobs and forced reads");
 }
@@ -221,6 +229,7 @@ fn upgrade_with_a_hanging_block(fails: bool, is_on_second: bool) -> (Cluster, Rc
 fn an_older_chain_posts_although_its_last_da_block_hangs() {
     cluster_run(1, |_| {
         let (mut cluster, _) = upgrade_with_a_hanging_block(true, false);
+        overrule(&mut cluster);
         cluster.pass(HANG * 5);
         finalize_on(&mut cluster, PUBLIC[0]);
     });
@@ -246,6 +255,7 @@ fn a_da_node_that_may_only_lag_starts_no_move() {
         networks.ids.set(Some(DEVELOPMENT));
         networks.on_second[0].set(true);
         cluster.restart(0);
+        overrule(&mut cluster);
         cluster.pass(SECOND * 12);
         assert_eq!(cluster.reader(0).da_network(), Ok(None));
         assert_unused(&networks);

@@ -393,8 +393,7 @@ fn a_full_node_refuses_a_forged_snapshot_and_bans_its_senders() {
 /// Downloaded chunks are kept, so the download resumes with another peer and after a restart.
 #[test]
 fn a_snapshot_download_resumes_after_peer_and_node_failures() {
-    // With some seeds, the node stores its first blocks before a crash, and then rightly executes the rest.
-    cluster_run(3, |seed| {
+    let takes_a_snapshot = |seed| {
         let (mut cluster, _) = beside_a_full_node(seed, 160, |net| {
             for index in 0..2 {
                 let mut left = 2;
@@ -413,7 +412,12 @@ fn a_snapshot_download_resumes_after_peer_and_node_failures() {
             cluster.crash_full(baton_storage::memory::Keep::None);
             cluster.start_full();
         }
-        follow_from_a_snapshot(&mut cluster);
+        let goal = highest_tip(&cluster);
+        cluster.until("the full node to catch up", |cluster| cluster.full_is_level(goal));
+        let has_skipped = cluster.full_node().is_some_and(|node| node.reader().pruned() > Height(0));
         cluster.come_to_rest();
-    });
+        has_skipped
+    };
+    // A node that has stored its first blocks before a crash rightly executes the rest. Few seeds do that.
+    assert!((0..5).filter(|seed| cluster_run(*seed, takes_a_snapshot)).count() >= 3);
 }

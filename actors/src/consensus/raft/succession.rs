@@ -49,7 +49,7 @@ const RECORD_DELAY_BEATS: u32 = 2;
 pub(crate) struct MemberGone(MemberId);
 
 /// The evidence that the leader is lost.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Loss {
     Ended,
     Silent,
@@ -251,6 +251,8 @@ impl Succession {
             return false;
         }
         sleep(self.shared.times.heartbeat * RECORD_DELAY_BEATS).await;
+        // A silent leader may only be cut off from this node. It then renews the record, and stays.
+        let ballot = Ballot { transfer: self.loss == Loss::Ended, ..ballot };
         let reply = self.shared.record.pre_vote(record.storage, &ballot, within);
         self.is_vacant() && reply.await.is_ok_and(|reply| reply.granted) && self.is_vacant()
     }

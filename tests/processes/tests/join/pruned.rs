@@ -65,7 +65,10 @@ async fn a_low_disk_deletes_no_block_that_the_archive_lacks() {
         retention["limit"]["holder"] == "archive" && retention["held_blocks"].as_u64() > Some(60)
     };
     homes.until(0, "the archive's hold", is_held).await;
-    assert_eq!(retention().await["first_block"], 1);
+    let head: serde_json::Value = serde_json::from_slice(&fs::read(away.join("head.json")).unwrap()).unwrap();
+    let (archived, first) =
+        (head["last"].as_u64().unwrap(), retention().await["first_block"].as_u64().unwrap());
+    assert!(first <= archived + 1, "the archive ends at {archived}, and the member begins at {first}");
 }
 
 #[tokio::test]
