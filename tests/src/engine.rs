@@ -196,14 +196,12 @@ pub struct FakeEngine {
 
 impl FakeEngine {
     /// Returns a factory for `Plan::execution`. The engine keeps its state on the machine's `engine_disk`.
-    #[must_use]
     pub fn by(machine: &Machine, script: &Script) -> MakeEngine {
         let disk = machine.engine_disk.clone();
         Self::at(machine, script, move |_| StateDisk::Own(disk.clone()))
     }
 
     /// Like `by`, but the engine keeps its state in the node's store, which allows snapshots.
-    #[must_use]
     pub fn in_store(machine: &Machine, script: &Script) -> MakeEngine {
         Self::at(machine, script, |store| StateDisk::Store(store.backend()))
     }

@@ -28,6 +28,7 @@ mod footprint;
 mod geth;
 #[cfg(feature = "evm")]
 mod haproxy;
+mod http;
 mod link;
 mod load;
 mod log;
@@ -59,6 +60,7 @@ pub use footprint::Footprint;
 pub use geth::{FEES, Geth};
 #[cfg(feature = "evm")]
 pub use haproxy::Haproxy;
+pub use http::{http_client, http_get};
 pub use link::{Link, Weather};
 pub use load::Load;
 pub use log::{is_logged, last_line};

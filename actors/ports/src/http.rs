@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::redirect::Policy;
-use reqwest::{ClientBuilder, Url};
+use reqwest::{Certificate, ClientBuilder, Url};
+use tokio_rustls::rustls::RootCertStore;
 
 use crate::dial::Dialler;
 
@@ -22,14 +23,35 @@ pub enum Proxy<'a> {
     UnlessLocal(&'a Url),
 }
 
-/// Starts a client that follows no redirect.
+/// Starts a client with reqwest's own rules, which trusts no certificate authority yet.
+pub fn bare() -> ClientBuilder {
+    // This fails only if the process already has a provider.
+    let _ = crate::tls::provider().install_default();
+    ClientBuilder::new().tls_certs_only([])
+}
+
+/// Returns the system's certificate authorities. reqwest's own verifier would refuse to create any client on a machine
+/// without them, even one for plain HTTP.
+#[must_use]
+pub fn system_roots() -> Vec<Certificate> {
+    let roots = rustls_native_certs::load_native_certs().certs.into_iter();
+    let readable = roots.filter(|root| RootCertStore::empty().add(root.clone()).is_ok());
+    readable.filter_map(|root| Certificate::from_der(&root).ok()).collect()
+}
+
+/// Starts a client like [`trusting`], for the system's certificate authorities.
+pub fn builder(proxy: Proxy<'_>) -> ClientBuilder {
+    trusting(proxy, system_roots())
+}
+
+/// Starts a client that trusts only these certificate authorities, and follows no redirect.
 ///
 /// A redirect would turn a POST into a GET, or send its body to a host that was not configured.
 ///
 /// reqwest tries the addresses of one family in turn, each with an equal share of the connect timeout. Without one, a
 /// dead first address takes minutes. A caller that waits less than ten seconds must set a shorter connect timeout.
-pub fn builder(proxy: Proxy<'_>) -> ClientBuilder {
-    let builder = ClientBuilder::new().redirect(Policy::none()).connect_timeout(CONNECT_TIMEOUT);
+pub fn trusting(proxy: Proxy<'_>, roots: Vec<Certificate>) -> ClientBuilder {
+    let builder = bare().tls_certs_only(roots).redirect(Policy::none()).connect_timeout(CONNECT_TIMEOUT);
     let builder = builder.dns_resolver(Arc::new(Dialler::default())).user_agent(USER_AGENT);
     match proxy {
         Proxy::UnlessLocal(url) if !is_local(url) => builder,

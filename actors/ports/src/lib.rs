@@ -28,6 +28,7 @@ pub mod p2p;
 pub mod serde_formats;
 pub mod signer;
 pub mod spans;
+pub mod tls;
 pub mod transport;
 pub mod vote_store;
 pub mod world;

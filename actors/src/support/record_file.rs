@@ -133,12 +133,12 @@ impl RecordFile {
 
 fn open(path: &Path) -> io::Result<(File, bool)> {
     let mut file = OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;
-    let mut last = [b'\n'];
+    let mut last = *b"\n";
     if file.metadata()?.len() > 0 {
         file.seek(SeekFrom::End(-1))?;
         file.read_exact(&mut last)?;
     }
-    Ok((file, last != [b'\n']))
+    Ok((file, last != *b"\n"))
 }
 
 /// Returns the path of the rotated file with this number.

@@ -6,8 +6,8 @@ use alloy_consensus::{Transaction, TxEnvelope};
 use alloy_primitives::Address;
 use revm::ExecuteCommitEvm;
 use revm::context::TxEnv;
+use secp256k1::Message;
 use secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
-use secp256k1::{Message, SECP256K1};
 
 use crate::genesis::{self, Genesis};
 use crate::threads::own_micros;
@@ -29,7 +29,7 @@ impl Floor {
         let recovery = mean_micros(signed.collect(), |(from, hash, signature)| {
             let id = if signature.v() { RecoveryId::One } else { RecoveryId::Zero };
             let key = RecoverableSignature::from_compact(&signature.as_bytes()[..64], id)
-                .and_then(|signature| SECP256K1.recover_ecdsa(Message::from_digest(hash.0), &signature))
+                .and_then(|signature| signature.recover_ecdsa(Message::from_digest(hash.0)))
                 .expect("the signature is valid");
             assert_eq!(Address::from_raw_public_key(&key.serialize_uncompressed()[1..]), from);
         });

@@ -2,7 +2,7 @@
 
 use baton_messages::types::Hash;
 use secp256k1::ecdsa::Signature;
-use secp256k1::{Message, PublicKey, SECP256K1, SecretKey};
+use secp256k1::{Message, PublicKey, SecretKey};
 use zeroize::Zeroizing;
 
 use crate::address::Address;
@@ -26,12 +26,12 @@ impl AccountKey {
     /// Returns `None` unless the input is a valid scalar of 32 bytes.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        SecretKey::from_byte_array(bytes.try_into().ok()?).ok().map(Self)
+        SecretKey::from_secret_bytes(bytes.try_into().ok()?).ok().map(Self)
     }
 
     #[must_use]
     pub fn reveal(&self) -> Zeroizing<[u8; 32]> {
-        Zeroizing::new(self.0.secret_bytes())
+        Zeroizing::new(self.0.to_secret_bytes())
     }
 
     #[must_use]
@@ -46,7 +46,7 @@ impl AccountKey {
     }
 
     pub(crate) fn public(&self) -> [u8; 33] {
-        PublicKey::from_secret_key_global(&self.0).serialize()
+        PublicKey::from_secret_key(&self.0).serialize()
     }
 
     /// Signs deterministically, with the low `s` that the Cosmos SDK requires.
@@ -65,5 +65,5 @@ impl Drop for AccountKey {
 pub(crate) fn verify(public_key: &[u8], digest: Hash, signature: &[u8]) -> bool {
     let Ok(public_key) = PublicKey::from_slice(public_key) else { return false };
     let Ok(signature) = Signature::from_compact(signature) else { return false };
-    SECP256K1.verify_ecdsa(Message::from_digest(digest.0), &signature, &public_key).is_ok()
+    signature.verify(Message::from_digest(digest.0), &public_key).is_ok()
 }

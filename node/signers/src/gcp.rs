@@ -65,7 +65,7 @@ impl Client {
     }
 
     async fn call(&self, method: Method, suffix: &str, body: String) -> Result<Value, Error> {
-        let token = self.credentials.get().await?.access_token;
+        let token = self.credentials.get().await?.access_token().to_owned();
         let builder = Request::builder()
             .method(method)
             .uri(self.endpoint.at(&format!("v1/{}{suffix}", self.name)))
@@ -174,11 +174,11 @@ impl ProvideCredential for TokenSource {
             None => (DefaultCredentialProvider::new().provide_credential(context).await?, None),
         };
         let Some(found) = found else { return Ok(None) };
-        let Some(account) = found.service_account else { return Ok(found.token) };
+        let Some(account) = found.service_account().cloned() else { return Ok(found.token().cloned()) };
         let mut exchange = ServiceAccountTokenCredentialProvider::new(account);
         if let Some(token_uri) = token_uri {
             exchange = exchange.with_token_uri(token_uri)?;
         }
-        Ok(exchange.provide_credential(context).await?.and_then(|credential| credential.token))
+        Ok(exchange.provide_credential(context).await?.and_then(|credential| credential.token().cloned()))
     }
 }

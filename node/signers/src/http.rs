@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use baton_ports::http::{Proxy, builder};
+use baton_ports::http::{Proxy, system_roots, trusting};
 use bytes::Bytes;
 use http::header::{CONNECTION, HeaderValue};
 use http::{Request, Response, StatusCode};
@@ -43,14 +43,14 @@ impl Endpoint {
         identity: Option<Identity>,
     ) -> Result<Self, Error> {
         let is_tls = url.scheme() == "https";
+        let roots = if is_tls && roots.is_empty() { system_roots() } else { roots };
         // Without TLS, a proxy could read the credentials.
-        let builder = builder(if is_tls { Proxy::UnlessLocal(&url) } else { Proxy::Never })
+        let builder = trusting(if is_tls { Proxy::UnlessLocal(&url) } else { Proxy::Never }, roots)
             .connect_timeout(CONNECT_TIMEOUT)
             .pool_idle_timeout(IDLE_TIMEOUT)
-            .tls_info(true)
-            .tls_built_in_root_certs(is_tls && roots.is_empty());
+            .tls_info(true);
         let builder = identity.into_iter().fold(builder, reqwest::ClientBuilder::identity);
-        let client = roots.into_iter().fold(builder, reqwest::ClientBuilder::add_root_certificate).build();
+        let client = builder.build();
         let client = client
             .map_err(|error| Error::Settings(format!("cannot load the certificates: {}", cause(error))))?;
         Ok(Self { url, client, is_failing: AtomicBool::new(false) })

@@ -64,7 +64,7 @@ impl RemoteArgs {
         })?;
         let [ca, cert, key] = ["ca.pem", "client.pem", "client.key"].map(|name| directory.join(name));
         let tls = client_config(&Files { ca, cert, key })?;
-        let builder = http::builder(Proxy::Never).use_preconfigured_tls(tls).pool_max_idle_per_host(0);
+        let builder = http::builder(Proxy::Never).tls_backend_preconfigured(tls).pool_max_idle_per_host(0);
         let client = builder.connect_timeout(CONNECT_TIMEOUT).build().map_err(ExitError::other)?;
         Ok(Some(Remote { urls, client }))
     }

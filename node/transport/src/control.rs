@@ -11,7 +11,6 @@ use baton_messages::types::Hash;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use tokio_rustls::rustls::{self, ClientConfig, ServerConfig, version};
 use tokio_rustls::server::TlsStream;
@@ -117,7 +116,7 @@ pub(crate) fn describe(der: &[u8]) -> Option<ClientCertificate> {
 /// Builds the server's configuration. Session resumption is disabled because it would skip certificate validation.
 fn server_config(files: &Files) -> Result<Arc<ServerConfig>, TlsError> {
     #[allow(deprecated, reason = "the other provider needs a large C library")]
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(baton_ports::tls::provider());
     let clients =
         WebPkiClientVerifier::builder_with_provider(Arc::new(read_roots(&files.ca)?), provider.clone());
     let clients = clients.build().map_err(|error| TlsError::Content {
@@ -144,7 +143,7 @@ fn server_config(files: &Files) -> Result<Arc<ServerConfig>, TlsError> {
 #[allow(deprecated, reason = "the other provider needs a large C library")]
 pub fn client_config(files: &Files) -> Result<ClientConfig, TlsError> {
     let (roots, chain, key) = (read_roots(&files.ca)?, read_chain(&files.cert)?, read_key(&files.key)?);
-    ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    ClientConfig::builder_with_provider(Arc::new(baton_ports::tls::provider()))
         .with_protocol_versions(&[&version::TLS13])
         .and_then(|builder| builder.with_root_certificates(roots).with_client_auth_cert(chain, key))
         .map_err(|error| mismatch(files, &error))

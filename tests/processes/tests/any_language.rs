@@ -59,7 +59,7 @@ impl Rig {
 
 /// Posts numbers until `stop` is set, retrying each until a member commits it. Returns their sum.
 async fn post(urls: Vec<String>, client: u64, stop: Arc<AtomicBool>) -> u64 {
-    let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(10)).build();
+    let http = baton_ports::http::bare().no_proxy().timeout(Duration::from_secs(10)).build();
     let (http, mut sum, mut number) = (http.expect("an HTTP client"), 0, client);
     while !stop.load(Ordering::Relaxed) {
         for url in urls.iter().cycle().skip(usize::try_from(number).expect("small")) {

@@ -49,7 +49,7 @@ async fn without_a_quorum_reads_fail_and_status_answers() {
     let mut members = Members::new(three_members()).await;
     members.start_all().await;
     until_consistent(&members).await;
-    let http = reqwest::Client::builder().no_proxy().build().expect("a client");
+    let http = baton_ports::http::bare().no_proxy().build().expect("a client");
     let reply = async |request: reqwest::RequestBuilder| {
         let response = request.send().await.expect("the member answers");
         (response.status().as_u16(), response.text().await.expect("the body arrives"))

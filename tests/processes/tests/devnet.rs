@@ -18,20 +18,22 @@ fn is_alive(pid: Pid) -> bool {
 
 async fn height(node: &Value) -> u64 {
     let url = format!("{}/status", node["http"].as_str().expect("a node has HTTP"));
-    let status: Value = reqwest::get(url).await.expect("the node answers").json().await.expect("JSON");
+    let status: Value =
+        sim::process::http_get(url).await.expect("the node answers").json().await.expect("JSON");
     status["tip"]["height"].as_u64().expect("a height")
 }
 
 /// Posts a transaction and waits until it is executed.
 async fn post(node: &Value, tx: &str) {
     let url = format!("{}/tx?wait=executed", node["kv"].as_str().expect("a node has the key-value app"));
-    let answer = reqwest::Client::new().post(url).body(tx.to_owned()).send().await.expect("the node answers");
+    let answer =
+        sim::process::http_client().post(url).body(tx.to_owned()).send().await.expect("the node answers");
     assert_eq!(answer.status().as_u16(), 200, "{tx}");
 }
 
 async fn value(node: &Value, key: &str) -> String {
     let url = format!("{}/kv?key={key}", node["kv"].as_str().expect("a node has the key-value app"));
-    reqwest::get(url).await.expect("the node answers").text().await.expect("text")
+    sim::process::http_get(url).await.expect("the node answers").text().await.expect("text")
 }
 
 #[tokio::test]

@@ -130,7 +130,7 @@ impl Rig {
             urls.push(format!("http://{address}"));
         }
         members.start_all().await;
-        let http = reqwest::Client::builder().timeout(Duration::from_secs(10)).build().expect("a client");
+        let http = baton_ports::http::bare().timeout(Duration::from_secs(10)).build().expect("a client");
         Self { members, geths, eth: Eth { http, urls }, _directory: directory }
     }
 
@@ -398,7 +398,7 @@ async fn a_node_executes_its_blocks_with_geth() {
     // Transactions that are posted to `/tx` instead of the JSON-RPC endpoint are validated too.
     let post = async |raw: &[u8], status: u16| {
         let url = format!("{}/tx?wait=accepted", rig.members.kv_url(0));
-        let sent = reqwest::Client::new().post(url).body(raw.to_vec()).send().await.expect("it answers");
+        let sent = sim::process::http_client().post(url).body(raw.to_vec()).send().await.expect("it answers");
         assert_eq!(sent.status().as_u16(), status, "{}", sent.text().await.unwrap_or_default());
     };
     let poor = Key::of(77).transfer(CHAIN, 0, to, U256::from(1), FEE);
@@ -585,7 +585,7 @@ async fn ev_nodes_evm_full_node_follows_a_cluster_through_a_failover() {
 /// Returns ten transfers from one account. `/tx/batch` separates transactions by line breaks, so each
 /// transfer's value is chosen such that its encoding contains no line-break byte.
 fn ten(key: &Key) -> Vec<alloy_primitives::Bytes> {
-    let is_line = |raw: &alloy_primitives::Bytes| !raw.iter().any(|byte| [b'\n', b'\r'].contains(byte));
+    let is_line = |raw: &alloy_primitives::Bytes| !raw.iter().any(|byte| b"\n\r".contains(byte));
     let transfer = |nonce| {
         let mut all =
             (1_u64..).map(|value| key.transfer(CHAIN, nonce, Address::ZERO, U256::from(value), FEE));

@@ -56,7 +56,7 @@ async fn a_flood_is_reported_and_suggested_tips_overtake_it() {
     assert!(node["da"]["limit_bytes_per_second"].as_u64() > Some(0), "{node}");
     assert!(site.scrape().await.value("evnode_da_limit_bytes_per_second") > Some(0.0));
     let url = format!("{}/tx?wait=committed&timeout=1ms", site.kv_url());
-    let posted = reqwest::Client::new().post(url).body(call(0, FLOOD_TXS, FLOOD_TIP, 0).0).send().await;
+    let posted = sim::process::http_client().post(url).body(call(0, FLOOD_TXS, FLOOD_TIP, 0).0).send().await;
     let reply = posted.expect("the node replies").text().await.expect("it is text");
     assert!(reply.contains(LIMITS), "{reply}");
 

@@ -12,7 +12,7 @@ const CHAIN: u64 = 4_343;
 /// Sends a JSON-RPC request with these headers, and returns the status and the body.
 async fn ask(url: &str, headers: HeaderMap, method: &str, params: Value) -> (u16, Value) {
     let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
-    let client = reqwest::Client::builder().no_proxy().build().expect("a client");
+    let client = baton_ports::http::bare().no_proxy().build().expect("a client");
     let answer = client.post(url).headers(headers).json(&request).send().await.expect("the node answers");
     (answer.status().as_u16(), answer.json().await.unwrap_or_default())
 }
@@ -70,7 +70,7 @@ async fn a_full_node_forwards_txs_to_the_first_member_that_replies() {
         assert_eq!(self::ask(&url, host, "eth_chainId", json!([])).await.0, status);
     }
     let probe = async || {
-        let client = reqwest::Client::builder().no_proxy().build().expect("a client");
+        let client = baton_ports::http::bare().no_proxy().build().expect("a client");
         let answer = client.get(format!("{url}/health/ready")).header(HOST, "balancer.example").send().await;
         answer.expect("the node answers").status().is_success()
     };

@@ -119,7 +119,7 @@ async fn leaders_are_killed_and_no_transfer_is_lost_or_doubled() {
         let node = devnet.listening().await;
         nodes.insert(node["name"].as_str().expect("it has a name").to_owned(), node);
     }
-    let http = reqwest::Client::builder().timeout(Duration::from_secs(5)).build().expect("a client");
+    let http = baton_ports::http::bare().timeout(Duration::from_secs(5)).build().expect("a client");
     let urls =
         nodes.values().map(|node| node["eth"].as_str().expect("it serves wallets").to_owned()).collect();
     let eth = Eth { http: http.clone(), urls };

@@ -31,7 +31,8 @@ async fn a_tip_in_the_wrong_unit_is_paid_only_if_it_is_forced() {
     });
     let message = "tx fee (21.00 ether) exceeds the configured cap (1.00 ether)";
     assert_eq!(eth.ask("eth_sendRawTransaction", json!([raw])).await.unwrap_err().message, message);
-    let post = reqwest::Client::new().post(format!("{}/tx?wait=committed", site.kv_url())).body(raw.to_vec());
+    let post =
+        sim::process::http_client().post(format!("{}/tx?wait=committed", site.kv_url())).body(raw.to_vec());
     let reply = post.send().await.unwrap().text().await.unwrap();
     assert!(reply.contains(message), "{reply}");
 

@@ -125,7 +125,7 @@ async fn a_full_node_receives_leader_gossip_through_another_member() {
     let load = Load::over(&members.kv_urls(), &members.oracle, 1, Duration::from_millis(50));
     let leader = members.leader().await;
     let near = (leader + 1) % 3;
-    let peer = peer_address(&reqwest::Client::new(), &members.rpc_url(near)).await;
+    let peer = peer_address(&sim::process::http_client(), &members.rpc_url(near)).await;
     let place = [("--p2p.peers", peer.as_str())];
     let mut follower = Follower::of(&members.home(0).genesis(), &place, &[]).await;
     follower.start();

@@ -55,7 +55,7 @@ async fn a_wallet_forces_txs_while_the_sequencer_is_away() {
     }
 
     let (http, url) =
-        (reqwest::Client::builder().no_proxy().build().unwrap(), format!("http://{}", wallet.server()));
+        (baton_ports::http::bare().no_proxy().build().unwrap(), format!("http://{}", wallet.server()));
     let (app, extension, json) = ("https://app.example", "chrome-extension://abc", "application/json");
     for (method, origin, kind, bytes, status) in [
         (Method::OPTIONS, app, json, 0, 204),

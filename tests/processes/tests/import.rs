@@ -40,7 +40,7 @@ impl Target {
             directory: tempfile::tempdir().expect("a temporary directory"),
             port: free_ports(9),
             passphrase: passphrase.to_owned(),
-            http: reqwest::Client::builder().timeout(Duration::from_secs(5)).build().expect("a client"),
+            http: baton_ports::http::bare().timeout(Duration::from_secs(5)).build().expect("a client"),
         }
     }
 

@@ -22,8 +22,7 @@ async fn transfer(eth: &Eth, chain: u64, key: &Key, nonce: u64) {
 
 /// Requests a path under a name that is not in `eth.hosts`, and returns the status code.
 async fn status_code(eth: &Eth, path: &str) -> u16 {
-    let client =
-        reqwest::Client::builder().no_proxy().tls_built_in_root_certs(false).build().expect("a client");
+    let client = baton_ports::http::bare().no_proxy().build().expect("a client");
     let request = client.get(format!("http://{}{path}", eth.server())).header("host", "balancer.example");
     request.send().await.expect("the node answers").status().as_u16()
 }
@@ -190,8 +189,7 @@ async fn the_devnets_url_survives_the_kill_that_it_suggests() {
     let sample = devnet.event("sample").await;
     assert!(sample["curl"].as_str().is_some_and(|curl| curl.ends_with(&url)), "{sample}");
 
-    let client =
-        reqwest::Client::builder().no_proxy().tls_built_in_root_certs(false).build().expect("a client");
+    let client = baton_ports::http::bare().no_proxy().build().expect("a client");
     let get = async |path: &str| {
         let response = client.get(format!("{url}{path}")).send().await.expect("the devnet answers");
         response.text().await.expect("text")

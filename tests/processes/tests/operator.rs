@@ -41,7 +41,8 @@ impl Site {
             let node = devnet.listening().await;
             nodes.insert(node["name"].as_str().expect("a name").to_owned(), node);
         }
-        let client = Client::builder().timeout(Duration::from_secs(5)).build().expect("an HTTP client");
+        let client =
+            baton_ports::http::bare().timeout(Duration::from_secs(5)).build().expect("an HTTP client");
         let mut site = Self { directory, devnet, nodes, client };
         site.devnet.event("producing").await;
         site
@@ -473,7 +474,7 @@ async fn a_single_node_grows_to_three_voters_and_shrinks_by_command() {
     let node = devnet.listening().await;
     devnet.event("producing").await;
     let nodes = BTreeMap::from([("node1".to_owned(), node.clone())]);
-    let client = Client::builder().timeout(Duration::from_secs(5)).build().expect("an HTTP client");
+    let client = baton_ports::http::bare().timeout(Duration::from_secs(5)).build().expect("an HTTP client");
     let port = free_ports(6);
     let _second = joiner(directory.path(), &node, da, "node2", port).await;
     let _third = joiner(directory.path(), &node, da, "node3", port + 3).await;

@@ -67,7 +67,7 @@ impl Net {
         }
         let one_url = devnet.event("url").await["url"].as_str().expect("a devnet has a URL").to_owned();
         devnet.event("producing").await;
-        let http = reqwest::Client::builder().timeout(Duration::from_secs(5)).build().expect("a client");
+        let http = baton_ports::http::bare().timeout(Duration::from_secs(5)).build().expect("a client");
         Self { devnet, one_url, processes, again: vec![], http, home }
     }
 
@@ -448,7 +448,7 @@ async fn a_full_nodes_page_shows_calls_and_logs_of_contracts() {
     let code = creation(&hex::decode(code).expect("a constant is hexadecimal"));
     let key = Key::new(FIRST_KEY).expect("a constant is a key");
     let contract = key.address().create(0);
-    let http = reqwest::Client::new();
+    let http = sim::process::http_client();
     let mut hash = String::new();
     for (nonce, to, input) in
         [(0, TxKind::Create, code), (1, TxKind::Call(contract), vec![1, 2, 3, 4].into())]

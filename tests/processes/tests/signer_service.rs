@@ -24,7 +24,7 @@ async fn serve(root: &Path, port: u16) -> Child {
     let (listen, metrics) = (format!("127.0.0.1:{port}"), format!("127.0.0.1:{}", port + 1));
     let service =
         spawn(root, &format!("signer --home @/s --allow n1 --listen {listen} --metrics-listen {metrics}"));
-    let (http, url) = (reqwest::Client::new(), format!("http://{metrics}/health/ready"));
+    let (http, url) = (sim::process::http_client(), format!("http://{metrics}/health/ready"));
     let ready = async {
         while !http.get(&url).send().await.is_ok_and(|reply| reply.status().is_success()) {
             tokio::time::sleep(Duration::from_millis(20)).await;

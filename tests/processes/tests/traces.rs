@@ -130,7 +130,7 @@ fn assert_ordered(earlier: &Value, later: &Value) {
 }
 
 async fn post(members: &Members, path: &str, body: String) {
-    let client = reqwest::Client::builder().no_proxy().build().expect("a client");
+    let client = baton_ports::http::bare().no_proxy().build().expect("a client");
     let request = || client.post(format!("{}{path}", members.kv_url(0))).body(body.clone()).send();
     members.until(path, || async { request().await.is_ok_and(|reply| reply.status().is_success()) }).await;
 }

@@ -27,14 +27,16 @@ async fn an_app_outside_of_the_workspace_runs_as_its_guide_says() {
     devnet.event("producing").await;
     let url =
         |member: &Value, path: &str| format!("{}{path}", member["kv"].as_str().expect("it serves the app"));
-    let client = reqwest::Client::new();
+    let client = sim::process::http_client();
     for (number, member) in [("5", &members[0]), ("37", &members[2])] {
         let answer = client.post(url(member, "/tx?wait=executed")).body(number).send().await;
         let answer = answer.expect("the member answers");
         assert_eq!(answer.status().as_u16(), 200, "{:?}", answer.text().await);
     }
     for member in &members {
-        let sum = async || reqwest::get(url(member, "/sum")).await.expect("the member answers").text().await;
+        let sum = async || {
+            sim::process::http_get(url(member, "/sum")).await.expect("the member answers").text().await
+        };
         let agreed = async {
             while sum().await.expect("text") != "42\n" {
                 sleep(Duration::from_millis(20)).await;

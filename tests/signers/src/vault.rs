@@ -158,8 +158,10 @@ impl Vault {
 
     fn post(&self, path: &str, body: &Value) -> reqwest::Result<(u16, String)> {
         let post = || {
-            let client =
-                reqwest::blocking::Client::builder().no_proxy().tls_built_in_root_certs(false).build()?;
+            // This fails only if the process already has a provider.
+            #[expect(deprecated, reason = "the node uses ring too")]
+            let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+            let client = reqwest::blocking::Client::builder().no_proxy().tls_certs_only([]).build()?;
             let request = client.post(format!("{}/v1/{path}", self.address())).json(body);
             let response = request.header("x-vault-token", &self.root_token).send()?;
             Ok((response.status().as_u16(), response.text()?))

@@ -23,7 +23,7 @@ impl Counter {
     /// Panics if the process cannot be started, as does `restart`.
     #[must_use]
     pub fn start(program: &Path, log: PathBuf) -> Self {
-        let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(5)).build();
+        let http = baton_ports::http::bare().no_proxy().timeout(Duration::from_secs(5)).build();
         let (program, port) = (program.to_owned(), free_ports(2));
         let mut counter = Self { program, log, port, child: None, http: http.expect("an HTTP client") };
         counter.restart();

@@ -102,7 +102,7 @@ impl DaNetwork {
             validators: vec![],
             tail: 1,
             pruned: Default::default(),
-            http: reqwest::Client::builder().no_proxy().timeout(PATIENCE).build().expect("an HTTP client"),
+            http: baton_ports::http::bare().no_proxy().timeout(PATIENCE).build().expect("an HTTP client"),
             directory: tempfile::tempdir().expect("a temporary directory"),
         }
     }

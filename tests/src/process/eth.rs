@@ -88,7 +88,7 @@ impl Eth {
     }
 
     fn between(source: Ipv4Addr, server: SocketAddr) -> Self {
-        let http = reqwest::Client::builder().no_proxy().tls_built_in_root_certs(false);
+        let http = baton_ports::http::bare().no_proxy();
         let http = http.local_address(IpAddr::V4(source)).timeout(PATIENCE).build();
         Self { server, source, http: http.expect("an HTTP client") }
     }

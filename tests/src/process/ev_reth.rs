@@ -80,7 +80,7 @@ impl EvReth {
     pub async fn before(geth: &Geth) -> Self {
         let memory = Arc::default();
         let proxy = Proxy {
-            http: reqwest::Client::builder().no_proxy().build().expect("an HTTP client"),
+            http: baton_ports::http::bare().no_proxy().build().expect("an HTTP client"),
             eth: geth.eth_url(),
             engine: geth.engine_url(),
             memory: Arc::clone(&memory),

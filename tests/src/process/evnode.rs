@@ -66,7 +66,7 @@ impl EvNode {
             port: free_ports(3),
             aggregator: genesis.is_none(),
             flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
-            http: reqwest::Client::builder().timeout(Duration::from_secs(5)).build().expect("a client"),
+            http: baton_ports::http::bare().timeout(Duration::from_secs(5)).build().expect("a client"),
             directory: Some(directory),
         };
         let mut init = vec!["init".to_owned(), "--home".to_owned(), node.home().display().to_string()];

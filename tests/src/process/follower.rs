@@ -75,7 +75,7 @@ impl Follower {
             program: program.to_owned(),
             port: free_ports(3),
             flags: place.chain(flags.iter().map(|flag| (*flag).to_owned())).collect(),
-            http: reqwest::Client::builder().timeout(Duration::from_secs(5)).build().expect("a client"),
+            http: baton_ports::http::bare().timeout(Duration::from_secs(5)).build().expect("a client"),
             directory: Some(directory),
         };
         let mut init = follower.args("init");

@@ -65,7 +65,7 @@ impl Geth {
         std::fs::create_dir_all(home).expect("a directory");
         std::fs::write(home.join("genesis.json"), genesis).expect("a file");
         std::fs::write(home.join("jwt.hex"), SECRET).expect("a file");
-        let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(20)).build();
+        let http = baton_ports::http::bare().no_proxy().timeout(Duration::from_secs(20)).build();
         let geth = Self {
             program: program.to_owned(),
             is_ev_reth,

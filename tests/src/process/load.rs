@@ -44,8 +44,7 @@ impl Load {
     #[must_use]
     pub fn over(urls: &[String], oracle: &Oracle, clients: usize, pause: Duration) -> Self {
         // Without a timeout, a request to a killed process could hang.
-        let http =
-            reqwest::Client::builder().timeout(Duration::from_secs(8)).build().expect("an HTTP client");
+        let http = baton_ports::http::bare().timeout(Duration::from_secs(8)).build().expect("an HTTP client");
         let (stop, acknowledged) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
         let mut running = JoinSet::new();
         for number in 0..clients {

@@ -159,7 +159,7 @@ impl Members {
             moved_to: None,
             joins: None,
         });
-        let http = reqwest::Client::builder().timeout(Duration::from_secs(5)).build();
+        let http = baton_ports::http::bare().timeout(Duration::from_secs(5)).build();
         let mut site = Self {
             members: members.collect(),
             oracle: Oracle::default(),

@@ -61,7 +61,7 @@ impl Site {
             is_da_strict: true,
             port: free_ports(3),
             flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
-            http: reqwest::Client::builder().build().expect("an HTTP client"),
+            http: baton_ports::http::bare().build().expect("an HTTP client"),
             directory: Some(directory),
         };
         let mut init = site.args("init");

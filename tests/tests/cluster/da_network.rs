@@ -199,8 +199,8 @@ fn an_older_chain_records_the_network_with_its_header() {
         let right = (cluster.wait_for_leader() + 1) % 3;
         (0..3).for_each(|index| cluster.kill(index));
         networks.ids.set(Some(PUBLIC));
-        for index in 0..3 {
-            networks.on_second[index].set(index != right);
+        for (index, on_second) in networks.on_second.iter().enumerate().take(3) {
+            on_second.set(index != right);
             cluster.restart(index);
         }
         finalize_on(&mut cluster, PUBLIC[0]);

@@ -233,7 +233,10 @@ fn seal(
     }
     let derived = kdf.derive(&visible, &salt)?;
     let priv_key_encrypted = cipher(&derived)
-        .encrypt(nonce.as_slice().into(), key.to_pair().as_slice())
+        .encrypt(
+            nonce.as_slice().try_into().expect("the nonce has the cipher's length"),
+            key.to_pair().as_slice(),
+        )
         .expect("64 bytes are not too long for AES-GCM");
     let kdf = (kdf != Kdf::EVNODE).then_some(kdf);
     let json = Json { priv_key_encrypted, nonce, pub_key: key.public().to_vec(), salt: Some(salt), kdf };
@@ -254,7 +257,7 @@ pub fn read(path: &Path, passphrase: &Passphrase) -> Result<FileKey, KeyFileErro
         let derived = json.kdf.unwrap_or(Kdf::EVNODE).derive(&variant, salt);
         // The parameters come from the file, so invalid ones mean that the file is damaged.
         let derived = derived.map_err(|error| damaged(path, &error.to_string()))?;
-        let nonce = json.nonce.as_slice().into();
+        let nonce = json.nonce.as_slice().try_into().expect("the length was checked");
         if let Ok(plain) = cipher(&derived).decrypt(nonce, json.priv_key_encrypted.as_slice()) {
             opened = Some(Zeroizing::new(plain));
             break;
@@ -461,7 +464,9 @@ mod tests {
         let salt = vec![1; 16];
         let nonce = vec![2; 12];
         let derived = Kdf::INSECURE.derive(typed, &salt).unwrap();
-        let sealed = cipher(&derived).encrypt(nonce.as_slice().into(), key().to_pair().as_slice()).unwrap();
+        let sealed = cipher(&derived)
+            .encrypt(nonce.as_slice().try_into().unwrap(), key().to_pair().as_slice())
+            .unwrap();
         let json = Json {
             priv_key_encrypted: sealed,
             nonce,

@@ -46,7 +46,7 @@ async fn run(config: DevDaConfig) -> Running {
 
 /// Posts `body` and returns the HTTP status and the JSON reply.
 async fn post(address: SocketAddr, body: impl Into<reqwest::Body>) -> (u16, Value) {
-    let client = reqwest::Client::builder().no_proxy().build().unwrap();
+    let client = baton_ports::http::bare().no_proxy().build().unwrap();
     let response = client.post(format!("http://{address}/any/path")).body(body).send().await.unwrap();
     let status = response.status().as_u16();
     (status, response.json().await.unwrap())

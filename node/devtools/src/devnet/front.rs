@@ -88,7 +88,7 @@ impl Front {
         let listener = bind(port).or_else(|_| bind(0))?;
         listener.set_nonblocking(true)?;
         let (port, listener) = (listener.local_addr()?.port(), TcpListener::from_std(listener)?);
-        let client = http::builder(http::Proxy::Never).tls_built_in_root_certs(false);
+        let client = http::trusting(http::Proxy::Never, vec![]);
         let client = client.pool_idle_timeout(MAX_WAIT).build().map_err(io::Error::other)?;
         let ranks = watch::Sender::new(vec![Rank::Lost; nodes.len()]);
         let proxy = Proxy { nodes, ranks: ranks.subscribe(), client, requests: AtomicU64::new(0) };

@@ -7,7 +7,8 @@ pub mod slowest;
 use alloy_consensus::{SignableTransaction, TxEip1559, TxEnvelope};
 use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{Address, B256, Bytes, Signature, TxKind, U256, b256, keccak256};
-use secp256k1::{Message, SECP256K1, SecretKey};
+use secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
+use secp256k1::{Message, SecretKey};
 
 /// Private key of the first default account of Ethereum development tools.
 pub const FIRST_KEY: B256 = b256!("0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80");
@@ -20,7 +21,7 @@ impl Key {
     /// Creates a key from raw bytes. Returns `None` if they are not a valid secp256k1 key.
     #[must_use]
     pub fn new(bytes: B256) -> Option<Self> {
-        SecretKey::from_byte_array(bytes.0).ok().map(Self)
+        SecretKey::from_secret_bytes(bytes.0).ok().map(Self)
     }
 
     /// Derives a deterministic key from `number`, for tests that need many accounts.
@@ -36,15 +37,15 @@ impl Key {
     /// Returns the address of this key.
     #[must_use]
     pub fn address(&self) -> Address {
-        let public = self.0.public_key(SECP256K1).serialize_uncompressed();
+        let public = self.0.public_key().serialize_uncompressed();
         Address::from_slice(&keccak256(&public[1..])[12..])
     }
 
     #[must_use]
     pub fn sign_hash(&self, hash: B256) -> Signature {
         let message = Message::from_digest(hash.0);
-        let (id, bytes) = SECP256K1.sign_ecdsa_recoverable(message, &self.0).serialize_compact();
-        Signature::from_bytes_and_parity(&bytes, i32::from(id) == 1)
+        let (id, bytes) = RecoverableSignature::sign_ecdsa_recoverable(message, &self.0).serialize_compact();
+        Signature::from_bytes_and_parity(&bytes, id == RecoveryId::One)
     }
 
     /// Signs a transaction.

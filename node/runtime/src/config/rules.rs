@@ -492,7 +492,7 @@ fn check_addresses(config: &Config) -> Result<(), ConfigError> {
     let all = [
         (table::RPC_ADDRESS, Some(config.rpc.address.as_str())),
         (table::KV_LISTEN, config.kv.listen.as_deref()),
-        (table::ETH_ADDRESS, Some(eth.as_str()).filter(|_| serves_eth)),
+        (table::ETH_ADDRESS, serves_eth.then_some(eth.as_str())),
         (table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR, metrics),
         (table::RAFT_RAFT_ADDR, cluster),
         (table::CONTROL_ADDRESS, control.as_deref()),

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use baton_messages::text::{NotText, decode};
 use baton_ports::signer::files::{FileError, read_public};
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -95,7 +94,7 @@ impl Certificates {
             return Err(self.ca.invalid("certificate authority"));
         }
         #[allow(deprecated, reason = "the other provider needs a large C library")]
-        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let builder = ClientConfig::builder_with_provider(Arc::new(baton_ports::tls::provider()))
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions")
             .with_root_certificates(roots);
@@ -114,7 +113,8 @@ impl Identity {
     fn certified(&self) -> Result<CertifiedKey, CredentialsError> {
         let Self { cert, key } = self;
         let parsed = PrivateKeyDer::from_pem_slice(&key.bytes).ok();
-        let signer = parsed.and_then(|parsed| ring::sign::any_supported_type(&parsed).ok());
+        let signer =
+            parsed.and_then(|parsed| baton_ports::tls::provider().key_provider.load_private_key(parsed).ok());
         let signer = signer.ok_or_else(|| key.invalid("unencrypted RSA, ECDSA or Ed25519 key"))?;
         let certified = CertifiedKey::new(cert.certificates()?, signer);
         match certified.keys_match() {

@@ -90,7 +90,13 @@ impl Variables<'_> {
 
     fn client(&mut self, url: &Url) -> Result<Client, String> {
         let headers = self.parse(&self.name("HEADERS"), "a list of HTTP headers like a=1,b=2", headers);
-        let builder = http::builder(Proxy::UnlessLocal(url)).default_headers(headers.unwrap_or_default());
+        let roots = match self.file("CERTIFICATE")? {
+            Some(pem) => (Certificate::from_pem_bundle(&pem).ok().filter(|roots| !roots.is_empty()))
+                .ok_or_else(|| format!("{} must name a PEM certificate", self.name("CERTIFICATE")))?,
+            None => http::system_roots(),
+        };
+        let builder =
+            http::trusting(Proxy::UnlessLocal(url), roots).default_headers(headers.unwrap_or_default());
         let millis =
             self.parse(&self.name("TIMEOUT"), "a number of milliseconds", |text| text.parse::<u32>().ok());
         let mut builder = match millis {
@@ -98,14 +104,6 @@ impl Variables<'_> {
             Some(millis) => builder.timeout(Duration::from_millis(millis.into())),
             None => builder.timeout(DEFAULT_TIMEOUT),
         };
-        if let Some(pem) = self.file("CERTIFICATE")? {
-            let roots = Certificate::from_pem_bundle(&pem).ok().filter(|roots| !roots.is_empty());
-            for root in
-                roots.ok_or_else(|| format!("{} must name a PEM certificate", self.name("CERTIFICATE")))?
-            {
-                builder = builder.tls_built_in_root_certs(false).add_root_certificate(root);
-            }
-        }
         let (cert, key) = (self.file("CLIENT_CERTIFICATE")?, self.file("CLIENT_KEY")?);
         if cert.is_some() || key.is_some() {
             let (cert, key) = (cert.unwrap_or_default(), key.unwrap_or_default());

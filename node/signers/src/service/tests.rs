@@ -195,8 +195,7 @@ async fn a_client_without_a_certificate_is_refused() {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(rig.ca.cert.as_bytes()).unwrap()).unwrap();
     #[allow(deprecated, reason = "the other provider needs a large C library")]
-    let builder =
-        rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+    let builder = rustls::ClientConfig::builder_with_provider(baton_ports::tls::provider().into());
     let config = builder.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
     let tls = TlsConnector::from(Arc::new(config.with_no_client_auth()));
     let socket = TcpStream::connect(&rig.address).await.unwrap();

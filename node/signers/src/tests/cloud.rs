@@ -222,7 +222,7 @@ impl ProvideCredential for SlowIssuer {
     async fn provide_credential(&self, _: &Context) -> reqsign_core::Result<Option<Token>> {
         sleep(Duration::from_secs(5)).await;
         let expires_at = Some(Timestamp::now() + Duration::from_secs(170));
-        Ok(Some(Token { access_token: self.0.elapsed().as_secs().to_string(), expires_at }))
+        Ok(Some(Token::new(self.0.elapsed().as_secs().to_string(), expires_at)))
     }
 }
 
@@ -233,7 +233,7 @@ async fn a_refresh_of_credentials_delays_no_request() {
         // The refresh runs from second 20 to 25, and the second request arrives at second 21.
         for (pause, token) in [(0, "5"), (16, "5"), (5, "25")] {
             sleep(Duration::from_secs(pause)).await;
-            assert_eq!(credentials.get().await.unwrap().access_token, token);
+            assert_eq!(credentials.get().await.unwrap().access_token(), token);
         }
     };
     tokio::select! {

@@ -9,7 +9,6 @@ use signer_fixtures::write_secret;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -63,7 +62,7 @@ fn no_gateway_reply_is_a_verdict_of_vault() {
 /// Ends TLS in front of the gateway, and returns the address.
 async fn terminate_tls(gateway: &Gateway, own: &Pair) -> String {
     #[allow(deprecated, reason = "the other provider needs a large C library")]
-    let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let mut config = ServerConfig::builder_with_provider(Arc::new(baton_ports::tls::provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

@@ -229,8 +229,7 @@ fn loss_warning((from, to): (Height, Height)) -> String {
 
 /// Returns the JSON of a reply, whatever its status. The callers require fields that only a node sends.
 async fn request(rpc: &str, path: &str, body: Option<Value>) -> reqwest::Result<Value> {
-    let client =
-        baton_ports::http::builder(baton_ports::http::Proxy::Never).tls_built_in_root_certs(false).build()?;
+    let client = baton_ports::http::trusting(baton_ports::http::Proxy::Never, vec![]).build()?;
     let url = format!("http://{rpc}/{path}");
     let request = body.map_or_else(|| client.get(&url), |body| client.post(&url).json(&body));
     request.timeout(REQUEST_TIMEOUT).send().await?.json().await

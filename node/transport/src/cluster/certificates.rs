@@ -10,7 +10,7 @@ use baton_ports::signer::files::{read_private, read_public};
 use baton_ports::world::World;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
-use tokio_rustls::rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls13_signature};
+use tokio_rustls::rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls13_signature};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
@@ -144,7 +144,7 @@ pub(super) fn load(files: &Files, node: &str, world: &World) -> Result<Loaded, T
     let stamps = stamps(files);
     let now = Arc::new(TlsClock(world.clone()));
     #[allow(deprecated, reason = "the other provider needs a large C library")]
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(baton_ports::tls::provider());
     let roots = Arc::new(read_roots(&files.ca)?);
     let chain = read_chain(&files.cert)?;
     let key = read_key(&files.key)?;

@@ -1,6 +1,8 @@
 //! The swarm's protocols: ev-node-compatible gossip, header and data exchange, snapshots, inquiries,
 //! identify, ping and the DHT.
 
+#![allow(unreachable_code, reason = "libp2p's derive forwards the events of behaviours that have none")]
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -59,7 +59,7 @@ impl Newcomer {
     /// Waits for a status, and returns it.
     pub(super) async fn until(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
         let (http, began) =
-            (reqwest::Client::builder().no_proxy().build().expect("a client"), tokio::time::Instant::now());
+            (baton_ports::http::bare().no_proxy().build().expect("a client"), tokio::time::Instant::now());
         loop {
             let status = async {
                 http.get(format!("http://127.0.0.1:{}/status", self.port)).send().await?.json().await

@@ -40,7 +40,7 @@ async fn an_archive_in_seaweedfs_survives_kills_outages_and_damage() {
     }
     let (directory, http) = (
         tempfile::tempdir().expect("a directory"),
-        reqwest::Client::builder().no_proxy().build().expect("a client"),
+        baton_ports::http::bare().no_proxy().build().expect("a client"),
     );
     let server = start_server(directory.path());
     let bucket = [

@@ -150,7 +150,8 @@ async fn an_upgraded_member_keeps_its_local_queue() {
     members.start_all().await;
     for number in 0..3 {
         let url = format!("{}/kv?key=k{number}", members.kv_url(0));
-        let is_executed = || async { reqwest::get(&url).await.is_ok_and(|reply| reply.status() == 200) };
+        let is_executed =
+            || async { sim::process::http_get(&url).await.is_ok_and(|reply| reply.status() == 200) };
         members.until("the queued transaction", is_executed).await;
         let is_eligible =
             || async { members.complete_status(number).await["supervisor"]["eligible"] == true };
@@ -168,7 +169,7 @@ async fn no_setting_lets_a_member_acknowledge_from_one_disk() {
     let follower = (leader + 1) % 3;
     let url = format!("{}/tx?wait=accepted", members.kv_url(follower));
     let post = async |tx: &'static str| {
-        reqwest::Client::new().post(&url).body(tx).send().await.expect("it answers").status()
+        sim::process::http_client().post(&url).body(tx).send().await.expect("it answers").status()
     };
     members.until("an acknowledgement", || async { post("shared=1").await.is_success() }).await;
     members.kill(leader).await;

@@ -152,7 +152,8 @@ async fn a_full_node_accepts_only_a_harmless_new_genesis() {
     edit(&genesis, |file| file["da_epoch_forced_inclusion"] = json!(7));
     let node = start(&home, &site.log());
     let height = || async {
-        reqwest::get(format!("http://{rpc}/status")).await.ok()?.json::<Value>().await.ok()?["tip"]["height"]
+        sim::process::http_get(format!("http://{rpc}/status")).await.ok()?.json::<Value>().await.ok()?["tip"]
+            ["height"]
             .as_u64()
     };
     site.until("a followed block", || async { height().await > Some(0) }).await;

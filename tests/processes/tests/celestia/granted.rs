@@ -242,7 +242,7 @@ async fn succeed(members: &Members, number: usize, words: &[&str]) -> String {
 /// Records the longest time from the first report of a block to the first report of its inclusion.
 async fn measure_delays(urls: Vec<String>, longest_ms: Arc<AtomicU64>) {
     let http =
-        reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(1)).build().expect("a client");
+        baton_ports::http::bare().no_proxy().timeout(Duration::from_secs(1)).build().expect("a client");
     let mut waiting = VecDeque::new();
     let mut next = 1;
     for url in urls.iter().cycle() {

@@ -55,7 +55,7 @@ async fn no_setting_lets_in_a_block_that_da_cannot_take() {
     let members = started(&network, wish(&network, 1, &flags)).await;
     finalize(&members).await;
     for (bytes, is_accepted) in [(9_000_000, false), (20_000, true)] {
-        let post = reqwest::Client::new().post(format!("{}/tx", members.kv_url(0)));
+        let post = sim::process::http_client().post(format!("{}/tx", members.kv_url(0)));
         let reply = post.body(format!("key={}", "v".repeat(bytes))).send().await;
         assert_eq!(reply.is_ok_and(|reply| reply.status().is_success()), is_accepted, "{bytes}");
     }

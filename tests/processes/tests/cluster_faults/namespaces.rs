@@ -61,7 +61,7 @@ async fn one_way_and_two_way_packet_loss_stop_production_only_briefly() {
 
 /// Commits about 320 KiB of transactions.
 async fn large(members: &Members, number: usize) {
-    let (http, url) = (reqwest::Client::new(), format!("{}/tx?wait=committed", members.kv_url(number)));
+    let (http, url) = (sim::process::http_client(), format!("{}/tx?wait=committed", members.kv_url(number)));
     for key in 0..40 {
         let tx = Tx(format!("large/{key}={}", "x".repeat(8 << 10)).into());
         members.oracle.attempt(&tx);

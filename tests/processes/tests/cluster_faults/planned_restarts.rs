@@ -79,7 +79,7 @@ async fn a_client_that_waits_at_a_stopping_node_is_answered() {
         let leader = members.leader().await;
         let number = (leader + round % 2) % 3;
         let url = format!("{}/tx?wait=committed", members.kv_url(number));
-        let client = reqwest::Client::new();
+        let client = sim::process::http_client();
         let posts = (0..20).map(|post| {
             let (client, url) = (client.clone(), url.clone());
             tokio::spawn(async move {

@@ -131,8 +131,8 @@ impl Site {
 
     fn anonymous(&self) -> reqwest::ClientBuilder {
         let authority = Certificate::from_pem(self.authority.cert.as_bytes()).expect("a certificate");
-        let builder = Client::builder().use_rustls_tls().tls_built_in_root_certs(false);
-        builder.add_root_certificate(authority).no_proxy().timeout(PATIENCE)
+        let builder = baton_ports::http::bare();
+        builder.tls_certs_only([authority]).no_proxy().timeout(PATIENCE)
     }
 
     /// Calls a method in Connect's JSON. Returns the response, or the error with its `code`.

@@ -129,7 +129,7 @@ impl Clients {
 
     /// Sends a user's transactions for ever. Only a transaction without an acknowledgement is sent again.
     async fn send(self: Arc<Self>, user: u64) {
-        for nonce in 0.. {
+        for nonce in 0..u64::MAX {
             let params = json!([transaction(user, nonce)]);
             while let Err(error) = self.ask("eth_sendRawTransaction", params.clone()).await {
                 // Both replies tell a wallet that an earlier attempt has succeeded.

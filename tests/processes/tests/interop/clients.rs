@@ -24,7 +24,7 @@ fn named(variable: &str, check: &str, capability: &str) -> Option<PathBuf> {
 /// Calls a method of the node's JSON API.
 async fn call(site: &Site, method: &str, request: &Value) -> Value {
     let url = format!("{}/evnode.v1.{method}", site.rpc_url());
-    let answer = reqwest::Client::new().post(url).json(request).send().await.expect("the node answers");
+    let answer = sim::process::http_client().post(url).json(request).send().await.expect("the node answers");
     assert!(answer.status().is_success(), "{method}: {}", answer.status());
     answer.json().await.expect("the answer is JSON")
 }

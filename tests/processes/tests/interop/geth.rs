@@ -95,7 +95,7 @@ impl Geth {
         let flags: Vec<String> = flags.concat().into_iter().map(str::to_owned).collect();
         let child = Child::of(&program, "geth", &flags, &[], &home.join("log"));
         let address = |port: u16| format!("http://127.0.0.1:{port}");
-        let client = reqwest::Client::builder().no_proxy().build().unwrap();
+        let client = baton_ports::http::bare().no_proxy().build().unwrap();
         let geth = Self { eth: address(port), engine: address(port + 1), secret: [7; 32], client, child };
         while geth.ask(&geth.eth, "eth_chainId", json!([])).await.is_err() {
             tokio::time::sleep(std::time::Duration::from_millis(100)).await;

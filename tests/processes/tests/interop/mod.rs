@@ -182,7 +182,7 @@ pub(crate) async fn full_node(program: &Path, members: &Members, from: From) -> 
     let url = members.da_url();
     let mut peers = Vec::new();
     for number in 0..3 {
-        peers.push(peer_address(&reqwest::Client::new(), &members.rpc_url(number)).await);
+        peers.push(peer_address(&sim::process::http_client(), &members.rpc_url(number)).await);
     }
     let peers = peers.join(",");
     let [headers, data] = match from {
@@ -219,7 +219,7 @@ async fn follows_a_cluster_through_a_failover(program: &Path, from: From) {
     members.drain().await;
     let block = async |height: u64| {
         let url = format!("{}/evnode.v1.StoreService/GetBlock", members.rpc_url(0));
-        let request = reqwest::Client::new().post(url).json(&json!({"height": height.to_string()}));
+        let request = sim::process::http_client().post(url).json(&json!({"height": height.to_string()}));
         let answer: Value = request.send().await.expect("it answers").json().await.expect("JSON");
         answer["block"].clone()
     };
@@ -248,7 +248,7 @@ async fn ev_nodes_full_node_follows_a_node_from_peers() {
     let flags = [&TESTAPP[..], &["--evnode.node.block_time", "100ms"]].concat();
     let site = Site::new(&flags).await;
     let node = site.started().await;
-    let peer = peer_address(&reqwest::Client::new(), &site.rpc_url()).await;
+    let peer = peer_address(&sim::process::http_client(), &site.rpc_url()).await;
     // Produce some blocks first, so that the full node must fetch old blocks.
     site.until("a history", || async { site.height().await >= 50 }).await;
     let url = site.da_url();

@@ -145,7 +145,9 @@ impl Homes {
     }
 
     async fn get(&self, node: u16, path: &str) -> String {
-        let Ok(answer) = reqwest::get(format!("http://127.0.0.1:{}{path}", self.port(node, 0))).await else {
+        let Ok(answer) =
+            sim::process::http_get(format!("http://127.0.0.1:{}{path}", self.port(node, 0))).await
+        else {
             return String::new();
         };
         answer.text().await.unwrap_or_default()

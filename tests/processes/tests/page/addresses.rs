@@ -52,7 +52,8 @@ async fn an_account_lists_mints_and_its_share_of_a_batch() {
 
     let (mut next, mut amounts) = (Some(format!("address/{shop}")), vec![]);
     while let Some(path) = next {
-        let answer = reqwest::get(format!("{}/explorer/{path}", site.rpc_url())).await.expect("it answers");
+        let answer =
+            sim::process::http_get(format!("{}/explorer/{path}", site.rpc_url())).await.expect("it answers");
         let table = answer.json::<Value>().await.expect("JSON")["tables"][0].take();
         amounts.extend(table["rows"].as_array().expect("rows").iter().map(|row| row[4]["text"].clone()));
         next = table["more"]["link"].as_str().map(str::to_owned);
@@ -84,8 +85,9 @@ async fn a_transfer_that_is_forced_twice_shows_as_paid_once() {
         async || eth.get("eth_getTransactionReceipt", json!([alloy_primitives::keccak256(&raw)])).await;
     site.until("the receipt", || async { receipt().await.is_object() }).await;
     let number: U256 = serde_json::from_value(receipt().await["blockNumber"].take()).expect("a number");
-    let sheet =
-        reqwest::get(format!("{}/explorer/block/{number}", site.rpc_url())).await.expect("it answers");
+    let sheet = sim::process::http_get(format!("{}/explorer/block/{number}", site.rpc_url()))
+        .await
+        .expect("it answers");
     let sheet = sheet.text().await.expect("JSON");
     assert_eq!(["transfer", "skipped"].map(|word| sheet.matches(word).count()), [1, 1], "{sheet}");
     node.terminate().await;

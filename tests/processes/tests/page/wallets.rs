@@ -73,7 +73,8 @@ impl Chain {
             };
             let params = json!([key.raw(tx), "0xea60"]);
             let request = json!({ "jsonrpc": "2.0", "id": 1, "method": "eth_sendRawTransactionSync", "params": params });
-            let answer = reqwest::Client::new().post(&url).json(&request).send().await.expect("it answers");
+            let answer =
+                sim::process::http_client().post(&url).json(&request).send().await.expect("it answers");
             let answer: Value = answer.json().await.expect("JSON");
             assert!(answer["result"].is_object(), "{answer}");
             receipts.push(answer["result"].clone());
@@ -82,7 +83,8 @@ impl Chain {
     }
 
     async fn sheet(&self, path: &str) -> Value {
-        let answer = reqwest::get(format!("{}/explorer/{path}", self.url)).await.expect("it answers");
+        let answer =
+            sim::process::http_get(format!("{}/explorer/{path}", self.url)).await.expect("it answers");
         answer.json().await.unwrap_or_default()
     }
 }

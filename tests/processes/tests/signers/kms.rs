@@ -14,7 +14,7 @@ async fn posts_a_large_block(flags: &[&str], env: Vec<(String, String)>, public:
     let value = "x".repeat(100_000);
     let tx = format!("large={value}");
     members.oracle.attempt(&Tx(tx.clone().into()));
-    let post = reqwest::Client::new().post(format!("{}/tx?wait=executed", members.kv_url(0)));
+    let post = sim::process::http_client().post(format!("{}/tx?wait=executed", members.kv_url(0)));
     assert_eq!(post.body(tx).send().await.expect("the node replies").status(), 200);
 
     let mut full =

@@ -28,7 +28,8 @@ async fn run(members: &Members, number: usize, words: &[&str]) -> String {
 
 /// Calls a method of ev-node's services.
 async fn call(url: &str, method: &str, request: Value) -> Value {
-    let answer = reqwest::Client::new().post(format!("{url}/evnode.v1.{method}")).json(&request).send().await;
+    let answer =
+        sim::process::http_client().post(format!("{url}/evnode.v1.{method}")).json(&request).send().await;
     answer.expect("the node replies").json().await.expect("the reply is JSON")
 }
 

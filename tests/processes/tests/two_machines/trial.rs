@@ -109,7 +109,7 @@ async fn trial(kind: StoreKind, test: &str) {
     let store = RecordStore::start(kind, programs, Some((nets.clone(), STORE))).await;
     let wish = Wish { tls: true, apart: Some(nets.clone()), ..Wish::of(2, &TIMES) };
     let (mut members, load) = under_load(&store, wish).await;
-    let http = reqwest::Client::builder().timeout(Duration::from_secs(8)).build().expect("an HTTP client");
+    let http = baton_ports::http::bare().timeout(Duration::from_secs(8)).build().expect("an HTTP client");
 
     let mut times: BTreeMap<_, Vec<u128>> = BTreeMap::new();
     for fault in FAULTS.into_iter().cycle().take(kills) {

@@ -97,7 +97,7 @@ async fn a_cluster_outlives_the_certificates_from_vault() {
 
 /// Returns member, kind, severity and seconds left of the alerts for credentials.
 async fn alerts(port: u16) -> Vec<([String; 3], f64)> {
-    let reply = reqwest::get(format!("http://127.0.0.1:{port}/api/v1/alerts")).await;
+    let reply = sim::process::http_get(format!("http://127.0.0.1:{port}/api/v1/alerts")).await;
     let reply: Value = reply.expect("Prometheus runs").json().await.expect("JSON");
     let text = |value: &Value| value.as_str().expect("a text").to_owned();
     let all = reply["data"]["alerts"].as_array().expect("a list").iter();

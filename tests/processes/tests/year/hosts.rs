@@ -74,7 +74,7 @@ pub struct Network {
 
 impl Network {
     pub fn new() -> Self {
-        let http = reqwest::Client::builder().no_proxy().tls_built_in_root_certs(false).timeout(PATIENCE);
+        let http = baton_ports::http::bare().no_proxy().timeout(PATIENCE);
         Self { first_port: free_ports(Port::Da as u16 + 1), http: http.build().expect("an HTTP client") }
     }
 

@@ -51,7 +51,7 @@ pub fn write(
     random.fill_bytes(&mut nonce);
     let derived = kdf.derive(&visible, &salt)?;
     let priv_key_encrypted = cipher(&derived)
-        .encrypt(nonce.as_slice().into(), Payload { msg: key, aad: address.as_bytes() })
+        .encrypt(&nonce.into(), Payload { msg: key, aad: address.as_bytes() })
         .expect("32 bytes are not too long for AES-GCM");
     let json = Json { version: VERSION, address: address.to_owned(), priv_key_encrypted, nonce, salt, kdf };
     let bytes = serde_json::to_vec(&json).expect("texts and numbers are valid JSON");
@@ -69,7 +69,7 @@ pub fn read(path: &Path, passphrase: &Passphrase) -> Result<Zeroizing<Vec<u8>>, 
         let derived =
             json.kdf.derive(&variant, &json.salt).map_err(|error| damaged(path, &error.to_string()))?;
         let payload = Payload { msg: &json.priv_key_encrypted, aad: json.address.as_bytes() };
-        if let Ok(key) = cipher(&derived).decrypt(json.nonce.as_slice().into(), payload) {
+        if let Ok(key) = cipher(&derived).decrypt(&json.nonce.into(), payload) {
             return Ok(Zeroizing::new(key));
         }
     }

@@ -49,7 +49,8 @@ impl Secret {
     #[must_use]
     pub(crate) fn token(&self, now: u64) -> String {
         let claims = Claims { iat: now, exp: now.saturating_add(TOKEN_LIFETIME_SECS) };
-        jsonwebtoken::encode(&Header::new(Algorithm::HS256), &claims, &EncodingKey::from_secret(&self.0))
+        let key = EncodingKey::from_secret(&self.0).expect("the secret is not empty");
+        jsonwebtoken::encode(&Header::new(Algorithm::HS256), &claims, &key)
             .expect("the key suits HS256, and the claims are numbers")
     }
 }

@@ -6,8 +6,8 @@ use alloy_consensus::{TxEnvelope, Typed2718};
 use alloy_eips::eip2718::{Decodable2718, Eip2718Error, Encodable2718};
 use alloy_primitives::{Address, B256, Signature, U256, keccak256};
 use revm::context::{Cfg, CfgEnv};
+use secp256k1::Message;
 use secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
-use secp256k1::{Message, SECP256K1};
 
 /// Maximum size of a transaction submitted by a user.
 pub(crate) const MAX_TX_BYTES: usize = 128 * 1024;
@@ -241,7 +241,7 @@ pub(crate) fn signer(signature: &Signature, hash: B256) -> Option<Address> {
     }
     let id = if signature.v() { RecoveryId::One } else { RecoveryId::Zero };
     let signature = RecoverableSignature::from_compact(&signature.as_bytes()[..64], id).ok()?;
-    let key = SECP256K1.recover_ecdsa(Message::from_digest(hash.0), &signature).ok()?;
+    let key = signature.recover_ecdsa(Message::from_digest(hash.0)).ok()?;
     Some(Address::from_slice(&keccak256(&key.serialize_uncompressed()[1..])[12..]))
 }
 

@@ -90,7 +90,7 @@ impl Access {
         let mut builder =
             http::builder(Proxy::Never).connect_timeout(CALL_TIMEOUT).tls_info(true).default_headers(headers);
         if let Some(certificates) = &self.certificates {
-            builder = builder.use_preconfigured_tls(certificates.client_config(b"http/1.1")?);
+            builder = builder.tls_backend_preconfigured(certificates.client_config(b"http/1.1")?);
         }
         if let Some(host) = &self.connect_to {
             builder =

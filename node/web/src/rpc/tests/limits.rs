@@ -55,7 +55,7 @@ async fn read_all(stream: &mut TcpStream) -> String {
 }
 
 async fn answered(address: SocketAddr) -> bool {
-    match reqwest::get(format!("http://{address}/")).await {
+    match baton_ports::http::bare().build().unwrap().get(format!("http://{address}/")).send().await {
         Ok(response) => response.status() == 200 && response.text().await.is_ok_and(|text| text == "hello"),
         Err(_) => false,
     }
@@ -224,9 +224,21 @@ async fn unread_responses_are_bounded_and_do_not_block_small_ones() {
         while requests.load(std::sync::atomic::Ordering::SeqCst) < 18 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        let health = reqwest::get(format!("http://{address}/health")).await.unwrap();
+        let health = baton_ports::http::bare()
+            .build()
+            .unwrap()
+            .get(format!("http://{address}/health"))
+            .send()
+            .await
+            .unwrap();
         assert_eq!(health.status(), 200, "{}", health.text().await.unwrap());
-        let full = reqwest::get(format!("http://{address}/")).await.unwrap();
+        let full = baton_ports::http::bare()
+            .build()
+            .unwrap()
+            .get(format!("http://{address}/"))
+            .send()
+            .await
+            .unwrap();
         assert_eq!(full.status(), 503, "large ones have an end");
         // A client that reads no responses loses its connection even if it keeps sending frames.
         let (mut reader, mut writer) = slow_clients.remove(0).into_split();
@@ -262,7 +274,8 @@ async fn shutdown_lets_an_in_flight_request_finish() {
     let server = tokio::spawn(listener.serve(Router::new().route("/", get(slow)), async {
         let _ = stopped.await;
     }));
-    let request = tokio::spawn(reqwest::get(format!("http://{address}/")));
+    let request =
+        tokio::spawn(baton_ports::http::bare().build().unwrap().get(format!("http://{address}/")).send());
     began.notified().await;
     drop(stop);
     while TcpStream::connect(address).await.is_ok() {}

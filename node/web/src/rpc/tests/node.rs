@@ -231,7 +231,7 @@ impl Setup {
                 let serving = tokio::spawn(server.serve(async {
                     let _ = stopped.await;
                 }));
-                test(Node { address, metrics, http: reqwest::Client::new() }).await;
+                test(Node { address, metrics, http: baton_ports::http::bare().build().unwrap() }).await;
                 drop(stop);
                 serving.await.unwrap();
             })

@@ -19,13 +19,24 @@ fn field<'a>(sheet: &'a Value, name: &str) -> &'a Value {
 async fn the_page_allows_its_own_script_and_nothing_else() {
     Setup::new(log())
         .run(async |node| {
-            let answer = reqwest::get(node.url("/")).await.unwrap();
+            let answer = baton_ports::http::bare().build().unwrap().get(node.url("/")).send().await.unwrap();
             let policy = answer.headers()["content-security-policy"].to_str().unwrap().to_owned();
             assert!(policy.starts_with("default-src 'none'; script-src 'sha256-"), "{policy}");
             assert!(!policy.contains("unsafe"), "{policy}");
             assert!(answer.text().await.unwrap().starts_with("<!doctype html>"));
             // `/da` redirects to `/#da`. The fragment matters only to a browser, so check just the path.
-            assert_eq!(reqwest::get(node.url("/da")).await.unwrap().url().path(), "/");
+            assert_eq!(
+                baton_ports::http::bare()
+                    .build()
+                    .unwrap()
+                    .get(node.url("/da"))
+                    .send()
+                    .await
+                    .unwrap()
+                    .url()
+                    .path(),
+                "/"
+            );
         })
         .await;
 }

@@ -93,7 +93,13 @@ async fn the_leader_check_fails_on_a_follower_and_names_the_leader() {
     setup.status.cluster = Some(ClusterView { leader: Some(hint), ..ClusterView::default() });
     setup
         .run(async |node| {
-            let answer = reqwest::get(format!("http://{}/health/leader", node.address)).await.unwrap();
+            let answer = baton_ports::http::bare()
+                .build()
+                .unwrap()
+                .get(format!("http://{}/health/leader", node.address))
+                .send()
+                .await
+                .unwrap();
             assert_eq!(answer.status().as_u16(), 503);
             let header = |name: &str| answer.headers()[name].to_str().unwrap().to_owned();
             assert_eq!(
@@ -236,11 +242,27 @@ async fn metrics_have_a_port_of_their_own() {
             let serving = tokio::spawn(server.serve(async {
                 let _ = stopped.await;
             }));
-            let response = reqwest::get(format!("http://{address}/metrics")).await.unwrap();
+            let response = baton_ports::http::bare()
+                .build()
+                .unwrap()
+                .get(format!("http://{address}/metrics"))
+                .send()
+                .await
+                .unwrap();
             let content_type = response.headers()["content-type"].to_str().unwrap().to_owned();
             assert!(content_type.starts_with("application/openmetrics-text"), "{content_type}");
             assert!(response.text().await.unwrap().contains("evnode_node_tip_height"));
-            assert_eq!(reqwest::get(format!("http://{address}/status")).await.unwrap().status(), 404);
+            assert_eq!(
+                baton_ports::http::bare()
+                    .build()
+                    .unwrap()
+                    .get(format!("http://{address}/status"))
+                    .send()
+                    .await
+                    .unwrap()
+                    .status(),
+                404
+            );
             drop(stop);
             serving.await.unwrap();
         })

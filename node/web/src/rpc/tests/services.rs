@@ -75,7 +75,12 @@ async fn an_answer_has_a_size() {
         .run(async |node| {
             let url = format!("http://{}/evnode.v1.StoreService/GetBlock", node.address);
             for (height, status) in [("2", 200), ("99", 500)] {
-                let asked = reqwest::Client::new().post(&url).json(&json!({"height": height})).send();
+                let asked = baton_ports::http::bare()
+                    .build()
+                    .unwrap()
+                    .post(&url)
+                    .json(&json!({"height": height}))
+                    .send();
                 let answer = asked.await.unwrap();
                 let said = answer.content_length();
                 assert_eq!(answer.status(), status);
@@ -278,7 +283,9 @@ async fn requests_and_answers_may_be_compressed() {
         .run(async |node| {
             let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
             gzip.write_all(br#"{"height":"2"}"#).unwrap();
-            let request = reqwest::Client::new()
+            let request = baton_ports::http::bare()
+                .build()
+                .unwrap()
                 .post(node.url("/evnode.v1.StoreService/GetBlock"))
                 .header("content-type", "application/json")
                 .header("content-encoding", "gzip")
@@ -316,7 +323,8 @@ async fn invalid_calls_get_an_error_and_the_server_keeps_serving() {
                 gzip.finish().unwrap()
             };
             assert!(bomb.len() < 1000);
-            let request = reqwest::Client::new().post(node.url("/evnode.v1.StoreService/GetBlock"));
+            let request =
+                baton_ports::http::bare().build().unwrap().post(node.url("/evnode.v1.StoreService/GetBlock"));
             let request = request
                 .header("content-type", "application/json")
                 .header("content-encoding", "gzip")

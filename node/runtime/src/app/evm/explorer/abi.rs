@@ -111,7 +111,8 @@ impl Signature {
 
     /// Decodes the arguments. Returns `None` if the topics or the data do not fit the signature.
     fn decode(&self, topics: &[B256], data: &[u8]) -> Option<Decoded> {
-        let (mut topics, mut words) = (topics.iter().copied(), data.chunks_exact(32).map(B256::from_slice));
+        let (mut topics, mut words) =
+            (topics.iter().copied(), data.as_chunks::<32>().0.iter().map(B256::from));
         let argument = |param: &Param| {
             let word = if param.is_indexed { topics.next() } else { words.next() }?;
             Some((param.name, Argument::read(param.kind, word)?))
