@@ -24,7 +24,7 @@ install_vault() {
 
 install_clients() {
     python3 -m venv "$1"
-    "$1/bin/pip" install --quiet --no-compile --disable-pip-version-check --only-binary :all: 'boto3>=1.41,<2' 'google-cloud-kms>=3,<4'
+    "$1/bin/pip" install --quiet --no-compile --disable-pip-version-check --only-binary :all: 'boto3>=1.45,<2' 'google-cloud-kms>=3.19,<4'
 }
 
 case ${1:-} in
@@ -44,8 +44,10 @@ case ${1:-} in
         printf '%s\n' "$module"
         ;;
     clients)
-        once "$cache/kms-clients" install_clients
-        printf '%s\n' "$cache/kms-clients/bin/python"
+        # A virtual environment works only with the version of Python that made it.
+        place=$cache/kms-clients-$(python3 -c 'import sys; print(sys.implementation.cache_tag)')
+        once "$place" install_clients
+        printf '%s\n' "$place/bin/python"
         ;;
     *) die "usage: signers.sh vault|softhsm|clients" ;;
 esac

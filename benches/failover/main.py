@@ -2,7 +2,7 @@
 """Measures the failover from a vanished leader, and counts the elections in clusters whose members all run.
 
 Each trial runs two clusters side by side: a baseline with election timeouts alone, and the given binary.
-Needs root and Python 3.11.
+Needs root and Python 3.15.
 benches/README.md describes the trials.
 """
 

@@ -1,6 +1,6 @@
 module baton/go-client
 
-go 1.25.0
+go 1.27
 
 require (
 	github.com/ethereum/go-ethereum v1.17.12
