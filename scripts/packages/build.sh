@@ -51,7 +51,7 @@ case ${3:-} in
     --instrument)
         guided=(--config 'build.rustflags=["-Cprofile-generate"]')
         linker=$compiler-instrumented
-        "$compiler-cc" -c -O2 -fPIC -o "$linker.o" scripts/packages/write-profile.c >&2
+        "$compiler-cc" -std=gnu23 -c -O2 -fPIC -o "$linker.o" scripts/packages/write-profile.c >&2
         # Zig does not accept rustc's `-u __llvm_profile_runtime`. The object refers to that symbol instead.
         install /dev/stdin "$linker" <<SCRIPT
 #!/bin/sh

@@ -3,7 +3,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-int __llvm_profile_write_file(void);
+int __llvm_profile_write_file();
 
 /* This reference links the runtime's initialisation, which reads LLVM_PROFILE_FILE. */
 extern int __llvm_profile_runtime;
@@ -11,5 +11,5 @@ int *const baton_profile_runtime = &__llvm_profile_runtime;
 
 void _exit(int status) {
     __llvm_profile_write_file();
-    for (;;) syscall(SYS_exit_group, status);
+    while (true) syscall(SYS_exit_group, status);
 }
