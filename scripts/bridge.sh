@@ -2,7 +2,7 @@
 # Runs the blocks marked `sh bridge` in docs/ethereum/bridge.md, and then tests that bridge through lost validators, a
 # DA outage, two failovers, a pause and a theft. Uses the loopback ports from $BASE_PORT (default 28800) to
 # $BASE_PORT + 137. $BATON_BIN selects the binary (default: the release build).
-# Reports a skip if HAProxy, SeaweedFS, Node.js 22 or Hyperlane's packages are unavailable.
+# Reports a skip if HAProxy, SeaweedFS, Node.js 26 or Hyperlane's packages are unavailable.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -17,7 +17,7 @@ skip() { # capability, reason
 PATH=$PATH:/usr/sbin
 command -v haproxy >/dev/null || skip haproxy "HAProxy is not installed"
 weed=$("$root/scripts/seaweedfs.sh") || skip seaweedfs "SeaweedFS is not available"
-nodejs=$("$root/scripts/nodejs.sh") || skip nodejs "Node.js 22 is not available"
+nodejs=$("$root/scripts/nodejs.sh") || skip nodejs "Node.js 26 is not available"
 PATH=$nodejs:$PATH
 packages=$("$root/scripts/hyperlane.sh") || skip hyperlane "npm install failed"
 

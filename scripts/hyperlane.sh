@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the node_modules directory with the packages of contrib/bridge, which it installs once. Needs Node.js 22 in PATH.
+# Prints the node_modules directory with the packages of contrib/bridge, which it installs once. Needs Node.js 26 in PATH.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Prints the directory of Node.js 22 or later: the one in PATH if it is new enough, or else one that is installed once
+# Prints the directory of Node.js 26 or later: the one in PATH if it is new enough, or else one that is installed once
 # from conda-forge. Fails without printing a directory if neither is available.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-major=22
+major=26
 if [[ $(node --version 2>/dev/null) =~ ^v([0-9]+) ]] && ((BASH_REMATCH[1] >= major)); then
     dirname "$(command -v node)"
     exit

@@ -2,7 +2,7 @@
 # Runs the code of docs/ethereum/safe.md on a chain with a private pool: two of three owners change a fee, the list of
 # senders and the sequencer key. Also checks the contracts of `--preinstall`. Uses the loopback ports from $BASE_PORT
 # (default 28950) to $BASE_PORT + 3. $BATON_BIN selects the binary (default: the release build). With --fetch, only
-# installs the packages. Reports a skip if Node.js 22 or the packages are unavailable.
+# installs the packages. Reports a skip if Node.js 26 or the packages are unavailable.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -17,7 +17,7 @@ blocks() { # page, marker
     awk -v marker="\`\`\`$2" '/^```/ { inside = ($0 == marker); next } inside' "$root/docs/ethereum/$1.md" | grep .
 }
 
-nodejs=$("$root/scripts/nodejs.sh") || skip nodejs "Node.js 22 is not available"
+nodejs=$("$root/scripts/nodejs.sh") || skip nodejs "Node.js 26 is not available"
 PATH=$nodejs:$PATH
 fetch=$(blocks safe 'sh fetch' && blocks genesis 'sh fetch')
 place=$cache/safe-$(sha256sum <<<"$fetch" | cut -c 1-12)

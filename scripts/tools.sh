@@ -36,7 +36,7 @@ skip() { # tool, capability, reason
 if nodejs=$("$root/scripts/nodejs.sh"); then PATH=$nodejs:$PATH; fi
 for tool; do
     if [ -z "$nodejs" ]; then
-        skip "$tool" nodejs "Node.js 22 is missing"
+        skip "$tool" nodejs "Node.js 26 is missing"
         continue
     fi
     # Each set of package versions has its own directory.
