@@ -23,6 +23,9 @@ jobs:
           . scripts/packages/lib.sh
           [ "$GITHUB_REF_NAME" = "v$version" ] || die "Cargo.toml has version $version"
       - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/setup-python@v7
+        with:
+          python-version-file: .python-version
       - name: Install Rust
         run: |
           rustup toolchain install stable --profile minimal

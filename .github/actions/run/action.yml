@@ -14,6 +14,12 @@ runs:
       with:
         go-version-file: tests/engines/go/go.mod
         cache: false
+    - uses: actions/setup-python@v7
+      with:
+        python-version-file: .python-version
+    - uses: actions/setup-node@v7
+      with:
+        node-version: 26
     - name: Install Rust and other tools
       shell: bash
       run: |
