@@ -24,7 +24,7 @@ use baton_messages::types::{Height, Timestamp, Tip};
 use baton_ports::da::DaLayer;
 use baton_ports::world::World;
 use baton_storage::{Reader, Snapshots, Store};
-use baton_wiring::following::{Following, FullNode, Metrics, OnOmission, Parts, ReadArchive, Settings};
+use baton_wiring::following::{Following, FullNode, Metrics, Parts, ReadArchive, Settings};
 use baton_wiring::wiring::{Make, PeerPorts, Threads};
 
 use crate::P2pNet;
@@ -124,20 +124,16 @@ impl FollowingNode {
     ///
     /// Panics if the store belongs to a producing node.
     pub async fn start(plan: &FollowPlan) -> Option<Self> {
-        Self::start_with(plan, OnOmission::Stop, |_| {}).await
+        Self::start_with(plan, |_| {}).await
     }
 
-    /// Like [`Self::start`], with a reaction to omitted forced transactions and a change of the wiring.
+    /// Like [`Self::start`], with a change of the wiring.
     ///
     /// # Panics
     ///
     /// Panics if the store belongs to a producing node.
-    pub async fn start_with(
-        plan: &FollowPlan,
-        on_omission: OnOmission,
-        adjust: impl FnOnce(&mut Following),
-    ) -> Option<Self> {
-        Self::start_restoring(plan, on_omission, None, adjust).await
+    pub async fn start_with(plan: &FollowPlan, adjust: impl FnOnce(&mut Following)) -> Option<Self> {
+        Self::start_restoring(plan, None, adjust).await
     }
 
     /// Like [`Self::start_with`]. With `restore`, the node is a restored sequencer before its takeover.
@@ -147,7 +143,6 @@ impl FollowingNode {
     /// Panics if the store belongs to a producing node.
     pub async fn start_restoring(
         plan: &FollowPlan,
-        on_omission: OnOmission,
         restore: Option<Restore>,
         adjust: impl FnOnce(&mut Following),
     ) -> Option<Self> {
@@ -171,7 +166,6 @@ impl FollowingNode {
             scratch: Some(Arc::new(MemoryScratch::beside(machine))),
             restore,
             retention: HoldSources { is_restoring: restore.is_some(), ..HoldSources::default() },
-            on_omission,
             prunes_headers: machine.prunes_headers(),
             pool: None,
             settings: settings(plan),

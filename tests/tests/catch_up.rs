@@ -17,7 +17,6 @@ use baton_ports::signer::slot::ChainId;
 use baton_ports::world::World;
 use baton_wiring::catch_up::plan::{Plan as Rules, Wait};
 use baton_wiring::catch_up::{CatchUp, Links};
-use baton_wiring::following::OnOmission;
 use sim::{
     FollowPlan, FollowingNode, Machine, Neighbours, Node, Plan, Power, SimClock, check_chain, sim_run,
 };
@@ -139,7 +138,7 @@ fn a_restore_after_a_move_owes_da_no_earlier_block() {
             ..FollowPlan::on(machine.clone(), Power::default())
         };
         let restore = Restore { replay_window: 10, executed_blocks: None, trusts_peers: false };
-        let node = FollowingNode::start_restoring(&plan, OnOmission::Stop, Some(restore), |_| {}).await;
+        let node = FollowingNode::start_restoring(&plan, Some(restore), |_| {}).await;
         let node = node.expect("on");
         timeout(Duration::from_secs(120), catch_up(&node, &machine).done(|_| true, || None))
             .await

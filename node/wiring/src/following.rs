@@ -34,15 +34,6 @@ use baton_storage::{Reader, Store};
 
 use crate::wiring::{EnginePorts, Make, PeerPorts, Threads};
 
-/// A full node's reaction to forced transactions that have missed their deadline.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OnOmission {
-    /// Accept no further block, as ev-node does.
-    Stop,
-    /// Follow the chain, but make nothing final until a later block has the transactions.
-    Wait,
-}
-
 /// An archive that a node reads beside its peers.
 #[derive(Clone, Debug)]
 pub struct ReadArchive {
@@ -132,8 +123,6 @@ pub struct Following {
     pub restore: Option<syncer::Restore>,
     /// The sources of the holds on old data, and the targets of their report.
     pub retention: HoldSources,
-    /// The reaction to omitted forced transactions.
-    pub on_omission: OnOmission,
     /// The value of `node.prune_headers`.
     pub prunes_headers: bool,
     /// Recipients that are notified of each stored block.

@@ -13,7 +13,7 @@ use baton_ports::signer::guard::GuardStore;
 use baton_ports::signer::slot::ChainId;
 use baton_storage::memory::Keep;
 use baton_storage::{Continuation, LeftOut};
-use baton_wiring::following::{Following, OnOmission};
+use baton_wiring::following::Following;
 use futures::executor::block_on;
 use futures::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
@@ -56,7 +56,6 @@ pub(crate) struct Full {
     net: Option<P2pNet>,
     /// Whether the node verifies forced inclusion.
     forced: bool,
-    on_omission: Cell<OnOmission>,
     /// Whether the node follows only headers.
     light: bool,
     /// Number of blocks between two snapshots of the engine state. `None` disables these snapshots.
@@ -90,12 +89,6 @@ impl Full {
     /// Returns whether the node verifies forced inclusion.
     pub(crate) const fn judges_forced(&self) -> bool {
         self.forced
-    }
-
-    /// Sets `da.forced_omission` for the node's next start.
-    #[cfg(feature = "evm")]
-    pub(crate) fn set_on_omission(&self, reaction: OnOmission) {
-        self.on_omission.set(reaction);
     }
 
     pub(crate) const fn is_light(&self) -> bool {
@@ -194,7 +187,7 @@ async fn run_node(full: Rc<Full>) {
     // The start fails if the node loses power. The caller detects that through `Full::power`.
     let adjust = |following: &mut Following| full.adjust.iter().for_each(|adjust| adjust(following));
     let plan = full.plan();
-    let started = FollowingNode::start_restoring(&plan, full.on_omission.get(), full.restore, adjust).await;
+    let started = FollowingNode::start_restoring(&plan, full.restore, adjust).await;
     let Some(node) = started else { return };
     let node = Rc::new(node);
     *full.node.borrow_mut() = Some(node.clone());
@@ -281,7 +274,6 @@ impl Cluster {
             sources,
             net: self.plan.p2p.clone().filter(|_| sources.peers),
             forced: sources.da && !light && self.plan.forced_epoch.is_some(),
-            on_omission: Cell::new(OnOmission::Stop),
             light,
             snapshots_every: self.plan.snapshots_every.filter(|_| !light),
             dials: (0..self.hosts.len()).map(name).collect(),
@@ -383,8 +375,7 @@ impl Cluster {
     /// Returns whether the full node has caught up to `goal`. If the node reads DA, it must also have found
     /// the block `goal` on DA.
     ///
-    /// A full node stops if it finds that the chain omits a forced transaction. Such a node counts as caught
-    /// up, because it will accept no further blocks.
+    /// A node that has found an omitted forced transaction counts as caught up, because it may hold finality for good.
     pub fn full_is_level(&self, goal: Height) -> bool {
         let Some(full) = &self.full else { return true };
         if full.left_out().is_some() {

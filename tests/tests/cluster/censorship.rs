@@ -11,7 +11,6 @@ use baton_messages::epoch::Epoch;
 use baton_messages::types::{DaHeight, Height, Tx};
 use baton_storage::StoreError;
 use baton_storage::memory::{EffectOutcome, Keep};
-use baton_wiring::following::OnOmission;
 use bytes::Bytes;
 use sim::{Cut, FollowPlan, FollowingNode, Machine, Node, Plan, Power, check_follows, listed_seeds, sim_run};
 
@@ -105,7 +104,7 @@ fn power_lost_at_any_effect_changes_no_judgement() {
 }
 
 #[test]
-fn a_full_node_refuses_censored_blocks_and_keeps_the_evidence() {
+fn a_full_node_holds_finality_and_keeps_the_evidence() {
     let machine = produced(73, false);
     let goal = included(&machine);
     let full = machine.another(1);
@@ -120,19 +119,19 @@ fn a_full_node_refuses_censored_blocks_and_keeps_the_evidence() {
         assert_eq!((left_out.from, left_out.to, left_out.count), (epoch.start, epoch.end, 1));
         assert_eq!(left_out.txs, [Tx(Bytes::from_static(b"forced0=v")).hash()]);
         assert!(left_out.da_height.0 > epoch.end.0 + EPOCH, "beyond the grace");
-        let (stopped, view) = (node.tip(), node.observer().await);
-        assert!(stopped.height < goal && node.reader().da_progress().included < left_out.height);
+        let view = node.observer().await;
+        assert!(node.tip().height >= goal && node.reader().da_progress().included < left_out.height);
         let missing = left_out.txs[0].to_string();
         assert!(view.reasons.iter().any(|reason| reason.contains(&missing)), "{view:?}");
         assert_eq!(node.alarms(), [""; 0], "it goes on answering what it knows");
         assert_eq!(node.metrics.follow.left_out.get(), 1);
     });
-    let stopped = full.open().reader().tip();
+    let held = included(&full);
     let again = checking(full.clone(), Power::default());
     sim_run(74, move || async move {
         let node = FollowingNode::start(&again).await.expect("on");
         tokio::time::sleep(Duration::from_secs(5)).await;
-        assert_eq!(node.tip(), stopped, "a restart forgives nothing");
+        assert_eq!(node.reader().da_progress().included, held, "a restart forgives nothing");
         assert!(node.observer().await.left_out.is_some());
     });
     let plan = FollowPlan::on(full.clone(), Power::default());
@@ -152,7 +151,7 @@ fn a_waiting_full_node_resumes_once_the_chain_has_what_it_owed() {
     for seed in [77, 78] {
         let plan = checking(full.clone(), Power::default());
         sim_run(seed, move || async move {
-            let node = FollowingNode::start_with(&plan, OnOmission::Wait, |_| {}).await.expect("on");
+            let node = FollowingNode::start_with(&plan, |_| {}).await.expect("on");
             node.until("all blocks", |node| node.tip().height >= censored).await;
             tokio::time::sleep(Duration::from_secs(5)).await;
             assert!(node.reader().held_by().is_some() && node.observer().await.left_out.is_some());
@@ -161,7 +160,7 @@ fn a_waiting_full_node_resumes_once_the_chain_has_what_it_owed() {
     }
     let (honest, plan) = (machine.clone(), checking(full, Power::default()));
     sim_run(79, move || async move {
-        let node = FollowingNode::start_with(&plan, OnOmission::Wait, |_| {}).await.expect("on");
+        let node = FollowingNode::start_with(&plan, |_| {}).await.expect("on");
         let _sequencer = Node::start(&Plan { forced: true, ..Plan::on(honest, Power::default()) });
         node.reach(Height(censored.0 + 20)).await;
         assert_eq!(node.observer().await.reasons, [""; 0]);
@@ -199,11 +198,9 @@ fn pruning_keeps_the_blocks_of_unchecked_epochs_and_never_stops_finality() {
             let (plan, goal) =
                 (FollowPlan { forced, ..FollowPlan::on(full.clone(), Power::default()) }, included(&machine));
             sim_run(79, move || async move {
-                let node = FollowingNode::start_with(&plan, OnOmission::Stop, |node| {
-                    node.settings.keep_blocks = Some(1)
-                })
-                .await
-                .expect("on");
+                let node = FollowingNode::start_with(&plan, |node| node.settings.keep_blocks = Some(1))
+                    .await
+                    .expect("on");
                 node.reach(goal).await;
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 assert_eq!(node.observer().await.left_out, None);

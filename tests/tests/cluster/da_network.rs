@@ -12,7 +12,6 @@ use baton_messages::da_network::DA_NETWORK_KEY;
 use baton_messages::types::{DaHeight, Hash, Height};
 use baton_ports::da::{DaLayer, Proof};
 use baton_storage::Reader;
-use baton_wiring::following::OnOmission;
 use futures::executor::block_on;
 use sim::{Cluster, ClusterPlan, FakeDa, FollowPlan, FollowingNode, Ledger, Power, cluster_run, sim_run};
 
@@ -468,7 +467,7 @@ fn a_reset_at_the_first_final_block_stops_no_full_node() {
             let blobs = machine.ledger.places_of(namespace).into_iter();
             networks.second.append(blobs.map(|(data, _)| Blob { namespace, data }).collect());
         }
-        let node = FollowingNode::start_with(&plan, OnOmission::Stop, |following| {
+        let node = FollowingNode::start_with(&plan, |following| {
             let second: Rc<dyn DaLayer> =
                 Rc::new(FakeDa::new(networks.second.clone(), Power::default(), SECOND / 100));
             let layers = [following.parts.da.take().expect("it reads DA"), second];

@@ -5,7 +5,6 @@ use std::time::Duration;
 use baton_actors::retention::archiver::Retention;
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::types::{DaHeight, Height, Timestamp, Tx};
-use baton_wiring::following::OnOmission;
 use sim::{Bucket, FollowPlan, FollowingNode, Machine, Node, Plan, Power, check_follows, sim_run};
 use tokio::time::sleep;
 
@@ -99,7 +98,7 @@ fn a_censor_is_found_above_the_tail_and_gains_nothing_by_waiting_for_it() {
         machine.ledger.prune(DaHeight(tail), Timestamp(0));
         let plan = checking(&full);
         sim_run(3, move || async move {
-            let node = FollowingNode::start_with(&plan, OnOmission::Wait, |_| {}).await.expect("on");
+            let node = FollowingNode::start_with(&plan, |_| {}).await.expect("on");
             node.until("the blocks", |node| node.tip().height >= goal).await;
             sleep(Duration::from_secs(10)).await;
             assert!(node.reader().held_by().is_some_and(|omission| omission.from.0 > 25), "tail {tail}");

@@ -297,13 +297,6 @@ impl Following {
         Ok(self)
     }
 
-    /// Makes the check wait for omitted transactions, and notify `included` once the chain has them.
-    pub fn wait_for_late_forced(&mut self, included: Recipient<baton_messages::follow::ForcedIncluded>) {
-        if let Some(check) = &mut self.check {
-            check.wait_for_late(included);
-        }
-    }
-
     pub(super) const fn highest_seen(&self) -> Height {
         self.highest
     }

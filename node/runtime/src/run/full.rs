@@ -82,7 +82,6 @@ pub(super) async fn serve(
         scratch: super::archive::scratch(&outside),
         restore,
         retention: HoldSources { is_restoring: catches_up, ..outside.retention.clone() },
-        on_omission: following::OnOmission::Wait,
         prunes_headers: config.settings.value(table::NODE_PRUNE_HEADERS),
         applied: vec![outside.journal.clone().recipient()],
         forks: vec![outside.journal.clone().recipient()],

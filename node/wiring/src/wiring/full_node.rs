@@ -25,7 +25,7 @@ use baton_storage::{FollowError, Reader, StoreError};
 
 use super::start::{Builder, StartedEngine, context, start_blocking};
 use super::{EnginePorts, PeerPorts, port};
-use crate::following::{Following, FullNode, OnOmission, ReadArchive};
+use crate::following::{Following, FullNode, ReadArchive};
 
 /// The addresses of the actors that exist before the engine starts.
 struct Actors {
@@ -101,9 +101,6 @@ impl Following {
             following = following.checking(config, forced_links(&actors, da, &engine.ports))?;
             let retriever = &self.settings.retriever;
             following.find_later_blocks_in(retriever.header_namespace, retriever.data_namespace);
-            if self.on_omission == OnOmission::Wait {
-                following.wait_for_late_forced(port(&actors.observer));
-            }
         }
 
         observer_ctx.run(self.observer(left_out));
@@ -366,7 +363,12 @@ fn connect_restore(
 }
 
 fn forced_links(actors: &Actors, da: &Addr<Da>, engine: &EnginePorts) -> forced::Links {
-    forced::Links { get: port(da), filter: engine.filter.clone(), left_out: port(&actors.observer) }
+    forced::Links {
+        get: port(da),
+        filter: engine.filter.clone(),
+        left_out: port(&actors.observer),
+        included: port(&actors.observer),
+    }
 }
 
 /// Returns the DA height and the hash of the newest header that is included on DA.

@@ -1,7 +1,6 @@
 //! Full and light nodes whose DA node wrongly reports a block as empty.
 
 use baton_messages::types::DaHeight;
-use baton_wiring::following::OnOmission;
 
 use super::*;
 
@@ -153,7 +152,7 @@ fn a_reread_stays_above_the_configured_start() {
     Chain::new(&[]).run(async |chain| {
         chain.post_in_turn();
         let plan = chain.plan();
-        let node = FollowingNode::start_with(&plan, OnOmission::Stop, |following| {
+        let node = FollowingNode::start_with(&plan, |following| {
             following.settings.retriever.from = DaHeight(5);
         });
         let node = node.await.expect("the power stays on");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use baton_messages::types::DaHeight;
-use baton_wiring::following::{Following, OnOmission};
+use baton_wiring::following::Following;
 use sim::{Cut, FakeEngine, Script};
 
 use super::*;
@@ -17,7 +17,7 @@ async fn begin_run(chain: &Chain, script: Script) -> FollowingNode {
         following.parts.execution = Some(Box::new(move || FakeEngine::in_store(&machine, &script)(&store)));
     };
     let plan = FollowPlan { reads_da: false, ..chain.plan() };
-    let node = FollowingNode::start_with(&plan, OnOmission::Stop, adjust).await.expect("it has power");
+    let node = FollowingNode::start_with(&plan, adjust).await.expect("it has power");
     chain.give(&node, 2..=LAST).await;
     chain.give(&node, 1..=1).await;
     while node.tip().height < Height(4) {

@@ -53,6 +53,8 @@ pub struct Links {
     pub filter: Recipient<FilterTxs>,
     /// Notified when the proposer has omitted forced transactions.
     pub left_out: Recipient<ForcedLeftOut>,
+    /// Notified once a later block has them.
+    pub included: Recipient<ForcedIncluded>,
 }
 
 /// Transaction bytes above which a DA block counts as full: 80% of the maximum blob size.
@@ -175,9 +177,6 @@ pub(super) struct Check {
     config: Config,
     links: Links,
     progress: Progress,
-    left_out: bool,
-    /// Set if the node waits for late transactions instead of stopping.
-    included: Option<Recipient<ForcedIncluded>>,
     awaited: Option<awaiting::Awaited>,
     reposted: reposted::State,
     busy: bool,
@@ -187,13 +186,10 @@ pub(super) struct Check {
 impl Check {
     pub(super) fn new(config: Config, links: Links, reader: &Reader) -> Result<Self, StoreError> {
         let progress = Self::progress(reader)?;
-        let left_out = reader.held_by().is_some();
         Ok(Self {
             config,
             links,
             progress,
-            left_out,
-            included: None,
             awaited: None,
             reposted: reposted::State::default(),
             busy: false,
@@ -243,20 +239,14 @@ impl Check {
         Ok(())
     }
 
-    /// Returns whether the node has stopped accepting blocks because the proposer omitted forced
-    /// transactions.
-    pub(super) const fn is_halted(&self) -> bool {
-        self.left_out
-    }
-
     /// Returns whether forced transactions are known to be missing.
     pub(super) const fn holds_finality(&self) -> bool {
-        self.left_out || self.awaited.is_some()
+        self.awaited.is_some()
     }
 
     /// Returns the highest block, at most `up_to`, that may become final.
     pub(super) fn up_to(&mut self, inclusion: &Inclusion, included: Height, up_to: Height) -> Height {
-        if self.left_out { up_to.min(included) } else { self.progress.up_to(inclusion, included, up_to) }
+        self.progress.up_to(inclusion, included, up_to)
     }
 }
 
@@ -517,7 +507,7 @@ impl Syncer {
         self.resume(ctx);
     }
 
-    /// Handles censorship by the proposer: stops or waits, stores the evidence and alerts the operator.
+    /// Handles censorship by the proposer: holds finality, stores the evidence and alerts the operator.
     fn report_omission(&mut self, wanted: PendingCheck, missing: Vec<Hash>, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         let writer = follow.writer();
@@ -527,8 +517,7 @@ impl Syncer {
             follow.metrics.left_out.inc_by(missing.len() as u64);
         }
         let Some(check) = &mut follow.check else { return };
-        check.awaited = check.included.is_some().then(|| awaiting::Awaited::new(wanted, &missing));
-        check.left_out = check.awaited.is_none();
+        check.awaited = Some(awaiting::Awaited::new(wanted, &missing));
         let left_out = LeftOut {
             from: wanted.epoch.start,
             to: wanted.epoch.end,
@@ -555,7 +544,7 @@ pub fn describe(left_out: &LeftOut) -> String {
     format!(
         "the proposer left out {count} transactions that were forced at DA heights {from} to {to}, {first} among them: \
          block {height}, at DA height {da_height}, does not contain them: no block from there on is final; \
-         with da.forced_omission: wait, this node continues once a later block contains them; \
+         finality continues once a later block contains them; \
          unset da.forced_inclusion_namespace to follow this proposer anyway"
     )
 }

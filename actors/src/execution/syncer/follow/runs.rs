@@ -14,9 +14,9 @@ use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 
 use super::super::{Error, Step, Syncer};
+use super::Following;
 use super::runner::{ExecuteRun, Reached};
 use super::storing::{Prepared, entry_of};
-use super::{Following, forced};
 use crate::following::candidates::Ready;
 use crate::support::rules;
 
@@ -38,10 +38,7 @@ impl Following {
     fn select_run(&mut self, executed: &Executed) -> Option<(Run, Vec<BlockEntry>)> {
         let reader = self.store.reader();
         let mut tip = self.tip();
-        let is_held = self.reopening
-            || !self.conflicts.is_empty()
-            || self.check.as_ref().is_some_and(forced::Check::is_halted)
-            || reader.expected_base().is_some();
+        let is_held = self.reopening || !self.conflicts.is_empty() || reader.expected_base().is_some();
         // The next step reports a store that cannot be read.
         if is_held || executed.hash != tip.hash || reader.tip_proposer().ok()? != self.proposer.expected {
             return None;

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use tracing::{info, trace, warn};
 
 use super::super::{Error, Syncer};
-use super::{Following, Source, UNLINKED, forced};
+use super::{Following, Source, UNLINKED};
 use crate::following::candidates::Ready;
 use crate::support::rules;
 
@@ -309,8 +309,7 @@ impl Syncer {
             }
             self.record_confirmed_forks(ctx);
             let Some(follow) = &mut self.follow else { return true };
-            if finality_is_due || self.recheck || follow.check.as_ref().is_some_and(forced::Check::is_halted)
-            {
+            if finality_is_due || self.recheck {
                 return true;
             }
             match follow.store_block(&root) {

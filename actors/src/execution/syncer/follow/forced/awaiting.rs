@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use actix::Recipient;
 use baton_messages::follow::ForcedIncluded;
 use baton_messages::types::{DaHeight, Hash, Height};
 use baton_storage::Reader;
@@ -32,15 +31,6 @@ impl Awaited {
 }
 
 impl Check {
-    /// Makes the node wait for late transactions instead of stopping. A stored omission is found again.
-    pub(in crate::execution::syncer::follow) fn wait_for_late(
-        &mut self,
-        included: Recipient<ForcedIncluded>,
-    ) {
-        self.included = Some(included);
-        self.left_out = false;
-    }
-
     /// Waits for the transactions in the stored evidence, if DA has pruned their epoch. A censor must not get its
     /// blocks final by waiting for that.
     pub(in crate::execution::syncer::follow) fn await_recorded(&mut self, reader: &Reader, tail: DaHeight) {
@@ -85,7 +75,7 @@ impl Check {
             info!(height = searched.0, "the chain now has the forced transactions that were left out");
             self.progress.checked_to = Some(wanted.epoch.end);
             self.progress.wanted = None;
-            self.included.iter().for_each(|included| included.do_send(ForcedIncluded));
+            self.links.included.do_send(ForcedIncluded);
         }
     }
 }
