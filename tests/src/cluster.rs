@@ -163,7 +163,7 @@ pub struct ClusterPlan {
     pub tuning: Tuning,
     /// Whether replies of Raft and the signer can be delayed.
     pub delays_replies: bool,
-    /// The readers. If there are any, all members have consistent reads.
+    /// Clients that check the reads of every member.
     pub readers: Option<Readers>,
     /// The store of the vote record. If there is one, every member is configured to use it.
     pub vote_store: Option<FakeVoteStore>,
@@ -204,14 +204,10 @@ impl Default for ClusterPlan {
 }
 
 impl ClusterPlan {
-    /// Returns the default plan with consistent reads, as the binary has them.
+    /// Returns the default plan, with clients that check the reads of every member.
     #[must_use]
     pub fn recommended() -> Self {
-        let options = crate::recommended_options();
-        Self {
-            readers: options.has_consistent_reads.then(|| Readers::every(Duration::from_secs(1))),
-            ..Self::default()
-        }
+        Self { readers: Some(Readers::every(Duration::from_secs(1))), ..Self::default() }
     }
 }
 

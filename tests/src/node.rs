@@ -122,7 +122,7 @@ impl Machine {
             lives: SeenLives::default(),
             seed,
             key,
-            lookout: Arc::new(Mutex::new(Some(settings::unset().tip_verifier()))),
+            lookout: Arc::new(Mutex::new(Some(settings::recommended().tip_verifier()))),
             archiver: Arc::default(),
             ends_archive: Arc::default(),
             prunes_headers: Arc::default(),

@@ -426,7 +426,7 @@ impl Host {
         if let Some(store) = &self.plan.vote_store {
             wiring.third_vote = store.access(self.index, self.machine.borrow().disk.clone());
         }
-        wiring.settings.reads = self.plan.readers.as_ref().map(|_| readers::BARRIER);
+        wiring.settings.reads = Some(readers::BARRIER);
         match &self.plan.adjust {
             Some(adjust) if self.plan.observed => adjust_history(wiring, |wiring| adjust(self.index, wiring)),
             Some(adjust) => adjust(self.index, wiring),

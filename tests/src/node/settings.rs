@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::{Plan, QUEUE_BYTES, QUEUE_TXS, REPLAY_WINDOW};
 
-/// Returns the choices that `baton init` writes for a member, with times and sizes that suit a run of seconds.
+/// Returns a member's built-in values, with times and sizes that suit a run of seconds.
 #[must_use]
 pub fn recommended() -> Options {
     Options {
@@ -52,11 +52,6 @@ pub fn recommended() -> Options {
     }
 }
 
-/// Returns the options of a home that lacks those choices. Many tests rely on them.
-pub(super) fn unset() -> Options {
-    Options { has_consistent_reads: false, ..recommended() }
-}
-
 pub(super) fn options(plan: &Plan) -> Options {
     Options {
         snapshot_threshold: plan.snapshot_after,
@@ -71,7 +66,7 @@ pub(super) fn options(plan: &Plan) -> Options {
         queue_txs: plan.queue_txs,
         replay_window: plan.replay_window,
         forced_namespace: plan.forced.then(|| "forced".to_owned()),
-        ..unset()
+        ..recommended()
     }
 }
 
