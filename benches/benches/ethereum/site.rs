@@ -108,7 +108,7 @@ impl Site<'_> {
                 peers.join(",")
             );
             self.run(&format!(
-                "init --home ./node{node} {role} {} {acknowledge} --engine.kind evm --insecure-fast-kdf \
+                "init --home ./node{node} {role} {} {acknowledge} --engine.kind evm --eth.min_tip 1 --insecure-fast-kdf \
                  --signer.passphrase_file ./passphrase --da.address http://{} --da.namespace bench \
                  --da.block_time {DA_BLOCK_TIME} --da.mempool_ttl 1 --p2p.listen_address= --kv.listen= \
                  {flags} {}",

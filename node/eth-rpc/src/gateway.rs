@@ -5,6 +5,7 @@
 //! With a private pool, the node validates it, and the client learns at most its sender.
 
 mod filters;
+mod tips;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -142,6 +143,7 @@ impl Gateway {
     pub(crate) async fn call(&self, cost: Cost, method: &str, params: impl Serialize) -> Answer {
         let result: Option<Box<RawValue>> = self.read(cost, method, params).await?;
         let result = result.unwrap_or_else(|| RawValue::NULL.to_owned());
+        let result = self.with_min_tip(cost, method, result).await?;
         let fee = || serde_json::from_str::<U128>(result.get()).unwrap_or_default().to::<u128>();
         match method {
             "eth_maxPriorityFeePerGas" => self.shared.pool.record_suggested_tip(fee()),

@@ -1,5 +1,6 @@
 //! Tests of the values that a new Ethereum chain gets if nobody chooses them.
 
+use baton_runtime::config::{Env, Flags, Settings, table};
 use serde_json::{Value, json};
 
 use super::*;
@@ -117,5 +118,61 @@ fn only_a_new_chain_gets_the_protective_rules_in_its_own_file() {
             assert_eq!(code, 0, "{message}");
             assert_eq!(genesis_of(&follower), genesis_of(source));
         }
+    }
+}
+
+const DA_COVERING_TIP: u64 = 4_500_000_000;
+
+fn min_tip(node: &Node) -> u64 {
+    let settings = Settings::gather(Some(&node.home().config()), &Flags::default(), &Env::default());
+    settings.unwrap().value(table::ETH_MIN_TIP)
+}
+
+/// Runs `baton init` for a chain with an external client, and returns its exit code and its messages.
+fn init_external(node: &Node, flags: &str) -> (i32, String) {
+    let line = format!(
+        "--engine.kind engine-api --evm.genesis-hash 0x{} --evm.jwt-secret-file {} {flags}",
+        "01".repeat(32),
+        node.write("jwt", &"07".repeat(32)).display()
+    );
+    let (code, _, message) = node.init(&line.split_whitespace().collect::<Vec<_>>());
+    (code, message)
+}
+
+#[test]
+fn without_a_minimum_base_fee_the_tip_covers_da() {
+    let file_of = |node: &Node| format!("--eth.genesis={}", genesis_path(node).display());
+    let [paid, plain, free, stated] = ["", "--min-base-fee 0", "--initial-base-fee 0", ""]
+        .map(|flags| made(&format!("--fund {OWNER} {flags}")));
+    let mut genesis = genesis_of(&stated);
+    genesis["config"]["evolve"]["minBaseFee"] = json!(0);
+    fs::write(genesis_path(&stated), genesis.to_string()).unwrap();
+    for generated in [&paid, &plain, &free] {
+        assert_eq!(min_tip(generated), 1);
+    }
+    for own in [&paid, &free, &stated] {
+        assert_eq!(min_tip(&made(&file_of(own))), 1);
+    }
+    assert_eq!(init(&Node::new(), &format!("{} --min-base-fee 0", file_of(&paid))).0, 64);
+
+    for (flags, expected) in
+        [("", DA_COVERING_TIP), ("--eth.min_tip 7", 7), ("--min-base-fee 0", 1), ("--fund-dev-accounts", 1)]
+    {
+        assert_eq!(min_tip(&made(&format!("{} {flags}", file_of(&plain)))), expected, "{flags}");
+        let external = Node::new();
+        let (code, message) = init_external(&external, flags);
+        assert_eq!((code, min_tip(&external)), (0, expected), "{flags}: {message}");
+    }
+}
+
+#[test]
+fn a_node_of_an_existing_chain_keeps_its_minimum_tip() {
+    let plain = made(&format!("--fund {OWNER} --min-base-fee 0"));
+    let own_file = format!("--eth.genesis={}", genesis_path(&plain).display());
+    for (first, expected) in [(&plain, 1), (&made(&own_file), DA_COVERING_TIP)] {
+        let (follower, chain) = (Node::new(), format!("--genesis={}", first.home().genesis().display()));
+        let role = ["init", "--engine.kind=evm", "--node.aggregator=false", "--da.namespace=n"];
+        let (code, _, message) = follower.run(&[&role[..], &[own_file.as_str(), chain.as_str()]].concat());
+        assert_eq!((code, min_tip(&follower)), (0, expected), "{message}");
     }
 }

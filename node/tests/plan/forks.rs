@@ -163,3 +163,28 @@ fn a_plan_needs_the_protective_rules_or_schedules_them() {
         [&json!(true), &json!(90)]
     );
 }
+
+#[test]
+fn only_a_new_plan_gets_a_tip_that_covers_da() {
+    let min_tip = |site: &Site| site.setting("out/hosts/b/home", "eth.min_tip");
+    let generated = Site::planned(&plan(&format!("{FUND}, min_base_fee: 0")));
+    assert_eq!(min_tip(&generated), "1");
+
+    let (site, own) = (Site::new(), plan("eth_genesis: own.json"));
+    fs::copy(generated.path(OF_HOST), site.path("own.json")).unwrap();
+    for (text, expected) in [
+        (own.clone(), "4500000000"),
+        (format!("{own}eth.min_tip: 7\n"), "7"),
+        (plan("eth_genesis: own.json, min_base_fee: 0"), "1"),
+        (plan("eth_genesis: own.json, fund_dev_accounts: true"), "1"),
+        (own.clone(), "4500000000"),
+    ] {
+        site.plan(&text).unwrap();
+        assert_eq!(min_tip(&site), expected, "{text}");
+    }
+
+    // An earlier release wrote no such file.
+    fs::remove_file(site.path("out/chain/min_tip")).unwrap();
+    site.plan(&own).unwrap();
+    assert_eq!(min_tip(&site), "1");
+}

@@ -65,12 +65,16 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
     let (config, adopted) = configure(&root, args)?;
     let files = &config.files;
     let kind = config.settings.value(table::ENGINE_KIND);
-    if kind != "evm" && (!args.fund.is_empty() || args.fund_dev_accounts || args.eth_chain_id.is_some()) {
+    // An external client has its own genesis, but its chain can be a trial, or free.
+    let is_external = kind == "engine-api";
+    let funds = !args.fund.is_empty() || (args.fund_dev_accounts && !is_external);
+    if kind != "evm" && (funds || args.eth_chain_id.is_some()) {
         return Err(ExitError::usage(format!(
             "--fund, --fund-dev-accounts and --eth-chain-id need --engine.kind evm, but engine.kind is {kind}"
         )));
     }
-    if kind != "evm" && args.ethereum.is_given() {
+    let stays_free = is_external && args.ethereum.only_asks_to_be_free();
+    if kind != "evm" && args.ethereum.is_given() && !stays_free {
         return Err(ExitError::usage(format!(
             "the flags for the fees, rules and accounts of an Ethereum chain need --engine.kind evm, but engine.kind is \
              {kind}"
@@ -152,6 +156,11 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
         let is_new_cluster = config.raft.cluster.is_some() && !chain_values::has_chain(&config, args);
         if is_new_cluster && !config.settings.get(table::RAFT_ROSTER.name).is_set() {
             note("warning: any node certificate can join this cluster: set raft.roster to `admission named`");
+        }
+        if let Some(tip) = chain_values::min_tip(&config, args) {
+            note(&format!(
+                "warning: the chain has no minimum base fee, so users would not pay for DA: set eth.min_tip to {tip}"
+            ));
         }
         let file = Settings::gather(Some(&path), &Flags::default(), &Env::default())?;
         let unwritten = config.settings.iter().filter(|setting| {

@@ -12,6 +12,7 @@ pub mod import;
 pub mod init;
 pub mod keys;
 pub mod metrics_reference;
+mod new_chain;
 pub mod plan;
 pub mod recover;
 pub mod signer_service;

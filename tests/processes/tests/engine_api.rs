@@ -106,6 +106,7 @@ impl Rig {
             &first,
             "--evm.fee-recipient",
             FEES,
+            "--eth.min_tip=1",
             // The clients' pools then get the transactions too.
             sim::process::EthCluster::PUBLIC_POOL,
             // An unoptimised ev-reth needs longer.

@@ -33,6 +33,7 @@ async fn a_flood_is_reported_and_suggested_tips_overtake_it() {
         &format!("--eth.genesis={}", file.path().display()),
         &format!("--eth.address={}", eth.server()),
         "--eth.order=tip",
+        "--eth.min_tip=1",
         "--eth.client_rate=0",
         "--node.block_time=200ms",
         "--node.max_pending_headers_and_data=1000",

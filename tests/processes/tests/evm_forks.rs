@@ -101,8 +101,14 @@ async fn a_full_node_that_missed_a_fork_can_be_rolled_back() {
     let eth = Eth::new(free_ports(1));
     write(&right, None);
     write(&wrong, None);
-    let flags =
-        ["--engine.kind=evm", "--eth.address=", "--evnode.node.block_time=100ms", "--eth.genesis", &right];
+    let flags = [
+        "--engine.kind=evm",
+        "--eth.address=",
+        "--evnode.node.block_time=100ms",
+        "--eth.min_tip=1",
+        "--eth.genesis",
+        &right,
+    ];
     let site = Site::new(&flags).await;
     let node = site.started().await;
     let address = eth.server().to_string();

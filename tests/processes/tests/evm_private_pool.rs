@@ -111,6 +111,7 @@ async fn geth_sees_a_private_tx_only_in_its_block() {
     let flags = [
         "--engine.kind=engine-api".to_owned(),
         "--evm.dialect=testing".to_owned(),
+        "--eth.min_tip=1".to_owned(),
         "--node.block_time=1s".to_owned(),
         format!("--evm.jwt-secret-file={}", geth.secret()),
         format!("--evm.genesis-hash={}", geth.hash(0).await.expect("block 0")),

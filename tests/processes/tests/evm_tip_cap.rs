@@ -13,6 +13,7 @@ async fn a_tip_in_the_wrong_unit_is_paid_only_if_it_is_forced() {
     std::fs::write(&genesis, EthCluster::genesis([key.address()]).to_string()).unwrap();
     let flags = [
         "--engine.kind=evm",
+        "--eth.min_tip=1",
         &format!("--eth.genesis={}", genesis.path().display()),
         &format!("--eth.address={}", eth.server()),
         "--node.block_time=100ms",

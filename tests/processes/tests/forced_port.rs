@@ -15,6 +15,7 @@ async fn a_wallet_forces_txs_while_the_sequencer_is_away() {
     std::fs::write(&genesis, EthCluster::genesis([key.address()]).to_string()).unwrap();
     let chain = [
         "--engine.kind=evm",
+        "--eth.min_tip=1",
         &format!("--eth.genesis={}", genesis.display()),
         "--da.block_time=100ms",
         "--da.forced_inclusion_namespace=forced",

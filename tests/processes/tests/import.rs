@@ -182,8 +182,10 @@ async fn an_evm_chain_is_taken_over_with_its_client_and_data() {
     let chain = ["--engine.kind", "engine-api", "--evm.dialect", "testing", "--evm.genesis-hash", &first];
     let flags = [&client[..], &chain].concat();
 
-    let site =
-        Site::new(&[&flags[..], &["--eth.address", &old_address, "--da.block_time", "1s"]].concat()).await;
+    let site = Site::new(
+        &[&flags[..], &["--eth.address", &old_address, "--da.block_time", "1s", "--eth.min_tip=1"]].concat(),
+    )
+    .await;
     let old = site.started().await;
     let key = baton_evm_engine::dev::Key::new(baton_evm_engine::dev::FIRST_KEY).expect("a constant is a key");
     let raw = key.transfer(31_337, 0, key.address(), alloy_primitives::U256::from(1), 10_000_000_000);

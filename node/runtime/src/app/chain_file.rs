@@ -42,6 +42,11 @@ pub trait ChainFile: Send + Sync {
         Ok(())
     }
 
+    /// Returns whether the file's chain charges fees, but states no minimum that would pay for DA.
+    fn lacks_min_fee(&self, _bytes: &[u8]) -> bool {
+        false
+    }
+
     /// Describes why a node with the file `own` cannot execute the blocks that were made with the file `chain`.
     /// Returns `None` if it can.
     fn difference(&self, own: &[u8], chain: &[u8]) -> Option<String>;

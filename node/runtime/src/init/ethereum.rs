@@ -5,6 +5,9 @@ use std::path::PathBuf;
 use clap::Args;
 use rand::RngExt;
 
+/// The minimum base fee of a new chain, in wei. It covers DA with a margin, at the prices in `docs/ethereum/fees.md`.
+pub const DEFAULT_MIN_BASE_FEE: u64 = 4_500_000_000;
+
 /// The heading of these flags in `--help`.
 const HEADING: &str = "A new Ethereum chain (--engine.kind evm)";
 
@@ -113,6 +116,18 @@ impl EthereumArgs {
     #[must_use]
     pub fn is_given(&self) -> bool {
         *self != Self::default()
+    }
+
+    /// Returns whether `--min-base-fee 0` is given.
+    #[must_use]
+    pub fn asks_to_be_free(&self) -> bool {
+        self.min_base_fee.as_deref() == Some("0")
+    }
+
+    /// Returns whether that is the only flag. It also applies to a chain whose genesis is not generated.
+    #[must_use]
+    pub fn only_asks_to_be_free(&self) -> bool {
+        self.asks_to_be_free() && !Self { min_base_fee: None, ..self.clone() }.is_given()
     }
 }
 

@@ -1,19 +1,37 @@
 //! Chooses the settings of a new home that depend on whether its chain exists.
 //!
-//! A new chain gets a roster and DA batching. A node of an existing chain copies the order, the minimum tip and the
-//! batching from the home that provides its genesis or key.
+//! A new chain gets a roster, DA batching and, without a minimum base fee, a minimum tip. A node of an existing chain
+//! copies the order, the minimum tip and the batching from the home that provides its genesis or key.
 
 use baton_base::logging::note;
 use baton_runtime::config::{Config, Flags, batching, table};
 use baton_runtime::init::args::InitArgs;
-use baton_runtime::profile::Role;
+use baton_runtime::profile::{Role, chain_file};
 
 use crate::chain_settings::POOL;
 use crate::init::copied::chain_settings;
+use crate::new_chain;
 
 /// Returns whether the home is for a chain that exists.
 pub(super) const fn has_chain(config: &Config, args: &InitArgs) -> bool {
     args.member || !config.node.aggregator || config.node.catch_up.is_some()
+}
+
+/// Returns whether the home begins a chain. A genesis that exists may belong to one that has blocks.
+pub(super) fn begins_chain(config: &Config, args: &InitArgs) -> bool {
+    let has_genesis = args.genesis.is_some() || config.files.genesis().exists();
+    !has_chain(config, args) && (args.new_chain || !has_genesis)
+}
+
+/// Returns the minimum tip that a new chain needs, unless the operator has chosen one.
+pub(super) fn min_tip(config: &Config, args: &InitArgs) -> Option<u64> {
+    if !begins_chain(config, args) || config.settings.setting(table::ETH_MIN_TIP).is_set() {
+        return None;
+    }
+    let in_home = chain_file(config).map(|kind| kind.path(&config.files, &config.settings));
+    let to_copy = args.genesis.as_ref().map(|genesis| genesis.with_file_name("eth-genesis.json"));
+    let own_genesis = in_home.into_iter().chain(to_copy).find_map(|path| std::fs::read(path).ok());
+    new_chain::min_tip(config, args, own_genesis.as_deref())
 }
 
 /// Returns `flags` with the chain's values for the settings that `config` leaves unset.
@@ -23,6 +41,10 @@ pub(super) fn add(mut flags: Flags, config: &Config, args: &InitArgs) -> Flags {
     if !has_chain(config, args) {
         if !settings.setting(table::RAFT_ROSTER).is_set() {
             flags.0.insert(table::RAFT_ROSTER.name, "admission auto".to_owned());
+        }
+        if let Some(tip) = min_tip(config, args) {
+            note(&format!("eth.min_tip is {tip} wei, so that users pay for DA without a minimum base fee"));
+            flags.0.insert(table::ETH_MIN_TIP.name, tip.to_string());
         }
         flags.0.extend(batching.into_iter().map(|(key, value)| (key, value.to_owned())));
         return flags;

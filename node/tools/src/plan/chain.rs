@@ -29,6 +29,7 @@ use super::nodes::Node;
 use super::secrets::{self, PASSPHRASE};
 use super::{Change, accounts, draft, names_in, update};
 use crate::init::{provide_genesis, provide_key};
+use crate::new_chain;
 
 const DIRECTORY: &str = "chain";
 const UNFINISHED: &str = "chain.unfinished";
@@ -36,6 +37,8 @@ const UNFINISHED: &str = "chain.unfinished";
 const FIXED: &str = "fixed.json";
 /// The file with the members' highest `node.keep_blocks`, which a restore of version 0.3.0 may have written.
 pub(super) const KEEP_BLOCKS: &str = "keep_blocks";
+/// The file with the chain's default for `eth.min_tip`, or empty for the built-in one. Earlier releases wrote none.
+pub(super) const MIN_TIP: &str = "min_tip";
 /// The file that the first complete operation writes.
 pub(super) const LAUNCHED: &str = "launched";
 /// The file with the `node.trusted_block` of the last theft or restore.
@@ -143,6 +146,11 @@ pub(super) fn provide(
     secrets::complete_change(&home, &settings, kdf)?;
     let mut key = key_files(&home, &settings, lost)?;
     let engine_file = engine_file(plan, member, &home, is_draft)?;
+    if is_draft && root.join(MIN_TIP).exists() {
+        let own_genesis = engine_file.as_deref().filter(|_| plan.chain.eth_genesis.is_some());
+        let tip = new_chain::min_tip(member, &init_args(plan, &home, insecure_fast_kdf), own_genesis);
+        update(&root.join(MIN_TIP), tip.map(|tip| format!("{tip}\n")).unwrap_or_default().as_bytes())?;
+    }
     if nodes.iter().any(accounts::signs) {
         accounts::provide_passphrase(&root)?;
         key.passphrase = Some(files::read_private(&root.join(PASSPHRASE), MAX_BYTES).map_err(lost)?);
@@ -291,6 +299,7 @@ fn create(plan: &Plan, config: &Config, fixed: &Values, insecure_fast_kdf: bool)
     // Without this marker, `baton init` refuses to start a second chain in this directory.
     std::fs::remove_dir_all(home.data()).map_err(failed("remove", home.data()))?;
     update(&home.root().join(draft::MARKER), b"")?;
+    update(&home.root().join(MIN_TIP), b"")?;
     record_fixed(home.root(), fixed)
 }
 

@@ -340,13 +340,18 @@ impl Plan {
         {
             return refuse("chain.id", "must be a name without invisible characters, like my-chain");
         }
+        // Without a generated genesis, two keys remain: the chain can be a trial, or free.
+        let has_own_genesis =
+            eth_genesis.is_some() || self.settings.value(table::ENGINE_KIND) == "engine-api";
+        let stays_free = has_own_genesis && self.chain.flags().asks_to_be_free();
         let ethereum = [
             ("chain.eth_genesis", eth_genesis.is_some()),
             ("chain.eth_chain_id", eth_chain_id.is_some()),
             ("chain.fund", !fund.is_empty()),
-            ("chain.fund_dev_accounts", *fund_dev_accounts && eth_genesis.is_none()),
+            ("chain.fund_dev_accounts", *fund_dev_accounts && !has_own_genesis),
         ];
         let options = self.chain.options().into_iter().map(|(key, value)| (key, value.is_some()));
+        let options = options.filter(|(key, _)| !stays_free || *key != "chain.min_base_fee");
         let given: Vec<_> =
             ethereum.into_iter().chain(options).filter_map(|(key, is_set)| is_set.then_some(key)).collect();
         let kind = self.settings.value(table::ENGINE_KIND);

@@ -15,7 +15,7 @@ pub(super) struct Chain {
     /// The DA namespaces that the chain may leave. They are in no genesis file.
     #[serde(default)]
     pub(super) former_namespaces: Vec<String>,
-    /// Funds the development accounts, and allows them roles. With `eth_genesis`, it only allows them.
+    /// Funds the development accounts, and allows them roles. With `eth_genesis` or an external client, it only allows them.
     #[serde(default)]
     pub(super) fund_dev_accounts: bool,
     /// An Ethereum genesis in place of all following values.

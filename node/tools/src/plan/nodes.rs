@@ -77,6 +77,7 @@ pub(super) fn configure<'a>(
     let mut all =
         plan.hosts.iter().map(|host| Draft::of(plan, host, families)).collect::<Result<Vec<_>, _>>()?;
     limit_history(&mut all, &super::chain::root(out))?;
+    raise_min_tip(plan, &mut all, &super::chain::root(out))?;
     select_branch(&mut all, &super::chain::root(out))?;
     trust_proposer(&mut all, &super::chain::root(out))?;
     check_addresses(&all)?;
@@ -125,6 +126,21 @@ fn limit_history(all: &mut [Draft<'_>], chain: &Path) -> Result<(), ExitError> {
             && !draft.settings.value(table::NODE_ARCHIVE)
         {
             draft.settings.put(limit.setting(table::NODE_KEEP_BLOCKS).clone());
+        }
+    }
+    Ok(())
+}
+
+/// Gives the chain's stored minimum tip to each host with a pool, unless the plan sets one.
+fn raise_min_tip(plan: &Plan, all: &mut [Draft<'_>], chain: &Path) -> Result<(), ExitError> {
+    let key = table::ETH_MIN_TIP;
+    let Some(tip) = super::secrets::list(chain, super::chain::MIN_TIP)?.pop_first() else { return Ok(()) };
+    if !plan.is_ethereum() || plan.settings.setting(key).is_set() {
+        return Ok(());
+    }
+    for draft in all.iter_mut().filter(|draft| draft.host.role != Role::Witness) {
+        if !draft.host.settings.setting(key).is_set() {
+            draft.set(key.name, &tip)?;
         }
     }
     Ok(())

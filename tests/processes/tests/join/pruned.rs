@@ -113,7 +113,7 @@ async fn status_and_doctor_name_the_block_that_no_source_has() {
 fn engine_flags(geth: &Geth, genesis_hash: &str) -> String {
     format!(
         "--engine.kind engine-api --evm.dialect testing --evm.genesis-hash {genesis_hash} --evm.fee-recipient {FEES} \
-         --evm.jwt-secret-file {} --evm.eth-url {} --evm.engine-url {}",
+         --eth.min_tip 1 --evm.jwt-secret-file {} --evm.eth-url {} --evm.engine-url {}",
         geth.secret(),
         geth.eth_url(),
         geth.engine_url()

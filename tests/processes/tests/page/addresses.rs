@@ -18,8 +18,14 @@ async fn an_account_lists_mints_and_its_share_of_a_batch() {
     std::fs::write(&file, genesis.to_string()).expect("it is written");
     let (path, address) =
         (format!("--eth.genesis={}", file.path().display()), format!("--eth.address={}", eth.server()));
-    let flags =
-        ["--engine.kind=evm", "--node.block_time=100ms", "--eth.address_index=calls", &path, &address];
+    let flags = [
+        "--engine.kind=evm",
+        "--node.block_time=100ms",
+        "--eth.address_index=calls",
+        "--eth.min_tip=1",
+        &path,
+        &address,
+    ];
     let site = Site::new(&flags).await;
     let node = site.started().await;
 

@@ -104,6 +104,8 @@ impl Year {
             plan[flag[0].trim_start_matches('-')] = json!(flag[1]);
         }
         plan["chain"] = json!({ "id": "year", "eth_genesis": ETH_GENESIS, "forced_inclusion_epoch": FORCED_EPOCH_DA_BLOCKS });
+        // The clients' tips are fixed, also on a chain without a minimum base fee.
+        plan["eth.min_tip"] = json!(1);
         if let Some(former) = self.namespace_moves.checked_sub(1) {
             plan["chain"]["former_namespaces"] = json!([header_namespace(former), data_namespace(former)]);
         }

@@ -17,6 +17,12 @@ const KEY_FIELDS: [&str; 2] = ["secretKey", "privateKey"];
 
 pub(super) struct EthereumGenesis;
 
+/// The rules of a genesis file.
+#[derive(serde::Deserialize)]
+struct WithoutAccounts {
+    config: serde_json::Value,
+}
+
 impl ChainFile for EthereumGenesis {
     fn name(&self) -> &'static str {
         "the Ethereum genesis"
@@ -47,6 +53,16 @@ impl ChainFile for EthereumGenesis {
     fn check_accounts(&self, bytes: &[u8]) -> Result<(), String> {
         let text = decode(bytes).map_err(|error| error.to_string())?;
         super::public_keys::check(&Chain::read(&text).map_err(|error| error.to_string())?)
+    }
+
+    fn lacks_min_fee(&self, bytes: &[u8]) -> bool {
+        let Ok(text) = decode(bytes) else { return false };
+        let Ok(chain) = Chain::read(&text) else { return false };
+        let is_free = chain.first_header(Default::default()).base_fee_per_gas == Some(0);
+        // The chain's rules do not distinguish a stated zero, which asks for no minimum, from a missing key.
+        let is_stated = serde_json::from_str::<WithoutAccounts>(&text)
+            .is_ok_and(|file| !file.config["evolve"]["minBaseFee"].is_null());
+        !is_free && !is_stated
     }
 
     /// A file that cannot be read is no difference: opening the engine reports the reason.

@@ -208,7 +208,9 @@ fn refuse_unused_flags(
     // Earlier releases had no default for the minimum fee.
     let mut earlier = args.clone();
     earlier.ethereum.min_base_fee.get_or_insert_with(|| "0".to_owned());
-    if !args.ethereum.is_given() || describes(args) || describes(&earlier) {
+    let has_no_minimum = chain.fee_rules().is_none_or(|rules| rules.value.min_base_fee == 0);
+    let stays_free = args.ethereum.only_asks_to_be_free() && has_no_minimum;
+    if !args.ethereum.is_given() || stays_free || describes(args) || describes(&earlier) {
         return Ok(());
     }
     Err(ExitError::usage(format!(

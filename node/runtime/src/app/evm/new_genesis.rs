@@ -21,13 +21,10 @@ use serde_json::{Map, Value, json};
 
 use crate::config::{Settings, table};
 use crate::init::args::InitArgs;
-use crate::init::ethereum::EthereumArgs;
+use crate::init::ethereum::{DEFAULT_MIN_BASE_FEE, EthereumArgs};
 
 /// Maximum size of a file of accounts, in bytes.
 const MAX_IMPORT_BYTES: u64 = 256 << 20;
-
-/// The minimum base fee of a new chain, in wei. It covers DA with a margin, at the prices in `docs/ethereum/fees.md`.
-const DEFAULT_MIN_BASE_FEE: u64 = 4_500_000_000;
 
 /// The flag that installs Multicall3 and Permit2 from Optimism's package.
 pub(super) const CONTRACTS_FLAG: &str =
