@@ -176,3 +176,38 @@ fn a_node_of_an_existing_chain_keeps_its_minimum_tip() {
         assert_eq!((code, min_tip(&follower)), (0, expected), "{message}");
     }
 }
+
+/// The first account of a devnet.
+const PUBLIC: &str = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266";
+
+#[test]
+fn an_external_client_pays_no_development_account() {
+    let (node, recipient) = (Node::new(), format!("--evm.fee-recipient {PUBLIC}"));
+    let (code, message) = init_external(&node, &recipient);
+    assert!(code == 78 && message.contains("key is public"), "{code} {message}");
+    assert!(!node.home().config().exists(), "a repeated command would keep that recipient");
+    let (code, message) = init_external(&node, &format!("{recipient} --fund-dev-accounts"));
+    assert_eq!(code, 0, "{message}");
+}
+
+#[test]
+fn only_a_trial_gives_a_development_account_a_later_role() {
+    let [real, trial] = ["", "--fund-dev-accounts"]
+        .map(|flags| made(&format!("--fund {OWNER} --mint-admin {OWNER} --parameter-admin {OWNER} {flags}")));
+    let change = json!({ "height": 5, "admins": { "parameterAdmin": PUBLIC } });
+    for command in [
+        format!("chain set --calldata --fee-recipient {PUBLIC}"),
+        format!("chain set --calldata --propose-admin {PUBLIC}"),
+        format!("chain accept {}", real.write("change.json", &change.to_string()).display()),
+    ] {
+        let words: Vec<&str> = command.split(' ').collect();
+        let before = genesis_of(&real);
+        let (code, calldata, message) = real.run(&words);
+        assert!(code == 64 && message.contains("key is public"), "{command}: {code} {message}");
+        assert!(calldata.is_empty() && genesis_of(&real) == before, "{command}");
+        let waived = [&words[..], &["--fund-dev-accounts"]].concat();
+        for (code, _, message) in [trial.run(&words), real.run(&waived)] {
+            assert_eq!(code, 0, "{command}: {message}");
+        }
+    }
+}

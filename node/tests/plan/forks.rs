@@ -188,3 +188,22 @@ fn only_a_new_plan_gets_a_tip_that_covers_da() {
     site.plan(&own).unwrap();
     assert_eq!(min_tip(&site), "1");
 }
+
+#[test]
+fn a_plan_with_an_external_client_charges_and_guards_its_fees() {
+    let external = |keys: &str, recipient: &str| {
+        let client = format!("genesis_hash: '0x{}', jwt_secret_file: /etc/jwt.hex", "01".repeat(32));
+        let engine = format!("engine: engine-api\nevm: {{ {client}, fee_recipient: '{recipient}' }}");
+        plan(keys).replace("engine: evm", &engine)
+    };
+    let (epoch, public) = ("forced_inclusion_epoch: 120", "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266");
+    Site::new().refuses(&external(epoch, public), &["key is public", "chain.fund_dev_accounts"]);
+    let own = format!("0x{}", "12".repeat(20));
+    for (text, expected) in [
+        (external(epoch, &own), "4500000000"),
+        (external("min_base_fee: 0", &own), "1"),
+        (external("fund_dev_accounts: true", public), "1"),
+    ] {
+        assert_eq!(Site::planned(&text).setting("out/hosts/b/home", "eth.min_tip"), expected, "{text}");
+    }
+}

@@ -11,6 +11,8 @@ pub mod proposer;
 #[cfg(feature = "evm")]
 mod protect;
 #[cfg(feature = "evm")]
+mod public_keys;
+#[cfg(feature = "evm")]
 mod send;
 #[cfg(feature = "evm")]
 mod senders;
@@ -101,6 +103,10 @@ pub struct SetArgs {
     #[arg(long, group = "delivery")]
     pub calldata: bool,
 
+    /// Allow a role for a development account, as for a trial. Its key is public. Nothing is funded.
+    #[arg(long)]
+    pub fund_dev_accounts: bool,
+
     /// The time to wait for the transaction's receipt.
     #[arg(long, value_name = "D", default_value = "60s", value_parser = parse_duration)]
     pub timeout: Duration,
@@ -166,6 +172,10 @@ pub struct AcceptArgs {
     /// Check the change and print it, but write nothing.
     #[arg(long)]
     pub dry_run: bool,
+
+    /// Allow a role for a development account, as for a trial. Its key is public. Nothing is funded.
+    #[arg(long)]
+    pub fund_dev_accounts: bool,
 
     /// FILE is open as stdin. Root passes it to the home's owner in this way.
     #[arg(long, hide = true)]

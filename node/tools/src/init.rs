@@ -147,6 +147,7 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
         }
         let adopted = adopt::fetch(Given::File(&config), args)?;
         member::check(&config, args, adopted.as_ref())?;
+        chain_values::check_fee_recipient(&config, args)?;
         // The settings of another engine may be given only to the start.
         if lacks_engine(&config, args) && (adopted.is_some() || copies_key_value_chain(args)) {
             mark_key_value(root).map_err(ExitError::other)?;
@@ -193,6 +194,7 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
     // Validate before any file is created.
     member::check(&config, args, adopted.as_ref())?;
     key::check(&config, args, adopted.as_ref())?;
+    chain_values::check_fee_recipient(&config, args)?;
     let (config, _) = Config::without_file(root, &chain_values::add(flags, &config, args), &env)?;
     files::write_private(&path, template(&config.settings).as_bytes(), Overwrite::Refuse)
         .map_err(keys::KeysError::from)?;

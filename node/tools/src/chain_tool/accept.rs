@@ -15,7 +15,7 @@ use baton_storage::Store;
 use baton_storage::rocks::{Rocks, retry_while_changing};
 
 use super::genesis_file::{GenesisFile, Owner};
-use super::{AcceptArgs, ChainArgs};
+use super::{AcceptArgs, ChainArgs, public_keys};
 
 /// Adds a change to the genesis of a home or a plan.
 ///
@@ -56,6 +56,9 @@ fn accept(args: &AcceptArgs, change: &StateChange, owner: &Owner) -> Result<(), 
         amendment::Error::Genesis(_) => ExitError::config(format!("{}: {error}", path.display())),
         _ => ExitError::usage(format!("{}: {error}", args.file.display())),
     })?;
+    if amended.text.is_some() && !args.fund_dev_accounts {
+        public_keys::check_change(&file.text, change)?;
+    }
     let height = change.height();
     if !amended.replaced.is_empty() && !args.replace {
         let heights: Vec<String> = amended.replaced.iter().map(u64::to_string).collect();

@@ -14,7 +14,7 @@ use baton_runtime::keys;
 use zeroize::Zeroizing;
 
 use super::multisig::Calls;
-use super::{ChainArgs, SetArgs, send, show};
+use super::{ChainArgs, SetArgs, public_keys, send, show};
 
 /// The call that the flags describe.
 #[derive(Debug, PartialEq, Eq)]
@@ -36,6 +36,7 @@ impl Wanted {
 
 pub(super) async fn run(chain: &ChainArgs, args: &SetArgs) -> Result<(), ExitError> {
     let wanted = wanted(args)?;
+    public_keys::check_set(chain, args).await?;
     let key = args.key_file.as_deref().map(read_key).transpose()?;
     if args.calldata {
         return wanted.calls().iter().try_for_each(|data| print_call(PRECOMPILE, data));

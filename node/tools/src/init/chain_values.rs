@@ -3,6 +3,7 @@
 //! A new chain gets a roster, DA batching and, without a minimum base fee, a minimum tip. A node of an existing chain
 //! copies the order, the minimum tip and the batching from the home that provides its genesis or key.
 
+use baton_base::exit::ExitError;
 use baton_base::logging::note;
 use baton_runtime::config::{Config, Flags, batching, table};
 use baton_runtime::init::args::InitArgs;
@@ -18,9 +19,17 @@ pub(super) const fn has_chain(config: &Config, args: &InitArgs) -> bool {
 }
 
 /// Returns whether the home begins a chain. A genesis that exists may belong to one that has blocks.
-pub(super) fn begins_chain(config: &Config, args: &InitArgs) -> bool {
+fn begins_chain(config: &Config, args: &InitArgs) -> bool {
     let has_genesis = args.genesis.is_some() || config.files.genesis().exists();
     !has_chain(config, args) && (args.new_chain || !has_genesis)
+}
+
+/// Refuses a development account as the fee recipient of a new chain, unless that is a trial.
+pub(super) fn check_fee_recipient(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
+    if args.fund_dev_accounts || !begins_chain(config, args) {
+        return Ok(());
+    }
+    new_chain::check_fee_recipient(config, "--fund-dev-accounts")
 }
 
 /// Returns the minimum tip that a new chain needs, unless the operator has chosen one.

@@ -83,6 +83,9 @@ pub(super) fn provide(
         &nodes.iter().find(|node| node.host.role == Role::Member).expect("a plan has members").config;
     let (root, fixed) = (out.join(DIRECTORY), fixed_values(plan, member));
     let change = if root.exists() { Change::Unchanged } else { Change::New };
+    if (change == Change::New || draft::is_draft(out)) && !plan.chain.fund_dev_accounts {
+        new_chain::check_fee_recipient(member, "chain.fund_dev_accounts")?;
+    }
     if change == Change::New {
         let unfinished = begin(out)?;
         let created = create(plan, &at(&unfinished, member)?, &fixed, insecure_fast_kdf);
