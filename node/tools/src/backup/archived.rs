@@ -83,6 +83,9 @@ pub(super) fn make_home(url: String, args: &RestoreArgs, purpose: Purpose) -> Re
     flags.0.insert(table::ARCHIVE_URL.name, url);
     let planned = args.signer_from.as_deref().filter(|from| is_planned(from));
     add_saved_settings(&mut flags, args, planned.is_some())?;
+    if planned.is_none() {
+        close_admission(&mut flags, &args.node.flags, &Env::of_process())?;
+    }
     let given = Settings::gather(None, &flags, &Env::of_process())?;
     let thread = this_thread()?;
     let (archive, mut head, mut profile) = thread.block_on(connect(&given))?;
@@ -161,8 +164,8 @@ pub(super) fn make_home(url: String, args: &RestoreArgs, purpose: Purpose) -> Re
     ));
     if planned.is_none() {
         note(
-            "warning: the archive lacks the rest of the roster. Unless raft.roster says otherwise, any node certificate can \
-             join, and self-repair is off. Once the node produces, run `baton cluster roster admission named` and, for \
+            "The archive lacks the rest of the roster. Unless you have set raft.roster, only named nodes can join, and \
+             self-repair is off. To grow a cluster, run `baton cluster roster admit NODE` for each member and, for \
              self-repair, `baton cluster roster repair-after 10m`.",
         );
     }
@@ -170,6 +173,25 @@ pub(super) fn make_home(url: String, args: &RestoreArgs, purpose: Purpose) -> Re
         note(
             "A full node can be ahead of the archive: start with --p2p.peers or, if none is left, with --archive.restore_without_peers.",
         );
+    }
+    Ok(())
+}
+
+/// Admits only named nodes, unless the command's flags or variables have a roster.
+///
+/// A saved file has the lost cluster's first roster, which could still admit a machine that was removed since.
+fn close_admission(flags: &mut Flags, of_command: &Flags, env: &Env) -> Result<(), ExitError> {
+    if !Settings::gather(None, of_command, env)?.setting(table::RAFT_ROSTER).is_set() {
+        let saved = flags.0.remove(table::RAFT_ROSTER.name).unwrap_or_default();
+        let is_kept = |statement: &&str| {
+            !matches!(
+                statement.split_whitespace().next(),
+                None | Some("admission" | "admit" | "members" | "forget")
+            )
+        };
+        let kept = saved.split([';', '\n']).map(str::trim).filter(is_kept);
+        let statements: Vec<&str> = ["admission named"].into_iter().chain(kept).collect();
+        flags.0.insert(table::RAFT_ROSTER.name, statements.join("; "));
     }
     Ok(())
 }
@@ -594,6 +616,20 @@ mod tests {
         (listed.height, listed.proposer) = (Height(10), address(RETIRED).to_string());
         (head.first, head.last, head.snapshots) = (Height(11), Height(13), vec![listed]);
         head
+    }
+
+    #[test]
+    fn a_restore_admits_only_named_nodes_unless_told_otherwise() {
+        let with = |roster: &str| Flags([("raft.roster", roster.to_owned())].into());
+        for (mut flags, of_command, expected) in [
+            (Flags::default(), Flags::default(), "admission named"),
+            (with("admission auto"), Flags::default(), "admission named"),
+            (with("members a b; revoke eve"), Flags::default(), "admission named; revoke eve"),
+            (with("admission open"), with("admission open"), "admission open"),
+        ] {
+            close_admission(&mut flags, &of_command, &Env::default()).unwrap();
+            assert_eq!(flags.0["raft.roster"], expected);
+        }
     }
 
     #[test]

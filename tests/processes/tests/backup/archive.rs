@@ -141,7 +141,9 @@ async fn the_key_and_the_archive_bring_a_pruned_chain_back() {
     run_in(&safe.path().join("home"), 64, &restore).await.reports("--others-are-gone");
     let restore = [&restore[..], &["--others-are-gone"]].concat();
     let other = tempfile::tempdir().expect("a directory");
-    run_in(&other.path().join("home"), 0, &restore).await.reports("roster admission named");
+    run_in(&other.path().join("home"), 0, &restore).await.reports("only named nodes can join");
+    let written = fs::read_to_string(other.path().join("home/config/evnode.yaml")).expect("a configuration");
+    assert!(written.contains(r#"roster: "admission named""#), "{written}");
     let restored = Newcomer::made_by(&restore).await;
     let waiting = restored.start(&[]);
     let asks = |status: &Value| status["reasons"].to_string().contains("archive.restore_without_peers");
