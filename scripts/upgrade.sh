@@ -31,7 +31,8 @@ export BATON_OLD=$old
 status=0
 trial() { step "$1" run_tests --test=processes --include-ignored "$2" || status=1; }
 trial "the upgrade" an_upgrade_rolls_through_and_back_under_load
-trial "the upgrade of an Ethereum chain" evm_long::upgrade::
+trial "the upgrade from the former built-in values" former_defaults_upgrade_and_return_under_load
+trial "the upgrade of an Ethereum chain, from both sets of values" evm_long::upgrade::
 trial "an abused chain in a mixed cluster" evm_abuse::an_old_release
 trial "settings in a mixed cluster" a_weaker_member_shows
 trial "hand-overs in a mixed cluster" two_releases_hand_over

@@ -1,10 +1,12 @@
 //! Slow tests with real processes: catching up on a long chain, and a rolling upgrade and downgrade.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use sim::process::{CALM_FLAGS, Load, Members, TIMES, Wish};
 use tokio::time::{Instant, sleep};
+
+use crate::former_defaults;
 
 /// Default number of blocks that a new member lacks. `BATON_BEHIND` overrides it.
 const BEHIND: u64 = 3_000;
@@ -70,8 +72,7 @@ async fn is_caught_up(members: &Members) -> bool {
     true
 }
 
-/// Starts three members with the old binary that `BATON_OLD` names. Upgrades two of them, downgrades these
-/// two again, upgrades all three, and downgrades all three.
+/// The members have the values that the old `baton init` writes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_upgrade_rolls_through_and_back_under_load() {
     let check = "an_upgrade_rolls_through_and_back_under_load";
@@ -86,8 +87,27 @@ async fn an_upgrade_rolls_through_and_back_under_load() {
     // binary does not know.
     let mut members = Members::new(Wish { program: Some(old.clone()), ..Wish::of(3, &TIMES) }).await;
     members.start_all().await;
+    former_defaults::await_modes(&members, 0, "quorum", "consistent").await;
+    roll_through_and_back(&mut members, &old).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the last release; scripts/upgrade.sh builds one and runs this"]
+async fn former_defaults_upgrade_and_return_under_load() {
+    let old =
+        PathBuf::from(std::env::var_os("BATON_OLD").expect("BATON_OLD names the last release's binary"));
+    let mut members = Members::new(Wish { program: Some(old.clone()), ..Wish::of(3, &TIMES) }).await;
+    former_defaults::restore(&members);
+    members.start_all().await;
+    former_defaults::await_modes(&members, 0, "local", "local").await;
+    roll_through_and_back(&mut members, &old).await;
+}
+
+/// Upgrades two of three members that run the `old` binary, downgrades these two again, upgrades all three, and
+/// downgrades all three.
+async fn roll_through_and_back(members: &mut Members, old: &Path) {
     let load = Load::over(&members.kv_urls(), &members.oracle, 3, Duration::from_millis(20));
-    let program = |new: bool| if new { None } else { Some(old.as_path()) };
+    let program = |new: bool| if new { None } else { Some(old) };
     for (new, changed) in [(true, 0..2), (false, 0..2), (true, 0..3), (false, 0..3)] {
         for number in changed {
             members.terminate(number).await;

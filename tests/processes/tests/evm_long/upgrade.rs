@@ -1,6 +1,7 @@
 //! Upgrades an Ethereum cluster from the last release, member by member and under load.
 //!
-//! The promises of the replicated queue and of consistent reads must hold throughout.
+//! With the values of that release's `baton init`, the promises of the replicated queue and of consistent reads must
+//! hold throughout. With its built-in values, they begin with the upgrade, and no acknowledged transaction is lost.
 
 use std::path::PathBuf;
 
@@ -14,12 +15,11 @@ use super::checks::Checks;
 use super::readers::{self, Readers};
 use super::users::{self, Clients, Users};
 use super::{BLOCK_TIMES, command, eventually, wait_for};
+use crate::former_defaults;
 
 const MEMBERS: usize = 3;
 
-const SETTINGS: [&str; 2] = ["--sequencer.acknowledge=quorum", "--rpc.reads=consistent"];
-
-/// The places in `/status` that show the two settings, with their values.
+/// The places in `/status` that show the two features, with their values.
 const FEATURES: [(&str, &str); 2] = [("/queue/acknowledge", "quorum"), ("/reads", "consistent")];
 
 /// Number of blocks for which the clients run in each state of the cluster.
@@ -41,12 +41,10 @@ async fn shows_features(members: &Members, number: usize) -> Result<(), String> 
 
 /// Restarts a member with the binary under test, as in `docs/operate/by-hand.md`.
 async fn upgrade(cluster: &mut EthCluster, number: usize) -> Result<(), String> {
-    let (members, address) =
-        (&mut cluster.members, format!("--eth.address={}", cluster.eth[number].server()));
+    let members = &mut cluster.members;
     wait_for(members, number, "--can-stop").await?;
     members.terminate(number).await;
     members.set_program(number, None);
-    members.set_flags(number, &[&[address.as_str()], &SETTINGS[..]].concat());
     members.start(number, &[]);
     wait_for(members, number, "--caught-up").await
 }
@@ -92,7 +90,7 @@ async fn an_ethereum_cluster_upgrades_under_load() {
     let old =
         PathBuf::from(std::env::var_os("BATON_OLD").expect("BATON_OLD names the last release's binary"));
     let wish = Wish { program: Some(old), ..Wish::of(MEMBERS, &BLOCK_TIMES) };
-    let mut cluster = EthCluster::start(wish, &users::genesis(), &SETTINGS).await;
+    let mut cluster = EthCluster::start(wish, &users::genesis(), &[]).await;
     for number in 0..MEMBERS {
         shows_features(&cluster.members, number).await.expect("the old release has both features");
     }
@@ -108,6 +106,40 @@ async fn an_ethereum_cluster_upgrades_under_load() {
             checks.record(SERVED, run_under(members, leader, &clients).await);
         }
         println!("n{number} is upgraded; {} acknowledged", clients.all_acknowledged());
+    }
+    readers::finish(&clients, users, readers).await;
+    check_without_quorum(&mut cluster, &checks).await;
+    checks.conclude();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the last release; scripts/upgrade.sh builds one and runs this"]
+async fn a_cluster_with_former_defaults_upgrades_under_load() {
+    let old =
+        PathBuf::from(std::env::var_os("BATON_OLD").expect("BATON_OLD names the last release's binary"));
+    let wish = Wish { program: Some(old), ..Wish::of(MEMBERS, &BLOCK_TIMES) };
+    let mut cluster = EthCluster::new(wish, &users::genesis(), &[]).await;
+    former_defaults::restore(&cluster.members);
+    cluster.start_all().await;
+    for number in 0..MEMBERS {
+        former_defaults::await_modes(&cluster.members, number, "local", "local").await;
+    }
+    let checks = Checks::default();
+    let clients = Clients::new(&cluster.eth, &checks);
+    let users = Users::start(&clients);
+    checks.record(SERVED, run_under(&cluster.members, 0, &clients).await);
+    for number in 0..MEMBERS {
+        upgrade(&mut cluster, number).await.expect("a member is upgraded");
+        let members = &cluster.members;
+        checks.record("an upgraded member has both features", shows_features(members, number).await);
+        for leader in [(number + 1) % MEMBERS, number] {
+            checks.record(SERVED, run_under(members, leader, &clients).await);
+        }
+    }
+    // An old member answers from its own state, so the readers' promises hold only from here on.
+    let readers = Readers::start(&clients);
+    for leader in 0..MEMBERS {
+        checks.record(SERVED, run_under(&cluster.members, leader, &clients).await);
     }
     readers::finish(&clients, users, readers).await;
     check_without_quorum(&mut cluster, &checks).await;
