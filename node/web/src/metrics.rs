@@ -42,7 +42,7 @@ impl Builder {
     /// `namespace` is the prefix of the metric names. It defaults to `evnode`, as in ev-node.
     #[must_use]
     pub fn new(chain_id: &str, namespace: &str) -> Self {
-        let labels = [("chain_id".into(), escaped(chain_id).into())];
+        let labels = [("chain_id".into(), chain_id.to_owned().into())];
         let mut registry = Registry::with_labels(labels.into_iter());
         let build = Info::new(vec![("version", env!("CARGO_PKG_VERSION"))]);
         registry.register("baton_build", "Version and build of this program", build);
@@ -116,11 +116,6 @@ impl Metrics {
     pub(crate) fn router(self) -> Router {
         Router::new().route("/metrics", get(answer)).with_state(self)
     }
-}
-
-/// Escapes a label value for the text format, because `prometheus_client` does not.
-fn escaped(value: &str) -> String {
-    value.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n")
 }
 
 async fn answer(State(metrics): State<Metrics>) -> Response {

@@ -61,7 +61,7 @@ impl Gauges<'_> {
     fn put_labelled(&mut self, name: &str, help: &str, label: &str, words: &[String]) -> fmt::Result {
         let mut metric = self.encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for word in words {
-            metric.encode_family(&[(label, super::escaped(word))])?.encode_gauge(&1_u64)?;
+            metric.encode_family(&[(label, word.as_str())])?.encode_gauge(&1_u64)?;
         }
         Ok(())
     }
