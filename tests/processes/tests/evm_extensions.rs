@@ -5,7 +5,7 @@ use std::path::Path;
 use alloy_primitives::{Address, U256, b256};
 use baton_evm_engine::Chain;
 use baton_evm_engine::dev::Key;
-use baton_evm_engine::rules::chain::protections;
+use baton_evm_engine::rules::protections;
 use serde_json::json;
 use sim::process::{CALM_FLAGS, Eth, EthCluster, Site, Wish, baton, free_ports, quantity};
 

@@ -13,6 +13,7 @@ pub mod fees;
 pub mod genesis;
 pub mod pending;
 pub mod proposer;
+pub mod protections;
 pub mod runnable;
 pub mod sender_list;
 pub mod senders;

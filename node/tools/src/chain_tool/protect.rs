@@ -3,7 +3,7 @@
 use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
 use baton_evm_engine::rules::amendment;
-use baton_evm_engine::rules::chain::protections::{self, Protection};
+use baton_evm_engine::rules::protections::{self, Protection};
 
 use super::genesis_file::{GenesisFile, Owner};
 use super::{ChainArgs, ProtectArgs, accept};

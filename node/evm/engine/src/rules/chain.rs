@@ -11,7 +11,6 @@ mod file;
 mod fingerprint;
 mod import;
 mod json;
-pub mod protections;
 mod public_keys;
 mod reading;
 mod rules;

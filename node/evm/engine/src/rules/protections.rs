@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use super::Chain;
 use crate::rules::amendment::{Amended, Error, field, read, with_field};
+use crate::rules::chain::Chain;
 
 /// A rule under `config.evolve` that protects a chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_base::logging::note;
 use baton_evm_engine::Chain;
-use baton_evm_engine::rules::chain::protections::{self, Protection};
+use baton_evm_engine::rules::protections::{self, Protection};
 use baton_messages::text::decode;
 use baton_ports::signer::files::{Overwrite, write_private};
 use prometheus_client::metrics::gauge::Gauge;

@@ -62,13 +62,13 @@ pub struct Extensions {
     /// The minimum base fee, the price of bytes, the fee recipient, and the admin that changes them.
     pub fee_rules: Option<Scheduled<FeeRules>>,
     /// The value of `batchTransactions`. Earlier blocks have the opposite one.
-    pub(super) batches: Option<Scheduled<bool>>,
+    pub(in crate::rules) batches: Option<Scheduled<bool>>,
     /// A rotation needs a signature of the new key.
-    pub(super) proven_rotations: Option<Scheduled<()>>,
+    pub(in crate::rules) proven_rotations: Option<Scheduled<()>>,
     /// A rotation without that signature is pending until a block confirms it.
-    pub(super) pending_rotations: Option<Scheduled<()>>,
+    pub(in crate::rules) pending_rotations: Option<Scheduled<()>>,
     /// The admin of the deploy permissions. It does not begin before `deploy_allowlist`.
-    pub(super) deploy_admin: Option<Scheduled<Address>>,
+    pub(in crate::rules) deploy_admin: Option<Scheduled<Address>>,
     /// Whether the file omits that admin's height, and ev-reth's default differs from Baton's.
     pub(super) is_deploy_height_ambiguous: bool,
     /// The list of senders, with its first admin.
