@@ -42,6 +42,9 @@ pub enum ReadError {
     /// Too few voters replied, or they are in a later term than the leader.
     #[error("no quorum confirms the leader")]
     NoQuorum,
+    /// The disk may be outdated, whatever Raft reports.
+    #[error("neither DA nor a member has confirmed its last block")]
+    TipNotConfirmed,
     /// Raft has stopped on a storage error, or has not started yet.
     #[error("raft is not running")]
     RaftStopped,
@@ -66,6 +69,7 @@ impl ReadError {
         match self {
             Self::NoLeader => "no_leader",
             Self::NoQuorum => "no_quorum",
+            Self::TipNotConfirmed => "tip_not_confirmed",
             Self::RaftStopped => "raft_stopped",
             Self::NotApplied { .. } => "not_applied",
             Self::NotExecuted { .. } => "not_executed",

@@ -216,7 +216,7 @@ impl Barrier {
         ctx: &mut Context<Self>,
     ) {
         self.rounds.remove(&round);
-        match if self.is_doubted { Err(ReadError::NoQuorum) } else { index } {
+        match if self.is_doubted { Err(ReadError::TipNotConfirmed) } else { index } {
             Ok(index) => {
                 self.round_error = ReadError::NoLeader;
                 self.pacing.on_success(began, Instant::now(), self.waiters.without_index());

@@ -7,7 +7,7 @@ use baton_actors::following::p2p;
 use baton_messages::chain::{DaHeaderEnvelope, Header, P2pSignedHeader, SignedHeader};
 use baton_messages::da::{Blob, Namespace};
 use baton_messages::p2p::PeerId;
-use baton_messages::reads::Stage;
+use baton_messages::reads::{ReadError, Stage};
 use baton_messages::types::{Height, Timestamp};
 use baton_messages::wire::exchange::{HeaderRequest, HeaderResponse};
 use baton_wiring::wiring::Wiring;
@@ -181,9 +181,9 @@ fn an_old_disk_serves_no_client_and_a_code_for_an_outage_overrules_no_evidence()
         assert_ne!(is_accepted, Some(true), "before the verdict");
         assert_refuses(&mut cluster, 0, "has another code");
         let served = cluster.ask(0, async |node| {
-            (node.submit("a=1").await.is_ok(), node.ports().reads.wait(Stage::Executed).await.is_ok())
+            (node.submit("a=1").await.is_ok(), node.ports().reads.wait(Stage::Executed).await)
         });
-        assert_eq!(served, Some((false, false)));
+        assert_eq!(served, Some((false, Err(ReadError::TipNotConfirmed))));
     });
 }
 
