@@ -211,3 +211,14 @@ fn only_a_trial_gives_a_development_account_a_later_role() {
         }
     }
 }
+
+#[test]
+fn a_refused_init_does_not_shape_the_next_attempt() {
+    let plain = made(&format!("--fund {OWNER} --min-base-fee 0"));
+    let node = Node::new();
+    let (code, message) = init(&node, "");
+    assert!(code == 64 && message.contains("no account has ether"), "{code} {message}");
+
+    let (code, message) = init(&node, &format!("--eth.genesis={}", genesis_path(&plain).display()));
+    assert_eq!((code, min_tip(&node)), (0, DA_COVERING_TIP), "{message}");
+}

@@ -62,32 +62,15 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
     if bare::applies(&root, args)? {
         return bare::create(&root, args);
     }
+    let had_file = config_file(&root).exists();
     let (config, adopted) = configure(&root, args)?;
     let files = &config.files;
-    let kind = config.settings.value(table::ENGINE_KIND);
-    // An external client has its own genesis, but its chain can be a trial, or free.
-    let is_external = kind == "engine-api";
-    let funds = !args.fund.is_empty() || (args.fund_dev_accounts && !is_external);
-    if kind != "evm" && (funds || args.eth_chain_id.is_some()) {
-        return Err(ExitError::usage(format!(
-            "--fund, --fund-dev-accounts and --eth-chain-id need --engine.kind evm, but engine.kind is {kind}"
-        )));
-    }
-    let stays_free = is_external && args.ethereum.only_asks_to_be_free();
-    if kind != "evm" && args.ethereum.is_given() && !stays_free {
-        return Err(ExitError::usage(format!(
-            "the flags for the fees, rules and accounts of an Ethereum chain need --engine.kind evm, but engine.kind is \
-             {kind}"
-        )));
-    }
-    if let Some(adopted) = &adopted {
-        adopted.write(&config, args)?;
-    }
-    if let Some(app) = app::find(&kind)
-        && !config.raft.witness
-        && !config.node.light
-    {
-        app.init(files, &config.settings, args)?;
+    if let Err(refusal) = init_engine(&config, args, adopted.as_ref()) {
+        // The next attempt would keep this file, and so ignore its own flags and the values of a new chain.
+        if !had_file && !chain_values::has_chain(&config, args) {
+            std::fs::remove_file(config_file(&root)).map_err(ExitError::other)?;
+        }
+        return Err(refusal);
     }
     member::copy_chain_files(&config, args)?;
     let follows = !config.node.aggregator;
@@ -128,6 +111,36 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
         genesis.chain_id
     ));
     print(&format!("{}\n", root.display()))
+}
+
+/// Checks the flags of the engine, and creates its files.
+fn init_engine(config: &Config, args: &InitArgs, adopted: Option<&Adopted>) -> Result<(), ExitError> {
+    let kind = config.settings.value(table::ENGINE_KIND);
+    // An external client has its own genesis, but its chain can be a trial, or free.
+    let is_external = kind == "engine-api";
+    let funds = !args.fund.is_empty() || (args.fund_dev_accounts && !is_external);
+    if kind != "evm" && (funds || args.eth_chain_id.is_some()) {
+        return Err(ExitError::usage(format!(
+            "--fund, --fund-dev-accounts and --eth-chain-id need --engine.kind evm, but engine.kind is {kind}"
+        )));
+    }
+    let stays_free = is_external && args.ethereum.only_asks_to_be_free();
+    if kind != "evm" && args.ethereum.is_given() && !stays_free {
+        return Err(ExitError::usage(format!(
+            "the flags for the fees, rules and accounts of an Ethereum chain need --engine.kind evm, but engine.kind is \
+             {kind}"
+        )));
+    }
+    if let Some(adopted) = adopted {
+        adopted.write(config, args)?;
+    }
+    if let Some(app) = app::find(&kind)
+        && !config.raft.witness
+        && !config.node.light
+    {
+        app.init(&config.files, &config.settings, args)?;
+    }
+    Ok(())
 }
 
 /// Loads the existing configuration file, or writes a new one. Also returns the chain's profile, if the home takes
