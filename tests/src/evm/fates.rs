@@ -256,7 +256,7 @@ impl Fates {
         // Another member may acknowledge these, even later, and may skip the drop with a snapshot.
         for id in self.members[&node].oracle.unchecked_drops() {
             let Some(&hash) = self.hashes.get(&id) else { continue };
-            if let Status::Dropped(fate @ Fate::Replaced(_)) = pool.status(&hash) {
+            if let Status::Dropped(fate @ (Fate::Replaced(_) | Fate::NonceUsed)) = pool.status(&hash) {
                 self.dropped(node, hash, &fate, None);
             }
         }

@@ -166,7 +166,12 @@ impl Rule {
     /// DA height at which the block reached DA.
     fn is_left_out(&self, tx: &Hash, height: Height, da: DaHeight) -> bool {
         let late = self.forced.get(tx).is_some_and(|at| da.0 > self.epoch(*at).end.0 + self.length);
-        late && self.first_heights.get(tx).is_none_or(|first| *first > height)
+        late && !self.is_in_by(tx, height)
+    }
+
+    /// Returns whether the block at `height`, or an earlier one, has the transaction.
+    pub(super) fn is_in_by(&self, tx: &Hash, height: Height) -> bool {
+        self.first_heights.get(tx).is_some_and(|first| *first <= height)
     }
 
     /// Checks an omission that a full node has reported.
@@ -196,10 +201,13 @@ impl Rule {
     ///
     /// # Panics
     ///
-    /// Panics if one of these blocks omits a forced transaction.
-    pub(super) fn check_final(&self, up_to: Height) {
+    /// Panics if one of these blocks omits a forced transaction that no block up to `amended_by` has.
+    pub(super) fn check_final(&self, up_to: Height, amended_by: Height) {
         for (height, at) in self.places.range(..=up_to) {
-            let left_out = self.forced.keys().find(|tx| self.is_left_out(tx, *height, *at));
+            let left_out = self
+                .forced
+                .keys()
+                .find(|tx| self.is_left_out(tx, *height, *at) && !self.is_in_by(tx, amended_by));
             assert!(
                 left_out.is_none(),
                 "E7: block {height}, at DA height {at}, leaves {left_out:?} out and is final"

@@ -245,12 +245,18 @@ impl Driver {
         let Some(leader) = self.cluster.leader().filter(|leader| self.cluster.is_up(*leader)) else { return };
         let (reader, da_start) = (self.cluster.reader(leader), full.machine().genesis.da_start_height);
         let rule = Rule::of(&reader, &self.cluster.ledger(), da_start);
+        // A node that has reported an omission continues once its own chain has the transactions.
+        let amended_by = full.left_out().map_or(Height(0), |_| full.tip().height);
         if let Some(found) = full.left_out() {
-            assert!(full.included() < found.height, "P7: a block that leaves something out is final");
+            let is_amended = found.txs.iter().all(|tx| rule.is_in_by(tx, amended_by));
+            assert!(
+                full.included() < found.height || is_amended,
+                "P7: a block that leaves something out is final"
+            );
             rule.check_found(&found);
             self.reached(Situation::FullStopped);
         }
-        rule.check_final(full.included());
+        rule.check_final(full.included(), amended_by);
     }
 
     /// Checks that the full node catches up with its sources (L1), and that its state root matches the next

@@ -132,7 +132,7 @@ pub(super) fn of(mutation: M) -> Directed {
         #[cfg(not(feature = "evm"))]
         M::BarredRuns | M::NoticeUnchecked => Store(|| None),
         M::PostSlowBlock => Themed(Theme::Overload, 90_000_001),
-        M::ForgetSharedHeader => Themed(Theme::Da, 90_000_263),
+        M::ForgetSharedHeader => Themed(Theme::Da, 90_001_111),
         M::SickLeaderRepairsNothing => Themed(Theme::Spare, 90_000_006),
         M::SnapshotPartlyChecked => Themed(Theme::Archive, 90_000_006),
         M::UnstampedForced => Themed(Theme::Floor, 90_000_008),

@@ -118,6 +118,7 @@ fn a_chain_that_was_down_for_a_day_starts_by_itself() {
     {
         with_members(count, move |cluster| {
             restart_all(cluster, 24);
+            pass(cluster, 1, da);
             // If the DA head does not fit the clock, only a marker confirms the tip.
             while cluster.reader(0).tip().time < time(cluster, HOUR_MS) && elapsed_ms(cluster) < 120_000 {
                 pass(cluster, 1, da);

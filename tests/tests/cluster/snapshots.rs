@@ -393,31 +393,30 @@ fn a_full_node_refuses_a_forged_snapshot_and_bans_its_senders() {
 /// Downloaded chunks are kept, so the download resumes with another peer and after a restart.
 #[test]
 fn a_snapshot_download_resumes_after_peer_and_node_failures() {
-    let takes_a_snapshot = |seed| {
-        let (mut cluster, _) = beside_a_full_node(seed, 160, |net| {
-            for index in 0..2 {
-                let mut left = 2;
-                net.meddle(&name(index), move |request, answer| match request {
-                    SnapshotRequest::Offers { .. } | SnapshotRequest::History(_) => Some(answer),
-                    SnapshotRequest::Chunk { .. } if left > 0 => {
-                        left -= 1;
-                        Some(answer)
-                    }
-                    SnapshotRequest::Chunk { .. } => None,
-                });
+    for seed in 0..3 {
+        cluster_run(seed, |seed| {
+            // The third peer serves chunks only after the crashes, so that they all interrupt the download.
+            let (mut cluster, net) = beside_a_full_node(seed, 160, |net| {
+                for index in 0..3 {
+                    let mut left = if index < 2 { 2 } else { 0 };
+                    net.meddle(&name(index), move |request, answer| match request {
+                        SnapshotRequest::Offers { .. } | SnapshotRequest::History(_) => Some(answer),
+                        SnapshotRequest::Chunk { .. } if left > 0 => {
+                            left -= 1;
+                            Some(answer)
+                        }
+                        SnapshotRequest::Chunk { .. } => None,
+                    });
+                }
+            });
+            for _ in 0..5 {
+                cluster.pass(Duration::from_millis(300));
+                cluster.crash_full(baton_storage::memory::Keep::None);
+                cluster.start_full();
             }
+            net.meddle(&name(2), |_, answer| Some(answer));
+            follow_from_a_snapshot(&mut cluster);
+            cluster.come_to_rest();
         });
-        for _ in 0..5 {
-            cluster.pass(Duration::from_millis(300));
-            cluster.crash_full(baton_storage::memory::Keep::None);
-            cluster.start_full();
-        }
-        let goal = highest_tip(&cluster);
-        cluster.until("the full node to catch up", |cluster| cluster.full_is_level(goal));
-        let has_skipped = cluster.full_node().is_some_and(|node| node.reader().pruned() > Height(0));
-        cluster.come_to_rest();
-        has_skipped
-    };
-    // A node that has stored its first blocks before a crash rightly executes the rest. Few seeds do that.
-    assert!((0..5).filter(|seed| cluster_run(*seed, takes_a_snapshot)).count() >= 3);
+    }
 }

@@ -226,6 +226,10 @@ impl<'a> Run<'a> {
         }
         for index in self.machines.clone() {
             if !self.has_forked && self.sim.overrule_if_blind(index) {
+                let mut sources = self.lost.iter().flat_map(|lost| &lost.sources);
+                if let Some((_, source)) = sources.find(|(from, _)| *from <= self.ticks) {
+                    panic!("P13: n{index} reports no evidence, although {source}");
+                }
                 self.pass(WATCH_BLOCKS, resumes);
             }
         }
@@ -249,6 +253,7 @@ impl<'a> Run<'a> {
             self.sim.cluster.restart(absent);
         }
         self.pass(WATCH_BLOCKS, true);
+        self.overrule(true);
     }
 
     /// Both followers return from images. If they could know that, starting the intact member must repair the cluster.
