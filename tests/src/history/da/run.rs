@@ -226,8 +226,12 @@ impl<'a> Run<'a> {
         }
         for index in self.machines.clone() {
             if !self.has_forked && self.sim.overrule_if_blind(index) {
+                // An intact disk lacks no block, so nothing can refute it.
+                let is_intact = self.history.plot == Plot::OldDisks
+                    && self.history.has_intact_disk
+                    && index == self.machines[0];
                 let mut sources = self.lost.iter().flat_map(|lost| &lost.sources);
-                if let Some((_, source)) = sources.find(|(from, _)| *from <= self.ticks) {
+                if let Some((_, source)) = sources.find(|(from, _)| *from <= self.ticks && !is_intact) {
                     panic!("P13: n{index} reports no evidence, although {source}");
                 }
                 self.pass(WATCH_BLOCKS, resumes);
