@@ -3,6 +3,7 @@
 use std::fs;
 
 use baton_evm_engine::rules::genesis;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde_json::json;
 use sim::process::{FEES, Geth};
 
@@ -57,7 +58,9 @@ async fn a_low_disk_deletes_no_block_that_the_archive_lacks() {
     let system = rustix::fs::statvfs(&archive).unwrap();
     let _founder = homes.start(0, &format!("--disk.min_free {}", system.f_bavail * system.f_frsize / 3));
     homes.until(0, "an upload", || async { archive.join("head.json").exists() }).await;
-    fs::rename(&archive, &away).unwrap();
+    // A file takes the directory's place at once. Otherwise an upload in progress would create the directory again.
+    fs::write(&away, "").unwrap();
+    renameat_with(CWD, &archive, CWD, &away, RenameFlags::EXCHANGE).unwrap();
 
     let retention = || async { homes.json(0, "/status").await["retention"].clone() };
     let is_held = || async {
