@@ -4,6 +4,7 @@
 //! histories of a range of seeds instead, until one breaks a promise.
 
 mod directed;
+pub mod forks;
 mod queue;
 
 use std::collections::BTreeMap;

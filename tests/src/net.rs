@@ -109,10 +109,9 @@ enum Stream {
 impl Stream {
     fn of(request: &Bytes) -> Self {
         static READ: LazyLock<Bytes> = LazyLock::new(|| wire::encode(&Request::ReadIndex));
-        const PROBE: [u8; 3] = [1, 26, 11];
         if *request == *READ {
             Self::Reads
-        } else if request[..] == PROBE {
+        } else if matches!(request[..], [1, 26, 11 | 20..=22, ..]) {
             Self::Probes
         } else {
             Self::Usual

@@ -106,3 +106,9 @@ fn old_disks_learn_from_each_other_of_a_member_that_has_gone() {
         sim.finalize();
     });
 }
+
+#[test]
+#[cfg(feature = "mutations")]
+fn a_member_that_cannot_call_gets_no_forked_snapshot() {
+    assert_eq!(sim::mutants::forks::snapshot_over_a_fork(), None);
+}

@@ -69,7 +69,7 @@ pub(crate) fn admit(
 ) -> Result<(), Denial> {
     match request {
         // Open to any node of the same chain. The handshake has already checked the chain.
-        Request::Identify | Request::Join { .. } => Ok(()),
+        Request::Identify | Request::Join { .. } | Request::LastBlock => Ok(()),
         Request::Status(StatusReport(condition)) if condition.member != caller => Err(Denial::Impostor),
         // Open to all members. No stricter check is needed, because these requests allow nothing that a
         // member could not do as the leader. A node that reopens its store knows no members, but its clock still counts.

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use baton_messages::types::{Member, MemberId};
+use baton_messages::codec;
+use baton_messages::mutation::{Mutation, planted};
+use baton_messages::types::{Hash, Height, Member, MemberId};
 use baton_storage::{Head, LogIdRecord, Store, VoteRecord};
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -16,6 +18,7 @@ use tracing::{debug, info};
 
 use super::disk_rollback::{Rollback, RollbackDetector};
 use super::head_parts;
+use super::legacy;
 use super::metrics::Metrics;
 use super::outdated::Outdated;
 use super::shared::Moved;
@@ -114,6 +117,32 @@ impl ProcessVoter {
         };
         let request = wire::encode(&Request::Raft(RaftCall { cluster, call }));
         self.send(class, request, within).await
+    }
+
+    /// Checks that this chain continues the member's, because a snapshot hides the entries that contradict its log.
+    ///
+    /// The member compares the chains too, but only if it can call this node. It keeps its tip after a refusal, so the
+    /// tip verifier's next survey finds the fork.
+    async fn compare_chains(&self) -> Result<(), CallError> {
+        let request = wire::encode(&Request::LastBlock);
+        let reply = match self.send(Class::Bulk, request, self.calls.snapshot_within).await {
+            Ok((_, Answer::App(reply))) => reply,
+            Ok((_, other)) => return Err(unexpected(&other)),
+            Err(error) if legacy::is_unknown_request(&error) => return Ok(()),
+            Err(error) => return Err(error),
+        };
+        let (height, hash): (Height, Hash) =
+            codec::decode(&reply).map_err(|error| CallError::Denied(format!("invalid reply: {error}")))?;
+        if height == Height(0) {
+            return Ok(());
+        }
+        match self.calls.store.reader().hash(height) {
+            Ok(Some(own)) if own != hash => {
+                Err(CallError::Denied(format!("the member has another block of height {height}")))
+            }
+            Ok(_) => Ok(()),
+            Err(error) => Err(CallError::Unreachable(format!("cannot read block {height}: {error}"))),
+        }
     }
 
     /// Sends an encoded snapshot, in parts if it is large. Returns the reply to the last call.
@@ -268,6 +297,9 @@ impl RemoteVoter for ProcessVoter {
     fn install(&mut self, vote: VoteRecord, head: &Head) -> Pending<'_, VoteRecord> {
         let head = wire::head_bytes(head);
         Box::pin(async move {
+            if !planted(Mutation::SnapshotOverFork) {
+                self.compare_chains().await?;
+            }
             match self.send_head(vote, head).await? {
                 (_, Answer::Snapshot(vote)) => {
                     info!(member = %self.member.name, "sent a snapshot: the log no longer has the entries that the member needs");

@@ -226,6 +226,10 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
         Request::Holdings => Ok(encoded(&holdings::own(services))),
         Request::Rotations => Ok(encoded(&shared.reader().rotations().map_err(unreadable)?)),
         Request::Links => Ok(encoded(&probing::answer(shared))),
+        Request::LastBlock => {
+            let tip = shared.reader().tip();
+            Ok(encoded(&(tip.height, tip.hash)))
+        }
         Request::StepTimes => Ok(encoded(&step_times::answer(services).await?)),
         Request::FreshEvidence(check) => Ok(encoded(&fresh_evidence::answer(services, check).await?)),
         Request::Evidence => Ok(encoded(&tips::evidence(services).await?)),
@@ -314,6 +318,7 @@ fn admit_disk(
         | Request::Holdings
         | Request::Rotations
         | Request::Links
+        | Request::LastBlock
         | Request::Settings => Ok(()),
     };
     judged.map_err(|lost| {

@@ -164,4 +164,6 @@ requests! {
     [26, 11] Links,
     /// Requests the receiver's `DaEvidence`, and its `voters_tip`.
     [26, 12] EvidenceAndTip,
+    /// Requests the height and hash of the receiver's tip. The leader sends this before a Raft snapshot.
+    [26, 20] LastBlock,
 }
