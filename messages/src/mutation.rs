@@ -46,6 +46,8 @@ mutations! {
         "A leader is notified that its term's first entry is applied before it is applied.";
     ElectUnasked: "elect unasked", "S37", "actors/src/consensus/raft/succession.rs",
         "A member whose connections to the leader broke starts a new term without a pre-vote.";
+    SmallReplySuffices: "small reply suffices", "P16", "actors/src/consensus/raft/probing.rs",
+        "A link counts as sound while small calls pass, whatever happens to large ones.";
     SnapshotOverFork: "snapshot over a fork", "P13", "actors/src/consensus/members/process_voter.rs",
         "A leader sends a Raft snapshot without comparing the receiver's chain with its own.";
     SpeakWhileDiskHangs: "heartbeat despite WAL hang", "E3, S1", "actors/src/leadership/supervisor/watchdog.rs",

@@ -154,7 +154,7 @@ table! {
     Retention "retention", [], Own, OnRepair, "Pruning or snapshots have stood still for half an hour";
     Inbound "inbound", [TakesOver Votes Advisory], Own, OnRecovery, "The leader, or a majority, cannot call the member";
     Outbound "outbound", [TakesOver Serves], Own, OnRecovery, "The member cannot call a majority, although that runs";
-    LeaderLink "leader_link", [Serves], Own, OnRecovery, "The member cannot call the leader";
+    LeaderLink "leader_link", [Serves], Own, OnRecovery, "The member cannot call the leader, or lacks its large messages";
     Link "link", [], Own, OnRecovery, "The member cannot call another running member";
 }
 

@@ -239,6 +239,11 @@ impl Net {
         self.lock().closed.insert((from.to_owned(), to.to_owned()), firewall);
     }
 
+    /// Loses each large message from `from` to `to`, as a wrong MTU does. Its connection then carries nothing.
+    pub(crate) fn lose_large_messages(&self, from: &str, to: &str) {
+        self.wires.narrow(from, to);
+    }
+
     /// Restores the cut link from `from` to `to`.
     pub fn join(&self, from: &str, to: &str) {
         self.lock().cuts.remove(&(from.to_owned(), to.to_owned()));
@@ -255,8 +260,9 @@ impl Net {
         self.released.notify_waiters();
     }
 
-    /// Restores all cut links, opens all ports and releases all held links.
+    /// Restores all cut and narrow links, opens all ports and releases all held links.
     pub fn heal(&self) {
+        self.wires.widen_all();
         let mut inner = self.lock();
         inner.cuts.clear();
         inner.closed.clear();

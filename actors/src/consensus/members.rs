@@ -26,6 +26,7 @@ pub(crate) mod services;
 pub(crate) mod shared;
 mod sources;
 pub(crate) mod stale_logs;
+pub(crate) mod stalls;
 pub mod validate;
 pub(crate) mod voter;
 pub mod wire;

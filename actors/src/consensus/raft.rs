@@ -349,6 +349,7 @@ impl Raft {
             rollbacks: self.shared.rollbacks.clone(),
             moved: self.shared.moved.clone(),
             outdated: self.shared.outdated.clone(),
+            links: self.shared.links.clone(),
             append_within: self.config.election_timeout_max,
             snapshot_within: self.config.question_within,
         };

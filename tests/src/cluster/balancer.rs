@@ -56,15 +56,17 @@ impl Cluster {
 
     /// Sends requests to the ready ones among `backends` for a while. Returns the time until the last failure ended.
     ///
+    /// Each transaction has `padding` further bytes.
+    ///
     /// # Errors
     ///
     /// Describes a failure or a change of the leader after [`MAX_OUTAGE`].
-    pub(crate) fn outage(&mut self, backends: &[usize]) -> Result<Duration, String> {
+    pub(crate) fn outage(&mut self, backends: &[usize], padding: usize) -> Result<Duration, String> {
         let began = self.elapsed();
         let mut outage = Duration::ZERO;
         while self.elapsed() - began < outage + STEADY_FOR {
             let leader = self.leader();
-            match self.serve_round(backends) {
+            match self.serve_round(backends, padding) {
                 Ok(()) if self.leader() == leader => {}
                 Ok(()) if self.elapsed() - began > MAX_OUTAGE => {
                     return Err("the lead keeps moving".to_owned());
@@ -77,7 +79,7 @@ impl Cluster {
         Ok(outage)
     }
 
-    fn serve_round(&mut self, backends: &[usize]) -> Result<(), String> {
+    fn serve_round(&mut self, backends: &[usize], padding: usize) -> Result<(), String> {
         let checks: Vec<_> = backends.iter().map(|index| (*index, self.unready(*index))).collect();
         let ready: Vec<usize> =
             checks.iter().filter(|(_, reasons)| reasons.is_empty()).map(|(index, _)| *index).collect();
@@ -86,7 +88,7 @@ impl Cluster {
         }
         let deadline = self.elapsed() + REQUEST_TIMEOUT;
         let stamp = self.elapsed().as_millis();
-        let tx = |index: usize| Tx(format!("balanced{index}={stamp}").into());
+        let tx = |index: usize| Tx(format!("balanced{index}={stamp}{}", "v".repeat(padding)).into());
         let posts: Vec<_> = ready.iter().map(|index| (*index, self.serve(*index, tx(*index)))).collect();
         for (index, place) in posts {
             if !self.holds_before(deadline, || place.borrow().is_some()) {

@@ -93,6 +93,11 @@ impl Cluster {
         self.net.close_port(&address(from), &address(to), firewall);
     }
 
+    /// Loses the large requests and replies from `from` to `to`.
+    pub(crate) fn lose_large_messages(&self, from: usize, to: usize) {
+        self.net.lose_large_messages(&address(from), &address(to));
+    }
+
     /// Ends a one-way cut.
     pub fn rejoin_one_way(&self, from: usize, to: usize) {
         self.net.join(&address(from), &address(to));

@@ -81,6 +81,7 @@ pub(super) fn of(mutation: M) -> Directed {
             Common(include_str!("ethereum.json"))
         }
         M::AcceptBeforeSync => Rare(include_str!("sole-voter.json")),
+        M::SmallReplySuffices => Themed(Theme::Firewall, 0),
         M::SnapshotOverFork => Store(super::forks::snapshot_over_a_fork),
         M::DrainEarly => Store(queue::drained_before_the_commit),
         M::ForgetForwarded => Store(queue::forgotten_after_forwarding),

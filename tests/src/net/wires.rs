@@ -6,7 +6,7 @@
 //!
 //! The model has no task: every access first accounts for the time since the previous one.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use baton_actors::consensus::raft::transport::Class;
@@ -17,6 +17,8 @@ use tokio::time::{Instant, sleep};
 
 /// Undelivered bytes above which a connection takes no further call. A call that ends before then is never sent.
 const SOCKET_BUFFER_BYTES: u64 = 256 << 10;
+/// The largest frame that a narrow link carries.
+const NARROW_BYTES: usize = 1_400;
 /// Maximum time until a waiting call notices a change of rate or a closed connection.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -81,6 +83,8 @@ struct State {
     pipes: BTreeMap<(Connection, Direction), Pipe>,
     /// The times at which the callers give up their silenced connections, by generation.
     silenced: BTreeMap<Route, Vec<Instant>>,
+    /// The links that lose large frames, as (from, to).
+    narrow: BTreeSet<(String, String)>,
     updated: Option<Instant>,
 }
 
@@ -95,6 +99,22 @@ impl State {
 
     fn closes_at(&mut self, connection: &Connection) -> Option<&mut Instant> {
         self.silenced.get_mut(&connection.route)?.get_mut(connection.generation)
+    }
+
+    fn silence(&mut self, connection: &Connection) {
+        if self.closes_at(connection).is_none() {
+            self.pipes.retain(|(other, _), _| other != connection);
+            // Without a call, the ping of an idle connection finds the fault.
+            let limits = Limits::default();
+            let closes_at = Instant::now() + limits.idle + limits.of(connection.route.2).silence;
+            self.silenced.entry(connection.route.clone()).or_default().push(closes_at);
+        }
+    }
+
+    fn is_narrow(&self, connection: &Connection, direction: Direction) -> bool {
+        let (caller, receiver, _) = &connection.route;
+        let link = if direction == Direction::Request { (caller, receiver) } else { (receiver, caller) };
+        self.narrow.iter().any(|(from, to)| (from, to) == link)
     }
 
     fn advance(&mut self) {
@@ -144,17 +164,19 @@ impl Wires {
 
     /// Silences the connections that `caller` has opened to `receiver`.
     pub(super) fn silence(&self, caller: &str, receiver: &str) {
-        let limits = Limits::default();
         for class in Class::ALL {
             let connection = self.connection(caller, receiver, class);
-            let mut state = self.state();
-            if state.closes_at(&connection).is_none() {
-                state.pipes.retain(|(other, _), _| *other != connection);
-                // Without a call, the ping of an idle connection finds the fault.
-                let closes_at = Instant::now() + limits.idle + limits.of(class).silence;
-                state.silenced.entry(connection.route).or_default().push(closes_at);
-            }
+            self.state().silence(&connection);
         }
+    }
+
+    /// Makes each large frame from `from` to `to` silence its connection.
+    pub(super) fn narrow(&self, from: &str, to: &str) {
+        self.0.lock().narrow.insert((from.to_owned(), to.to_owned()));
+    }
+
+    pub(super) fn widen_all(&self) {
+        self.0.lock().narrow.clear();
     }
 
     /// Discards the frames from and to a member whose process has exited.
@@ -195,6 +217,10 @@ impl Wires {
 
     pub(super) fn write(&self, connection: Connection, direction: Direction, bytes: usize) -> Frame {
         let mut state = self.state();
+        if bytes > NARROW_BYTES && state.is_narrow(&connection, direction) {
+            state.silence(&connection);
+            return Frame { connection, direction, end: None };
+        }
         if state.rate(&connection).is_none() {
             return Frame { connection, direction, end: None };
         }

@@ -1,4 +1,4 @@
-//! Histories whose network faults last: closed ports, and links that are cut, held or dead.
+//! Histories whose network faults last: closed ports, and links that are cut, held or lose large messages.
 //!
 //! A closed port blocks only incoming connections, so the replies to the member's own calls still arrive.
 //!
@@ -61,6 +61,8 @@ pub struct Site {
     pub members: Vec<usize>,
     /// The members that the balancer reaches.
     backends: Vec<usize>,
+    /// The further bytes in each of the clients' transactions.
+    padding: usize,
 }
 
 impl Site {
@@ -76,7 +78,7 @@ impl Site {
         let mut members: Vec<usize> = (0..voters.machines()).collect();
         members.swap(0, leader);
         let backends = members.iter().copied().filter(|index| Some(*index) != witness).collect();
-        Self { cluster, members, backends }
+        Self { cluster, members, backends, padding: 0 }
     }
 
     /// Closes the Raft port of each link's callee to its caller.
@@ -86,13 +88,21 @@ impl Site {
         }
     }
 
+    /// Makes each link lose its large messages, and the clients send large transactions.
+    pub fn narrow(&mut self, links: &[(usize, usize)]) {
+        self.padding = 1_500;
+        for (from, to) in links {
+            self.cluster.lose_large_messages(self.members[*from], self.members[*to]);
+        }
+    }
+
     /// Returns the time for which clients are not served from now on.
     ///
     /// # Errors
     ///
     /// Describes the failure if that time breaks P16.
     pub fn outage(&mut self) -> Result<Duration, String> {
-        self.cluster.outage(&self.backends)
+        self.cluster.outage(&self.backends, self.padding)
     }
 }
 
@@ -163,6 +173,14 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
         require_service(&mut site, "while the fault lasts");
         site.cluster.heal();
         require_service(&mut site, "after the fault");
+    }
+    let links = draw_links(rng, voters);
+    let detail = format!("{links:?} among {:?} of {voters:?}", site.members);
+    if faults.inject_optional(site.cluster.elapsed(), "large messages lost", detail) {
+        site.narrow(&links);
+        require_service(&mut site, "while large messages are lost");
+        site.cluster.heal();
+        require_service(&mut site, "after large messages were lost");
     }
     let goal = site.cluster.highest_tip();
     site.cluster.until("L1: the full node follows", |cluster| cluster.full_is_level(goal));

@@ -96,6 +96,51 @@ fn a_leader_whose_port_is_closed_hands_over_for_good() {
     }
 }
 
+/// Returns the reasons of all members, as one member's status shows them.
+fn reasons(site: &mut Site, index: usize) -> Vec<String> {
+    let view = site.cluster.view(index);
+    let reports = view.members.iter().filter_map(|member| member.condition.as_ref());
+    reports.flat_map(|report| &report.reasons).map(ToString::to_string).collect()
+}
+
+#[test]
+fn a_leader_that_loses_large_messages_hands_over_for_good() {
+    for links in [[(0, 1), (0, 2)], [(1, 0), (2, 0)]] {
+        cluster_run(1, move |seed| {
+            let mut site = Site::start(seed, Voters::Three, None);
+            let first = site.members[0];
+            site.narrow(&links);
+            site.outage().unwrap();
+            let successor = site.cluster.wait_for_leader();
+            assert_ne!(successor, first);
+            site.cluster.pass(Duration::from_secs(20));
+            assert_eq!(site.cluster.leader(), Some(successor));
+            let found = reasons(&mut site, successor);
+            let link = format!("link: cannot call {}", sim::name(first));
+            assert!(found.iter().any(|text| text.starts_with(&link) && text.contains("MTU")), "{found:?}");
+            site.cluster.heal();
+            site.cluster.pass(Duration::from_secs(7));
+            assert_eq!(reasons(&mut site, successor), [""; 0]);
+            site.cluster.come_to_rest();
+        });
+    }
+}
+
+#[test]
+fn a_follower_that_loses_large_messages_is_only_not_ready() {
+    for link in [(0, 1), (1, 0)] {
+        cluster_run(1, move |seed| {
+            let mut site = Site::start(seed, Voters::Three, None);
+            site.narrow(&[link]);
+            site.outage().unwrap();
+            assert_eq!(site.cluster.leader(), Some(site.members[0]));
+            let unready = site.cluster.unready(site.members[1]);
+            assert!(unready.iter().any(|reason| reason.contains("leader_link")), "{unready:?}");
+            site.cluster.come_to_rest();
+        });
+    }
+}
+
 #[test]
 fn a_leader_stays_if_every_member_would_fare_the_same() {
     cluster_run(2, |seed| {

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use baton_messages::reason::Kind;
 use baton_messages::types::Height;
 use baton_wiring::wiring::Wiring;
 use sim::{Cluster, ClusterPlan, P2pNet, Sources, cluster_run};
@@ -92,6 +93,25 @@ fn a_block_that_outlasts_every_timeout_is_committed() {
         let committed = cluster.elapsed();
         cluster.reach_everywhere(highest_tip(&cluster).0 + 3);
         assert!(cluster.elapsed() - committed < Duration::from_secs(10), "the block is sent once");
+        cluster.come_to_rest();
+    });
+}
+
+#[test]
+fn a_link_that_is_slow_but_moves_is_not_stalled() {
+    cluster_run(8, |seed| {
+        let mut cluster = with_large_blocks(seed);
+        let leader = cluster.wait_for_leader();
+        limit_all(&cluster, Some(MBIT / 3));
+        submit_large(&mut cluster, leader, 2);
+        for _ in 0..60 {
+            cluster.pass(Duration::from_millis(250));
+            assert_eq!(cluster.leader(), Some(leader));
+            let view = cluster.view(leader);
+            let mut reports = view.members.iter().filter_map(|member| member.condition.as_ref());
+            assert!(!reports.any(|report| report.kinds().any(|kind| kind == Kind::Link)), "{view:?}");
+        }
+        limit_all(&cluster, None);
         cluster.come_to_rest();
     });
 }

@@ -112,6 +112,8 @@ pub(crate) fn admit(
         | Request::StepTimes
         | Request::Holdings
         | Request::Rotations
+        | Request::Padded { .. }
+        | Request::Stall { .. }
         | Request::Links => {
             if caller_status == MemberStatus::Stranger {
                 Err(Denial::Stranger)

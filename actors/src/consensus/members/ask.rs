@@ -8,6 +8,7 @@ use tracing::debug;
 
 use super::question::Question;
 use super::shared::ClusterState;
+use super::stalls;
 use super::transport::CallError;
 use super::wire::{self, Answer};
 
@@ -42,6 +43,7 @@ impl ClusterState {
         let within = question.within.unwrap_or(self.times.request_timeout);
         let call =
             self.transport.call(self.moved.find(member.clone()), class, question.request.clone(), within);
+        let call = stalls::observe(&self.links, MemberId::of(member.storage), class, call);
         let (_, answer) = call.await.inspect_err(|error| self.metrics.call_failed(name, class, error))?;
         let answer =
             wire::answer(&answer).map_err(|error| CallError::Denied(format!("invalid reply: {error}")));

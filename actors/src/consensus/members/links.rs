@@ -8,6 +8,11 @@
 //!
 //! The reply to a probe lists the members that the responder reaches, and carries its status report. A member that nobody
 //! can call therefore still knows the others, and can hand over. A member that nobody reaches is silent, not cut off.
+//!
+//! A link that carries only small calls is cut too. `stalls` finds that.
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,6 +22,8 @@ use baton_messages::types::{Member, MemberId};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::stalls::{self, Connection, Notice, Outcome};
+use super::transport::Class;
 use super::wire::StatusReport;
 
 /// The kinds of reason that this module finds.
@@ -60,6 +67,26 @@ struct Link {
     outbound_cut: Option<(Instant, String)>,
     /// The time since which the member reports that its calls to this node fail.
     inbound_cut: Option<Instant>,
+    /// This node's connections for large calls.
+    connections: BTreeMap<Class, Connection>,
+    /// The time until which the member's report of a stalled connection to this node is current.
+    inbound_stall: Option<Instant>,
+}
+
+impl Link {
+    fn is_stalled(&self, class: Class) -> bool {
+        self.connections.get(&class).is_some_and(Connection::is_stalled)
+    }
+
+    fn is_stalled_inbound(&self, now: Instant) -> bool {
+        self.inbound_stall.is_some_and(|until| now < until)
+    }
+
+    /// Describes a stall of this node's connections.
+    fn stall(&self) -> Option<String> {
+        let class = Class::ALL.into_iter().find(|class| self.is_stalled(*class))?;
+        Some(format!("large {} messages stall, small ones pass; check the MTU", class.name()))
+    }
 }
 
 /// The links of this node.
@@ -94,6 +121,8 @@ impl Links {
                 is_probing: false,
                 outbound_cut: None,
                 inbound_cut: None,
+                connections: [Class::Append, Class::Bulk].map(|class| (class, Connection::default())).into(),
+                inbound_stall: None,
             });
         }
     }
@@ -158,6 +187,62 @@ impl Links {
         members
     }
 
+    pub(super) fn update_connection(
+        &mut self,
+        to: MemberId,
+        class: Class,
+        update: impl FnOnce(&mut Connection),
+    ) {
+        if let Some(connection) = self.links.get_mut(&to).and_then(|link| link.connections.get_mut(&class)) {
+            update(connection);
+        }
+    }
+
+    /// Schedules a padded probe on every connection.
+    pub(crate) fn suspect_all(&mut self) {
+        self.links.values_mut().flat_map(|link| link.connections.values_mut()).for_each(Connection::suspect);
+    }
+
+    /// Records a member's report that one of its connections to this node is stalled. It repeats that after each probe.
+    pub(crate) fn on_inbound_stall(&mut self, from: MemberId, now: Instant) {
+        if let Some(link) = self.links.get_mut(&from) {
+            link.inbound_stall = Some(now + self.limit + stalls::probe_timeout(self.limit));
+        }
+    }
+
+    /// Returns the connections that get a padded probe now. Each must be followed by [`Self::end_padded_probe`].
+    pub(crate) fn begin_padded_probes(&mut self, now: Instant) -> Vec<(Member, Class)> {
+        let timeout = stalls::probe_timeout(self.limit);
+        let mut probes = vec![];
+        for link in self.links.values_mut() {
+            let is_running = link.replied_at.is_some_and(|at| now - at <= self.limit);
+            for (class, connection) in &mut link.connections {
+                if !is_running {
+                    connection.forget_failures();
+                } else if link.error.is_none() && connection.begin_probe(timeout, now) {
+                    probes.push((link.member.clone(), *class));
+                }
+            }
+        }
+        probes
+    }
+
+    pub(crate) fn end_padded_probe(
+        &mut self,
+        to: MemberId,
+        class: Class,
+        is_lost: bool,
+        now: Instant,
+    ) -> Option<Notice> {
+        let link = self.links.get_mut(&to)?;
+        let outcome = match (is_lost, &link.error) {
+            (false, _) => Outcome::Passed,
+            (true, None) => Outcome::Failed,
+            (true, Some(_)) => Outcome::Unclear,
+        };
+        link.connections.get_mut(&class)?.end_probe(outcome, stalls::probe_timeout(self.limit), now)
+    }
+
     /// Returns this node's reply to a probe, without a status report.
     pub(crate) fn report(&self, now: Instant) -> LinkReport {
         let mut report = LinkReport::default();
@@ -212,18 +297,29 @@ impl Links {
     fn outbound_reasons(&self, roles: Roles<'_>, now: Instant) -> Vec<Reason> {
         let mut reasons = vec![];
         let mut voters = vec![];
-        for (id, Link { member, outbound_cut, .. }) in &self.links {
-            let Some((_, error)) = outbound_cut.as_ref().filter(|(since, _)| now - *since >= self.limit)
-            else {
+        for (id, link) in &self.links {
+            let member = &link.member;
+            let is_leader = roles.leader == Some(*id);
+            let cut = link.outbound_cut.as_ref().filter(|(since, _)| now - *since >= self.limit);
+            let Some(error) = cut.map(|(_, error)| error.clone()).or_else(|| link.stall()) else {
+                // Unlike `Inbound`, this leaves the member a candidate, because the leader may be the one at fault.
+                if is_leader && link.is_stalled_inbound(now) {
+                    let Member { name, address, .. } = member;
+                    let text = format!("large messages from {name} at {address} stall; check the MTU");
+                    reasons.push(Kind::LeaderLink.because(text));
+                }
                 continue;
             };
-            let kind = if roles.leader == Some(*id) { Kind::LeaderLink } else { Kind::Link };
-            reasons.push(Reason::cut_link(kind, member, error));
+            let kind = if is_leader { Kind::LeaderLink } else { Kind::Link };
+            reasons.push(Reason::cut_link(kind, member, &error));
             if roles.voters.contains(id) {
                 voters.push(member.name.as_str());
             }
         }
-        let replies = |link: &Link| link.replied_at.is_some_and(|at| now - at < self.limit);
+        // A leader commits without the bulk connections.
+        let replies = |link: &Link| {
+            link.replied_at.is_some_and(|at| now - at < self.limit) && !link.is_stalled(Class::Append)
+        };
         if !voters.is_empty() && !self.is_majority(roles, replies) {
             voters.sort_unstable();
             reasons.push(
@@ -235,98 +331,20 @@ impl Links {
 
     fn inbound_reason(&self, roles: Roles<'_>, now: Instant) -> Option<Reason> {
         let is_cut = |link: &Link| link.inbound_cut.is_some_and(|since| now - since >= self.limit);
-        let cut = || self.links.iter().filter(|(id, link)| is_cut(link) && roles.voters.contains(id));
-        let mut names: Vec<&str> = cut().map(|(_, link)| link.member.name.as_str()).collect();
-        let lacks_leader = cut().any(|(id, _)| roles.leader == Some(*id));
+        let voters = || self.links.iter().filter(|(id, _)| roles.voters.contains(id));
+        let failing = voters().filter(|(_, link)| is_cut(link) || link.is_stalled_inbound(now));
+        let mut names: Vec<&str> = failing.map(|(_, link)| link.member.name.as_str()).collect();
+        let lacks_leader = voters().any(|(id, link)| is_cut(link) && roles.leader == Some(*id));
         // A leader can serve only the members that it calls too.
-        let calls = |link: &Link| now - link.called_at < self.limit && link.outbound_cut.is_none();
+        let calls = |link: &Link| {
+            let is_stalled = link.is_stalled_inbound(now) || link.is_stalled(Class::Append);
+            now - link.called_at < self.limit && link.outbound_cut.is_none() && !is_stalled
+        };
         if names.is_empty() || (!lacks_leader && self.is_majority(roles, calls)) {
             return None;
         }
         names.sort_unstable();
         let Member { name, address, .. } = roles.own;
         Some(Kind::Inbound.because(format!("{} cannot call {name} at {address}", names.join(" and "))))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use uuid::Uuid;
-
-    use super::*;
-
-    const LIMIT: Duration = Duration::from_secs(1);
-
-    fn member(number: u64) -> Member {
-        let storage = Uuid::from_u64_pair(number + 1, number + 1);
-        Member { name: format!("n{number}"), address: format!("host{number}"), storage, ..Member::default() }
-    }
-
-    fn id(number: u64) -> MemberId {
-        MemberId::of(member(number).storage)
-    }
-
-    /// Runs three members for `millis`, and returns the reasons of `n0` and its number of probes.
-    fn run(leader: u64, millis: u64, can_call: impl Fn(u64, u64) -> bool) -> (Vec<String>, usize) {
-        let start = Instant::now();
-        let (own, others, voters) = (member(0), [member(1), member(2)], [id(0), id(1), id(2)]);
-        let mut links = Links::new(LIMIT);
-        links.set_members(others.iter(), start);
-        let (mut reasons, mut probes) = (vec![], 0);
-        for now in (0..millis).step_by(50).map(|ms| start + Duration::from_millis(ms)) {
-            let probed = links.begin_probes(now);
-            probes += probed.len();
-            for other in [1, 2] {
-                if can_call(other, 0) {
-                    links.on_call(id(other), now);
-                }
-                links.on_reply(id(other), (!can_call(0, other)).then(|| "refused".to_owned()), now);
-                if probed.contains(&member(other)) {
-                    let (reached, failed): (Vec<_>, Vec<_>) =
-                        [0, 3 - other].into_iter().partition(|to| can_call(other, *to));
-                    let ids = |numbers: Vec<u64>| numbers.into_iter().map(id).collect();
-                    let report = LinkReport { status: None, reached: ids(reached), failed: ids(failed) };
-                    links.on_probed(id(other), can_call(0, other).then_some(report), now);
-                }
-            }
-            reasons = links.review(Roles { own: &own, leader: Some(id(leader)), voters: &voters }, now);
-        }
-        (reasons.iter().map(Reason::to_string).collect(), probes)
-    }
-
-    #[test]
-    fn a_healthy_cluster_sends_no_probes() {
-        assert_eq!(run(0, 5_000, |_, _| true), (vec![], 0));
-    }
-
-    #[test]
-    fn a_dead_member_and_a_short_cut_are_no_reasons() {
-        assert_eq!(run(0, 5_000, |from, to| from != 1 && to != 1).0, [""; 0]);
-        assert_eq!(run(0, 1_400, |_, to| to != 0).0, [""; 0]);
-        assert_eq!(run(1, 950, |from, _| from != 0).0, [""; 0]);
-    }
-
-    #[test]
-    fn a_member_must_be_callable_by_the_leader_and_by_a_majority() {
-        assert_eq!(run(0, 2_000, |_, to| to != 0).0, ["inbound: n1 and n2 cannot call n0 at host0"]);
-        assert_eq!(run(1, 2_000, |from, to| (from, to) != (1, 0)).0, ["inbound: n1 cannot call n0 at host0"]);
-        assert_eq!(run(0, 2_000, |from, to| (from, to) != (1, 0)).0, [""; 0]);
-        let (crossed, _) = run(0, 2_000, |from, to| ![(1, 0), (0, 2)].contains(&(from, to)));
-        assert_eq!(crossed.last().unwrap(), "inbound: n1 cannot call n0 at host0");
-    }
-
-    #[test]
-    fn the_weight_of_a_failing_call_depends_on_the_callee() {
-        let cut = "cannot call n1 at host1: refused";
-        assert_eq!(run(1, 2_000, |from, to| (from, to) != (0, 1)).0, [format!("leader_link: {cut}")]);
-        assert_eq!(run(2, 2_000, |from, to| from + to != 1).0, [format!("link: {cut}")], "n2 reaches n1");
-        let (reasons, _) = run(2, 2_000, |from, _| from != 0);
-        assert_eq!(reasons.last().unwrap(), "outbound: reaches no majority without n1 and n2");
-    }
-
-    #[test]
-    fn the_encoding_of_a_report_is_stable() {
-        let report = LinkReport { status: None, reached: vec![MemberId(7)], failed: vec![MemberId(8)] };
-        assert_eq!(super::super::wire::encode(&report)[..], [1, 0, 1, 7, 1, 8]);
     }
 }

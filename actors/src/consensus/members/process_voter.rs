@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use baton_messages::codec;
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::sync::Mutex;
 use baton_messages::types::{Hash, Height, Member, MemberId};
 use baton_storage::{Head, LogIdRecord, Store, VoteRecord};
 use bytes::Bytes;
@@ -19,9 +20,11 @@ use tracing::{debug, info};
 use super::disk_rollback::{Rollback, RollbackDetector};
 use super::head_parts;
 use super::legacy;
+use super::links::Links;
 use super::metrics::Metrics;
 use super::outdated::Outdated;
 use super::shared::Moved;
+use super::stalls;
 use super::transport::{CallError, Class, Transport, transfer_time};
 use super::voter::{MAX_ENTRIES, Pending, RemoteVoter, VoteReply};
 use super::wire::{self, Answer, Append, Appended, Ballot, Call, RaftCall, Request, TransferRefusal};
@@ -37,6 +40,7 @@ pub(crate) struct Calls {
     /// New addresses of members that have moved.
     pub(crate) moved: Arc<Moved>,
     pub(crate) outdated: Arc<Outdated>,
+    pub(crate) links: Arc<Mutex<Links>>,
     /// Timeout for an append, including the receiver's fsync.
     pub(crate) append_within: Duration,
     /// Timeout for sending a snapshot.
@@ -165,14 +169,14 @@ impl ProcessVoter {
     /// Sends a request. Returns the member's boot counter, which rises with each of its restarts, and its
     /// reply.
     async fn send(&self, class: Class, request: Bytes, within: Duration) -> Result<(u64, Answer), CallError> {
-        let Calls { transport, metrics, outdated, .. } = &self.calls;
+        let Calls { transport, metrics, outdated, links, .. } = &self.calls;
         outdated.check_callee(self.target())?;
         let limit = transport.limit(class);
         if request.len() > limit {
             return Err(CallError::TooLarge { bytes: request.len(), limit });
         }
-        let (caller, answer) = transport
-            .call(self.member(), class, request, within)
+        let call = transport.call(self.member(), class, request, within);
+        let (caller, answer) = stalls::observe(links, self.target(), class, call)
             .await
             .inspect_err(|error| metrics.call_failed(&self.member.name, class, error))?;
         metrics.record_contact(&self.member.name);

@@ -27,6 +27,7 @@ use uuid::Uuid;
 use super::denial::Denial;
 use super::floor::Holdings;
 use super::links::LinkReport;
+use super::stalls::PADDING;
 use super::transport::Class;
 use super::wire::{self, Answer, Ballot, Call, Identity, JoinRefusal, RaftCall, Request, StatusReport};
 
@@ -70,6 +71,11 @@ questions! {
     status(report: Condition) -> Option<(Denial, String)> = Urgent(Request::Status(StatusReport(report))),
         Answer::Taken => None, Answer::Denied { denial, reason } => Some((denial, reason));
     links() -> Option<LinkReport> = Urgent(Request::Links), Answer::App(reply) => codec::decode(&reply).ok();
+    padded_append() -> () =
+        Append(Request::Padded { padding: Bytes::from_static(&PADDING), echoes: false }), Answer::App(_) => ();
+    padded_bulk() -> () =
+        Bulk(Request::Padded { padding: Bytes::from_static(&PADDING), echoes: true }), Answer::App(_) => ();
+    stall(is_confirmed: bool) -> () = Urgent(Request::Stall { is_confirmed }), Answer::Taken => ();
     step_times() -> Option<StepTimes> =
         Urgent(Request::StepTimes), Answer::App(reply) => codec::decode(&reply).ok();
     pre_vote(cluster: Uuid, ballot: Ballot) -> bool =

@@ -63,7 +63,7 @@ pub(crate) struct ClusterState {
     pub(crate) pledges: Arc<Pledges>,
     pub(crate) stale_logs: StaleLogs,
     pub(crate) awaited: Awaited,
-    links: Mutex<Links>,
+    pub(crate) links: Arc<Mutex<Links>>,
     state: Mutex<State>,
 }
 
@@ -206,7 +206,7 @@ impl ClusterState {
             stale_logs: StaleLogs::default(),
             awaited: Awaited::default(),
             pledges: Arc::new(Pledges::new(times.election_max, times.heartbeat)),
-            links: Mutex::new(Links::new(times.silent_after())),
+            links: Arc::new(Mutex::new(Links::new(times.silent_after()))),
             state: Mutex::default(),
         }
     }

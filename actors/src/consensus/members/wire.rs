@@ -338,6 +338,8 @@ mod tests {
         golden(&Request::DaTrial, "011a0a");
         golden(&Request::Links, "011a0b");
         golden(&Request::LastBlock, "011a14");
+        golden(&Request::Padded { padding: "a".into(), echoes: true }, "011a15016101");
+        golden(&Request::Stall { is_confirmed: true }, "011a1601");
         golden(&Request::EvidenceAndTip, "011a0c");
         let times = StepTimes::new(|step| (step == Step::Engine).then_some(Duration::new(7, 9)));
         assert_eq!(encode(&times)[..], [1, 5, 0, 0, 1, 7, 9, 0, 0]);

@@ -2,9 +2,10 @@
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::Condition;
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::{Kind, Reason, ReasonsFound};
 use baton_messages::types::{Member, MemberId};
-use baton_ports::transport::CallError;
+use baton_ports::transport::{CallError, Class};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
@@ -12,6 +13,7 @@ use super::{Raft, serve};
 use crate::consensus::members::links::{KINDS, LinkReport, Roles};
 use crate::consensus::members::question;
 use crate::consensus::members::shared::ClusterState;
+use crate::consensus::members::stalls::{self, Notice};
 use crate::consensus::members::wire::StatusReport;
 
 /// The Raft actor's state of the probes.
@@ -25,6 +27,15 @@ pub(super) fn answer(shared: &ClusterState) -> LinkReport {
     // A member whose supervisor hangs must look silent.
     let status = shared.recent_report(shared.id(), shared.times.election_max).map(StatusReport);
     LinkReport { status, ..shared.links().report(Instant::now()) }
+}
+
+/// Serves another member's notice that its padded probes fail.
+pub(super) fn on_stall(shared: &ClusterState, from: MemberId, is_confirmed: bool) {
+    if is_confirmed {
+        shared.links().on_inbound_stall(from, Instant::now());
+    } else {
+        shared.links().suspect_all();
+    }
 }
 
 impl Raft {
@@ -51,7 +62,48 @@ impl Raft {
             let probe = async move { shared.ask(&member, &question).await };
             ctx.spawn(probe.into_actor(self).map(move |reply, this, _| this.end_probe(id, reply)));
         }
+        if !planted(Mutation::SmallReplySuffices) {
+            self.begin_padded_probes(ctx);
+        }
         self.report_links(reasons);
+    }
+
+    fn begin_padded_probes(&self, ctx: &mut Context<Self>) {
+        let probes = self.shared.links().begin_padded_probes(Instant::now());
+        for (member, class) in probes {
+            let shared = self.shared.clone();
+            // Only the bulk connection has large replies.
+            let question =
+                if class == Class::Bulk { question::padded_bulk() } else { question::padded_append() };
+            let question = question.within(stalls::probe_timeout(shared.silent_after()));
+            let probe = async move {
+                // 0.6.0 denies the probe, which shows that it has arrived.
+                let is_lost =
+                    shared.ask(&member, &question).await.is_err_and(|error| stalls::is_lost(&error));
+                (member, is_lost)
+            };
+            ctx.spawn(
+                probe
+                    .into_actor(self)
+                    .map(move |(member, is_lost), this, _| this.end_padded_probe(member, class, is_lost)),
+            );
+        }
+    }
+
+    fn end_padded_probe(&self, member: Member, class: Class, is_lost: bool) {
+        let id = MemberId::of(member.storage);
+        let notice = self.shared.links().end_padded_probe(id, class, is_lost, Instant::now());
+        let within = self.shared.silent_after();
+        match notice {
+            Some(Notice::Warning) => {
+                self.shared.links().suspect_all();
+                for other in self.shared.others() {
+                    self.shared.notify(other, &question::stall(false).within(within), drop);
+                }
+            }
+            Some(Notice::Stall) => self.shared.notify(member, &question::stall(true).within(within), drop),
+            None => {}
+        }
     }
 
     /// Records whether a call has reached a member.

@@ -10,6 +10,7 @@ use baton_messages::types::{Member, Term};
 use baton_ports::transport::{Caller, Serve};
 use baton_storage::raft_types::{LogId, TypeConfig};
 use baton_storage::{Head, Snapshot, StoreError, VoteRecord};
+use bytes::Bytes;
 use openraft::errors::{Fatal, RaftError};
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use serde::Serialize;
@@ -226,6 +227,11 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
         Request::Holdings => Ok(encoded(&holdings::own(services))),
         Request::Rotations => Ok(encoded(&shared.reader().rotations().map_err(unreadable)?)),
         Request::Links => Ok(encoded(&probing::answer(shared))),
+        Request::Padded { padding, echoes } => Ok(Answer::App(if echoes { padding } else { Bytes::new() })),
+        Request::Stall { is_confirmed } => {
+            probing::on_stall(shared, caller.id, is_confirmed);
+            Ok(Answer::Taken)
+        }
         Request::LastBlock => {
             let tip = shared.reader().tip();
             Ok(encoded(&(tip.height, tip.hash)))
@@ -319,6 +325,8 @@ fn admit_disk(
         | Request::Rotations
         | Request::Links
         | Request::LastBlock
+        | Request::Padded { .. }
+        | Request::Stall { .. }
         | Request::Settings => Ok(()),
     };
     judged.map_err(|lost| {

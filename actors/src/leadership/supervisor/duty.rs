@@ -37,7 +37,7 @@ enum Obligation {
     Suspended,
     /// A block is due, but no quorum acknowledges the leader, so that no hand-off is possible.
     WithoutQuorum,
-    /// A block is due, and the quorum lacks log entries.
+    /// A block is due, and log entries are on their way to the quorum.
     InTransfer,
     Owed,
 }
@@ -184,7 +184,11 @@ impl Supervisor {
         let position = self.position();
         let voters = self.peers.recent_voters(self.now(), self.config.times.election_max);
         let copies = 1 + voters.filter(|report| position.is_matched_by(report)).count();
-        if copies < self.peers.quorum() { Obligation::InTransfer } else { Obligation::Owed }
+        if copies < self.peers.quorum() && !self.cannot_replicate() {
+            Obligation::InTransfer
+        } else {
+            Obligation::Owed
+        }
     }
 
     /// Reports an earlier stall until the chain grows, so that a cause that stops every leader moves the lead only once

@@ -3,6 +3,7 @@
 use actix::{Context, Handler};
 use baton_messages::cluster::{Campaign, MembershipDenialChanged, StartElection};
 use baton_messages::raft::{LeadershipChanged, LeaseChanged, RaftHealthChanged};
+use baton_messages::reason::Kind;
 use baton_messages::types::{MemberId, Role, Term};
 use baton_ports::health::Part;
 use tracing::{debug, info};
@@ -67,7 +68,8 @@ impl Supervisor {
         let view = election::View {
             now: self.now(),
             peers: &self.peers,
-            eligible: self.is_in_order(),
+            // A broken link to the last leader is no obstacle to replacing it.
+            eligible: self.kinds().all(|kind| kind.is_warning() || kind == Kind::LeaderLink),
             // A sole voter's election replaces no other member's entries.
             closing: self.shutdown.has_begun() || (self.doubt.abstains && !self.peers.is_sole_voter()),
             role,

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use actix::Context;
 use baton_messages::cluster::Heartbeats;
-use baton_messages::reason::{self, Effect};
+use baton_messages::reason::{self, Effect, Kind};
 use baton_ports::health::Part;
 use tracing::{debug, info, warn};
 
 use super::handoff::HandOffCause;
 use super::peers::{Moment, Times, Unfit};
-use super::policy::Impairment;
+use super::policy::{Candidate, Impairment};
 use super::watchdog::{HeartbeatPause, PauseInputs, StorageWatch, others_can_elect};
 use super::{Supervisor, log_target};
 use crate::support::log_throttle::LogThrottle;
@@ -92,6 +92,10 @@ impl Supervisor {
             self.step_down.obstacle_log.is_over();
             return self.review_heartbeat_pause(true);
         }
+        // A hand-off would wait for entries that cannot arrive.
+        if self.should_yield_links() {
+            return self.review_heartbeat_pause(true);
+        }
         let since = *self.step_down.unfit_since.get_or_insert(now);
         // If execution is the only problem, the engine may just not have reported its height yet. Likewise,
         // the confirmation of a new leader's rules or tip may be on its way. Wait briefly before handing off.
@@ -140,16 +144,32 @@ impl Supervisor {
         self.review_heartbeat_pause(is_blocked);
     }
 
+    /// Returns whether this node's log entries reach no majority.
+    pub(super) fn cannot_replicate(&self) -> bool {
+        self.kinds().any(|kind| kind == Kind::Outbound)
+    }
+
+    /// Returns whether only its heartbeats keep this leader in place of a voter that could replicate (ADR 107).
+    fn should_yield_links(&self) -> bool {
+        let holds_lead =
+            self.leads().is_some() && (!self.lease_lapsed() || self.step_down.pauses_heartbeats());
+        let can_lead =
+            |member: &Candidate| member.votes && !member.is_witness && !member.impairment.is_grave();
+        holds_lead && self.cannot_replicate() && self.candidates().iter().any(can_lead)
+    }
+
     fn review_heartbeat_pause(&mut self, transfer_is_vain: bool) {
         let now = self.now();
         let times = self.config.times;
         let hangs = self.step_down.storage.is_in_trouble();
         // A slow disk or link can make every hand-off fail.
         let is_late = self.duty.is_stalled() || self.impairment().has(Effect::Pace);
+        let has_successor =
+            is_late && self.leads().is_some() && self.best_target(HandOffCause::Unfit).is_ok();
         let inputs = PauseInputs {
             leads: self.leads().is_some() && !self.peers.is_sole_voter(),
             hangs,
-            stalls: is_late && self.leads().is_some() && self.best_target(HandOffCause::Unfit).is_ok(),
+            stalls: has_successor || self.should_yield_links(),
             transfer_is_vain,
             others_can: others_can_elect(&self.peers, now, times, hangs),
             misses_somebody: self.plan.grant().is_none()

@@ -166,4 +166,15 @@ requests! {
     [26, 12] EvidenceAndTip,
     /// Requests the height and hash of the receiver's tip. The leader sends this before a Raft snapshot.
     [26, 20] LastBlock,
+    /// Tests whether a connection carries large messages. The reply is `Answer::App`.
+    [26, 21] Padded {
+        padding: Bytes,
+        /// Whether the reply repeats the padding.
+        echoes: bool,
+    },
+    /// Reports that the caller's padded probes fail. The reply is `Answer::Taken`.
+    [26, 22] Stall {
+        /// Whether a connection to the receiver is stalled. Otherwise the receiver should test its own.
+        is_confirmed: bool,
+    },
 }
