@@ -279,7 +279,7 @@ fn an_import_refuses_ether_under_public_keys() {
         );
         let mut init = baton(&["init", "--insecure-fast-kdf", "--engine.kind", "evm", "--fund", &fund]);
         init.current_dir(&node.dir).args(["--home", "home", "--signer.passphrase_file", "passphrase"]);
-        let output = init.arg("--import-accounts").arg(dump).output().unwrap();
+        let output = init.args(["--fee-recipient", &other, "--import-accounts"]).arg(dump).output().unwrap();
         let shown = String::from_utf8_lossy(&output.stderr);
         assert_eq!(
             (!output.status.success(), shown.contains("key is public")),

@@ -202,6 +202,12 @@ impl Home {
         self.data.join("beginning")
     }
 
+    /// File with the hash of the engine's genesis that `baton init` has checked for a new chain.
+    #[must_use]
+    pub fn checked_genesis(&self) -> PathBuf {
+        self.data.join("checked_genesis")
+    }
+
     /// Marker file for a home that was created to restore a sequencer. If the file exists, the node must not
     /// start the chain from scratch.
     #[must_use]

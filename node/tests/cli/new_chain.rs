@@ -65,7 +65,7 @@ fn a_development_account_gets_no_role_without_its_flag() {
         ("--safe-threshold 1 --safe-owners", first),
     ] {
         let node = Node::new();
-        let (code, message) = init(&node, &format!("--fund {OWNER} {flag} {account}"));
+        let (code, message) = init(&node, &format!("--fund {OWNER} --min-base-fee 5gwei {flag} {account}"));
         assert!(code == 64 && message.contains("key is public"), "{flag}: {code} {message}");
         assert!(!genesis_path(&node).exists(), "{flag}");
     }
@@ -221,4 +221,51 @@ fn a_refused_init_does_not_shape_the_next_attempt() {
 
     let (code, message) = init(&node, &format!("--eth.genesis={}", genesis_path(&plain).display()));
     assert_eq!((code, min_tip(&node)), (0, DA_COVERING_TIP), "{message}");
+}
+
+#[test]
+fn a_prepared_file_must_charge_for_da_unless_the_chain_is_free() {
+    let plain = made(&format!("--fund {OWNER} --min-base-fee 0"));
+    let own_file = format!("--eth.genesis={}", genesis_path(&plain).display());
+    for (setting, flag, expected) in [("", "", 78), ("eth.min_tip: 7", "", 0), ("", "--min-base-fee 0", 0)] {
+        let [embedded, external] = [(); 2].map(|()| {
+            let node = Node::new();
+            fs::create_dir_all(node.home().root().join("config")).unwrap();
+            fs::write(node.home().config(), format!("node.aggregator: true\nda.namespace: ns\n{setting}"))
+                .unwrap();
+            node
+        });
+        for (code, message) in
+            [init(&embedded, &format!("{own_file} {flag}")), init_external(&external, flag)]
+        {
+            assert_eq!((code, message.contains("set eth.min_tip")), (expected, expected != 0), "{message}");
+        }
+    }
+}
+
+#[test]
+fn the_first_start_checks_a_genesis_that_was_copied_in_after_init() {
+    let node = made(&format!("--fund {OWNER}"));
+    let mut own = genesis_of(&node);
+    // A start that passes the checks ends at this port.
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = format!("--rpc.address={}", taken.local_addr().unwrap());
+    let mut start = |evolve: Value, flags: &[&str]| {
+        own["config"]["evolve"] = evolve;
+        fs::write(genesis_path(&node), own.to_string()).unwrap();
+        let (code, _, message) =
+            node.start(&[&[&port, "--eth.address=", "--p2p.listen_address="], flags].concat());
+        (code, message)
+    };
+    let free = json!({ "batchTransactions": false });
+    for (evolve, cause) in [
+        (free.clone(), "set eth.min_tip"),
+        (json!({ "minBaseFee": 5, "mintAdmin": OWNER }), "strictPrecompiles"),
+        (json!({ "minBaseFee": 5, "feeRecipient": PUBLIC, "batchTransactions": false }), "key is public"),
+    ] {
+        let (code, message) = start(evolve, &[]);
+        assert!(code == 78 && message.contains(cause), "{cause}: {code} {message}");
+    }
+    let (code, message) = start(free, &["--eth.min_tip=1"]);
+    assert!(code == 75 && message.contains("is in use"), "{code} {message}");
 }

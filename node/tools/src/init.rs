@@ -72,6 +72,7 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
         }
         return Err(refusal);
     }
+    chain_values::record_checked_genesis(&config, args)?;
     member::copy_chain_files(&config, args)?;
     let follows = !config.node.aggregator;
     let ring = if config.raft.witness || follows {
@@ -161,6 +162,13 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
         let adopted = adopt::fetch(Given::File(&config), args)?;
         member::check(&config, args, adopted.as_ref())?;
         chain_values::check_fee_recipient(&config, args)?;
+        if let Some(tip) = chain_values::min_tip(&config, args) {
+            return Err(ExitError::config(format!(
+                "the chain has no minimum base fee, so users would not pay for DA: set eth.min_tip to {tip} in {}, or \
+                 pass --min-base-fee 0 for a free chain",
+                path.display()
+            )));
+        }
         // The settings of another engine may be given only to the start.
         if lacks_engine(&config, args) && (adopted.is_some() || copies_key_value_chain(args)) {
             mark_key_value(root).map_err(ExitError::other)?;
@@ -170,11 +178,6 @@ fn configure(root: &Path, args: &InitArgs) -> Result<(Config, Option<Adopted>), 
         let is_new_cluster = config.raft.cluster.is_some() && !chain_values::has_chain(&config, args);
         if is_new_cluster && !config.settings.get(table::RAFT_ROSTER.name).is_set() {
             note("warning: any node certificate can join this cluster: set raft.roster to `admission named`");
-        }
-        if let Some(tip) = chain_values::min_tip(&config, args) {
-            note(&format!(
-                "warning: the chain has no minimum base fee, so users would not pay for DA: set eth.min_tip to {tip}"
-            ));
         }
         let file = Settings::gather(Some(&path), &Flags::default(), &Env::default())?;
         let unwritten = config.settings.iter().filter(|setting| {

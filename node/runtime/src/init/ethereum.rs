@@ -50,11 +50,12 @@ pub struct EthereumArgs {
     #[arg(long, value_name = "GAS", help_heading = HEADING)]
     pub gas_per_byte: Option<u64>,
 
-    /// The account that receives base fees and tips [default: `evm.fee_recipient`].
+    /// The account that receives base fees and tips [default: `evm.fee_recipient`; with the default fee, the admin or the only funded account].
     #[arg(long, value_name = "ADDRESS", help_heading = HEADING)]
     pub fee_recipient: Option<String>,
 
-    /// The account or multisig that may change the gas limit and the three values above with `baton chain set`.
+    /// The account or multisig that may change the gas limit and the three values above with `baton chain set`
+    /// [default: with the default fee, its recipient].
     #[arg(long, value_name = "ADDRESS", help_heading = HEADING)]
     pub parameter_admin: Option<String>,
 

@@ -5,12 +5,14 @@
 
 use baton_base::exit::ExitError;
 use baton_base::logging::note;
+use baton_messages::types::Hash;
 use baton_runtime::config::{Config, Flags, batching, table};
 use baton_runtime::init::args::InitArgs;
 use baton_runtime::profile::{Role, chain_file};
 
 use crate::chain_settings::POOL;
 use crate::init::copied::chain_settings;
+use crate::init::member::mark;
 use crate::new_chain;
 
 /// Returns whether the home is for a chain that exists.
@@ -41,6 +43,17 @@ pub(super) fn min_tip(config: &Config, args: &InitArgs) -> Option<u64> {
     let to_copy = args.genesis.as_ref().map(|genesis| genesis.with_file_name("eth-genesis.json"));
     let own_genesis = in_home.into_iter().chain(to_copy).find_map(|path| std::fs::read(path).ok());
     new_chain::min_tip(config, args, own_genesis.as_deref())
+}
+
+/// Records the engine's genesis of a new chain, so that the first start checks a file that has replaced it. A trial and
+/// a free chain are exempt.
+pub(super) fn record_checked_genesis(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
+    if !begins_chain(config, args) || args.fund_dev_accounts || args.ethereum.asks_to_be_free() {
+        return Ok(());
+    }
+    let Some(kind) = chain_file(config) else { return Ok(()) };
+    let bytes = std::fs::read(kind.path(&config.files, &config.settings)).map_err(ExitError::other)?;
+    mark(&config.files.checked_genesis(), &Hash::of(&bytes).to_string())
 }
 
 /// Returns `flags` with the chain's values for the settings that `config` leaves unset.

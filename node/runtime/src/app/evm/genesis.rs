@@ -13,15 +13,18 @@ use baton_evm_engine::rules::fees::units::{GWEI, format_fee};
 use baton_evm_engine::state::records;
 use baton_evm_engine::{Chain, GenesisError};
 use baton_messages::text::decode;
+use baton_messages::types::Hash;
 use baton_ports::signer::files::{Overwrite, write_private};
 use baton_storage::{Backend, Direction, Family};
 use tracing::{info, warn};
 
+use super::chain_file::EthereumGenesis;
 use super::{new_genesis, protections, public_keys};
+use crate::app::ChainFile;
 use crate::config::{Settings, table};
 use crate::import::record::Record;
 use crate::init::args::InitArgs;
-use crate::init::ethereum::random_chain_id;
+use crate::init::ethereum::{DEFAULT_MIN_BASE_FEE, random_chain_id};
 use crate::keys::KeysError;
 
 /// Maximum size of the genesis file, in bytes.
@@ -63,6 +66,34 @@ pub(super) fn check_deploy_height(
         return Err(ExitError::config(format!("{}: {warning}", path.display())));
     }
     warn!(path = %path.display(), %warning, "check the Ethereum genesis");
+    Ok(())
+}
+
+/// Applies the checks of a new chain before its first start, if the file has changed since `baton init`.
+pub(super) fn check_replaced(
+    path: &Path,
+    files: &Home,
+    settings: &Settings,
+    store: &dyn Backend,
+) -> Result<(), ExitError> {
+    let Ok(checked) = std::fs::read_to_string(files.checked_genesis()) else { return Ok(()) };
+    if has_chain(store)? || !settings.value(table::NODE_AGGREGATOR) {
+        return Ok(());
+    }
+    let refuse =
+        |why: String| ExitError::config(format!("{} has changed since `baton init`: {why}", path.display()));
+    let bytes = std::fs::read(path).map_err(|error| refuse(error.to_string()))?;
+    if checked.trim() == Hash::of(&bytes).to_string() {
+        return Ok(());
+    }
+    EthereumGenesis.check_new_chain(&bytes).map_err(refuse)?;
+    EthereumGenesis.check_accounts(&bytes).map_err(refuse)?;
+    if EthereumGenesis.lacks_min_fee(&bytes) && !settings.setting(table::ETH_MIN_TIP).is_set() {
+        return Err(refuse(format!(
+            "it has no minimum base fee, so users would not pay for DA: set eth.min_tip to {DEFAULT_MIN_BASE_FEE} on \
+             every node, or to 1 for a free chain"
+        )));
+    }
     Ok(())
 }
 

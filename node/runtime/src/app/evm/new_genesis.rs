@@ -43,8 +43,8 @@ pub(super) fn text(settings: &Settings, args: &InitArgs, id: u64) -> Result<Stri
     if args.ethereum.amsterdam {
         genesis::add_amsterdam(&mut file, 0);
     }
-    let has_imported_funds = import(&mut file["alloc"], &args.ethereum.import_accounts, &funds)?;
-    if funds.is_empty() && !has_imported_funds {
+    let mut holders = import(&mut file["alloc"], &args.ethereum.import_accounts, &funds)?;
+    if funds.is_empty() && holders.is_empty() {
         return Err(ExitError::usage(
             "no account has ether, so no transaction could be paid for: set --fund ADDRESS=ETHER, once per account, or \
              --fund-dev-accounts for the known accounts of development tools",
@@ -59,10 +59,15 @@ pub(super) fn text(settings: &Settings, args: &InitArgs, id: u64) -> Result<Stri
         }
     }
     let safe = admins::preinstall(&mut file["alloc"], id, args)?;
-    let flags = safe.as_ref().map_or_else(|| args.ethereum.clone(), |safe| safe.named_in(&args.ethereum));
+    let mut flags = safe.as_ref().map_or_else(|| args.ethereum.clone(), |safe| safe.named_in(&args.ethereum));
     let configured = configured_recipient(settings).map_err(ExitError::config)?;
     let sender_list = admins::sender_list(&args.ethereum, safe.as_ref())?;
-    add_rules(&mut file, &flags, min_base_fee(args)?, configured, sender_list)?;
+    let min_base_fee = min_base_fee(args)?;
+    if min_base_fee.is_some() && flags.min_base_fee.is_none() {
+        holders.extend(funds.iter().filter(|fund| !fund.balance.is_zero()).map(|fund| fund.address));
+        admins::name_owner(&mut flags, configured, &holders)?;
+    }
+    add_rules(&mut file, &flags, min_base_fee, configured, sender_list)?;
     // The precompile keeps its values in this account, so an import could bring another chain's admin.
     let parameters = &file["alloc"][PRECOMPILE.to_string()];
     if flags.parameter_admin.is_some() && !(parameters["code"].is_null() && parameters["storage"].is_null()) {
@@ -197,16 +202,18 @@ pub(super) fn describes(text: &str, existing: &str) -> bool {
             .is_ok_and(|existing: Value| [implied, proven, unproven, earlier].contains(&existing))
 }
 
-/// Adds the accounts in these files to `alloc`. Returns whether one of them has a balance.
-fn import(alloc: &mut Value, paths: &[PathBuf], funds: &[Fund]) -> Result<bool, ExitError> {
-    let (mut seen, mut dumps, mut has_funds) = (BTreeMap::new(), Dumps::default(), false);
+/// Adds the accounts in these files to `alloc`. Returns those that have a balance.
+fn import(alloc: &mut Value, paths: &[PathBuf], funds: &[Fund]) -> Result<BTreeSet<Address>, ExitError> {
+    let (mut seen, mut dumps, mut holders) = (BTreeMap::new(), Dumps::default(), BTreeSet::new());
     for path in paths {
         let refuse = |why: String| ExitError::usage(format!("--import-accounts {}: {why}", path.display()));
         for (address, mut account) in read_accounts(path, &mut dumps).map_err(refuse)?.accounts {
             if let Some(fund) = funds.iter().rfind(|fund| fund.address == address) {
                 account.balance = fund.balance;
             }
-            has_funds |= !account.balance.is_zero();
+            if !account.balance.is_zero() {
+                holders.insert(address);
+            }
             let (entry, account) = (&mut alloc[address.to_string()], json!(account));
             if let Some(other) = seen.insert(address, path).filter(|_| *entry != account) {
                 return Err(refuse(format!("account {address} differs from that in {}", other.display())));
@@ -218,7 +225,7 @@ fn import(alloc: &mut Value, paths: &[PathBuf], funds: &[Fund]) -> Result<bool, 
         }
     }
     dumps.check().map_err(|error| ExitError::usage(format!("--import-accounts: {error}")))?;
-    Ok(has_funds)
+    Ok(holders)
 }
 
 fn read_accounts(path: &Path, dumps: &mut Dumps) -> Result<ImportedAccounts, String> {
@@ -276,7 +283,6 @@ fn install(alloc: &mut Value, Contract { name, address, account }: &Contract) {
 #[cfg(test)]
 mod tests {
     use baton_evm_engine::Chain;
-    use baton_evm_engine::rules::fees::FeeRules;
     use baton_messages::types::Hash;
     use clap::Parser;
 
@@ -377,14 +383,31 @@ mod tests {
     #[test]
     fn fees_cover_da_unless_the_chain_is_free() {
         let paid = chain(&format!("--fund {ONE}"));
-        assert_eq!(
-            paid.fee_rules_at(0),
-            Some(FeeRules { min_base_fee: 4_500_000_000, ..FeeRules::default() })
-        );
+        assert_eq!(paid.fee_rules_at(0).unwrap().min_base_fee, 4_500_000_000);
         assert_eq!(paid.first_header(Default::default()).base_fee_per_gas, Some(4_500_000_000));
         for free in ["--min-base-fee 0", "--initial-base-fee 0", "--fund-dev-accounts"] {
             assert_eq!(chain(&format!("--fund {ONE} {free}")).extensions(), None, "{free}");
         }
+    }
+
+    #[test]
+    fn the_default_fee_has_a_recipient_and_an_admin() {
+        let two = Address::repeat_byte(0x22);
+        for (flags, recipient, admin) in [
+            (String::new(), Some(ONE), Some(ONE)),
+            (format!("--fund {two}=0"), Some(ONE), Some(ONE)),
+            (format!("--fund {two} --fee-recipient {two}"), Some(two), Some(two)),
+            (format!("--fund {two} --evm.fee_recipient {two}"), Some(two), Some(two)),
+            (format!("--fund {two} --parameter-admin {two}"), Some(two), Some(two)),
+            (format!("--fee-recipient {two} --parameter-admin {ONE}"), Some(two), Some(ONE)),
+            (format!("--base-fee-sink {two}"), None, Some(two)),
+            ("--min-base-fee 5gwei".to_owned(), None, None),
+        ] {
+            let rules = chain(&format!("--fund {ONE} {flags}")).fee_rules_at(0).unwrap();
+            assert_eq!((rules.fee_recipient, rules.admin), (recipient, admin), "{flags}");
+        }
+        let error = created(&format!("--fund {ONE} --fund {two}")).unwrap_err();
+        assert!(error.contains("--fee-recipient"), "{error}");
     }
 
     #[test]
@@ -421,12 +444,12 @@ mod tests {
         let bare = flag("bare", format!("\u{feff}{}\r\n", json!({ ONE.to_string(): account })));
         let dump = flag("dump", json!({ "accounts": { ONE.to_string(): account } }).to_string());
         let whole = flag("whole", genesis::new(1, &genesis::dev_accounts()));
-        let imported = chain(&format!("{bare} {dump} {whole}"));
+        let imported = chain(&format!("{bare} {dump} {whole} --fee-recipient {ONE}"));
         let (alloc, plain) = (&imported.genesis().alloc, chain("--fund-dev-accounts"));
         assert_eq!(alloc.len(), plain.genesis().alloc.len() + 1);
         assert_eq!((alloc[&ONE].balance.to::<u64>(), alloc[&ONE].storage_slots().count()), (5, 1));
         assert_eq!(alloc[&ONE].private_key, None);
-        let funded = chain(&format!("{bare} --fund {ONE}=0"));
+        let funded = chain(&format!("{bare} --fund {ONE}=0 --fee-recipient {ONE}"));
         assert!(
             funded.genesis().alloc[&ONE].balance.is_zero() && funded.genesis().alloc[&ONE].code.is_some()
         );

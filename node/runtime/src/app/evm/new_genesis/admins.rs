@@ -102,6 +102,31 @@ impl Safe {
     }
 }
 
+/// Makes the chain's owner the recipient and the admin of the default fee, unless the flags name others.
+///
+/// The owner is the account that has one of these roles, or else the only one of the `holders` of ether. One of several
+/// holders may be a user, who must get neither.
+pub(super) fn name_owner(
+    flags: &mut EthereumArgs,
+    configured_recipient: Option<Address>,
+    holders: &BTreeSet<Address>,
+) -> Result<(), ExitError> {
+    let recipient = flags.fee_recipient.clone().or_else(|| flags.base_fee_sink.clone());
+    let recipient = recipient.or_else(|| configured_recipient.map(|address| address.to_string()));
+    let only_holder = holders.first().filter(|_| holders.len() == 1).map(Address::to_string);
+    let Some(owner) = flags.parameter_admin.clone().or_else(|| recipient.clone()).or(only_holder) else {
+        return Err(ExitError::usage(
+            "no single account has all ether, so the fees have no owner: set --fee-recipient to your own account, which \
+             then receives the fees and can change them",
+        ));
+    };
+    if recipient.is_none() {
+        flags.fee_recipient = Some(owner.clone());
+    }
+    flags.parameter_admin = Some(owner);
+    Ok(())
+}
+
 /// Returns the keys of `config.evolve` for the list of senders.
 pub(super) fn sender_list(
     args: &EthereumArgs,
