@@ -97,6 +97,7 @@ fn new_prepared_and_imported_homes_have_the_same_guarantees() {
         for (key, value) in GUARANTEES {
             assert_eq!(settings.get(key).shown(), *value, "{key} in {home}");
         }
+        assert_eq!(fs::read_to_string(homes.0.path().join(home).join(".gitignore")).unwrap(), "*\n");
     }
 }
 
@@ -148,7 +149,10 @@ fn init_leaves_an_existing_file_unchanged() {
     fs::create_dir_all(homes.0.path().join("other/config")).unwrap();
     let [from, to] = ["first", "other"].map(|home| config_file(&homes.0.path().join(home)));
     fs::copy(&from, &to).unwrap();
+    let ignored = homes.0.path().join("other/.gitignore");
+    fs::write(&ignored, "data\n").unwrap();
     homes.init("other", "--fund-dev-accounts", &[]);
+    assert_eq!(fs::read_to_string(ignored).unwrap(), "data\n");
     assert_eq!(fs::read(from).unwrap(), fs::read(to).unwrap());
 }
 

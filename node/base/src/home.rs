@@ -23,6 +23,7 @@ use baton_storage::{Completion, OpenOptions};
 /// data/member            marks a home created for a member of a multi-node cluster
 /// audit.jsonl            audit log of signatures and refusals to sign
 /// audit-events.jsonl     audit log of commits, leadership changes and operator commands
+/// .gitignore             `*`, so that `git add` stages no key
 /// admin.sock             the socket for operator commands, while the node runs
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -140,6 +140,7 @@ fn begin(root: &Path, from: &Path, args: &ImportArgs) -> Result<(), ExitError> {
     });
     put_file(&path, text.as_bytes(), Path::new("the settings of the old home and the command line"))?;
     put_file(&files.genesis(), &old.genesis_bytes, &from.join("config/genesis.json"))?;
+    crate::git::hide_from_git(files)?;
     keys::copy_keys(&old.files, files, &config.settings)?;
     keys::Keyring::of(files, &config.settings)?.remember()?;
     save_old_node_key(files, &old.files)?;

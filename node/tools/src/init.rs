@@ -72,6 +72,7 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
         }
         return Err(refusal);
     }
+    crate::git::hide_from_git(files)?;
     chain_values::record_checked_genesis(&config, args)?;
     member::copy_chain_files(&config, args)?;
     let follows = !config.node.aggregator;

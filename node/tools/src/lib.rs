@@ -8,6 +8,7 @@ pub mod chain_tool;
 pub mod check;
 mod da_probe;
 pub mod doctor;
+mod git;
 pub mod import;
 pub mod init;
 pub mod keys;

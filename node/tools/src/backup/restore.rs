@@ -127,7 +127,9 @@ fn check_target(files: &Home) -> Result<(), ExitError> {
             path.is_dir()
                 && transfer::names(path).is_ok_and(|names| names.iter().all(|name| name == "lost+found"))
         };
-        let entries = transfer::names(root)?.into_iter().filter(|name| name != "lost+found");
+        // `rm -r HOME/*` leaves the `.gitignore`.
+        let entries =
+            transfer::names(root)?.into_iter().filter(|name| name != "lost+found" && name != ".gitignore");
         taken.extend(entries.map(|name| root.join(name)).filter(|path| !is_vacant(path)));
     }
     match taken.iter().find(|path| path.exists()) {
@@ -239,6 +241,7 @@ fn write_files(
     let settings = template(&without_unused_flags(&config.settings)?);
     files::write_private(&files.config(), settings.as_bytes(), Overwrite::Replace)
         .map_err(ExitError::other)?;
+    crate::git::hide_from_git(files)?;
     for file in manifest.files.iter().filter(|file| file.name_in(CONFIG).is_some()) {
         match file.path.as_str() {
             SETTINGS | DA_ACCOUNT => {}
@@ -308,6 +311,7 @@ mod tests {
         let home = Home::new(directory.path().join("home"));
         assert_eq!(check_target(&home), Ok(()));
         fs::create_dir_all(home.data().join("lost+found")).unwrap();
+        crate::git::hide_from_git(&home).unwrap();
         assert_eq!(check_target(&home), Ok(()));
 
         let keys_elsewhere = home.clone().with_signer_path("../keys");

@@ -11,6 +11,7 @@ use baton_runtime::init::args::InitArgs;
 use baton_runtime::keys;
 
 use super::{add_inferred_engine, chain_values, member, refuse_complete};
+use crate::git::hide_from_git;
 
 /// Returns whether no flag, variable or file indicates the node's role.
 pub(super) fn applies(root: &Path, args: &InitArgs) -> Result<bool, ExitError> {
@@ -44,6 +45,7 @@ pub(super) fn create(root: &Path, args: &InitArgs) -> Result<(), ExitError> {
         &config.files.bare_mark(),
         "Created by `baton init` without flags: `baton start` creates the store.",
     )?;
+    hide_from_git(&config.files)?;
     keys::node_key(&config.files)?;
     // The configuration comes last, so that an interrupted command can be repeated.
     let text = template(&config.settings);
