@@ -56,6 +56,7 @@ services:
           namespace: my-chain
           block_time: 1s
         raft.heartbeat_timeout: 2s
+        rpc.address: ":7331"
         hosts: { node1: node1, node2: node2, node3: node3 }
     entrypoint: [sh, -ec]
     command:

@@ -131,7 +131,8 @@ impl Site {
 #[test]
 fn each_role_gets_its_files_and_no_guard_or_store() {
     let plan =
-        format!("\u{feff}{HEAD}{HOSTS}  f: {{ address: f.example, role: full }}\n").replace('\n', "\r\n");
+        format!("\u{feff}{HEAD}{HOSTS}  f: {{ address: f.example, role: full }}\nrpc.address: ':7331'\n")
+            .replace('\n', "\r\n");
     let site = Site::planned(&plan);
     let files = site.files("out");
     for (host, has_key, votes) in [("a", true, true), ("w", false, true), ("f", false, false)] {

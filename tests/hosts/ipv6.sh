@@ -69,6 +69,7 @@ da: { address: "http://$hub:26658", namespace: test, block_time: 1s }
 raft.heartbeat_timeout: 2s
 instrumentation.prometheus: true
 control.address: ":7000"
+$([ "$mode" = literals ] || echo 'rpc.address: ":7331"')
 balancer: { listen: "[::]:8545" }
 hosts:
   n1: "$(address 1)"

@@ -4,9 +4,9 @@ use std::fs;
 
 use super::{HEAD, Site};
 
-const HOSTS: &str = "hosts:\n  name: a.example\n  v4: 10.0.0.2\n  v6: '[fd00::3]'\n";
+const HOSTS: &str = "hosts:\n  name: { address: a.example, settings: { rpc.address: ':7331' } }\n  v4: 10.0.0.2\n  v6: '[fd00::3]'\n";
 const SETTINGS: &str = "control.address: ':7000'\ninstrumentation.prometheus: true\n";
-const IPV4_ONLY: &str = "0.0.0.0:5001 0.0.0.0:7331 0.0.0.0:9090 :7000 :26660 /ip4/0.0.0.0/tcp/7676";
+const IPV4_ONLY: &str = "0.0.0.0:5001 :7331 0.0.0.0:9090 :7000 :26660 /ip4/0.0.0.0/tcp/7676";
 
 fn listeners(site: &Site, host: &str) -> String {
     let keys = [
@@ -48,12 +48,14 @@ fn an_existing_chain_listens_on_no_further_address() {
     // The files of a chain whose first release listened only on IPv4.
     for name in ["hosts/name/home/config/evnode.yaml", "hosts/v6/home/config/evnode.yaml", "haproxy.cfg"] {
         let mut text = read(&site, name).replace(",/ip6/::/tcp/7676", "");
-        for port in [7000, 8545, 26660] {
+        for port in [7000, 7331, 8545, 26660] {
             text = text.replace(&format!("[::]:{port}"), &format!(":{port}"));
         }
         fs::write(site.path("out").join(name), text.replace("[::]", "0.0.0.0")).unwrap();
     }
-    let grown = format!("{HEAD}{HOSTS}  later: b.example\n{SETTINGS}");
+    let grown = format!(
+        "{HEAD}{HOSTS}  later: {{ address: b.example, settings: {{ rpc.address: ':7331' }} }}\n{SETTINGS}"
+    );
     for plan in [&plan, &grown] {
         site.plan(plan).unwrap();
         assert_eq!(listeners(&site, "name"), IPV4_ONLY);
@@ -65,7 +67,7 @@ fn an_existing_chain_listens_on_no_further_address() {
 
 #[test]
 fn an_existing_chain_keeps_listening_on_ipv6() {
-    let site = Site::planned(&format!("{HEAD}{HOSTS}rpc.address: 0.0.0.0:7331\n"));
+    let site = Site::planned(&format!("{HEAD}{}", HOSTS.replace(":7331", "0.0.0.0:7331")));
     site.plan(&format!("{HEAD}{HOSTS}{SETTINGS}")).unwrap();
     assert!(listeners(&site, "name").starts_with("[::]:5001 [::]:7331 [::]:9090 [::]:7000 [::]:26660"));
     assert!(read(&site, "haproxy.cfg").contains("bind \"[::]:8545\""));
@@ -73,7 +75,7 @@ fn an_existing_chain_keeps_listening_on_ipv6() {
 
 #[test]
 fn an_explicit_ipv4_wildcard_is_kept() {
-    let site = Site::planned(&format!("{HEAD}{HOSTS}rpc.address: 0.0.0.0:7000\n"));
+    let site = Site::planned(&format!("{HEAD}{}", HOSTS.replace(":7331", "0.0.0.0:7000")));
     assert_eq!(site.setting("out/hosts/name/home", "rpc.address"), "0.0.0.0:7000");
 }
 
@@ -84,7 +86,9 @@ fn the_status_port_binds_a_public_address_only_on_request() {
     for address in ["203.0.113.7", "100.128.0.1", "'[2001:db8::7]'"] {
         site.refuses(&plan(address), &["hosts.x", "public address", "rpc.address"]);
     }
+    site.refuses(&plan("x.example"), &["hosts.x", "all interfaces", "rpc.address"]);
     for (plan, bound) in [
+        (plan("x.example\nrpc.address: ':7331'"), "[::]:7331"),
         (plan("100.64.0.1"), "100.64.0.1:7331"),
         (plan("203.0.113.7\nrpc.address: ':7331'"), ":7331"),
         (plan("{ address: 203.0.113.7, settings: { rpc.address: '10.0.0.7:7331' } }"), "10.0.0.7:7331"),

@@ -148,7 +148,7 @@ fn a_launch_from_a_balancer_accepts_a_remote_da_node() {
     // With this setting, which balancers often have, a program can bind any address.
     let script = r#"echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind
         ln -s "$0" baton; echo 'exit 255' >ssh; chmod +x ssh; PATH=$PWD:$PATH
-        baton cluster new --owner 0x52908400098527886E0F7030069857D2E4169EE7 --da http://10.0.0.50:26658 a b c
+        baton cluster new --owner 0x52908400098527886E0F7030069857D2E4169EE7 --da http://10.0.0.50:26658 10.0.0.1 10.0.0.2 10.0.0.3
         baton cluster plan cluster.yaml --insecure-fast-kdf
         sh cluster/launch.sh cluster.yaml"#;
     let directory = tempfile::tempdir().expect("a temporary directory");
@@ -269,8 +269,8 @@ async fn delay(stage: &Stage) -> Vec<Link> {
 /// Runs a plan with every role and kind of address, and returns its output.
 fn planned(stage: &Stage, engine: &str) -> PathBuf {
     let fund = if engine == "evm" { "fund: [0x6B175474E89094C44Da98b954EedeAC495271d0F]" } else { "" };
-    let hosts = "a: 127.0.0.1, b: '::1', c: localhost, w: { address: 127.0.0.2, role: witness }, \
-                 f: { address: 127.0.0.3, role: full }";
+    let hosts = "a: 127.0.0.1, b: '::1', c: { address: localhost, settings: { rpc.address: ':7331' } }, \
+                 w: { address: 127.0.0.2, role: witness }, f: { address: 127.0.0.3, role: full }";
     let da = format!("address: 'http://127.0.0.1:{}', namespace: ns", free_ports(1));
     let name = format!("{engine}.yaml");
     stage.write(

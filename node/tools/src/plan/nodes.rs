@@ -216,15 +216,20 @@ fn check_addresses(all: &[Draft<'_>]) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Refuses to put `rpc.address`, which has no login, on a public address unless the plan sets it.
+/// Refuses to put `rpc.address`, which has no login, on a public address or on all interfaces, unless the plan sets it.
 fn check_status_port(plan: &Plan, host: &Host) -> Result<(), ExitError> {
     let key = table::RPC_ADDRESS;
     let is_chosen = plan.settings.setting(key).is_set() || host.settings.setting(key).is_set();
-    if is_chosen || !host.ip().is_some_and(is_routable) {
+    if is_chosen {
         return Ok(());
     }
+    let exposure = match host.ip() {
+        Some(ip) if is_routable(ip) => "has a public address",
+        Some(_) => return Ok(()),
+        None => "has a name, so it binds all interfaces",
+    };
     Err(host.refused(&format!(
-        "has a public address, where anyone could read the status and the members on port {RPC_PORT}: use its private \
+        "{exposure}, where anyone could read the status and the members on port {RPC_PORT}: use its private IP \
          address, or close that port in a firewall and add `{key}: \":{RPC_PORT}\"` to the plan"
     )))
 }
