@@ -36,7 +36,7 @@ else
         trap 'rm -r "$directory"' EXIT
     fi
     [ -e "$directory/passphrase" ] || head -c 32 /dev/urandom | base64 >"$directory/passphrase"
-    # All members share one certificate, so a name proves nothing.
+    # With `admission auto`, the first `roster admit` would shut out pods that have yet to join.
     export BATON_RAFT_ROSTER="${BATON_RAFT_ROSTER:-}"
     quietly baton init --home "$directory" --signer.passphrase_file "$directory/passphrase" "$@"
     trap - EXIT

@@ -283,6 +283,8 @@ all_pods_get_new_addresses() {
 readmit() { # pod, pod of a member, voters
     eventually "$1 is refused" mentions remove raft_of "$1" .waits_for
     eventually "$1 is removed" in_pod "$2" baton cluster remove "$1" --force --forward
+    eventually "$1 lacks admission" mentions "roster admit $1" raft_of "$1" .waits_for
+    eventually "$1 is admitted" in_pod "$2" baton cluster roster admit "$1"
     eventually "$1 has caught up" in_pod "$1" baton cluster wait --caught-up --timeout 0s
     refused 'not a voter' in_pod "$1" sh /etc/baton/chart/pod.sh ready
     eventually "$1 is promoted" in_pod "$2" baton cluster promote "$1" --forward
@@ -301,6 +303,7 @@ the_first_member_loses_its_volume() {
 members_are_added_and_removed() {
     local uid pod
     uid=$(field pod/baton-2 .metadata.uid)
+    eventually "both are admitted" in_pod baton-0 baton cluster roster admit baton-3 baton-4
     upgrade_chart --set members.replicas=5
     eventually "both are promoted" in_pod baton-0 baton cluster promote baton-3 baton-4 --forward
     await_voters 5

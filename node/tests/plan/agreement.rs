@@ -28,7 +28,11 @@ const DEPLOYMENT: &str = "engine.kind da.address da.namespace da.auth_token node
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("da.batching_strategy", "init plan chart", "the built-in value has ev-node's meaning, and costs more"),
     ("da.batch_max_delay", "init plan chart", "it belongs to the strategy"),
-    ("raft.roster", "init plan", "an import has no members yet, and the chart's pods share a certificate"),
+    (
+        "raft.roster",
+        "init plan",
+        "an import has no members yet, and the chart admits its pods until a removal",
+    ),
     ("engine.kv_roots", "import", "the imported chain has ev-node's state roots"),
     ("eth.exempt_clients", "plan", "a plan knows its full nodes, so it exempts no private range"),
     ("raft.heartbeat_timeout", "chart", "the chart cannot know the network between the pods"),

@@ -224,6 +224,20 @@ impl Members {
         self.run(&["tls", "node", name, "--ca", &authority, "--out", &show(&directory)]).await;
     }
 
+    /// Gives all members one certificate with all their names, as the Helm chart does.
+    pub async fn share_certificate(&self) {
+        let (authority, shared) = (show(&self.root().join("ca")), self.root().join("shared-tls"));
+        let out = show(&shared);
+        let mut command = vec!["tls", "node", "shared", "--ca", &authority, "--out", &out];
+        command.extend(self.members.iter().flat_map(|member| ["--address", &member.name]));
+        self.run(&command).await;
+        for member in &self.members {
+            for file in ["node.pem", "node.key"] {
+                fs::copy(shared.join(file), self.tls_directory(&member.name).join(file)).expect("it exists");
+            }
+        }
+    }
+
     fn tls_directory(&self, name: &str) -> PathBuf {
         self.root().join(format!("{name}-tls"))
     }

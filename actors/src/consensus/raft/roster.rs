@@ -55,9 +55,8 @@ pub(super) async fn withdraw(
     leaver: &str,
     planned: &Change,
 ) -> Result<(), ChangeError> {
-    let certificates = shared.transport.certificates().into_iter();
-    let own = certificates.filter(|(storage, _)| MemberId::of(*storage) == shared.id());
-    if !names_a_machine(&own.map(|(_, label)| label).collect::<Vec<_>>(), leaver) {
+    // Without TLS, any node can claim any name.
+    if shared.transport.certificates().iter().all(|(storage, _)| MemberId::of(*storage) != shared.id()) {
         return Ok(());
     }
     let current = view.membership_config.membership();
@@ -77,13 +76,6 @@ pub(super) async fn withdraw(
     }
     info!(name = leaver, "withdrew a name from the roster: only named nodes can join");
     Ok(())
-}
-
-/// Returns whether a name stands for one machine, given the labels of this node's certificate.
-///
-/// Any node can claim the name if there is no TLS, or if the members share a certificate, as the chart's pods do.
-fn names_a_machine(own_labels: &[String], name: &str) -> bool {
-    !own_labels.is_empty() && own_labels.iter().all(|label| !label.eq_ignore_ascii_case(name))
 }
 
 /// Returns the names of the members, without the vote record.
@@ -136,17 +128,4 @@ pub(super) fn awaits_repair(shared: &ClusterState, caller: &Caller) -> bool {
         && roster.names(&caller.name)
         && membership.get_node(&caller.id).is_none()
         && membership.nodes().any(|(_, member)| member.name == caller.name)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_an_own_certificate_ties_a_name_to_a_machine() {
-        let labels = ["baton-0", "baton-1"].map(str::to_owned);
-        assert!(names_a_machine(&labels[..1], "baton-1"));
-        assert!(!names_a_machine(&labels, "Baton-1"));
-        assert!(!names_a_machine(&[], "baton-1"));
-    }
 }

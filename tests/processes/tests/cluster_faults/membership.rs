@@ -48,7 +48,17 @@ async fn a_cluster_of_processes_grows_to_five_and_shrinks_under_load() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_machine_joins_again_only_once_it_is_admitted() {
-    let mut members = Members::new(Wish { later: 1, tls: true, ..Wish::of(3, &TIMES) }).await;
+    remove_and_admit(Members::new(Wish { later: 1, tls: true, ..Wish::of(3, &TIMES) }).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shared_certificate_does_not_readmit_a_removed_pod() {
+    let members = Members::new(Wish { later: 1, tls: true, ..Wish::of(3, &TIMES) }).await;
+    members.share_certificate().await;
+    remove_and_admit(members).await;
+}
+
+async fn remove_and_admit(mut members: Members) {
     members.start_all().await;
     members.start(3, &[]);
     joined(&members, 3).await;
