@@ -43,6 +43,13 @@ impl Reader {
         self.with_bases(expected)
     }
 
+    /// Returns the first block that this node executes after its last snapshot, or `None` if it has taken none. The
+    /// state below that block rests on the proposer's signature alone.
+    #[must_use]
+    pub fn first_verified(&self) -> Option<Height> {
+        self.chain().last_base.map(Height::next)
+    }
+
     /// Returns `true` if the store resumed from a base and the links between its blocks are still unverified.
     ///
     /// Each block's data includes the hash of the previous block's data. That hash is called a *link*. A node
@@ -185,10 +192,12 @@ impl Writer {
         batch.put(Family::Bodies, body_key(height, hash), encode(block.data()));
         put_signature(&mut batch, height, hash, signature);
         batch.put(Family::Meta, meta::PRUNED_BODIES, number_key(below.0));
+        batch.put(Family::Meta, meta::LAST_BASE, number_key(height.0));
         follow::write(inner.backend.as_ref(), batch, &applied, Some(record))?;
         let mut chain = self.chain();
         chain.applied = applied;
         chain.pruned = below;
+        chain.last_base = Some(height);
         chain.follow = Some(record.clone());
         chain.recent.insert(block.clone());
         Ok(tip)
@@ -255,6 +264,7 @@ mod tests {
         let store = Store::in_memory(&disk, options("chain")).expect("it opens again");
         let reader = store.reader();
         assert_eq!(reader.expected_base(), Some(base(40)), "it is durable");
+        assert_eq!(reader.first_verified(), None);
         let writer = store.writer(Box::new(|_| {}));
         let tip =
             writer.follow_base(&block(40), Bytes::from_static(&[1]), &record).expect("the expected one");
@@ -264,6 +274,10 @@ mod tests {
         assert!(reader.has_unproven_links());
         writer.prove_links().await.expect("no hook");
         assert!(!reader.has_unproven_links());
+        assert_eq!(reader.first_verified(), Some(Height(41)));
+        disk.crash(Keep::None);
+        let store = Store::in_memory(&disk, options("chain")).expect("it opens again");
+        assert_eq!(store.reader().first_verified(), Some(Height(41)));
     }
 
     #[tokio::test]

@@ -44,6 +44,8 @@ pub(crate) struct Chain {
     /// The bases of the state snapshots that this node resumes from, newest last. A base is the last block
     /// that a snapshot includes.
     pub(crate) bases: Vec<Base>,
+    /// The height of the last base that became the tip.
+    pub(crate) last_base: Option<Height>,
     pub(crate) recent: Recent,
     /// The active command version.
     pub(crate) command_version: u8,
@@ -164,6 +166,7 @@ impl Chain {
             pruned,
             first_header: noted_height(backend, meta::FIRST_HEADER)?.unwrap_or_default(),
             bases,
+            last_base: noted_height(backend, meta::LAST_BASE)?,
             recent,
             command_version,
             pause,

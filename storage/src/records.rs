@@ -99,6 +99,8 @@ pub(crate) mod meta {
     pub(crate) const ROTATIONS_NOTED: &[u8] = b"rotations_noted";
     /// A list of `Base` records, newest last. Absent unless the node resumes from a state snapshot.
     pub(crate) const BASES: &[u8] = b"bases";
+    /// The height of the last applied `Base`, as a big-endian `u64`. Version 0.6.0 did not write it.
+    pub(crate) const LAST_BASE: &[u8] = b"last_base";
     /// An empty marker, present while a verified snapshot is replacing the engine's state.
     pub(crate) const REPLACING_STATE: &[u8] = b"replacing_state";
     /// The `Namespaces`. A store may lack them.

@@ -60,6 +60,7 @@ impl Replicated {
             // Used only by full and light nodes, which have no Raft log.
             follow: _,
             bases: _,
+            last_base: _,
             evidence: _,
             left_out: _,
             // Raft snapshots do not include these fields, so they can differ between members. After

@@ -18,6 +18,9 @@ pub struct RetentionView {
     pub floor: Option<Height>,
     /// The height from which this node has every block.
     pub first_block: Height,
+    /// The first block that a full node has executed after its last snapshot. `None` if it has taken no snapshot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_verified: Option<Height>,
     /// The hold that limits pruning.
     pub limit: Option<Hold>,
     /// The number of blocks that the settings would remove now, and that other holds keep.

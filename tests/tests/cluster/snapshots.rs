@@ -237,6 +237,29 @@ fn a_full_node_takes_only_snapshots_of_the_trusted_key() {
     }
 }
 
+#[test]
+fn a_full_node_that_has_passed_its_trusted_key_trusts_the_successor() {
+    cluster_run(45, |seed| {
+        let keys = KeyPlan { rotations: vec![Rotation { from: 20, key: 1 }], ..KeyPlan::default() };
+        let plan = ClusterPlan { p2p: Some(P2pNet::new(seed)), keys, keep_blocks: Some(60), ..plan() };
+        let mut cluster = Cluster::start_with(3, seed, plan);
+        cluster.add_trusting_full(Sources { peers: true, da: false }, Height(1));
+        cluster.start_full();
+        cluster.until("the rotation", |cluster| cluster.full_is_level(Height(30)));
+        let first_verified =
+            |cluster: &Cluster| cluster.full_node().expect("it runs").reader().first_verified();
+        assert_eq!(first_verified(&cluster), None);
+        cluster.crash_full(baton_storage::memory::Keep::All);
+
+        // Only the second key has signed the remaining snapshots, and no peer has the blocks before them.
+        grow(&mut cluster, 200);
+        cluster.until("pruning", |cluster| (0..3).all(|index| cluster.reader(index).pruned() > Height(100)));
+        cluster.start_full();
+        follow_from_a_snapshot(&mut cluster);
+        assert!(first_verified(&cluster) > Some(Height(100)));
+    });
+}
+
 /// Lets a full node follow a new chain, and checks that it has every block after an `outage`.
 fn keeps_its_blocks_after(sources: Sources, outage: fn(&mut Cluster, &P2pNet)) {
     cluster_run(49, move |seed| {

@@ -65,6 +65,7 @@ impl Keeper {
         let mut view = RetentionView {
             floor: is_member.then(|| self.setup.reader.floor()),
             first_block: self.setup.reader.first_height_with_body(),
+            first_verified: self.setup.reader.first_verified(),
             limit: holds.limit(),
             held_blocks: holds.held_blocks(),
             snapshot: newest,
