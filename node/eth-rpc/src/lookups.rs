@@ -42,10 +42,16 @@ impl Api {
         lookup: fn(&Self, &B256) -> Result<Option<T>, RpcError>,
     ) -> Result<Option<T>, RpcError> {
         let head = self.head();
+        // The pool is read first, because a transaction that is executed meanwhile leaves it.
+        let was_pending = self.shared.pool.get(&hash).is_some();
         let error = match self.run(Cost::Read, move |api| lookup(api, &hash)).await {
             Err(error) if error.code == RpcError::PRUNED => error,
             found => return found,
         };
+        // A wallet that has sent through this node can keep waiting while no member replies.
+        if was_pending {
+            return Ok(None);
+        }
         let is_new = match self.status_in_cluster(hash).await {
             Ok(TransactionStatus::Ready { .. } | TransactionStatus::Waiting { .. }) => true,
             // After a snapshot, the transaction itself may have used the nonce.

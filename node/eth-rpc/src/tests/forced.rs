@@ -19,7 +19,7 @@ use crate::forward::NoAnswer;
 
 const FEE: u128 = 10_000_000_000;
 
-struct Away;
+pub(super) struct Away;
 
 impl Member for Away {
     fn name(&self) -> &str {

@@ -27,7 +27,8 @@ use serde_json::{Value, json};
 use super::events::{
     changes, configured, emit, install, logs_of, next_numbers, poll, query, range, subscribe,
 };
-use super::{LocalMember, Node};
+use super::forced::Away;
+use super::{Forward, LocalMember, Node, Submission};
 use crate::Api;
 use crate::filters::Criteria;
 
@@ -475,6 +476,24 @@ async fn a_wallet_can_wait_at_a_node_that_lacks_marks() {
         assert_eq!(api.answer("eth_getTransactionByHash", json!([sent])).await.unwrap()["hash"], sent);
         assert_eq!(code(api, "eth_getTransactionReceipt", json!([hash(&emit(0, 1, 0))])).await, Some(4444));
     }
+}
+
+#[actix::test]
+async fn a_wallet_can_wait_at_a_full_node_that_lacks_marks_and_loses_its_members() {
+    let nodes = [(); 2].map(|()| {
+        let mut node = Node::at(0);
+        grow(&mut node, 2);
+        prune_without_marks(&node);
+        node
+    });
+    let (member, _queue) = nodes[0].member(10).await;
+    let full = nodes[1].full_node(vec![Box::new(LocalMember(member))]).await;
+    let raw = Key::of(0).transfer(CHAIN_ID, 2, Address::ZERO, U256::ONE, 2_000_000_000);
+    let sent = full.answer("eth_sendRawTransaction", json!([raw])).await.unwrap();
+
+    let alone = nodes[1].api(Submission::Forward(Forward::new(vec![Box::new(Away)])));
+    assert_eq!(alone.answer("eth_getTransactionReceipt", json!([sent])).await, Ok(Value::Null));
+    assert_eq!(code(&alone, "eth_getTransactionReceipt", json!([hash(&emit(0, 1, 0))])).await, Some(4444));
 }
 
 #[tokio::test]
