@@ -9,15 +9,18 @@ use std::time::Duration;
 use actix::Recipient;
 use baton_eth_rpc::{Api, SharedVisibility, Visibility};
 use baton_messages::cluster::{CompareSettings, MemberSettings};
+use baton_ports::backoff::Backoff;
 use baton_storage::Reader;
 use tracing::{info, warn};
 
 use super::Intake;
 use crate::config::{Settings, table};
 
-/// Time between two surveys, and after one without a verdict.
+/// Time between two surveys.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(5);
-const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// First delay after a survey without a verdict. It doubles up to [`SURVEY_INTERVAL`].
+const FIRST_RETRY: Duration = Duration::from_millis(250);
 
 /// Timeout of a survey of the members.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -60,6 +63,16 @@ enum Source {
 }
 
 impl Source {
+    async fn await_verdict(&self) -> Visibility {
+        let mut backoff = Backoff::new(FIRST_RETRY, SURVEY_INTERVAL);
+        loop {
+            if let Some(visibility) = self.survey().await {
+                return visibility;
+            }
+            tokio::time::sleep(backoff.next_delay()).await;
+        }
+    }
+
     async fn survey(&self) -> Option<Visibility> {
         match self {
             Self::Voters(settings, reader) => {
@@ -74,10 +87,7 @@ impl Source {
 async fn follow(source: Source, shared: SharedVisibility) {
     let mut last = None;
     loop {
-        let Some(visibility) = source.survey().await else {
-            tokio::time::sleep(RETRY_INTERVAL).await;
-            continue;
-        };
+        let visibility = source.await_verdict().await;
         shared.replace(visibility);
         if last.replace(visibility) != Some(visibility) {
             match visibility {
