@@ -7,6 +7,7 @@ use actix::Message;
 
 use crate::pause::Pause;
 use crate::reason::{Kind, Reason};
+use crate::tips::TipSearch;
 use crate::types::{Grant, Height, MemberId, Term};
 
 /// Start producing. A producer is created for one grant and stops when that grant ends.
@@ -130,6 +131,8 @@ pub struct SupervisorView {
     pub last_failover: Option<Failover>,
     /// The DA layer's current error, if any.
     pub da_trouble: Option<String>,
+    /// The search for evidence, while this node's tip lacks any.
+    pub tip_search: Option<TipSearch>,
 }
 
 /// A leader change as observed by this member.

@@ -161,12 +161,24 @@ pub struct TipDoubted {
     pub reason: Option<String>,
     /// Whether the node must not be a candidate either. Its first entry as leader could replace committed ones.
     pub abstains: bool,
+    /// The state of the search for evidence, if a lack of evidence causes the doubt.
+    pub search: Option<TipSearch>,
+}
+
+/// The search for evidence that confirms a tip.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TipSearch {
+    Running,
+    /// The search has found no evidence. `node.trust_tip` with this code overrules the doubt.
+    Failed {
+        code: String,
+    },
 }
 
 impl TipDoubted {
     /// Creates a doubt.
     #[must_use]
     pub const fn new(reason: String, abstains: bool) -> Self {
-        Self { reason: Some(reason), abstains }
+        Self { reason: Some(reason), abstains, search: None }
     }
 }

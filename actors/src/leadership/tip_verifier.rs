@@ -26,7 +26,7 @@ use baton_messages::reason::ReasonsFound;
 use baton_messages::supervisor::IntegrityStop;
 use baton_messages::tips::{
     CollectFreshEvidence, DaEvidence, FinishResume, GetDaEvidence, HeaderSeen, SupportWitnesses, SurveyTips,
-    TipDoubted, TipReport, TipSurvey,
+    TipDoubted, TipReport, TipSearch, TipSurvey,
 };
 use baton_messages::types::{Hash, Height, Timestamp};
 use baton_ports::world::World;
@@ -372,7 +372,10 @@ impl TipVerifier {
             Ok(None) => TipDoubted::default(),
             Ok(Some(source)) => self.confirm(&source),
             Err(doubt) if doubt.is_passing() && (doubt != Doubt::Looking || waited < PATIENCE) => {
-                TipDoubted::new(doubt.to_string(), doubt.abstains())
+                TipDoubted {
+                    search: self.search(&doubt),
+                    ..TipDoubted::new(doubt.to_string(), doubt.abstains())
+                }
             }
             // No code can help: Raft refuses the other members' entries.
             Err(doubt @ Doubt::Contradicted) => TipDoubted::new(format!("{doubt}; see {GUIDE}"), true),
@@ -380,7 +383,10 @@ impl TipVerifier {
             // The chain has continued without a removed node, so nothing needs a restore.
             Err(_) if removal.is_some() => TipDoubted::new(removal.unwrap_or_default(), true),
             // An election is about to commit another block, which would make the code void.
-            Err(_) if is_applying && waited < PATIENCE => TipDoubted::new(Doubt::Looking.to_string(), true),
+            Err(_) if is_applying && waited < PATIENCE => TipDoubted {
+                search: Some(TipSearch::Running),
+                ..TipDoubted::new(Doubt::Looking.to_string(), true)
+            },
             Err(doubt) => {
                 let unused =
                     if self.setup.trusted_tip.is_empty() { "" } else { "; node.trust_tip has another code" };
@@ -390,11 +396,19 @@ impl TipVerifier {
                 if could_lead && waited >= PATIENCE && self.doubt_log.should_log(&reason) {
                     warn!("this node produces no blocks: {reason}");
                 }
-                TipDoubted::new(reason, true)
+                TipDoubted { search: self.search(&doubt), ..TipDoubted::new(reason, true) }
             }
         };
         self.setup.metrics.confirmed.set(i64::from(self.confirmed_at.is_some()));
         self.tell(doubt);
+    }
+
+    fn search(&self, doubt: &Doubt) -> Option<TipSearch> {
+        match doubt {
+            Doubt::Looking => Some(TipSearch::Running),
+            Doubt::Blind(_) => Some(TipSearch::Failed { code: self.code(doubt) }),
+            _ => None,
+        }
     }
 
     /// Returns the code that overrules a doubt. It names the store, so that a script cannot repeat it on an emptied

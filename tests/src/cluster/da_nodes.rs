@@ -10,6 +10,7 @@ use std::time::Duration;
 use baton_messages::chain::{DaHeaderEnvelope, Header, SignedHeader};
 use baton_messages::cluster::{Pause, Resume};
 use baton_messages::da::{Blob, DaHead, Namespace};
+use baton_messages::tips::TipSearch;
 use baton_messages::types::{DaHeight, Height, Timestamp, Tx};
 use baton_storage::memory::Keep;
 use baton_wiring::wiring::Wiring;
@@ -132,14 +133,10 @@ impl DaCluster {
         let mut code = None;
         for member in running {
             let Some(view) = self.cluster.ask(member, async |node| node.supervisor().await) else { continue };
-            for reason in &view.eligibility.reasons {
-                if reason.text.contains("with DA, peers and members") {
-                    return false;
-                }
-                if member == index && reason.text.contains("neither DA nor a member confirms") {
-                    let rest = reason.text.split_once("(code ").map(|(_, rest)| rest);
-                    code = rest.and_then(|rest| rest.split(')').next()).map(str::to_owned);
-                }
+            match view.tip_search {
+                Some(TipSearch::Running) => return false,
+                Some(TipSearch::Failed { code: shown }) if member == index => code = Some(shown),
+                Some(TipSearch::Failed { .. }) | None => {}
             }
         }
         let Some(code) = code else { return false };

@@ -191,6 +191,7 @@ impl Handler<GetSupervisorView> for Supervisor {
             silent,
             hand_over,
             last_failover: self.failover.last(),
+            tip_search: self.doubt.search.clone(),
             da_trouble: self
                 .da
                 .submit_error()
