@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_actors::execution::syncer::Syncer;
@@ -151,5 +152,52 @@ fn members_without_blocks_and_snapshot_take_one_at_once() {
         let new = cluster.join();
         cluster.pass(SECOND);
         cluster.until("the new member to execute", |cluster| cluster.metrics(new).syncer.height.get() > tip);
+    });
+}
+
+/// The byte budget of a block on the nearly full disks.
+const DISK_BUDGET: usize = 1_000;
+
+/// Submits a transaction above the budget among smaller ones, and checks that blocks take all within the budget.
+fn mine_within_the_disk_budget(cluster: &mut Cluster, leader: usize) {
+    let (reader, first) = (cluster.reader(leader), highest_tip(cluster).next());
+    let sizes = [300, 300, 300, 300, 5 * DISK_BUDGET, 300, 300, 300, 300];
+    for (number, size) in sizes.into_iter().enumerate() {
+        cluster.submit(leader, &format!("key{first}-{number}={}", "x".repeat(size)));
+    }
+    let blocks = || -> Vec<Vec<usize>> {
+        let block = |height| reader.block(Height(height)).expect("readable").expect("it is held");
+        let sizes = |height| block(height).data().txs.iter().map(|tx| tx.0.len()).collect();
+        (first.0..=reader.tip().height.0).map(sizes).collect()
+    };
+    cluster.until("all transactions", |_| blocks().concat().len() == sizes.len());
+    for block in blocks() {
+        assert!(block.len() == 1 || block.iter().sum::<usize>() <= DISK_BUDGET, "{block:?}");
+    }
+}
+
+#[test]
+fn every_leader_on_a_low_disk_shrinks_blocks_but_starves_no_transaction() {
+    cluster_run(5, |seed| {
+        let plan = ClusterPlan {
+            adjust: Some(Rc::new(|_, wiring| {
+                wiring.retention.has_room = Some(Arc::new(|| false));
+                wiring.retention.free_bytes = Some(Arc::new(|| Some(4_096 * DISK_BUDGET as u64)));
+            })),
+            ..plan()
+        };
+        let (mut cluster, bucket) = (Cluster::start_with(3, seed, plan), Bucket::default());
+        cluster.machine(0).use_archive(bucket.setup(Retention::default()));
+        bucket.lock().fails = true;
+        cluster.reach_everywhere(5);
+        cluster.elect(0);
+        // Pruning counts as stalled once the archive lacks a whole run of blocks.
+        cluster.reach_everywhere(400);
+        mine_within_the_disk_budget(&mut cluster, 0);
+
+        cluster.kill(0);
+        let leader = cluster.wait_for_leader();
+        mine_within_the_disk_budget(&mut cluster, leader);
+        assert!(cluster.up().all(|index| cluster.reader(index).pruned() == Height(0)));
     });
 }
