@@ -54,6 +54,24 @@ async fn a_strict_doctor_passes_the_home_of_each_release() {
     assert!(found.is_empty(), "{found:#?}");
 }
 
+/// `released_stores` starts whole homes, but only those of the last release.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_settings_of_each_release_start() {
+    let homes = Homes::new();
+    for (node, settings) in (0..).zip(RELEASES) {
+        write_settings(&homes, node, settings);
+        let chain = format!("{} --da.namespace chain{node} --da.block_time 100ms", homes.da());
+        homes.init(node, &format!("--fund-dev-accounts {chain}")).await;
+        let ports =
+            format!("--rpc.address 127.0.0.1:{} --p2p.listen_address= --eth.address=", homes.port(node, 0));
+        let key = homes.path("passphrase");
+        let flags =
+            format!("{chain} {ports} --node.block_time 50ms --signer.passphrase_file {}", key.display());
+        let _node = homes.start(node, &flags);
+        homes.until(node, "blocks", || async { homes.tip(node).await >= 3 }).await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn stray_settings_do_not_change_a_known_engine() {
     let homes = Homes::new();
