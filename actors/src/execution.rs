@@ -3,15 +3,17 @@
 //! - [`syncer`]: keeps the engine in step with the stored chain. On a full node it also verifies and stores blocks.
 //! - [`engine`]: calls the execution engine, one call at a time, on its own thread.
 //! - `slow_block_monitor`: distinguishes a slow block from an engine that hangs.
+//! - [`root_verifier`]: has the members' engines agree on each state root before it enters a header.
 //! - [`barrier`]: delays a read until this node has caught up with the cluster.
 //!
 //! **Receives** `Applied` and `TermApplied` from Raft, and `BuildBlock` and `ExecuteBlock` from the executor.
 //! **Sends** `BlockExecuted` to the sequencer and the supervisor, and `ExecutionFollowed` to the supervisor.
 //!
 //! **Promises.** No result of an uncommitted block is stored, and a different state root is detected before the node
-//! signs or leads (P5). No stale state is presented as current (P12).
+//! signs or leads (P5). No single engine decides the state (P17). No stale state is presented as current (P12).
 
 pub mod barrier;
 pub mod engine;
+pub mod root_verifier;
 pub mod slow_block_monitor;
 pub mod syncer;

@@ -42,6 +42,7 @@ pub mod reason;
 pub mod relay;
 pub mod repair;
 pub mod report;
+pub mod roots;
 pub mod roster;
 pub mod sequencer;
 pub mod settings;

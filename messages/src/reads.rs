@@ -45,6 +45,9 @@ pub enum ReadError {
     /// The disk may be outdated, whatever Raft reports.
     #[error("neither DA nor a member has confirmed its last block")]
     TipNotConfirmed,
+    /// The engine's last root is disputed.
+    #[error("its state root differs from another member's")]
+    RootDisputed,
     /// Raft has stopped on a storage error, or has not started yet.
     #[error("raft is not running")]
     RaftStopped,
@@ -70,6 +73,7 @@ impl ReadError {
             Self::NoLeader => "no_leader",
             Self::NoQuorum => "no_quorum",
             Self::TipNotConfirmed => "tip_not_confirmed",
+            Self::RootDisputed => "root_disputed",
             Self::RaftStopped => "raft_stopped",
             Self::NotApplied { .. } => "not_applied",
             Self::NotExecuted { .. } => "not_executed",

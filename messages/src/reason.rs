@@ -156,6 +156,9 @@ table! {
     Outbound "outbound", [TakesOver Serves], Own, OnRecovery, "The member cannot call a majority, although that runs";
     LeaderLink "leader_link", [Serves], Own, OnRecovery, "The member cannot call the leader, or lacks its large messages";
     Link "link", [], Own, OnRecovery, "The member cannot call another running member";
+    WrongRoot "wrong_root", [Stops Produces Serves], Own, OnRepair, "The engine's state root differs from the other engines'";
+    RootTie "root_tie", [Serves], Shared, OnRepair, "The engines differ on a state root, and none has a majority";
+    Unchecked "unchecked", [], Shared, OnRecovery, "No other voter's engine checks the leader's state roots";
 }
 
 impl Kind {
@@ -212,7 +215,7 @@ impl Kind {
     pub fn severity(self) -> Severity {
         if self == Self::Fork {
             Severity::Critical
-        } else if self.is_obstacle() {
+        } else if self.is_obstacle() || self == Self::RootTie {
             Severity::Failure
         } else {
             Severity::Warning

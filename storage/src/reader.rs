@@ -95,6 +95,16 @@ impl Reader {
         self.chain().membership.nodes().any(|(_, member)| member.storage != own)
     }
 
+    /// Returns whether another voter has an engine.
+    #[must_use]
+    pub fn has_other_engines(&self) -> bool {
+        let own = self.inner.identity.storage;
+        let chain = self.chain();
+        let membership = chain.membership.membership();
+        let mut voters = membership.voter_ids().filter_map(|voter| membership.get_node(&voter));
+        voters.any(|member| member.storage != own && !member.witness && !member.is_record())
+    }
+
     /// Returns the applied membership.
     #[must_use]
     pub fn membership(&self) -> StoredMembership {

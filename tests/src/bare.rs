@@ -33,6 +33,7 @@ pub fn executor(
         reader,
         signer,
         check_clock: probe(|_: &CheckClock| ()).0,
+        confirm_root: None,
         check_backlog: None,
         da_limit: None,
         disk_budget: None,
@@ -87,5 +88,6 @@ pub fn syncer(config: syncer::Config, links: syncer::Links, reader: Reader) -> s
         reserve: None,
         restore: None,
         retention: HoldSources::default(),
+        root_verifier: None,
     }
 }

@@ -7,6 +7,12 @@ use baton_messages::reason::Kind;
 /// Lower bound for the time without a message after which a member is silent.
 pub const MIN_SILENCE: Duration = Duration::from_secs(1);
 
+/// Returns the time without a message after which a member is silent. It is longer than a failover.
+#[must_use]
+pub fn silent_after(election_max: Duration) -> Duration {
+    MIN_SILENCE.max(election_max * 2)
+}
+
 /// Maximum number of unread DA blocks at which the node counts as caught up.
 pub const CAUGHT_UP_DA_LAG: u64 = 3;
 
@@ -48,11 +54,13 @@ pub enum Part {
     Witness,
     /// This node's status as a voter.
     Vote,
+    /// The engine's last state root.
+    WrongRoot,
 }
 
 impl Part {
     /// All variants.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::Raft,
         Self::Engine,
         Self::Execution,
@@ -68,6 +76,7 @@ impl Part {
         Self::Rules,
         Self::Witness,
         Self::Vote,
+        Self::WrongRoot,
     ];
 
     /// Returns the label used in logs, metrics and status output.
@@ -95,6 +104,7 @@ impl Part {
             Self::Rules => Kind::Rules,
             Self::Witness => Kind::Witness,
             Self::Vote => Kind::Vote,
+            Self::WrongRoot => Kind::WrongRoot,
         }
     }
 }

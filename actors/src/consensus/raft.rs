@@ -48,6 +48,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+pub use crate::consensus::members::services::roots::RootVerifierLinks;
 use actix::{
     Actor, ActorFutureExt, AsyncContext, Context, Handler, MessageResult, Recipient, ResponseFuture,
     WrapFuture,
@@ -64,6 +65,7 @@ use baton_messages::raft::{
 };
 use baton_messages::relay::AdmitPosts;
 use baton_messages::report::DaReported;
+use baton_messages::roots::RaftConnected;
 use baton_messages::sequencer::CountAccepted;
 use baton_messages::supervisor::{IntegrityStop, Shutdown};
 use baton_messages::types::{Hash, LogIndex, Member, MemberId, Term};
@@ -487,6 +489,7 @@ impl Actor for Raft {
         self.shared.transport.know(Some(Arc::new(move |storage| shared.upgrade()?.name_of(storage))));
         self.shared.transport.serve(Some(serve::serve(&self.services)));
         self.shared.transport.watch(Some(succession::watch(&self.shared, ctx)));
+        self.services.registered.roots.connected.do_send(RaftConnected(ctx.address().recipient()));
         self.begin_open(ctx);
         ctx.run_interval(self.config.heartbeat_interval, |this, ctx| {
             this.pulse.beat();

@@ -21,6 +21,7 @@ use actix::{
 use baton_messages::engine::{BlockExecuted, GetPosition};
 use baton_messages::raft::{Applied, LeadershipChanged};
 use baton_messages::reads::{AwaitFresh, GetReadIndex, GetReadsView, ReadError, ReadMode, ReadsView, Stage};
+use baton_messages::roots::RootDoubted;
 use baton_messages::supervisor::Shutdown;
 use baton_messages::syncer::ExecutionFollowed;
 use baton_messages::tips::TipDoubted;
@@ -132,6 +133,8 @@ pub struct Barrier {
     is_stopped: bool,
     /// Whether the store may be outdated, whatever Raft reports.
     is_doubted: bool,
+    /// Whether the engine's state may be wrong.
+    is_root_doubted: bool,
     /// The time of the last event that withdrew the confirmation. Only a later read restores it.
     unconfirmed_at: Instant,
 }
@@ -156,6 +159,7 @@ impl Barrier {
             is_ticking: false,
             is_stopped: false,
             is_doubted: false,
+            is_root_doubted: false,
             unconfirmed_at: Instant::now(),
         }
     }
@@ -252,7 +256,7 @@ impl Barrier {
 
     /// Replies to the reads that this node has caught up with.
     fn release(&mut self, ctx: &mut Context<Self>) {
-        if self.waiters.is_empty() {
+        if self.waiters.is_empty() || self.is_root_doubted {
             return;
         }
         self.begin_locating(ctx);
@@ -308,6 +312,7 @@ impl Barrier {
         let now = Instant::now();
         let progress = self.progress();
         for (caller, obstacle) in self.waiters.take_expired(now, self.config.timeout, progress) {
+            let obstacle = if self.is_root_doubted { Some(ReadError::RootDisputed) } else { obstacle };
             let error = obstacle.unwrap_or_else(|| self.round_error.clone());
             self.withdraw_confirmation();
             if self.read_error.replace(error.clone()).is_none() {
@@ -406,6 +411,18 @@ impl Handler<TipDoubted> for Barrier {
     fn handle(&mut self, doubt: TipDoubted, _: &mut Context<Self>) {
         self.is_doubted = doubt.reason.is_some();
         if self.is_doubted {
+            self.withdraw_confirmation();
+            self.gate.close();
+        }
+    }
+}
+
+impl Handler<RootDoubted> for Barrier {
+    type Result = ();
+
+    fn handle(&mut self, RootDoubted(is_doubted): RootDoubted, _: &mut Context<Self>) {
+        self.is_root_doubted = is_doubted;
+        if is_doubted {
             self.withdraw_confirmation();
             self.gate.close();
         }

@@ -454,6 +454,7 @@ impl Engine {
         match answer {
             Ok(position) => {
                 self.health.rolled_back();
+                self.hints.discard_above(position.height);
                 self.record.keep_to(position.height);
                 self.set_height_gauge(position.height);
                 info!(height = position.height.0, root = %position.root, "rolled back the engine");

@@ -11,6 +11,7 @@
 //! - Locate the engine, that is, find its position on the stored chain.
 //! - Recheck that position.
 //! - Execute a block.
+//! - Execute the last block again, if its root is disputed.
 //! - Finalize blocks.
 //! - Import part of a snapshot.
 //!
@@ -23,6 +24,7 @@
 
 pub mod follow;
 mod keeper_link;
+mod repeating;
 mod setup;
 pub mod snapshots;
 
@@ -52,6 +54,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::oneshot;
 use tracing::{debug, error, info, trace, warn};
 
+use self::repeating::Repeat;
+pub use self::repeating::RootVerifierLinks;
 pub use self::setup::{Reserve, Restore, Setup};
 use crate::retention::keeping::{
     self, BackfillConfig, BackfillLinks, BackfillMetrics, ExternalEngine, Occasion, PruningLinks, Supply,
@@ -225,6 +229,11 @@ enum Step {
     /// The engine was located at this position, which is on the stored chain.
     Located(EnginePosition),
     Executed(Executed),
+    /// The last block was rolled back, which may have lowered the final height, and executed again.
+    Repeated {
+        executed: Executed,
+        final_height: Height,
+    },
     /// All blocks up to this height are final.
     Final(Height),
     /// The engine is at or beyond its last known position.
@@ -271,6 +280,9 @@ pub struct Syncer {
     reserve: Option<Reserve>,
     /// `None` unless this is a restored sequencer, or its drill.
     restore: Option<Restore>,
+    /// `None` outside a cluster.
+    root_verifier: Option<RootVerifierLinks>,
+    repeat: Option<Repeat>,
     retry: Option<Timer>,
     /// Sync state of a full or light node. `None` on a cluster member.
     follow: Option<follow::Following>,
@@ -300,6 +312,7 @@ impl Syncer {
             reserve,
             restore,
             retention,
+            root_verifier,
         } = setup;
         Self {
             config,
@@ -333,6 +346,8 @@ impl Syncer {
             proofs,
             reserve,
             restore,
+            root_verifier,
+            repeat: None,
             retry: None,
             follow,
             closing: None,
@@ -381,6 +396,9 @@ impl Syncer {
             (Some(step), _) => Box::pin(async move { Ok(Step::Snapshot(step.await)) }),
             (None, None) => Box::pin(engine.locate()),
             (None, Some((at, root))) if self.recheck => Box::pin(engine.recheck(at, root)),
+            (None, Some((at, _))) if let Some(repeat) = self.repeat.take() => {
+                Box::pin(engine.repeat(at, repeat, conflict))
+            }
             (None, Some((at, root))) if at < tip => Box::pin(engine.execute_after(at, root, conflict)),
             (None, Some((at, _))) if self.final_height < included.min(at) => {
                 Box::pin(engine.finalize(included.min(at)))
@@ -427,6 +445,10 @@ impl Syncer {
                 trace!(height = executed.height.0, root = %executed.root, "block executed");
                 self.metrics.executed.inc();
                 self.log_replay(executed.height);
+                self.set_position(executed.height, executed.root);
+            }
+            Ok(Step::Repeated { executed, final_height }) => {
+                self.final_height = final_height;
                 self.set_position(executed.height, executed.root);
             }
             Ok(Step::Final(height)) => {
@@ -538,7 +560,8 @@ impl Syncer {
     fn report_error(&mut self, error: &Error) {
         self.metrics.failures.inc();
         let height = self.position.as_ref().map_or(Height(0), |(height, _)| *height).next();
-        let integrity = error.is_integrity();
+        let is_disputed = self.hand_over_wrong_root(error);
+        let integrity = error.is_integrity() && !is_disputed;
         let mut reason = error.to_string();
         let is_external = self.keeping.external().is_some() || self.keeping.holds.durable_height.is_some();
         if is_external && matches!(error, Error::NoBody { left: 0 }) {
@@ -547,6 +570,8 @@ impl Syncer {
         let should_log = self.throttle.should_log(&reason);
         match error {
             _ if integrity => error!(%error, "execution stopped: manual intervention required"),
+            // The root verifier logs the dispute.
+            _ if is_disputed => debug!("execution paused: {reason}"),
             // The engine actor already logs this error.
             Error::Engine(EngineError::Unavailable(_)) => debug!("execution paused: {reason}"),
             Error::Store(closed) if closed.is_closed() => debug!("execution paused: {reason}"),
@@ -589,6 +614,7 @@ impl Actor for Syncer {
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.begin_asking_for_records(ctx);
         self.start_keeper(ctx);
+        self.connect_root_verifier(ctx);
         self.begin_step(ctx);
         ctx.run_interval(self.config.retry_after * IDLE_CHECK_FACTOR, Self::recheck_idle_engine);
         self.start_progress_timer(ctx);

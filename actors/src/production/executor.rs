@@ -5,8 +5,9 @@
 //! it, and proposes a block. `phase.rs` lists the steps.
 //!
 //! Blocks are serial. Block h is committed first, then executed and signed concurrently. Block h+1 is built
-//! on the resulting state root. No block is signed, and no result is stored, before the block is committed (P2,
-//! P5). The executor has no persistent state of its own, so a new one resumes from the store.
+//! on the resulting state root, and proposed once other engines have confirmed that root (P17). No block is signed,
+//! and no result is stored, before the block is committed (P2, P5). The executor has no persistent state of its
+//! own, so a new one resumes from the store.
 
 mod backlog;
 mod budget;
@@ -41,6 +42,7 @@ use baton_messages::engine::{EngineError, GetExecutionInfo};
 use baton_messages::executor::ProductionChanged;
 use baton_messages::forced::AwaitForced;
 use baton_messages::raft::{ProposeError, Settle};
+use baton_messages::roots::{ConfirmRoot, Unconfirmed};
 use baton_messages::sequencer::CheckBacklog;
 use baton_messages::settings::Rules;
 use baton_messages::supervisor::{CheckAgain, FollowerLagged, StopProducing};
@@ -159,6 +161,9 @@ pub(crate) enum Error {
     /// The proposal failed, or its outcome is unknown.
     #[error(transparent)]
     Propose(#[from] ProposeError),
+    /// The other engines have not confirmed the root that the block would hold.
+    #[error(transparent)]
+    Unconfirmed(#[from] Unconfirmed),
     /// The store cannot be read.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -187,6 +192,7 @@ pub struct Executor {
     metrics: Metrics,
     world: World,
     check_clock: Recipient<CheckClock>,
+    confirm_root: Option<Recipient<ConfirmRoot>>,
     reader: Reader,
     grant: Grant,
     /// The public keys of this node's signer. At least one.
@@ -261,6 +267,7 @@ impl Executor {
             reader,
             signer,
             check_clock,
+            confirm_root,
             check_backlog,
             da_limit,
             disk_budget,
@@ -282,6 +289,7 @@ impl Executor {
             metrics,
             world,
             check_clock,
+            confirm_root,
             reader,
             grant,
             keys: Arc::new([signer]),
@@ -440,6 +448,7 @@ impl Executor {
             reader: self.reader.clone(),
             keys: self.keys.clone(),
             patience: self.patience.clone(),
+            confirm_root: self.confirm_root.clone(),
             info: self.info.clone(),
             key_limits: self.key_limits.clone(),
             rules: self.rules.clone(),
@@ -565,6 +574,12 @@ impl Executor {
                 self.set_pause(Some(error.to_string()), false);
                 self.wait(self.config.retry_after, ctx);
                 self.begin_waiting_for_forced(ctx);
+            }
+            // Report the block as not due. An outvoted leader loses its grant, and a tie would stop any leader.
+            Err(error @ Error::Unconfirmed(_)) => {
+                self.executed = None;
+                self.set_pause(Some(error.to_string()), false);
+                self.wait(self.config.retry_after, ctx);
             }
             Err(error) => self.end_in_failure(&error, ctx),
         }

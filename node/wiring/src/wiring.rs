@@ -16,6 +16,7 @@ mod ports;
 mod producers;
 mod reads;
 mod replacing;
+mod roots;
 mod start;
 
 use std::rc::Rc;
@@ -26,7 +27,7 @@ use baton_actors::availability::{da, da_submitter};
 use baton_actors::consensus::raft;
 use baton_actors::consensus::raft::transport::Transport;
 use baton_actors::execution::engine::{self, Engine, Execution};
-use baton_actors::execution::{barrier, syncer};
+use baton_actors::execution::{barrier, root_verifier, syncer};
 use baton_actors::following::p2p;
 use baton_actors::leadership::supervisor::{self, Producer};
 use baton_actors::leadership::{timekeeper, tip_verifier};
@@ -50,6 +51,7 @@ use baton_messages::raft::BlocksApplied;
 use baton_messages::reads::GetReadsView;
 use baton_messages::reason::ReasonsFound;
 use baton_messages::report::DaReported;
+use baton_messages::roots::TrustRoot;
 use baton_messages::sequencer::{CheckQueued, PostEach};
 use baton_messages::snapshot::{ImportState, TakeSnapshot};
 use baton_messages::supervisor::{
@@ -121,6 +123,7 @@ baton_ports::metrics! {
             pub p2p: p2p::Metrics;
             pub inbox: inbox::Metrics;
             pub reads: barrier::Metrics;
+            pub roots: root_verifier::Metrics;
         }
     }
 }
@@ -311,6 +314,8 @@ pub struct Node {
     pub archive: Option<Recipient<GetArchiveView>>,
     /// Receives the reasons that the node's periodic checks find.
     pub reasons: Recipient<ReasonsFound>,
+    /// Names this member's state root as the right one in a tie.
+    pub trust_root: Recipient<TrustRoot>,
     /// Signs the challenge of a rotation; `None` without the built-in signer.
     pub prove_key: Option<Recipient<ProveKey>>,
     /// Reports whether DA limits blocks; `None` on a witness.

@@ -114,6 +114,7 @@ pub(crate) fn admit(
         | Request::Rotations
         | Request::Padded { .. }
         | Request::Stall { .. }
+        | Request::Root(_)
         | Request::Links => {
             if caller_status == MemberStatus::Stranger {
                 Err(Denial::Stranger)

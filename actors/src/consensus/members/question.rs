@@ -14,6 +14,7 @@ use baton_messages::history::{HistoryItem, HistoryView, ReadHistory};
 use baton_messages::pace::StepTimes;
 use baton_messages::relay::{AdmitPosts, Admitted, RelayError};
 use baton_messages::report::DaReport;
+use baton_messages::roots::{RootReport, Ruling};
 use baton_messages::sequencer::Receipt;
 use baton_messages::settings::ClusterSettings;
 use baton_messages::signer::KeyView;
@@ -98,6 +99,8 @@ questions! {
         Bulk(Request::Admit(posts)), Answer::Admit(reply) => reply;
     accepted() -> Option<u64> = Bulk(Request::Accepted), Answer::Accepted(reply) => reply;
     hint(hint: BuildHint) -> () = Urgent(Request::Hint(hint)), Answer::Taken => ();
+    root(report: RootReport) -> Option<Ruling> =
+        Urgent(Request::Root(report)), Answer::App(reply) => codec::decode(&reply).ok();
     app(request: Bytes) -> Bytes = Bulk(Request::App(request)), Answer::App(reply) => reply;
 
     // Catching up.
@@ -153,6 +156,21 @@ mod tests {
         assert_eq!((evidence_and_tip().reply)(with_tip), Some(Some((shown.clone(), Height(9)))));
         let fresh = Answer::App(Bytes::from_static(&[1, 7, 0, 1, 0]));
         assert_eq!((fresh_evidence(Hash([7; 32])).reply)(fresh), Some(Some(shown)));
+    }
+
+    #[test]
+    fn the_encoding_of_a_root_report_is_stable() {
+        let own = baton_messages::types::StateRoot(Bytes::from_static(&[9]));
+        let question = root(RootReport { height: Height(7), root: own.clone(), is_trusted: true });
+        assert_eq!(question.request[..], [1, 26, 16, 7, 1, 9, 1]);
+        for (bytes, ruling) in [
+            (&[1, 0][..], Ruling::Open),
+            (&[1, 1, 1, 9], Ruling::Agreed(own.clone())),
+            (&[1, 2, 1, 1, 9], Ruling::Tie(vec![own])),
+            (&[1, 3], Ruling::Past),
+        ] {
+            assert_eq!((question.reply)(Answer::App(Bytes::copy_from_slice(bytes))), Some(Some(ruling)));
+        }
     }
 
     #[test]

@@ -18,6 +18,7 @@ pub(crate) mod holdings;
 pub(crate) mod keys;
 pub(crate) mod peer_addresses;
 pub(crate) mod reporting;
+pub(crate) mod roots;
 pub(crate) mod snapshots;
 pub(crate) mod step_times;
 pub(crate) mod timing;
@@ -78,6 +79,7 @@ pub(crate) struct Registered {
     pub(crate) tips: Option<Recipient<MemberTip>>,
     pub(crate) evidence: Option<Recipient<GetDaEvidence>>,
     pub(crate) fresh_evidence: Option<Recipient<GetFreshEvidence>>,
+    pub(crate) roots: roots::RootVerifierLinks,
     pub(crate) step_times: Recipient<GetStepTimes>,
     pub(crate) timed: Recipient<StepTimed>,
     pub(crate) app: OnceLock<AppHandler>,

@@ -12,7 +12,7 @@ use baton_messages::settings::ClusterSettings;
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::tips::CheckResume;
 use baton_messages::types::{LogIndex, Member, MemberId, Term};
-use baton_ports::health::MIN_SILENCE;
+use baton_ports::health;
 use baton_storage::raft_types::{LogId, Membership, TypeConfig};
 use baton_storage::{LogIdRecord, Reader, StateMachine, Store};
 use openraft::async_runtime::WatchReceiver;
@@ -79,9 +79,9 @@ pub(crate) struct Times {
 }
 
 impl Times {
-    /// Returns the time without a message after which a member is silent. It is longer than a failover.
+    /// Returns the time without a message after which a member is silent.
     pub(crate) fn silent_after(self) -> Duration {
-        MIN_SILENCE.max(self.election_max * 2)
+        health::silent_after(self.election_max)
     }
 }
 

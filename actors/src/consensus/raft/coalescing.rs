@@ -22,8 +22,8 @@ const HOLDS: [Duration; 3] = [Duration::ZERO, Duration::from_millis(2), Duration
 
 fn class(entry: &Entry) -> usize {
     match &entry.payload {
-        // Clients of any member may wait for its receipts.
-        Payload::Normal(Command::Block(entry)) if !entry.block.txs().is_empty() => 0,
+        // The next block waits for the members' state roots, and clients of any member may wait for receipts.
+        Payload::Normal(Command::Block(_)) => 0,
         Payload::Normal(Command::Queue(_) | Command::Submitted(_) | Command::Included(_)) => 2,
         // At high block rates, the next entry would otherwise wait behind the notice.
         _ => 1,
@@ -125,7 +125,8 @@ mod tests {
     async fn a_notice_waits_unless_a_client_of_its_member_does() {
         for (commands, awaited, hold) in [
             (vec![block(1), queue()], (2, 7), HOLDS[0]),
-            (vec![block(0), queue()], (2, 7), HOLDS[1]),
+            (vec![block(0), queue()], (2, 7), HOLDS[0]),
+            (vec![Command::Activate(2), queue()], (2, 7), HOLDS[1]),
             (vec![queue()], (2, 7), HOLDS[2]),
             (vec![queue()], (1, 6), HOLDS[2]),
             (vec![queue()], (1, 7), Duration::ZERO),

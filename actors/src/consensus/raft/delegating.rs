@@ -18,6 +18,7 @@ use baton_messages::pace::SurveyStepTimes;
 use baton_messages::relay::SendToLeader;
 use baton_messages::repair::RepairMembers;
 use baton_messages::report::DaReport;
+use baton_messages::roots::SendRootReport;
 use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::timing::MeasureTiming;
 use baton_messages::tips::{CollectFreshEvidence, FinishResume, SupportWitnesses, SurveyTips};
@@ -26,7 +27,7 @@ use super::Raft;
 use super::requests::{control, da_network, floor, pausing, relaying, reposting};
 use crate::consensus::members::services::{
     app_calls, blocks, clocks, compare_settings, da_heads, da_reads, da_trials, forwarding, fresh_evidence,
-    hints, history, keys, peer_addresses, reporting, snapshots, step_times, timing, tips,
+    hints, history, keys, peer_addresses, reporting, roots, snapshots, step_times, timing, tips,
 };
 
 /// Implements one handler per row: `Message => |field of Raft, message| call;`.
@@ -84,6 +85,7 @@ delegate! { async:
     ForwardTxs => |shared, message| forwarding::send(&shared, message);
     MeasureTiming => |services, message| timing::run(services, message.duration);
     ReadClocks => |shared, _| clocks::collect(&shared);
+    SendRootReport => |shared, message| roots::send(&shared, message);
     SurveyKeys => |services, _| keys::survey(&services);
     SurveyStepTimes => |shared, _| step_times::survey(&shared);
     SurveyTips => |shared, message| tips::survey(&shared, message.own);

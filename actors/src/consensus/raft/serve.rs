@@ -24,7 +24,7 @@ use crate::consensus::members::admit::{self, Denial, MemberStatus};
 use crate::consensus::members::legacy;
 use crate::consensus::members::services::{
     Services, app_calls, blocks, clocks, da_heads, da_networks, da_reads, da_trials, forwarding,
-    fresh_evidence, hints, history, holdings, keys, reporting, snapshots, step_times, timing, tips,
+    fresh_evidence, hints, history, holdings, keys, reporting, roots, snapshots, step_times, timing, tips,
 };
 use crate::consensus::members::shared::{ClusterState, View, record};
 use crate::consensus::members::validate::{self, Fault, Known};
@@ -226,6 +226,7 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
         Request::DaTrial => Ok(encoded(&da_trials::answer(services).await)),
         Request::Holdings => Ok(encoded(&holdings::own(services))),
         Request::Rotations => Ok(encoded(&shared.reader().rotations().map_err(unreadable)?)),
+        Request::Root(report) => Ok(encoded(&roots::answer(services, caller.id, report).await?)),
         Request::Links => Ok(encoded(&probing::answer(shared))),
         Request::Padded { padding, echoes } => Ok(Answer::App(if echoes { padding } else { Bytes::new() })),
         Request::Stall { is_confirmed } => {
@@ -252,7 +253,9 @@ pub(super) fn accept_status(services: &Services, condition: Condition) {
     shared.record_status(condition.clone());
     let leads = shared.is_active_leader(condition.member);
     // A dropped report is harmless, because the next one arrives within two heartbeat intervals.
-    if services.status.try_send(ConditionReceived { condition, leads }).is_err() {
+    let received = ConditionReceived { condition, leads };
+    let _ = services.registered.roots.status.try_send(received.clone());
+    if services.status.try_send(received).is_err() {
         shared.metrics.conditions_dropped.inc();
     }
 }
@@ -323,6 +326,7 @@ fn admit_disk(
         | Request::StepTimes
         | Request::Holdings
         | Request::Rotations
+        | Request::Root(_)
         | Request::Links
         | Request::LastBlock
         | Request::Padded { .. }

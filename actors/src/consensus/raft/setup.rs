@@ -18,6 +18,7 @@ use baton_storage::Store;
 
 use super::{Config, Links, Metrics, Raft};
 use crate::consensus::members::history::ServedHistory;
+use crate::consensus::members::services::roots::RootVerifierLinks;
 use crate::consensus::members::services::{Registered, da_reads};
 
 /// Everything that a Raft actor needs.
@@ -50,6 +51,8 @@ pub struct Setup {
     pub try_posting: Option<Recipient<TryPosting>>,
     /// `None` if the node trusts its disk.
     pub tip_verifier: Option<TipVerifierLinks>,
+    /// Counts the members' state roots.
+    pub root_verifier: RootVerifierLinks,
     /// Receives the reasons that follow from cut links, and from an archive that this member lacks.
     pub reasons: Recipient<ReasonsFound>,
     /// Whether this member, as a leader without an archive, records the end of the chain's archive.
@@ -102,6 +105,7 @@ impl Raft {
             da_reads,
             try_posting,
             tip_verifier,
+            root_verifier,
             reasons,
             ends_archive,
         } = setup;
@@ -118,6 +122,7 @@ impl Raft {
             tips: tip_verifier.as_ref().map(|links| links.member_tip.clone()),
             evidence: tip_verifier.as_ref().map(|links| links.evidence.clone()),
             fresh_evidence: tip_verifier.as_ref().map(|links| links.fresh_evidence.clone()),
+            roots: root_verifier,
             step_times,
             timed,
             app: OnceLock::new(),

@@ -90,7 +90,9 @@ impl Handler<MemberGone> for Raft {
     fn handle(&mut self, MemberGone(gone): MemberGone, ctx: &mut Context<Self>) {
         let condition = Condition { member: gone, has_ended: true, ..Condition::default() };
         // If the mailbox is full, the member's last report ages out instead.
-        let _ = self.links.told.try_send(ConditionReceived { condition, leads: false });
+        let ended = ConditionReceived { condition, leads: false };
+        let _ = self.services.registered.roots.status.try_send(ended.clone());
+        let _ = self.links.told.try_send(ended);
         self.begin_succession(gone, Loss::Ended, ctx);
     }
 }

@@ -90,6 +90,13 @@ impl Hints {
         self.waiting.retain(|(waiting, _)| *waiting != height);
     }
 
+    /// Empties the hints above `height`. A block that was rolled back is built from its transactions alone.
+    pub(super) fn discard_above(&mut self, height: Height) {
+        for hint in self.known.range_mut(height.next()..).map(|(_, hint)| hint) {
+            hint.built = None;
+        }
+    }
+
     /// Builds the `Sharing` that the engine's adapter (`Execution`) receives with a block.
     pub(super) fn sharing(&self, block_id: BlockId, share: &Recipient<ShareHint>) -> Sharing {
         let BlockId { height, hash: block } = block_id;
@@ -172,6 +179,17 @@ mod tests {
         hints.set_leader(Some(MemberId(2)), true);
         hints.shared(hint(2), start);
         assert_eq!(waits(&mut hints, 3, start), None, "this node leads");
+    }
+
+    #[test]
+    fn a_rolled_back_block_neither_waits_for_a_hint_nor_has_one() {
+        let mut hints = Hints::default();
+        let start = Instant::now();
+        hints.set_leader(LEADER, false);
+        (1..=2).for_each(|height| hints.shared(hint(height), start));
+        hints.discard_above(Height(1));
+        assert_eq!(waits(&mut hints, 2, start), None);
+        assert_eq!(hints.known.values().map(|hint| hint.built.is_some()).collect::<Vec<_>>(), [true, false]);
     }
 
     #[test]

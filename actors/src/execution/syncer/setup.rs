@@ -7,7 +7,7 @@ use baton_messages::snapshot::{FetchChunk, FindSnapshots, RequireTrial};
 use baton_storage::Reader;
 
 use super::follow::{Following, Proofs};
-use super::{Config, Links, Metrics};
+use super::{Config, Links, Metrics, RootVerifierLinks};
 use crate::retention::keeping::{FloorLinks, HoldSources};
 use crate::support::patience::Patience;
 
@@ -59,4 +59,6 @@ pub struct Setup {
     pub restore: Option<Restore>,
     /// The sources of the holds on old data, and the targets of their report.
     pub retention: HoldSources,
+    /// Lets a member repair a wrong root while other engines continue the chain. `None` outside a cluster.
+    pub root_verifier: Option<RootVerifierLinks>,
 }

@@ -14,6 +14,7 @@ use baton_messages::epoch::Epochs;
 use baton_messages::forced::{Forced, ForcedTx, NextForced, OWED_BYTES};
 use baton_messages::forced_network::{self, ForcedNetwork};
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::roots::ConfirmRoot;
 use baton_messages::sequencer::{Batch as QueuedBatch, DropTxs, HoldTxs, NextBatch};
 use baton_messages::settings::Rules;
 use baton_messages::types::{Height, StateRoot, Timestamp, Tx};
@@ -51,6 +52,7 @@ pub(super) struct BlockBuilder {
     pub(super) executed: Option<(Height, StateRoot)>,
     pub(super) may_be_empty: bool,
     pub(super) patience: Patience,
+    pub(super) confirm_root: Option<Recipient<ConfirmRoot>>,
     pub(super) info: Option<Recipient<GetExecutionInfo>>,
     pub(super) backlog: Option<ForcedBacklog>,
     pub(super) key_limits: signable::KeyLimits,
@@ -69,7 +71,7 @@ impl BlockBuilder {
         let proposer = self.proposer_after(parent.as_deref()).await?;
         let room = self.key_limits.room(&proposer, height, self.reader.chain_id());
         let Batch { txs, forced, advances_forced, time, backlog } =
-            self.batch(height, parent.as_deref(), room).await?;
+            self.batch(height, parent.as_deref(), &root, room).await?;
         // An announced rule can change the state, so lazy mode must not delay its block.
         let notice = self.rules.notice(height);
         if txs.is_empty() && !self.may_be_empty && !advances_forced && backlog.is_none() && notice.is_empty()
@@ -85,7 +87,19 @@ impl BlockBuilder {
             block = Block::committing(header, block.data().clone());
         }
         self.metrics.took("block_encode", began);
+        self.confirm(height, &root).await?;
         Ok(Some(Proposal { block: Arc::new(block), forced, backlog }))
+    }
+
+    /// Waits until other engines have confirmed `root` as the state before block `height`.
+    async fn confirm(&self, height: Height, root: &StateRoot) -> Result<(), Error> {
+        let Some(verifier) = &self.confirm_root else { return Ok(()) };
+        if !self.reader.has_other_engines() {
+            return Ok(());
+        }
+        let request = verifier.send(ConfirmRoot { height: height.previous(), root: root.clone() });
+        let reply = request.timeout(self.config.reply_within).await;
+        Ok(reply.map_err(|source| Error::NoReply { callee: "root verifier", source })??)
     }
 
     /// Waits for a reply of the engine.
@@ -152,7 +166,13 @@ impl BlockBuilder {
     }
 
     /// Selects the block's transactions: first forced ones, then queued ones. Together they never exceed `room`.
-    async fn batch(&self, height: Height, parent: Option<&Block>, room: usize) -> Result<Batch, Error> {
+    async fn batch(
+        &self,
+        height: Height,
+        parent: Option<&Block>,
+        root: &StateRoot,
+        room: usize,
+    ) -> Result<Batch, Error> {
         let began = Instant::now();
         let mut forced = self.forced().await?;
         signable::shorten(&mut forced, room);
@@ -236,6 +256,8 @@ impl BlockBuilder {
             held.map_err(|source| Error::NoReply { callee: "sequencer", source })?;
         }
         if !filtered.remove.is_empty() {
+            // A wrong state may reject valid transactions.
+            self.confirm(height, root).await?;
             let drop = DropTxs { hashes: filtered.remove, reason: "rejected by the engine".to_owned() };
             let dropped = self.links.drop_txs.send(drop).timeout(reply_timeout).await;
             dropped.map_err(|source| Error::NoReply { callee: "sequencer", source })?;

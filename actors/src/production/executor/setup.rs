@@ -7,6 +7,7 @@ use baton_messages::chain::Signer;
 use baton_messages::clock::CheckClock;
 use baton_messages::da_limit::GetDaLimit;
 use baton_messages::engine::GetExecutionInfo;
+use baton_messages::roots::ConfirmRoot;
 use baton_messages::sequencer::CheckBacklog;
 use baton_messages::settings::Rules;
 use baton_ports::world::World;
@@ -27,6 +28,8 @@ pub struct Setup {
     pub signer: Signer,
     /// Checks the clock before a first block that would move the chain's time far ahead.
     pub check_clock: Recipient<CheckClock>,
+    /// Waits until other engines have confirmed the root in a new header. Without it, this engine decides alone.
+    pub confirm_root: Option<Recipient<ConfirmRoot>>,
     /// Reports whether the backlog of the app's pool waits for empty blocks.
     pub check_backlog: Option<Recipient<CheckBacklog>>,
     /// Provides each block's byte budget while the DA layer's rate is the limit. `None` on a witness.

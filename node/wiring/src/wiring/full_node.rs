@@ -283,6 +283,7 @@ impl Following {
             peers: None,
             reserve: None,
             restore: self.restore,
+            root_verifier: None,
             retention,
         }
     }

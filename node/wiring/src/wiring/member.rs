@@ -11,6 +11,7 @@ use baton_actors::consensus::members::history::ServedHistory;
 use baton_actors::consensus::raft;
 use baton_actors::execution::barrier::Barrier;
 use baton_actors::execution::engine;
+use baton_actors::execution::root_verifier::RootVerifier;
 use baton_actors::execution::syncer::{self, follow};
 use baton_actors::following::archive_source::{ArchiveSource, Purpose};
 use baton_actors::following::p2p::{self, P2p};
@@ -86,6 +87,7 @@ struct Actors {
     inbox: Option<executor::Inbox>,
     barrier: Option<Addr<Barrier>>,
     reads: Reads,
+    root_verifier: Addr<RootVerifier>,
 }
 
 impl Wiring {
@@ -186,6 +188,7 @@ impl Wiring {
         let (pool, relay) = self.start_intake(builder, &raft, &mut sequencer, &mut sequencer_events);
         let clock_health = port(supervisor);
         let gate_links = da_network::Links { seen: port(&raft), reasons: port(supervisor) };
+        let reasons = port(supervisor);
         let supervisor = between(self.supervisor.take(), SupervisorPorts::at(supervisor));
         let planned = self.settings.reads.map(PlannedBarrier::new);
         let barrier = planned.as_ref().map(PlannedBarrier::address);
@@ -228,6 +231,7 @@ impl Wiring {
         let timekeeper = context::<Timekeeper>().run(timekeeper);
         let p2p = self.start_p2p(builder, &raft);
         let inbox = if reads_da { self.start_inbox(&da) } else { None };
+        let root_verifier = self.start_root_verifier(reasons, barrier.as_ref());
         Actors {
             raft_ports: self.raft.take().unwrap_or_else(|| RaftPorts::at(&raft)),
             raft,
@@ -258,6 +262,7 @@ impl Wiring {
             inbox,
             barrier,
             reads,
+            root_verifier,
         }
     }
 
@@ -519,6 +524,7 @@ impl Wiring {
             key_limits: actors.key_limits.clone(),
             mempool: actors.mempool.clone(),
             check_clock: port(&actors.timekeeper),
+            confirm_root: port(&actors.root_verifier),
             inbox: actors.inbox.clone(),
             reader: self.parts.store.reader(),
             engine: actors.engine.ports.clone(),
@@ -618,7 +624,8 @@ impl Wiring {
         let Actors { raft, supervisor, engine, .. } = actors;
         let followed = [supervisor.followed.clone(), actors.sequencer_events.followed.clone()];
         let followed = followed.into_iter().chain(actors.p2p.as_ref().map(port));
-        let followed = followed.chain(actors.barrier.as_ref().map(port)).collect();
+        let followed = followed.chain(actors.barrier.as_ref().map(port));
+        let followed = followed.chain([port(&actors.root_verifier)]).collect();
         syncer::Links {
             source: Some(BackfillLinks {
                 fetch: port(raft),
@@ -684,6 +691,10 @@ impl Wiring {
                 history: engine.map(port),
                 ..builder.retention(self.retention.clone())
             },
+            root_verifier: Some(syncer::RootVerifierLinks {
+                connected: port(&actors.root_verifier),
+                contradicted: port(&actors.root_verifier),
+            }),
         }
     }
 
@@ -773,6 +784,7 @@ impl Wiring {
             reads_view: actors.barrier.as_ref().map(port),
             archive,
             reasons: port(supervisor_address),
+            trust_root: port(&actors.root_verifier),
             prove_key: actors.prove_key.clone(),
             da_limit: producers.da_limit.clone(),
             reader: self.parts.store.reader(),
@@ -791,7 +803,9 @@ impl Wiring {
         // A hint is a block that the leader's engine has built and shares with the other members. `hinted` is
         // the engine actor if it uses hints, and otherwise `None`.
         let hinted = actors.engine.actor.as_ref().filter(|_| self.settings.engine.hints);
-        let leadership = [supervisor.leadership, sequencer.leadership, port(&actors.relay)].into_iter();
+        let roots = &actors.root_verifier;
+        let leadership =
+            [port(roots), supervisor.leadership, sequencer.leadership, port(&actors.relay)].into_iter();
         let leadership = leadership.chain(actors.p2p.as_ref().map(port)).chain(hinted.map(port));
         let mut links = raft::Links {
             leadership: leadership.collect(),
@@ -806,7 +820,7 @@ impl Wiring {
             ],
             health: supervisor.raft_health,
             told: self.told.unwrap_or(supervisor.told),
-            members: [vec![supervisor.members], self.members].concat(),
+            members: [vec![port(roots), supervisor.members], self.members].concat(),
             blocks: self.blocks,
             forwarded: actors.sequencer.forwarded,
             admit: port(&actors.relay),
@@ -848,6 +862,11 @@ impl Wiring {
                 fresh_evidence: port(verifier),
                 check_resume: port(verifier),
             }),
+            root_verifier: raft::RootVerifierLinks {
+                connected: port(roots),
+                reported: port(roots),
+                status: port(roots),
+            },
             reasons: port(supervisor_address),
             ends_archive: self.ends_archive,
         }

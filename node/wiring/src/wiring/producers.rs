@@ -11,6 +11,7 @@ use baton_messages::da::{HasMempool, MempoolWaitChanged, SubmitUntil};
 use baton_messages::da_limit::GetDaLimit;
 use baton_messages::engine::{BuildBlock, GetExecutionInfo, GetNextProposer};
 use baton_messages::report::DaReport;
+use baton_messages::roots::ConfirmRoot;
 use baton_messages::sequencer::{CheckBacklog, HoldTxs};
 use baton_messages::supervisor::{CheckAgain, IntegrityStop, StartProducing, StopProducing};
 use baton_messages::types::Grant;
@@ -27,6 +28,7 @@ use super::{
 pub(super) struct Producers {
     pub(super) world: World,
     pub(super) check_clock: Recipient<CheckClock>,
+    pub(super) confirm_root: Recipient<ConfirmRoot>,
     pub(super) reader: Reader,
     pub(super) engine: EnginePorts,
     /// `None` if a test replaces the engine actor.
@@ -111,6 +113,7 @@ impl Producers {
             reader: self.reader.clone(),
             signer: settings.da_submitter.signer.clone(),
             check_clock: self.check_clock.clone(),
+            confirm_root: Some(self.confirm_root.clone()),
             check_backlog: self.check_backlog.clone(),
             da_limit: self.da_limit.clone(),
             disk_budget: self.disk_budget.clone(),

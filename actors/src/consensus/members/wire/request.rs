@@ -5,6 +5,7 @@ use baton_messages::hint::BuildHint;
 use baton_messages::history::ReadHistory;
 use baton_messages::relay::AdmitPosts;
 use baton_messages::report::DaReport;
+use baton_messages::roots::RootReport;
 use baton_messages::tips::TipReport;
 use baton_messages::types::{Hash, Height, Member, Tx};
 use bytes::Bytes;
@@ -177,4 +178,6 @@ requests! {
         /// Whether a connection to the receiver is stalled. Otherwise the receiver should test its own.
         is_confirmed: bool,
     },
+    /// Reports the caller's state root, and requests the receiver's `Ruling`.
+    [26, 16] Root(report: RootReport),
 }

@@ -52,7 +52,11 @@ impl Syncer {
             let after = match &step {
                 Step::Located(position) if position.height >= initial_height => Some(position.height),
                 Step::Executed(executed) => Some(executed.height),
-                Step::Located(_) | Step::Final(_) | Step::Rechecked | Step::Snapshot(_) => None,
+                Step::Located(_)
+                | Step::Repeated { .. }
+                | Step::Final(_)
+                | Step::Rechecked
+                | Step::Snapshot(_) => None,
             };
             let Some((link, after)) = link.zip(after) else { return Ok((step, None)) };
             Ok((step, link.send(GetNextProposer { after }).timeout(reply_timeout).await??))
