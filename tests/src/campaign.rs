@@ -353,6 +353,13 @@ impl fmt::Display for Campaign {
         for (name, count) in coverage.faults() {
             writeln!(f, "  {name:<44} {count:>8}")?;
         }
+        let lists =
+            [(Theme::Verdicts, coverage.missing_verdicts()), (Theme::Replies, coverage.missing_replies())];
+        for (theme, missing) in lists {
+            if [Themes::Mixed, Themes::Only(theme)].contains(&self.themes) && !missing.is_empty() {
+                writeln!(f, "{theme} that never occurred: {}", missing.join(", "))?;
+            }
+        }
         if matches!(self.themes, Themes::Only(_)) {
             return Ok(());
         }

@@ -19,6 +19,7 @@
 //! });
 //! ```
 
+mod admin;
 mod answers;
 mod balancer;
 mod checks;
@@ -67,6 +68,7 @@ use crate::power::{Cut, Power, Touched};
 use crate::vote_store::FakeVoteStore;
 
 pub(crate) use answers::Accepting;
+pub(crate) use balancer::MAX_OUTAGE;
 pub(crate) use checks::ALARM;
 use checks::{Checks, Recorder};
 pub use da_nodes::{DaCall, DaCluster, DaState, Hardship, Mishap};

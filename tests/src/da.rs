@@ -4,6 +4,7 @@
 //! By default it makes a block for each submission. `mempool` makes it behave like Celestia.
 
 mod mempool;
+mod refusing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use uuid::Uuid;
 
+pub(crate) use self::refusing::Failing;
 use crate::key::Keys;
 use crate::power::Power;
 
@@ -65,6 +67,7 @@ struct Inner {
     late: Duration,
     false_error: bool,
     false_errors: u64,
+    refusal: Option<refusing::Refusal>,
     mempool: Option<mempool::Mempool>,
     /// The lowest height that is not pruned, and its time.
     tail: DaHead,
@@ -188,6 +191,13 @@ impl Ledger {
                 block.clear();
             }
         }
+    }
+
+    /// Removes the blocks above `height`, so that later blocks reuse their heights. The checks still know their blobs.
+    pub(crate) fn roll_back_to(&self, height: DaHeight) {
+        let (mut inner, kept) = (self.lock(), usize::try_from(height.0).unwrap_or(usize::MAX));
+        inner.blocks.truncate(kept);
+        inner.forged.retain(|index| *index < kept);
     }
 
     /// Sets the heights for which a read succeeds, but wrongly finds no blobs.
@@ -405,6 +415,7 @@ impl FakeDa {
 impl DaLayer for FakeDa {
     async fn submit(&self, blobs: &[Blob]) -> Result<DaHeight, DaError> {
         self.round_trip().await?;
+        self.ledger.admit(Failing::Submissions)?;
         if self.ledger.lock().poor.contains(&self.poster) {
             return Err(DaError::Rejected("insufficient funds".to_owned()));
         }
@@ -433,6 +444,7 @@ impl DaLayer for FakeDa {
         if !self.power.effect("da.submitted") {
             return Err(DaError::Unavailable("no power".to_owned()));
         }
+        self.ledger.admit(Failing::StoredSubmissions)?;
         if report_error {
             return Err(DaError::Unavailable("a false error".to_owned()));
         }
@@ -464,6 +476,7 @@ impl DaLayer for FakeDa {
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
         self.round_trip().await?;
+        self.ledger.admit(Failing::Reads)?;
         let inner = self.ledger.lock();
         inner.keeps(height)?;
         let index = usize::try_from(height.0).ok().and_then(|height| height.checked_sub(1));
@@ -520,6 +533,7 @@ impl DaLayer for FakeDa {
 
     async fn head(&self) -> Result<DaHead, DaError> {
         self.round_trip().await?;
+        self.ledger.admit(Failing::Heads)?;
         let height = DaHeight(self.ledger.lock().blocks.len() as u64);
         Ok(DaHead { height, time: self.ledger.lock().time })
     }

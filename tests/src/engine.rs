@@ -3,6 +3,8 @@
 //! The engine can be slow, hang, fail, lose its state or return wrong results. It panics on protocol
 //! violations.
 
+mod replying;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +42,7 @@ struct State {
     other_root_from: Option<Height>,
     restart: Option<Keep>,
     ignores_rollback: bool,
+    replies: replying::Replies,
     pool: Vec<Tx>,
     executed: Vec<Height>,
     rolled_back: Vec<Height>,
@@ -262,7 +265,7 @@ impl FakeEngine {
                 *status = FilterStatus::Postpone;
             }
         }
-        statuses
+        self.script.shape_statuses(statuses)
     }
 
     fn root(&self, height: Height, root: StateRoot) -> StateRoot {
@@ -335,7 +338,7 @@ impl Execution for FakeEngine {
             let index = u32::try_from(index).ok();
             return Err(EngineError::Poison { height: block.height(), index, reason: "scripted".to_owned() });
         }
-        let mut executed = self.inner.execute_block(block).await?;
+        let mut executed = self.execute_with_wanted_reply(block).await?;
         executed.root = self.root(executed.height, executed.root);
         self.script.state().executed.push(executed.height);
         if !executed.results.is_empty() {
@@ -388,6 +391,7 @@ impl Execution for FakeEngine {
 
     async fn rollback(&mut self, height: Height) -> Result<EnginePosition, EngineError> {
         self.apply_script("rollback").await?;
+        self.script.allow_rollback(height)?;
         let ignores_rollback = {
             let mut state = self.script.state();
             state.rolled_back.push(height);
@@ -420,7 +424,7 @@ impl Execution for FakeEngine {
             return Err(EngineError::Unavailable("its process was started again".to_owned()));
         }
         let is_finishing = step == ImportStep::Finish;
-        let progress = self.inner.import_state(store, step).await?;
+        let progress = self.script.shape_import(self.inner.import_state(store, step).await?);
         if is_finishing {
             self.script.reach(Moment::StateImported)?;
         }

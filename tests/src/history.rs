@@ -42,11 +42,13 @@ mod plots;
 mod record;
 mod recovery;
 mod repair;
+mod replies;
 mod rewind;
 mod rollout;
 pub(crate) mod swarm;
 mod trials;
 mod triggers;
+mod verdicts;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,7 +76,9 @@ pub use forgeries::Lie;
 pub use form::{Form, NoForm};
 pub use full::{FullDeed, FullNode};
 pub use record::RecordDeed;
+pub use replies::{DaReply, EngineReply};
 pub use triggers::{Strike, Trigger};
+pub use verdicts::Verdict;
 
 /// A cluster configuration and a schedule of deeds (faults and operator actions).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

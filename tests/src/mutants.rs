@@ -152,6 +152,16 @@ pub fn hunt(mutation: Mutation, seeds: impl IntoIterator<Item = u64>, compares: 
     Hunt { mutation, found: None, unnoticed }
 }
 
+/// Runs the mixed batch until `mutation` breaks a promise. Returns that seed, and the violation.
+#[must_use]
+pub fn hunt_mixed(mutation: Mutation, seeds: Range<u64>) -> Option<(u64, Broken)> {
+    let run = |seed| match Theme::mixed(seed) {
+        Some(theme) => theme.history(seed).run().broken,
+        None => Kind::mixed(seed).run(&Kind::mixed(seed).history(seed)).broken,
+    };
+    seeds.into_iter().find_map(|seed| Some((seed, found_by(mutation, || run(seed))?)))
+}
+
 /// Describes the first event that differs between the runs of `seed` with and without the mutation.
 #[must_use]
 pub fn difference(mutation: Mutation, seed: u64) -> String {

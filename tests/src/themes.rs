@@ -14,7 +14,9 @@ pub mod lasting;
 #[cfg(feature = "evm")]
 mod lazy;
 mod posting;
+mod replies;
 pub mod sick;
+mod verdicts;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -62,7 +64,7 @@ pub enum Theme {
     Floor,
     /// Submissions to DA are lost, evicted, refused or slow, while the lead changes.
     Posting,
-    /// DA loses recent blobs, and prunes old ones while a full node is away.
+    /// DA loses recent blobs, goes back, and prunes old ones while a full node is away.
     Forgetful,
     /// Reads and posts overlap on links with a latency, while the leader and its links fail.
     #[cfg(feature = "evm")]
@@ -72,6 +74,10 @@ pub enum Theme {
     /// The list of senders changes, and state changes reach some nodes late, also during a long pause.
     #[cfg(feature = "evm")]
     Exploit,
+    /// An operator acts on each good verdict, during a rolling restart and beside a member in trouble.
+    Verdicts,
+    /// Engines and the DA layer give each reply that their interfaces allow.
+    Replies,
 }
 
 impl Theme {
@@ -96,6 +102,8 @@ impl Theme {
         Self::Firewall,
         #[cfg(feature = "evm")]
         Self::Exploit,
+        Self::Verdicts,
+        Self::Replies,
     ];
 
     /// Returns the CPU time of one history in the test build, in milliseconds, as `sim run --kind` prints it. A table
@@ -110,6 +118,8 @@ impl Theme {
             Self::Archive => 1_000,
             Self::Floor => 4_000,
             Self::Forgetful => 1_000,
+            Self::Verdicts => 2_000,
+            Self::Replies => 1_000,
             Self::Firewall => 600,
             #[cfg(feature = "evm")]
             Self::Exploit => 1_200,
@@ -170,6 +180,8 @@ impl Theme {
             Self::Floor => floor::play(seed, faults),
             Self::Firewall => firewall::play(seed, faults),
             Self::Forgetful => forgetful::play(seed, faults),
+            Self::Verdicts => verdicts::play(seed, faults),
+            Self::Replies => replies::play(seed, faults),
             #[cfg(feature = "evm")]
             Self::Exploit => exploit::play(seed, faults),
             #[cfg(feature = "evm")]

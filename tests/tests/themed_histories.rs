@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use sim::history::Coverage;
 use sim::themes::Theme;
-use sim::{listed, listed_seeds, sample};
+use sim::{is_sampling, listed, listed_seeds, sample};
 
 const SHARE: Duration = Duration::from_secs(30);
 
 /// Runs a theme's share of seeds. One that is listed as `known/THEME` must still fail.
-fn run(theme: Theme) {
+fn run(theme: Theme) -> Coverage {
+    let coverage = Mutex::new(Coverage::default());
     let known = listed(&format!("known/{theme}"));
     for seed in &known {
         let report = theme.history(*seed).run();
@@ -18,8 +21,15 @@ fn run(theme: Theme) {
         if !known.contains(&seed) {
             let report = theme.history(seed).run();
             assert!(report.broken.is_none(), "`{}` fails:\n{report}", theme.replay_command(seed));
+            coverage.lock().merge(&report.coverage);
         }
     });
+    coverage.into_inner()
+}
+
+/// Returns whether a theme runs its whole share of seeds.
+fn is_whole_share() -> bool {
+    !is_sampling() && ["BATON_SEED", "BATON_SEEDS"].iter().all(|name| std::env::var_os(name).is_none())
 }
 
 #[test]
@@ -93,6 +103,18 @@ fn all_nodes_bar_the_same_senders_and_apply_the_same_changes() {
 }
 
 #[test]
+fn every_good_verdict_is_given_and_proves_true() {
+    let missing = run(Theme::Verdicts).missing_verdicts();
+    assert!(missing.is_empty() || !is_whole_share(), "no history acted on {missing:?}");
+}
+
+#[test]
+fn the_chain_survives_every_reply_of_engines_and_da() {
+    let missing = run(Theme::Replies).missing_replies();
+    assert!(missing.is_empty() || !is_whole_share(), "no history had {missing:?}");
+}
+
+#[test]
 fn a_seed_repeats_its_run() {
     for theme in [Theme::Da, Theme::Lasting] {
         for seed in 0..3 {
@@ -103,7 +125,7 @@ fn a_seed_repeats_its_run() {
 
 #[test]
 fn the_default_batch_has_every_theme_and_lists_of_deeds() {
-    let drawn: Vec<_> = (0..200).map(Theme::mixed).collect();
+    let drawn: Vec<_> = (0..1_000).map(Theme::mixed).collect();
     assert!(drawn.contains(&None));
     for theme in Theme::ALL {
         assert!(drawn.contains(&Some(*theme)), "{theme}");

@@ -122,6 +122,9 @@ struct Mutations {
     /// Run each bug's short history instead of a search.
     #[arg(long)]
     short: bool,
+    /// Search the mixed batch, as for an unknown bug, and print the CPU time of each search.
+    #[arg(long, conflicts_with = "short")]
+    mixed: bool,
     /// Range of seeds to search.
     #[arg(long, default_value = "0..200", value_parser = range)]
     seeds: Range<u64>,
@@ -393,6 +396,20 @@ fn hunt(options: &Mutations) -> anyhow::Result<bool> {
             are_found &= found.is_some();
             let text = found.as_ref().and_then(|broken| broken.text.lines().next());
             println!("{mutation}: {}", text.unwrap_or("not found"));
+        }
+        return Ok(are_found);
+    }
+    if options.mixed {
+        let mut are_found = true;
+        for mutation in mutations {
+            let began_ms = sim::campaign::processor_ms();
+            let found = mutants::hunt_mixed(mutation, options.seeds.clone());
+            let seconds = (sim::campaign::processor_ms() - began_ms) / 1_000;
+            match &found {
+                Some((seed, broken)) => println!("{mutation}: seed {seed}, {}, {seconds} s", broken.promise),
+                None => println!("{mutation}: not found, {seconds} s"),
+            }
+            are_found &= found.is_some();
         }
         return Ok(are_found);
     }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::Actor;
+use actix::{Actor, Addr};
 use baton_messages::reads::Stage;
 use baton_messages::types::Tx;
 use baton_ports::world::Clock;
@@ -25,8 +25,8 @@ pub(crate) const MAX_OUTAGE: Duration = Duration::from_secs(5);
 /// Time for which the service must then be steady.
 const STEADY_FOR: Duration = Duration::from_secs(3);
 
-/// Returns the reasons for which `/health/ready` would reply 503.
-async fn unready(node: &Node, stale_after: Duration) -> Vec<String> {
+/// Starts a status board for a node.
+pub(super) fn board(node: &Node) -> Addr<Board> {
     let ports = node.ports();
     let links = Links {
         raft_view: ports.raft.view.clone(),
@@ -36,10 +36,14 @@ async fn unready(node: &Node, stale_after: Duration) -> Vec<String> {
         cluster_view: Some(ports.cluster.view.clone()),
         reads_view: ports.reads_view.clone(),
     };
-    let board = Board::new(Config::default(), links, node.store().clone()).start();
+    Board::new(Config::default(), links, node.store().clone()).start()
+}
+
+/// Returns the reasons for which `/health/ready` would reply 503.
+async fn unready(node: &Node, stale_after: Duration) -> Vec<String> {
     let clock = node.clock().clone();
     let condition = Condition {
-        node_status: board.recipient(),
+        node_status: board(node).recipient(),
         now: Arc::new(move || clock.now()),
         stale_after: Some(stale_after),
     };

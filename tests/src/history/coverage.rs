@@ -8,6 +8,25 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::{DaReply, EngineReply, Verdict};
+
+/// Declares an enum whose constant `ALL` cannot miss a variant.
+macro_rules! listed {
+    ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $variant:ident,)* }) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+        pub enum $name {
+            $($(#[$variant_doc])* $variant,)*
+        }
+
+        impl $name {
+            /// Every variant.
+            pub const ALL: &[Self] = &[$(Self::$variant),*];
+        }
+    };
+}
+pub(super) use listed;
+
 /// A notable state that every large batch of histories must reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -233,11 +252,14 @@ impl fmt::Display for Situation {
     }
 }
 
-/// A counted situation or fault.
+/// A counted situation, verdict, reply or fault.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(untagged)]
 enum Counted {
     Situation(Situation),
+    Verdict(Verdict),
+    Engine(EngineReply),
+    Da(DaReply),
     /// The name of a fault after [`FAULT`], which distinguishes it from a situation in a saved campaign.
     Fault(String),
 }
@@ -260,6 +282,38 @@ impl Coverage {
         self.0.get(&Counted::Situation(situation)).copied().unwrap_or_default()
     }
 
+    /// Counts a verdict that has proved true.
+    pub(crate) fn confirmed(&mut self, verdict: Verdict) {
+        *self.0.entry(Counted::Verdict(verdict)).or_default() += 1;
+    }
+
+    /// Counts a reply that an engine has given.
+    pub(crate) fn engine_replied(&mut self, reply: EngineReply) {
+        *self.0.entry(Counted::Engine(reply)).or_default() += 1;
+    }
+
+    /// Counts a reply that the DA layer has given.
+    pub(crate) fn da_replied(&mut self, reply: DaReply) {
+        *self.0.entry(Counted::Da(reply)).or_default() += 1;
+    }
+
+    /// Returns the names of the verdicts on which no operator has acted.
+    #[must_use]
+    pub fn missing_verdicts(&self) -> Vec<String> {
+        self.absent(Verdict::ALL.iter().copied().map(Counted::Verdict))
+    }
+
+    /// Returns the names of the replies that no engine and no DA layer has given.
+    #[must_use]
+    pub fn missing_replies(&self) -> Vec<String> {
+        let of_engines = EngineReply::ALL.iter().copied().map(Counted::Engine);
+        self.absent(of_engines.chain(DaReply::ALL.iter().copied().map(Counted::Da)))
+    }
+
+    fn absent(&self, all: impl Iterator<Item = Counted>) -> Vec<String> {
+        all.filter(|counted| !self.0.contains_key(counted)).map(|counted| format!("{counted:?}")).collect()
+    }
+
     /// Counts one occurrence of a fault.
     pub(crate) fn injected(&mut self, name: &str) {
         *self.0.entry(Counted::Fault(format!("{FAULT}{name}"))).or_default() += 1;
@@ -269,7 +323,7 @@ impl Coverage {
     pub fn faults(&self) -> impl Iterator<Item = (&str, u64)> {
         self.0.iter().filter_map(|(counted, count)| match counted {
             Counted::Fault(name) => Some((name.strip_prefix(FAULT)?, *count)),
-            Counted::Situation(_) => None,
+            Counted::Situation(_) | Counted::Verdict(_) | Counted::Engine(_) | Counted::Da(_) => None,
         })
     }
 
@@ -308,6 +362,17 @@ mod tests {
         let saved = serde_json::to_string(&coverage).unwrap();
         assert_eq!(saved, r#"{"blackout":1,"fault: blackout":1}"#);
         assert_eq!(serde_json::from_str::<Coverage>(&saved).unwrap(), coverage);
+    }
+
+    #[test]
+    fn saved_verdicts_and_replies_stay_apart() {
+        let mut coverage = Coverage::default();
+        Verdict::ALL.iter().for_each(|verdict| coverage.confirmed(*verdict));
+        EngineReply::ALL.iter().for_each(|reply| coverage.engine_replied(*reply));
+        assert_eq!(coverage.missing_replies().len(), DaReply::ALL.len());
+        DaReply::ALL.iter().for_each(|reply| coverage.da_replied(*reply));
+        let saved: Coverage = serde_json::from_str(&serde_json::to_string(&coverage).unwrap()).unwrap();
+        assert_eq!((saved.missing_verdicts(), saved.missing_replies()), (vec![], vec![]));
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Histories in which DA forgets blobs: it returns from an outage without its last ones, or prunes its old ones while a
-//! full node is away.
+//! Histories in which DA forgets blobs: it returns from an outage without its last ones, prunes its old ones while a
+//! full node is away, or goes back to an earlier height.
 //!
 //! - **P7.** Every lost header and all lost data are posted again.
 //! - **P15.** After each step, the full node finalizes a new block.
@@ -11,7 +11,7 @@ use baton_storage::memory::Keep;
 
 use crate::history::faults::{Faults, variant_name};
 use crate::history::{SeededRng, Sources, background};
-use crate::{Cluster, ClusterPlan, P2pNet};
+use crate::{Cluster, ClusterPlan, Ledger, P2pNet};
 
 const STEPS: usize = 3;
 const TICK: Duration = Duration::from_millis(250);
@@ -23,6 +23,42 @@ enum Step {
     DaLosesBlobs { has_load: bool, leader_restarts: bool },
     /// DA prunes all that the absent full node has read.
     DaPrunes(Keep),
+}
+
+/// DA's head goes back, and new blocks reuse the heights of the lost ones.
+#[derive(Clone, Copy, Debug)]
+struct Rollback {
+    outage_ticks: u64,
+    /// The time without transactions afterwards, in which only headers are posted.
+    idle_ticks: u64,
+    leader_restarts: bool,
+}
+
+/// The blocks whose headers and data DA has had.
+struct Posted {
+    headers: Vec<Height>,
+    data: Vec<Height>,
+}
+
+impl Posted {
+    fn on(ledger: &Ledger) -> Self {
+        Self {
+            headers: ledger.header_places().into_keys().collect(),
+            data: ledger.data_places().into_keys().collect(),
+        }
+    }
+
+    fn require_again(&self, cluster: &mut Cluster) {
+        let ledger = cluster.ledger();
+        until(cluster, "P7: lost headers are not posted again", |_| {
+            let present = ledger.header_places();
+            self.headers.iter().all(|height| present.contains_key(height))
+        });
+        until(cluster, "P7: lost data are not posted again", |_| {
+            let present = ledger.data_places();
+            self.data.iter().all(|height| present.contains_key(height))
+        });
+    }
 }
 
 pub(super) fn play(seed: u64, faults: &mut Faults) {
@@ -55,6 +91,37 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
         }
         require_finality(cluster);
     }
+    let rollback = Rollback {
+        outage_ticks: rng.pick(&[0, 0, 0, 2]),
+        idle_ticks: rng.pick(&[0, 8, 12]),
+        leader_restarts: rng.percent(20),
+    };
+    if faults.inject(cluster.elapsed(), "da goes back", format!("{rollback:?}")) {
+        roll_back(cluster, rollback);
+        require_finality(cluster);
+    }
+}
+
+fn roll_back(cluster: &mut Cluster, Rollback { outage_ticks, idle_ticks, leader_restarts }: Rollback) {
+    let ledger = cluster.ledger();
+    let last_kept = ledger.head();
+    pass(cluster, 6, true);
+    let posted = Posted::on(&ledger);
+    ledger.roll_back_to(last_kept);
+    if leader_restarts {
+        restart_leader(cluster);
+    }
+    ledger.set_away(true);
+    pass(cluster, outage_ticks, false);
+    ledger.set_away(false);
+    pass(cluster, idle_ticks, false);
+    posted.require_again(cluster);
+}
+
+fn restart_leader(cluster: &mut Cluster) {
+    let leader = cluster.wait_for_leader();
+    cluster.crash(leader, Keep::None);
+    cluster.restart(leader);
 }
 
 /// The outage lasts for `ticks`, or with zero until a submitter has noticed it. No node can suspect a silent loss.
@@ -63,14 +130,11 @@ fn lose_blobs(cluster: &mut Cluster, ticks: u64, has_load: bool, leader_restarts
     let last_kept = ledger.head();
     pass(cluster, 4, true);
     pass(cluster, 4, has_load);
-    let headers = ledger.header_places();
-    let data = ledger.data_places();
+    let posted = Posted::on(&ledger);
     ledger.set_away(true);
     ledger.lose_blobs_above(last_kept);
     if leader_restarts {
-        let leader = cluster.wait_for_leader();
-        cluster.crash(leader, Keep::None);
-        cluster.restart(leader);
+        restart_leader(cluster);
     }
     let failures_before = failures(cluster);
     pass(cluster, ticks, has_load);
@@ -82,14 +146,7 @@ fn lose_blobs(cluster: &mut Cluster, ticks: u64, has_load: bool, leader_restarts
     }
     ledger.make_block();
     ledger.set_away(false);
-    until(cluster, "P7: lost headers are not posted again", |_| {
-        let present = ledger.header_places();
-        headers.keys().all(|height| present.contains_key(height))
-    });
-    until(cluster, "P7: lost data are not posted again", |_| {
-        let present = ledger.data_places();
-        data.keys().all(|height| present.contains_key(height))
-    });
+    posted.require_again(cluster);
 }
 
 /// Returns the number of failed submissions. A member that is still starting has none.
@@ -98,12 +155,12 @@ fn failures(cluster: &Cluster) -> u64 {
     metrics.map(|metrics| metrics.da_submitter.resends.get()).sum()
 }
 
-fn require_finality(cluster: &mut Cluster) {
+pub(super) fn require_finality(cluster: &mut Cluster) {
     let goal = cluster.heights().into_iter().max().unwrap_or(Height(0)).next();
     until(cluster, "P15: the full node finalizes no new block", |cluster| cluster.full_is_level(goal));
 }
 
-fn pass(cluster: &mut Cluster, ticks: u64, has_load: bool) {
+pub(super) fn pass(cluster: &mut Cluster, ticks: u64, has_load: bool) {
     for _ in 0..ticks {
         if has_load && let Some(leader) = cluster.leader() {
             cluster.submit(leader, &format!("key={:?}", cluster.elapsed()));
@@ -113,7 +170,7 @@ fn pass(cluster: &mut Cluster, ticks: u64, has_load: bool) {
 }
 
 /// Passes time under load until a condition holds.
-fn until(cluster: &mut Cluster, problem: &str, holds: impl Fn(&Cluster) -> bool) {
+pub(super) fn until(cluster: &mut Cluster, problem: &str, holds: impl Fn(&Cluster) -> bool) {
     let deadline = cluster.elapsed() + WITHIN;
     while !holds(cluster) {
         assert!(cluster.elapsed() < deadline, "{problem}; {}", cluster.describe());
