@@ -515,6 +515,10 @@ pub struct Repost {
     pub to: Height,
 }
 
+/// Maximum lag, in log entries, at which a voter counts as caught up. Replicating this many entries takes one
+/// or two heartbeat intervals.
+pub const MAX_VOTER_LAG_ENTRIES: u64 = 64;
+
 /// Check that this node can stop without halting the chain (hazard F8).
 ///
 /// Sent by the admin socket to the supervisor before it stops the node.

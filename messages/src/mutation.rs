@@ -214,6 +214,14 @@ mutations! {
         "Only the two ends of a batch of forced transactions name their DA network.";
     OutageCheckUnbounded: "check after an outage moves on", "P7", "actors/src/availability/da_submitter/loss_monitor.rs",
         "The check after a DA outage covers the newest blob, instead of the last one before the outage.";
+    RollbackCheckTooHigh: "check after a rollback too high", "P7, D6", "actors/src/availability/da_submitter.rs",
+        "The check after DA's height went back covers the newest blob, instead of the last one before it.";
+    RollbackOfOneLane: "rollback checks one lane", "P7, D6", "actors/src/availability/da_submitter.rs",
+        "After DA's height went back, only the lane that noticed it checks its blobs.";
+    StopWhileBehind: "can stop beside a voter far behind", "P14, F8", "actors/src/leadership/supervisor/peers.rs",
+        "Every voter counts as caught up when a member checks whether it can stop.";
+    SpareWhileBehind: "a voter far behind is spare", "P14", "node/web/src/admin/status.rs",
+        "The failure tolerance counts a voter that lacks much of the log.";
     FinalWhenExecuted: "final when executed", "P7", "actors/src/execution/syncer.rs",
         "The engine finalizes blocks that DA does not have.";
     TroubleStays: "execution trouble stays", "L1", "actors/src/execution/syncer.rs",

@@ -40,13 +40,14 @@ use std::time::Duration;
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Recipient, WrapFuture};
 use baton_messages::chain::Signer;
-use baton_messages::command::Lane;
+use baton_messages::command::{Lane, Submitted};
 use baton_messages::da::{
     DaError, DaStateChanged, GetBlobs, GetDaHead, HasMempool, MempoolWaitChanged, Namespace, SubmitBlobs,
     SubmitUntil,
 };
 use baton_messages::da_limit::{DaLimit, GetDaLimit};
 use baton_messages::engine::GetPosition;
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::raft::{Applied, Record};
 use baton_messages::report::{DaReport, Outcome, Submission};
 use baton_messages::signer::{SignData, SignEnvelope, SignError};
@@ -567,10 +568,8 @@ impl DaSubmitter {
                 *blob_limit = (*blob_limit * 2).min(max_blobs);
                 if target == Target::Next
                     && let Some(previous_da_height) = went_back
-                    && state.loss_monitor.on_rollback(range.from.previous(), previous_da_height)
                 {
-                    let da_height = range.da_height.0;
-                    warn!(%lane, da_height, "the DA height went back: checking which blocks DA still has");
+                    self.check_after_rollback(range, previous_da_height);
                 }
                 self.clear_da_error();
                 // A data range of empty blocks needs no submission, so there is nothing to report.
@@ -677,6 +676,22 @@ impl DaSubmitter {
             self.set_da_error(Some(outage::reason(error)));
         }
         self.resume_after(pause, lane, ctx);
+    }
+
+    /// Schedules the checks for lost blobs, because `range` has landed below its predecessor's DA height.
+    fn check_after_rollback(&mut self, range: Submitted, previous_da_height: DaHeight) {
+        let lane = range.lane;
+        let up_to = if planted(Mutation::RollbackCheckTooHigh) { range.to } else { range.from.previous() };
+        if !self.lane(lane).loss_monitor.on_rollback(up_to, previous_da_height) {
+            return;
+        }
+        warn!(%lane, da_height = range.da_height.0, "the DA height went back: checking which blocks DA still has");
+        // DA can pass its old height before an idle lane posts again, and that blob would hide the loss.
+        for (other, state) in &mut self.lanes {
+            if *other != lane && !planted(Mutation::RollbackOfOneLane) {
+                state.loss_monitor.on_rollback_of_other_lane(posted_height(&self.reader, *other));
+            }
+        }
     }
 
     /// Learns from the lane's last submission, which DA has included at or below `height`.

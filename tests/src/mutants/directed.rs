@@ -139,6 +139,8 @@ pub(super) fn of(mutation: M) -> Directed {
         M::SnapshotPartlyChecked => Themed(Theme::Archive, 90_000_006),
         M::UnstampedForced => Themed(Theme::Floor, 90_000_008),
         M::OutageCheckUnbounded => Themed(Theme::Forgetful, 90_000_002),
+        M::RollbackCheckTooHigh | M::RollbackOfOneLane => Themed(Theme::Forgetful, 0),
+        M::StopWhileBehind | M::SpareWhileBehind => Themed(Theme::Verdicts, 0),
         M::FinalWhenExecuted => Common(include_str!("calm.json")),
         M::TroubleStays | M::BackfillEndsForGood => Common(include_str!("catch-up-by-snapshot.json")),
         M::TransferHoldsForEver => Themed(Theme::Floor, 0),

@@ -1,7 +1,8 @@
 //! Schedules a lane's checks that DA still has the blobs that it accepted.
 //!
 //! A check runs at startup, periodically, soon after a DA outage, and immediately after a *rollback*. A rollback
-//! or reset of DA is detected when a submission lands at a lower DA height than the previous one.
+//! or reset of DA is detected when a submission lands at a lower DA height than the previous one, in
+//! either lane.
 
 use std::time::Duration;
 
@@ -32,6 +33,8 @@ pub(super) struct LossCheck {
 pub(super) struct LossMonitor {
     /// The check that has yet to complete. If `None`, the next check covers the newest blob.
     pending: Option<LossCheck>,
+    /// The check that was last due. The other lane can change `pending` while it runs.
+    started: Option<LossCheck>,
     next_check_at: Instant,
     /// The DA height before the last rollback, so that the same rollback is not handled twice.
     last_rollback_from: Option<DaHeight>,
@@ -39,7 +42,7 @@ pub(super) struct LossMonitor {
 
 impl LossMonitor {
     fn new(pending: Option<LossCheck>) -> Self {
-        Self { pending, next_check_at: Instant::now(), last_rollback_from: None }
+        Self { pending, started: None, next_check_at: Instant::now(), last_rollback_from: None }
     }
 
     /// Creates the monitor of a new submitter. The previous submitter may have stopped between a rollback and
@@ -55,11 +58,15 @@ impl LossMonitor {
             return None;
         }
         self.ensure_pending(posted_to);
+        self.started = self.pending;
         self.pending
     }
 
-    /// Clears the pending check and schedules the next one.
+    /// Clears the pending check and schedules the next one, unless a rollback was detected meanwhile.
     pub(super) fn check_completed(&mut self, block_time: Duration) {
+        if self.started.take() != self.pending {
+            return;
+        }
         let delay = match self.pending.take() {
             // That check covered only the blocks posted before the rollback, so the newer ones are next.
             Some(check) if check.after_rollback => Duration::ZERO,
@@ -93,6 +100,13 @@ impl LossMonitor {
         self.next_check_at = Instant::now();
         self.last_rollback_from = Some(previous_da_height);
         true
+    }
+
+    /// Schedules an immediate check of the blocks up to `posted_to`, because the other lane has detected a rollback.
+    pub(super) fn on_rollback_of_other_lane(&mut self, posted_to: Height) {
+        let up_to = self.pending.map_or(posted_to, |pending| pending.up_to);
+        self.pending = Some(LossCheck { up_to, after_rollback: true });
+        self.next_check_at = Instant::now();
     }
 
     /// Creates a check unless one is pending. A pending check keeps its range, because finding a newer blob on DA
@@ -134,6 +148,15 @@ mod tests {
         loss_monitor.check_completed(BLOCK);
         tokio::time::advance(BLOCK * CHECK_INTERVAL_BLOCKS).await;
         assert_eq!(loss_monitor.due_check(Height(9)), Some(LossCheck { up_to: Height(9), ..check }));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rollback_during_a_check_repeats_that_check() {
+        let mut loss_monitor = LossMonitor::new(None);
+        let check = loss_monitor.due_check(Height(7)).unwrap();
+        loss_monitor.on_rollback_of_other_lane(Height(8));
+        loss_monitor.check_completed(BLOCK);
+        assert_eq!(loss_monitor.due_check(Height(9)), Some(LossCheck { after_rollback: true, ..check }));
     }
 
     #[tokio::test(start_paused = true)]

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use baton_messages::cluster::{Condition, LeaderHint, MembersChanged, StopRefused};
+use baton_messages::cluster::{Condition, LeaderHint, MAX_VOTER_LAG_ENTRIES, MembersChanged, StopRefused};
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::{Effect, Kind, count_connected};
 use baton_messages::types::{Hash, Height, LogIndex, Member, MemberId, Term};
 
@@ -48,7 +49,7 @@ pub(crate) struct Position {
 impl Position {
     /// Returns whether the reporting member lacks only a few log entries.
     pub(super) const fn is_near(&self, condition: &Condition) -> bool {
-        self.last_log.1.0.saturating_sub(condition.last_log.0) <= MAX_CAUGHT_UP_LAG
+        self.last_log.1.0.saturating_sub(condition.last_log.0) <= MAX_VOTER_LAG_ENTRIES
     }
 
     /// Returns whether the reporting member's log is at least as recent as this node's.
@@ -362,7 +363,7 @@ impl Peers {
         let voters = self.voters.len();
         let quorum = self.quorum();
         let is_available = |report: &&Condition| {
-            let (term, last) = position.last_log;
+            let (term, _) = position.last_log;
             // A deposed leader that still ran would have reported the end of its grant.
             let is_lost_leader = report.producing && report.term < term;
             !report.closing
@@ -370,7 +371,7 @@ impl Peers {
                 && !is_lost_leader
                 && !report.silent
                 && !report.kinds().any(|kind| kind.has(Effect::Votes))
-                && last.0.saturating_sub(report.last_log.0) <= MAX_CAUGHT_UP_LAG
+                && (position.is_near(report) || planted(Mutation::StopWhileBehind))
         };
         let available = self.recent_voters(now, within).filter(is_available);
         let reasons = available
@@ -462,10 +463,6 @@ impl Peers {
         self.cooling.get(&target).is_some_and(|until| now < *until)
     }
 }
-
-/// Maximum lag, in log entries, at which a voter counts as caught up. Replicating this many entries takes one
-/// or two heartbeat intervals.
-const MAX_CAUGHT_UP_LAG: u64 = 64;
 
 /// Returns whether a member can produce blocks, if only as a last resort.
 #[must_use]

@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use baton_messages::archive::ArchiveView;
-use baton_messages::cluster::{ClusterView, Condition, LeaderHint, MemberSettings, MemberView};
+use baton_messages::cluster::{
+    ClusterView, Condition, LeaderHint, MAX_VOTER_LAG_ENTRIES, MemberSettings, MemberView,
+};
 use baton_messages::history::HistoryView;
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::pause::Pause;
 use baton_messages::reads::ReadMode;
 use baton_messages::reason::{self, Effect, Ends, Kind, Reason, count_connected};
@@ -315,6 +318,10 @@ pub fn leader(status: &NodeStatus) -> Option<LeaderHint> {
 /// one heartbeat old.
 pub(crate) const MAX_CAUGHT_UP_LAG: u64 = 2;
 
+/// Maximum number of unexecuted blocks of a member that the failure tolerance counts as a producer. A busy follower
+/// is often a few blocks behind.
+const MAX_SPARE_BACKLOG_BLOCKS: u64 = 32;
+
 /// The reason why a node has not caught up.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Behind {
@@ -395,10 +402,15 @@ fn spare_voters(members: &[Line], view: &ClusterView) -> Option<usize> {
     let quorum = voters.clone().count() / 2 + 1;
     let reachable = voters.filter(|line| line.told_ms_ago.is_some_and(|ms| ms <= silent_after_ms));
     let staying = reachable.filter(|line| !closing.contains(&line.id));
-    let voting = staying.clone().filter(|line| line.has_reliable_vote());
+    // No block is committed while a voter that the quorum needs is still catching up.
+    let log_end = staying.clone().filter_map(|line| line.last_log).max().unwrap_or(0);
+    let is_near = |line: &&Line| line.last_log.is_none_or(|last| log_end - last <= MAX_VOTER_LAG_ENTRIES);
+    let caught_up = staying.filter(|line| is_near(line) || planted(Mutation::SpareWhileBehind));
+    let voting = caught_up.clone().filter(|line| line.has_reliable_vote());
     let reasons = voting.map(|line| (line.name.as_str(), line.reasons.iter().chain(&line.notes).collect()));
     let voting = count_connected(reasons.collect());
-    let producers = staying.filter(|line| !line.witness && line.defect().is_none()).count();
+    let producers =
+        caught_up.filter(|line| !line.witness && line.defect().is_none() && !line.is_replaying()).count();
     view.has_quorum().then(|| voting.saturating_sub(quorum).min(producers.saturating_sub(1)))
 }
 
@@ -417,6 +429,12 @@ impl Line {
     /// hangs, or a new leader could not connect to it.
     fn has_reliable_vote(&self) -> bool {
         !self.reasons.iter().any(|reason| reason.kind.has(Effect::Votes))
+    }
+
+    /// Returns whether the member has many blocks to fetch or execute before it could produce.
+    fn is_replaying(&self) -> bool {
+        let left = self.height.unwrap_or(0).saturating_sub(self.executed.unwrap_or(0));
+        left > MAX_SPARE_BACKLOG_BLOCKS
     }
 
     /// Returns a reason why the member cannot take over until something is repaired.
@@ -659,6 +677,30 @@ pub(crate) mod tests {
         assert_eq!(spare(&[&here, &here, &silent, &learner]), Some(0), "a learner does not vote");
         assert_eq!(spare(&[&here, &silent, &silent]), None);
         assert_eq!(spare(&[&here]), Some(0));
+    }
+
+    #[test]
+    fn a_voter_that_is_far_behind_is_not_spare() {
+        for (tip, spare) in [(199, 1), (100, 0)] {
+            let mut node = node_status();
+            node.raft.as_mut().unwrap().last_log = LogIndex(205);
+            node.cluster.as_mut().unwrap().members =
+                vec![view(1, true, 200), view(2, true, 200), view(3, true, tip)];
+            assert_eq!(status("n1", &node).spare_voters, Some(spare), "{tip}");
+        }
+    }
+
+    #[test]
+    fn a_witness_and_an_engine_far_behind_are_no_reserve() {
+        for (executed, spare) in [(195, 1), (100, 0)] {
+            let mut members = vec![view(1, true, 200), view(2, true, 200), view(3, true, 200)];
+            members[1].condition.as_mut().unwrap().executed = Height(executed);
+            members[2].member.witness = true;
+            let mut node = node_status();
+            node.raft.as_mut().unwrap().last_log = LogIndex(205);
+            node.cluster.as_mut().unwrap().members = members;
+            assert_eq!(status("n1", &node).spare_voters, Some(spare), "{executed}");
+        }
     }
 
     #[test]
