@@ -34,7 +34,7 @@ impl Api {
     ) -> Result<Bytes, RpcError> {
         check_blob_fee(&request)?;
         let mut sandbox = self.sandbox(id, Work::Call)?.overridden(state, overrides)?;
-        let tx = self.callable(&mut sandbox.env, request)?;
+        let tx = self.callable(&mut sandbox, request)?;
         let done = sandbox.run_new(&tx)?.map_err(|error| {
             let error = refused(error, &tx, &sandbox.env);
             RpcError { message: format!("err: {} (supplied gas {})", error.message, tx.gas_limit), ..error }
@@ -66,7 +66,7 @@ impl Api {
             let mut inspector = AccessListInspector::new(list.clone());
             sandbox.budget().hold(list.size());
             tried.push(list);
-            let tx = self.sendable(&mut sandbox.env, request.clone())?;
+            let tx = self.sendable(&mut sandbox, request.clone())?;
             let done = sandbox.inspect(&tx, &mut inspector)?;
             let found = inspector.into_access_list();
             // An access list changes the transaction's gas costs, so the transaction may take another path

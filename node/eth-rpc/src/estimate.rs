@@ -5,12 +5,13 @@ use alloy_evm::call::{CallError, caller_gas_allowance};
 use alloy_primitives::{TxKind, U256};
 use alloy_rpc_types_eth::state::StateOverride;
 use alloy_rpc_types_eth::{BlockOverrides, TransactionRequest};
+use baton_evm_engine::rules::tx::max_gas_limit;
+use baton_evm_engine::rules::upcoming::Upcoming;
 use revm::DatabaseRef;
 use revm::context::TxEnv;
 use revm::context::result::{EVMError, ExecutionResult, HaltReason, InvalidTransaction};
 
 use super::Api;
-use super::block_gas::is_amsterdam;
 use super::budget::Work;
 use super::error::RpcError;
 use super::reasons::refused;
@@ -45,13 +46,9 @@ impl Api {
             overrides.is_none() && sandbox.db.db.pending.as_ref().is_some_and(|block| !block.txs.is_empty());
         let mut sandbox = sandbox.overridden(state, overrides)?;
         let requested = request.gas.filter(|gas| *gas >= TRANSFER_GAS);
-        let cap = if is_amsterdam(&sandbox.env) {
-            u32::MAX.into()
-        } else {
-            sandbox.env.cfg_env.tx_gas_limit_cap.unwrap_or(u64::MAX)
-        };
+        let cap = max_gas_limit(&sandbox.env.cfg_env);
         let most = requested.unwrap_or(sandbox.env.block_env.gas_limit).min(cap).min(self.config.call_gas);
-        let tx = self.sendable(&mut sandbox.env, request)?;
+        let tx = self.sendable(&mut sandbox, request)?;
         let gas = estimate(&mut sandbox, &tx, most)?;
         if may_be_later { allow_for_later_block(&mut sandbox, &tx, gas, most) } else { Ok(gas) }
     }
@@ -60,7 +57,7 @@ impl Api {
     fn empty_next_block(&self) -> Result<Sandbox<'_>, RpcError> {
         let (head, hash) = self.header_with_state(None)?;
         let chain = &self.shared.chain;
-        let mut env = chain.next(&head, self.next_time(&head));
+        let mut env = Upcoming::expected(chain, &head, &self.shared.clock).env;
         // Clients derive their fees from either block.
         env.block_env.basefee = env.block_env.basefee.min(head.base_fee_per_gas.unwrap_or_default());
         let view = View::after(self, head.number, &self.budget(Work::Call));

@@ -89,7 +89,12 @@ impl Instruction {
         Some(match result {
             result if result.is_ok() => return None,
             InstructionResult::Revert => REVERTED.to_owned(),
-            InstructionResult::StackUnderflow => format!("stack underflow ({stack_len} <=> {inputs})"),
+            // revm reports both failures of `DUP` as an overflow.
+            InstructionResult::StackUnderflow | InstructionResult::StackOverflow
+                if stack_len < usize::from(inputs) =>
+            {
+                format!("stack underflow ({stack_len} <=> {inputs})")
+            }
             InstructionResult::StackOverflow => {
                 format!(
                     "stack limit reached {stack_len} ({})",

@@ -99,11 +99,8 @@ impl NextBlock {
 
 impl Api {
     /// Returns the expected timestamp of the block after `parent`.
-    ///
-    /// Blocks can share a second, but a contract that writes once per timestamp needs more gas in a new second.
-    /// Assuming a new second keeps gas estimates safe.
-    pub(super) fn next_time(&self, parent: &Header) -> u64 {
-        self.shared.now().max(parent.timestamp.saturating_add(1))
+    fn next_time(&self, parent: &Header) -> u64 {
+        self.shared.clock.next_block_time(parent.timestamp)
     }
 
     /// Returns the pending block. It reflects every change to the pool that preceded this call.

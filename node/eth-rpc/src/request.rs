@@ -1,30 +1,36 @@
 //! Converts a call request into an EVM transaction. Defaults, errors and the order of checks match geth.
 
-use alloy_evm::EvmEnv;
 use alloy_primitives::TxKind;
 use alloy_rpc_types_eth::TransactionRequest;
+use revm::DatabaseRef;
 use revm::context::TxEnv;
 use revm::context_interface::either::Either;
 
 use super::Api;
 use super::block_gas::is_amsterdam;
 use super::error::RpcError;
+use super::sandbox::Sandbox;
 
 /// The EIP-2718 type of blob transactions.
 pub(super) const BLOBS: u8 = 3;
 
 impl Api {
-    /// Converts a request into an EVM transaction. Also changes `env` to disable the checks that apply only
+    /// Converts a request into an EVM transaction. Also changes the sandbox to disable the checks that apply only
     /// to signed transactions.
+    ///
+    /// As in geth, the call has the sender's next nonce. From Amsterdam on, the gas of a deployment depends on whether
+    /// the account at the address for that nonce exists.
     pub(super) fn callable(
         &self,
-        env: &mut EvmEnv,
+        sandbox: &mut Sandbox<'_>,
         mut request: TransactionRequest,
     ) -> Result<TxEnv, RpcError> {
         let most = self.config.call_gas;
         request.gas = Some(request.gas.unwrap_or(most).min(most));
-        let tx = runnable(request, self.shared.chain.id())?;
-        let (cfg, block) = (&mut env.cfg_env, &mut env.block_env);
+        let mut tx = runnable(request, self.shared.chain.id())?;
+        // revm refuses the highest nonce even without its check of nonces.
+        tx.nonce = sandbox.db.basic_ref(tx.caller)?.unwrap_or_default().nonce.min(u64::MAX - 1);
+        let (cfg, block) = (&mut sandbox.env.cfg_env, &mut sandbox.env.block_env);
         cfg.disable_nonce_check = true;
         cfg.disable_eip3607 = true;
         cfg.disable_block_gas_limit = true;
@@ -42,12 +48,17 @@ impl Api {
     }
 
     /// Like `callable`, for a transaction that is yet to be sent. From Amsterdam on, its gas above the cap pays only
-    /// for new state, as in a block.
-    pub(super) fn sendable(&self, env: &mut EvmEnv, request: TransactionRequest) -> Result<TxEnv, RpcError> {
-        let cap = env.cfg_env.tx_gas_limit_cap;
-        let tx = self.callable(env, request)?;
-        if is_amsterdam(env) {
-            env.cfg_env.tx_gas_limit_cap = cap;
+    /// for new state, as in a block. It keeps a later nonce, because the sender's pending transactions precede it.
+    pub(super) fn sendable(
+        &self,
+        sandbox: &mut Sandbox<'_>,
+        request: TransactionRequest,
+    ) -> Result<TxEnv, RpcError> {
+        let (cap, requested_nonce) = (sandbox.env.cfg_env.tx_gas_limit_cap, request.nonce);
+        let mut tx = self.callable(sandbox, request)?;
+        tx.nonce = tx.nonce.max(requested_nonce.unwrap_or_default());
+        if is_amsterdam(&sandbox.env) {
+            sandbox.env.cfg_env.tx_gas_limit_cap = cap;
         }
         Ok(tx)
     }

@@ -91,7 +91,7 @@ impl Api {
             None => self.sandbox(id, Work::Trace)?,
         };
         let mut sandbox = sandbox.overridden(options.state_overrides, options.block_overrides)?;
-        let tx = self.callable(&mut sandbox.env, request)?;
+        let tx = self.callable(&mut sandbox, request)?;
         let mut json = Json::new(sandbox.budget());
         trace(&mut sandbox, &tx.into(), &options.tracing_options, Position::default(), &mut json)?;
         json.finish()

@@ -25,6 +25,7 @@ use baton_evm_engine::execution::receipt::{Receipt, Receipts};
 use baton_evm_engine::execution::state_change;
 use baton_evm_engine::rules::envelope::TxType;
 use baton_evm_engine::rules::fees::PRECOMPILE;
+use baton_evm_engine::rules::tx::{Refusal, max_gas_limit};
 use baton_evm_engine::state::AccountChange;
 use baton_evm_engine::state::tables::Account;
 use revm::Database;
@@ -108,6 +109,7 @@ impl Simulation<'_> {
         // The logs of system calls are not shown.
         executor.evm.inspector_mut().inner.take();
         executor.evm.db_mut().bump_bal_index();
+        let cap = if self.validates { max_gas_limit(&env.cfg_env) } else { u64::MAX };
         let mut gas = BlockGas::default();
         let mut done = Vec::with_capacity(calls.len());
         for call in calls {
@@ -116,13 +118,18 @@ impl Simulation<'_> {
             let sender = call.from.unwrap_or_default();
             let next = executor.evm.db_mut().basic(sender)?.unwrap_or_default().nonce;
             let nonce = *call.nonce.get_or_insert(next);
-            let wanted = call.gas.unwrap_or(left);
+            let wanted = call.gas.unwrap_or(left.min(cap));
+            if wanted > cap {
+                return Err(RpcError::params(Refusal::GasCap { cap, gas: wanted }.to_string()));
+            }
             if wanted > left {
                 let reason = format!("block gas limit reached: remaining: {left}, required: {wanted}");
                 return Err(RpcError::new(-38015, reason));
             }
             call.gas = Some(wanted.min(self.gas));
-            let tx = transaction(call.clone(), self.chain.id(), &env, self.validates)?;
+            // A deployment gets its address from the account's nonce, also if the call names another one.
+            let tx =
+                TxEnv { nonce: next, ..transaction(call.clone(), self.chain.id(), &env, self.validates)? };
             executor.evm.cfg_mut().disable_base_fee = !self.validates && is_free(&tx);
             let refuse =
                 |error: EVMError<EvmDatabaseError<RpcError>>| refused_in_simulation(error, &tx, &env);
@@ -257,8 +264,7 @@ impl Simulation<'_> {
         {
             blobs.blob_gasprice = fee.saturating_to();
         }
-        // In Amsterdam, the cap does not refuse a call, but limits its gas for execution.
-        if !(self.validates && is_amsterdam(&env)) {
+        if !self.validates {
             env.cfg_env.tx_gas_limit_cap = Some(u64::MAX);
         }
         let cfg = &mut env.cfg_env;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use alloy_consensus::TxEip1559;
-use alloy_primitives::{Address, B256, Bytes, U64, U256, keccak256};
+use alloy_eips::eip7702::Authorization;
+use alloy_primitives::{Address, B256, Bytes, TxKind, U64, U256, hex, keccak256};
 use baton_evm_engine::Chain;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::dev::blocks::{CHAIN_ID, funds};
@@ -243,9 +244,11 @@ async fn a_payment_without_gas_for_its_account_has_a_trace() {
 }
 
 #[tokio::test]
-async fn the_new_stack_instructions_fail_with_geths_messages() {
+async fn stack_instructions_fail_with_geths_messages() {
     let (old, new) = (before_fork().reads(), forked(vec![]).reads());
     for (api, code, message) in [
+        (&old, "0x5f81", "stack underflow (1 <=> 2)"),
+        (&old, "0x5f5b80600156", "stack limit reached 1024 (1023)"),
         (&old, "0x5fe680", "invalid opcode: DUPN"),
         (&new, "0x5fe680", "stack underflow (1 <=> 17)"),
         (&new, "0x5fe65b", "invalid opcode: DUPN (operand: 0x5b)"),
@@ -308,4 +311,67 @@ async fn the_index_has_cheap_calls_but_no_transfer_logs() {
         let page = get(&api, "ots_searchTransactionsBefore", json!([address, 0, 10])).await;
         assert_eq!(page["txs"].as_array().unwrap().len(), count, "{address}");
     }
+}
+
+#[tokio::test]
+async fn each_deployment_succeeds_with_its_estimate() {
+    let (mut node, from, code) = (forked(vec![]), Key::of(0).address(), hex!("60645ff3"));
+    for nonce in 0..3 {
+        let request = json!([{ "from": from, "data": Bytes::from(code) }]);
+        let gas_limit = number(&get(&node.reads(), "eth_estimateGas", request).await) as u64;
+        let tx = signed(0, TxEip1559 { gas_limit, ..plain(nonce, TxKind::Create, &code) });
+        node.execute(vec![tx.clone()]);
+        let receipt = get(&node.reads(), "eth_getTransactionReceipt", json!([keccak256(&tx.0)])).await;
+        assert_eq!(receipt["status"], "0x1", "deployment {nonce}");
+    }
+}
+
+#[tokio::test]
+async fn the_estimate_of_a_later_nonce_pays_for_its_own_account() {
+    let from = Key::of(0).address();
+    let api = forked(vec![payment(0, from.create(1), 300_000)]).reads();
+    let estimate = async |nonce: &str| {
+        number(&get(&api, "eth_estimateGas", json!([{ "from": from, "data": "0x00", "nonce": nonce }])).await)
+    };
+    assert!(estimate("0x1").await < ACCOUNT_GAS && estimate("0x2").await > ACCOUNT_GAS);
+}
+
+#[actix::test]
+async fn an_idle_member_accepts_its_own_estimate_after_the_fork() {
+    let node = before_fork();
+    let (api, to) = (limited(node.member(10).await.0, AMPLE), Key::of(1).address());
+    let gas = get(&api, "eth_estimateGas", json!([{ "from": Key::of(0).address(), "to": to }])).await;
+    assert_eq!(number(&gas), 15_000);
+    let tx = signed(0, TxEip1559 { gas_limit: 15_000, ..plain(0, to.into(), &[]) });
+    get(&api, "eth_sendRawTransaction", json!([Bytes::from(tx.0)])).await;
+}
+
+#[tokio::test]
+async fn a_validated_simulation_has_the_chains_cap_on_gas() {
+    let api = before_fork().reads();
+    let simulate = async |base: &str, gas: Option<u128>| {
+        let call = json!({ "from": Key::of(0).address(), "to": TARGET, "maxFeePerGas": "0xffffffff", "gas": gas.map(U64::from) });
+        let request = json!({ "blockStateCalls": [{ "calls": [call] }], "validation": true });
+        let answer = api.answer("eth_simulateV1", json!([request, base])).await;
+        answer.err().map(|error| error.message)
+    };
+    assert_eq!([simulate("0x0", None).await, simulate("0x0", Some(CAP)).await], [None, None]);
+    let refusal = simulate("0x0", Some(CAP + 1)).await;
+    assert_eq!(refusal.as_deref(), Some("transaction gas limit too high (cap: 16777216, tx: 16777217)"));
+    assert_eq!(simulate("0x1", Some(CAP + 1)).await, None, "Amsterdam lifts it");
+}
+
+#[tokio::test]
+async fn a_diff_shows_a_cleared_delegation() {
+    let wallet = Key::of(1);
+    let clearing = Authorization { chain_id: U256::ZERO, address: Address::ZERO, nonce: 0 };
+    let signature = wallet.sign_hash(clearing.signature_hash());
+    let call = json!({ "to": TARGET, "authorizationList": [clearing.into_signed(signature)] });
+    let options = json!({
+        "tracer": "prestateTracer",
+        "tracerConfig": { "diffMode": true },
+        "stateOverrides": { wallet.address().to_string(): { "code": format!("0xef0100{WRITER:x}") } },
+    });
+    let diff = get(&forked(vec![]).reads(), "debug_traceCall", json!([call, "latest", options])).await;
+    assert_eq!(diff["post"][format!("{:#x}", wallet.address())]["code"], "0x", "{diff}");
 }

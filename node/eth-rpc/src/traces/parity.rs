@@ -167,7 +167,7 @@ impl Api {
         overrides: Option<BlockOverrides>,
     ) -> Answer {
         let mut sandbox = self.sandbox(id, Work::ParityTrace)?.overridden(state, overrides)?;
-        let tx = Runnable::from(self.callable(&mut sandbox.env, request)?);
+        let tx = Runnable::from(self.callable(&mut sandbox, request)?);
         results(sandbox, &tx, None, types)
     }
 
@@ -183,7 +183,7 @@ impl Api {
         for (request, types) in calls {
             // A call without a gas price clears the base fee.
             sandbox.env = env.clone();
-            let tx = Runnable::from(self.callable(&mut sandbox.env, request)?);
+            let tx = Runnable::from(self.callable(&mut sandbox, request)?);
             write_results(&mut sandbox, &tx, &types, json.element().raw("{"))?;
             json.raw("}");
         }

@@ -1,6 +1,6 @@
 //! `prestateTracer`: the accounts that a transaction accesses, or the changes that it makes to them.
 
-use alloy_primitives::{B256, KECCAK256_EMPTY, U256};
+use alloy_primitives::{B256, Bytes, KECCAK256_EMPTY, U256};
 use alloy_rpc_types_trace::geth::{AccountState, PreStateConfig, PreStateFrame};
 use revm::DatabaseRef;
 use revm::context::result::ResultAndState;
@@ -34,7 +34,7 @@ pub(super) fn trace(
             });
         }
     }
-    add_code_hashes(&mut frame, sandbox, &done.state)?;
+    add_code_hashes(&mut frame, config, sandbox, &done.state)?;
     Ok(frame)
 }
 
@@ -44,6 +44,7 @@ pub(super) fn trace(
 /// `post` gets a code hash only if the transaction changed the account's code.
 fn add_code_hashes(
     frame: &mut PreStateFrame,
+    config: &PreStateConfig,
     sandbox: &Sandbox<'_>,
     changed: &EvmState,
 ) -> Result<(), RpcError> {
@@ -69,6 +70,10 @@ fn add_code_hashes(
     for (address, account) in post.into_iter().flatten() {
         let (before, after) = (before(*address)?, changed.get(address).map(|account| account.info.code_hash));
         account.code_hash = after.filter(|after| *after != before);
+        // A missing `code` would mean that a cleared delegation (EIP-7702) is unchanged.
+        if account.code_hash == Some(KECCAK256_EMPTY) && config.code_enabled() {
+            account.code = Some(Bytes::new());
+        }
     }
     Ok(())
 }

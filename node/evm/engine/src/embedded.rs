@@ -39,7 +39,7 @@ use tokio::time::Instant;
 
 use self::building::{Candidate, Sealed};
 use self::handle::EngineSide;
-pub use self::handle::{Clock, EvmHandle};
+pub use self::handle::EvmHandle;
 use self::history::StoredHistory;
 pub use self::precheck::precheck;
 pub use self::repair::WrongRules;
@@ -425,7 +425,7 @@ impl Execution for Evm {
         let EngineSide { chain, senders, pool, .. } = &shared;
         let head = &self.at()?.block.header;
         let base_fee = chain.next_base_fee(head);
-        let filter = Filter { chain, head, base_fee, senders, pool };
+        let filter = Filter { chain, head, time: head.timestamp, base_fee, senders, pool };
         let judged = filter.judge(&request, |sender| state::account(backend.as_ref(), sender));
         self.retryable_if_reopened(judged.map_err(EngineError::from))
     }

@@ -22,5 +22,6 @@ pub mod state;
 mod tests;
 pub mod workers;
 
-pub use self::embedded::{Clock, Config, Evm, EvmHandle, OpenError, WrongRules};
+pub use self::embedded::{Config, Evm, EvmHandle, OpenError, WrongRules};
 pub use self::rules::chain::{Chain, GenesisError};
+pub use self::rules::upcoming::Clock;

@@ -3,7 +3,7 @@
 pub mod admission;
 pub mod amendment;
 pub mod chain;
-pub mod checks;
+pub(crate) mod checks;
 pub(crate) mod deployers;
 pub mod deposit;
 pub mod envelope;
@@ -19,3 +19,4 @@ pub mod sender_list;
 pub mod senders;
 pub mod state_change;
 pub mod tx;
+pub mod upcoming;

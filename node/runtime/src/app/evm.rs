@@ -89,6 +89,7 @@ impl App for EvmApp {
         let ledger = || {
             StoreLedger::new(Arc::clone(&chain), shared.senders.clone(), Arc::clone(store))
                 .accepting(signatures)
+                .with_clock(shared.clock.clone())
                 .with_workers()
         };
         let (pool, pool_ledger) = (shared.pool.clone(), ledger());

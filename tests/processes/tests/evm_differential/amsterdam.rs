@@ -223,7 +223,7 @@ impl Run<'_> {
     }
 }
 
-/// Removes the listed differences in the details of errors, and in the code of an account without its delegation.
+/// Removes the listed differences in the details of errors.
 fn remove_details(value: &mut Value) {
     match value["error"].as_str() {
         Some("invalid input length") => value["error"] = json!("precompile failed"),
@@ -232,9 +232,6 @@ fn remove_details(value: &mut Value) {
     }
     match value {
         Value::Object(fields) => {
-            if fields.contains_key("codeHash") && fields.get("code").is_some_and(|code| code == "0x") {
-                fields.remove("code");
-            }
             fields.values_mut().for_each(remove_details);
         }
         Value::Array(items) => items.iter_mut().for_each(remove_details),

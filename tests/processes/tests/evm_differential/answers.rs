@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_consensus::TxEip1559;
-use alloy_primitives::{B256, hex, keccak256};
+use alloy_primitives::{B256, TxKind, hex, keccak256};
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::rules::genesis::add_amsterdam;
 use serde_json::{Value, json};
 use sim::process::{Eth, EthCluster, EthError, Geth, Wish, quantity};
 
-use super::requests::{PROBE, PROBE_CODE, Requests};
+use super::requests::{INIT_CODE, PROBE, PROBE_CODE, Requests};
 
 const ROUNDS_PER_SEED: usize = 25;
 
@@ -30,23 +30,28 @@ impl Chain {
         .await;
         let eth = &node.eth[0];
         let mut txs = vec![];
-        for (nonce, to) in (0..).zip([PROBE, EthCluster::EMITTER, EthCluster::EMITTER, EthCluster::EMITTER]) {
+        // The sender's history begins with a deployment, and its last call reverts.
+        let emitter = TxKind::Call(EthCluster::EMITTER);
+        for (nonce, to) in (0..).zip([TxKind::Create, PROBE.into(), emitter, emitter, emitter]) {
             let raw = Key::of(0).raw(TxEip1559 {
                 chain_id: EthCluster::CHAIN_ID,
                 nonce,
-                gas_limit: 200_000,
+                gas_limit: 500_000,
                 max_fee_per_gas: 2_000_000_000,
                 max_priority_fee_per_gas: 1_000_000,
-                to: to.into(),
-                // The last call reverts.
-                input: EthCluster::emit(3 - nonce, u8::from(nonce == 1)),
+                to,
+                input: if to.is_create() {
+                    INIT_CODE
+                } else {
+                    EthCluster::emit(4 - nonce, u8::from(nonce == 2))
+                },
                 ..TxEip1559::default()
             });
             eth.get("eth_sendRawTransaction", json!([raw])).await;
             txs.push(keccak256(raw));
         }
         node.members
-            .until("four transactions", || async { eth.nonce(Key::of(0).address(), "latest").await == 4 })
+            .until("five transactions", || async { eth.nonce(Key::of(0).address(), "latest").await == 5 })
             .await;
         node.pause().await;
         let mut blocks = vec![];

@@ -31,6 +31,9 @@ pub const PROBE_CODE: &[u8] = &hex!(
     "595ff3"
 );
 
+/// Init code that returns 100 zeros.
+pub const INIT_CODE: Bytes = Bytes::from_static(&hex!("60645ff3"));
+
 pub struct Requests<'a> {
     random: StdRng,
     /// The chain's blocks from block 1 on.
@@ -143,7 +146,9 @@ impl<'a> Requests<'a> {
     /// Draws a call with complete fees. The two nodes would suggest different ones.
     fn priced_call(&mut self) -> Value {
         let mut call = self.some_of(json!({
-            "gas": ["0x30000", "0x100000"],
+            "gas": ["0x30000", "0x100000", "0x1000001"],
+            // A used nonce, the next one, and a later one.
+            "nonce": ["0x0", "0x5", "0x5", "0x9"],
             "value": ["0x0", "0xa"],
             "chainId": [U64::from(EthCluster::CHAIN_ID)],
             "accessList": [[], [{ "address": PROBE, "storageKeys": [B256::ZERO] }]],
@@ -152,13 +157,17 @@ impl<'a> Requests<'a> {
         call["to"] = self.account();
         let name = if self.random.random_bool(0.5) { "input" } else { "data" };
         call[name] = self.pick(json!([null, EthCluster::emit(1, 1), EthCluster::emit(2, 0)]));
+        if self.random.random_bool(0.2) {
+            call["to"] = Value::Null;
+            call[name] = json!(INIT_CODE);
+        }
         if self.random.random_bool(0.3) {
             call["gasPrice"] = json!("0xb2d05e00");
             return call;
         }
         call["maxFeePerGas"] = json!("0xb2d05e00");
         call["maxPriorityFeePerGas"] = json!("0xf");
-        if self.random.random_bool(0.2) {
+        if !call["to"].is_null() && self.random.random_bool(0.2) {
             let delegation = Authorization { chain_id: U256::ZERO, address: PROBE, nonce: 0 };
             let signature = Key::of(1).sign_hash(delegation.signature_hash());
             call["authorizationList"] = json!([delegation.into_signed(signature)]);
@@ -171,7 +180,8 @@ impl<'a> Requests<'a> {
         let unset: &[&str] = match self.random.random_range(0..12) {
             0 => &["maxFeePerGas"],
             1 => &["maxPriorityFeePerGas"],
-            2..7 => &["gasPrice", "maxFeePerGas", "maxPriorityFeePerGas"],
+            2 => &["from", "gasPrice", "maxFeePerGas", "maxPriorityFeePerGas"],
+            3..7 => &["gasPrice", "maxFeePerGas", "maxPriorityFeePerGas"],
             _ => &[],
         };
         for name in unset {
@@ -201,8 +211,8 @@ impl<'a> Requests<'a> {
             accounts[address.to_string()] = self.some_of(json!({
                 "balance": ["0x0", "0xabc"],
                 "nonce": ["0x0", "0x7"],
-                // Nothing, three halts, a revert, a log, and a counter.
-                "code": ["0x", "0x0c", "0x5f01", "0x5f56", "0x60015ffd", "0x5f5fa0", "0x5f54600101805f555f52595ff3"],
+                // Nothing, four halts, a revert, a log, and a counter.
+                "code": ["0x", "0x0c", "0x5f01", "0x5f81", "0x5f56", "0x60015ffd", "0x5f5fa0", "0x5f54600101805f555f52595ff3"],
                 storage: [{}, { B256::ZERO.to_string(): B256::with_last_byte(9) }],
             }));
         }
@@ -251,13 +261,6 @@ impl<'a> Requests<'a> {
             );
         }
         let mut simulation = self.switches("traceTransfers validation returnFullTransactions");
-        // Avoids a listed difference: under Osaka, only geth caps the gas of a validated call.
-        if simulation["validation"] == true && self.blocks[0]["slotNumber"].is_null() {
-            let calls = blocks.iter_mut().filter_map(|block| block["calls"].as_array_mut()).flatten();
-            for call in calls.filter(|call| call["gas"].is_null()) {
-                call["gas"] = json!("0x100000");
-            }
-        }
         simulation["blockStateCalls"] = blocks.into();
         simulation
     }

@@ -77,8 +77,8 @@ impl Evm {
         let (env, at) = (self.next_env(request.time), self.at.as_ref().expect("the caller has read it"));
         let (backend, parent, shared) = (self.backend.as_ref(), &at.block, &self.shared);
         let (chain, head) = (shared.chain.as_ref(), &parent.header);
-        let base_fee = chain.next_base_fee(head);
-        let filter = Filter { chain, head, base_fee, senders: &shared.senders, pool: &shared.pool };
+        let (time, base_fee) = (seconds(head, request.time), chain.next_base_fee(head));
+        let filter = Filter { chain, head, time, base_fee, senders: &shared.senders, pool: &shared.pool };
         let mut filling = fill::Filling::new(&filter, request, self.pace, &mut self.policy);
         let database = StateAt::cached(backend, &at.state);
         let mut ran = block::run_with(chain, database, env, block::after(parent.hash), |block| {
@@ -87,7 +87,7 @@ impl Evm {
         })?;
         let fill::Filled { statuses, txs, listed, late_after } = filling.finish();
         confirmation::apply(chain, backend, &txs, &mut ran)?;
-        let (parent, time) = (parent.hash, seconds(head, request.time));
+        let parent = parent.hash;
         // revm caches what a discarded transaction has read. On a precompile's account, which can have storage without
         // code or nonce, that changes later reads. Other nodes never run the transaction.
         let is_reproducible = !ran.has_discarded || chain.extensions().is_none();

@@ -1,6 +1,5 @@
 //! The handle through which the JSON-RPC server follows the engine.
 
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -13,28 +12,12 @@ use crate::execution::pool_link::PoolLink;
 use crate::pool::Pool;
 use crate::rules::chain::Chain;
 use crate::rules::senders::Senders;
+use crate::rules::upcoming::Clock;
 use crate::state::database::CodeCache;
 use crate::state::tables::BlockRecord;
 
 /// The header and the hash of the last executed block.
 type Newest = (Arc<Header>, B256);
-
-/// A source of the time in seconds since the Unix epoch. The default always returns zero.
-#[derive(Clone, Default)]
-pub struct Clock(Option<Arc<dyn Fn() -> u64 + Send + Sync>>);
-
-impl Clock {
-    #[must_use]
-    pub fn new(now: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
-        Self(Some(Arc::new(now)))
-    }
-}
-
-impl fmt::Debug for Clock {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Clock")
-    }
-}
 
 /// State shared by the engine and the JSON-RPC server.
 #[derive(Clone, Debug)]
@@ -87,12 +70,6 @@ impl EvmHandle {
     pub fn fee_recipient(&self) -> Address {
         self.newest()
             .map_or_else(|| self.chain.fee_recipient_at(1), |head| self.chain.next_fee_recipient(&head))
-    }
-
-    /// Returns the wall clock, in seconds since the Unix epoch.
-    #[must_use]
-    pub fn now(&self) -> u64 {
-        self.clock.0.as_ref().map_or(0, |now| now())
     }
 
     /// Returns how often the head has moved backwards.

@@ -12,7 +12,7 @@ use baton_messages::engine::{BuildBlock, FilterStatus};
 use baton_messages::types::{Hash, Tx};
 use baton_storage::StoreError;
 
-use super::block::{self, OpenBlock, Rotation};
+use super::block::{OpenBlock, Rotation};
 use super::filter::{self, Candidate, Filter};
 use super::pace::Pace;
 use super::pending_rotations::PendingRotations;
@@ -116,8 +116,7 @@ impl<'a> Filling<'a> {
         let (request, limit) = (&self.request.candidates, self.filter.gas_limit());
         let forced = &request.txs[..request.forced.min(request.txs.len())];
         let (most, mut skipped) = (self.filter.chain.forced_gas_limit(self.filter.head), Vec::new());
-        let time = block::seconds(self.filter.head, self.request.time);
-        let runnable_gas = self.filter.chain.next_tx_gas_limit(self.filter.head, time);
+        let runnable_gas = self.filter.chain.next_tx_gas_limit(self.filter.head, self.filter.time);
         for (raw, read) in forced.iter().zip(filter::read(self.filter.pool, self.filter.senders, forced)) {
             match tx::decode(&raw.0).map(|tx| tx.gas_limit()).ok().filter(|gas| *gas <= most) {
                 None => self.filled.statuses.push(FilterStatus::Remove),

@@ -16,6 +16,7 @@ use crate::rules::chain::Chain;
 use crate::rules::pending::PendingTx;
 use crate::rules::senders::Senders;
 use crate::rules::tx::{self, Refusal};
+use crate::rules::upcoming::Upcoming;
 use crate::state::tables::Account;
 
 /// The inputs for filtering one batch of transactions.
@@ -24,6 +25,8 @@ pub(crate) struct Filter<'a, P = PoolLink> {
     pub chain: &'a Chain,
     /// Header of the last executed block.
     pub head: &'a Header,
+    /// Timestamp of the next block, or that of `head` if the request has none.
+    pub time: u64,
     /// Base fee of the next block.
     pub base_fee: u64,
     /// Cache of recovered senders.
@@ -70,6 +73,10 @@ pub(crate) fn at(place: usize) -> FilterStatus {
 }
 
 impl<P: Borrow<PoolLink>> Filter<'_, P> {
+    pub(crate) fn block(&self) -> Upcoming<'_> {
+        Upcoming::at(self.senders.rules(), self.chain, self.head, self.time)
+    }
+
     /// Returns the gas limit of the next block.
     pub(crate) fn gas_limit(&self) -> u64 {
         self.chain.next_gas_limit(self.head)
@@ -132,15 +139,15 @@ impl<P: Borrow<PoolLink>> Filter<'_, P> {
         account: impl Fn(Address) -> Result<Option<Account>, E>,
     ) -> Result<BTreeMap<usize, Candidate>, E> {
         let mut by_sender: BTreeMap<Address, Vec<Candidate>> = BTreeMap::new();
+        let block = self.block();
         for read in read(self.pool.borrow(), self.senders, &txs[statuses.len()..]) {
-            match read.and_then(|tx| {
-                admission::check(self.senders.rules(), self.chain, self.head, &tx).map(|()| tx)
-            }) {
-                Ok(tx) => {
+            match read {
+                Ok(tx) if block.check(&tx).is_ok() => {
                     by_sender.entry(tx.sender).or_default().push(Candidate { index: statuses.len(), tx });
                     statuses.push(FilterStatus::Hold);
                 }
-                Err(_) => statuses.push(FilterStatus::Remove),
+                Ok(tx) if block.check_acknowledged(&tx).is_ok() => statuses.push(FilterStatus::Hold),
+                Ok(_) | Err(_) => statuses.push(FilterStatus::Remove),
             }
         }
         let mut runnable = BTreeMap::new();

@@ -18,7 +18,8 @@ use crate::rules::chain::Chain;
 use crate::rules::deployers;
 use crate::rules::senders::Senders;
 use crate::rules::tx::Refusal;
-use crate::rules::{admission, checks, sender_list};
+use crate::rules::upcoming::{Clock, Upcoming};
+use crate::rules::{admission, sender_list};
 use crate::state::tables::Account;
 use crate::state::{self, records};
 use crate::workers;
@@ -74,7 +75,7 @@ pub trait Ledger: 'static {
         decode_in_steps(self, txs).await
     }
 
-    /// Runs the checks that need no account, for the block after `head`.
+    /// Runs the checks that need no account, for an acknowledged transaction and the block after `head`.
     ///
     /// # Errors
     ///
@@ -157,6 +158,7 @@ pub struct StoreLedger {
     senders: Senders,
     backend: Arc<dyn Backend>,
     signatures: Signatures,
+    clock: Clock,
     /// The last header that was read, with the store's generation at that time.
     header: Mutex<Option<(u64, Arc<Header>)>>,
     /// Limits the batches that are decoded on other threads. `None` if the pool's thread decodes them.
@@ -173,6 +175,7 @@ impl StoreLedger {
             senders,
             backend,
             signatures: Signatures::ReplayProtected,
+            clock: Clock::default(),
             header: Mutex::default(),
             decoding: None,
         }
@@ -183,6 +186,12 @@ impl StoreLedger {
     pub const fn accepting(mut self, signatures: Signatures) -> Self {
         self.signatures = signatures;
         self
+    }
+
+    /// Sets the clock from which the next block gets its time. Without one, that block follows the head at once.
+    #[must_use]
+    pub fn with_clock(self, clock: Clock) -> Self {
+        Self { clock, ..self }
     }
 
     /// Verifies batches of new transactions on threads of a lower priority. A simulation cannot use these threads.
@@ -311,12 +320,8 @@ impl Ledger for StoreLedger {
 
     fn check(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
         admission::check_size(&tx.raw)?;
-        match tx.decoded.as_deref() {
-            Some(sent) => {
-                checks::check(&self.chain, head, sent).or_else(|refusal| self.unless_mined(tx, refusal))
-            }
-            None => Err(Refusal::Type(tx.raw.0[0])),
-        }
+        let block = Upcoming::expected(&self.chain, head, &self.clock);
+        block.check_acknowledged(tx).or_else(|refusal| self.unless_mined(tx, refusal))
     }
 
     /// Refuses a signature without a chain id unless this node's settings allow it, and a fee cap below the minimum
@@ -327,7 +332,10 @@ impl Ledger for StoreLedger {
             return Err(Refusal::Unprotected);
         }
         admission::check_low_s(&tx.raw)?;
-        self.check(head, tx)?;
+        admission::check_size(&tx.raw)?;
+        if let Err(refusal) = Upcoming::expected(&self.chain, head, &self.clock).check(tx) {
+            return self.unless_mined(tx, refusal);
+        }
         if let Some(refusal) = self.sender_list_refusal(head, tx) {
             return self.unless_mined(tx, refusal);
         }

@@ -93,7 +93,7 @@ impl Remote {
         };
         let accounts: HashMap<_, _> = accounts::read(eth, &addresses, head.number).await?;
         let base_fee = accounts::next_base_fee(eth).await?;
-        let filter = Filter { chain: &chain, head: &head, base_fee, senders, pool };
+        let filter = Filter { chain: &chain, head: &head, time: head.timestamp, base_fee, senders, pool };
         let judged = filter.judge(&request, |sender| Ok::<_, EngineError>(accounts.get(&sender).copied()))?;
         for (index, status) in ours.iter().zip(judged) {
             statuses[*index] = match status {

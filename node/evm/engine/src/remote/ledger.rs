@@ -16,6 +16,7 @@ use crate::pool::{AccountState, Ledger, Reading};
 use crate::rules::admission;
 use crate::rules::pending::PendingTx;
 use crate::rules::tx::Refusal;
+use crate::rules::upcoming::Upcoming;
 
 /// Maximum number of accounts that are cached for one block.
 const MAX_CACHED_ACCOUNTS: usize = 16_384;
@@ -90,9 +91,10 @@ impl Ledger for ClientLedger {
         admission::read_all(&self.shared.senders, txs)
     }
 
+    /// Applies the rules of `head`, as the client's own estimates do.
     fn check(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
-        let rules = self.shared.senders.rules();
-        self.shared.chain.borrow().as_ref().map_or(Ok(()), |chain| admission::check(rules, chain, head, tx))
+        let Some(chain) = self.shared.chain.borrow().clone() else { return Ok(()) };
+        Upcoming::at(self.shared.senders.rules(), &chain, head, head.timestamp).check(tx)
     }
 
     async fn read(&self, addresses: &BTreeSet<Address>) -> Result<Reading, String> {

@@ -14,7 +14,8 @@ use super::accounts::Sender;
 use crate::rules::chain::Chain;
 use crate::rules::checks;
 use crate::rules::envelope::{self, Sent};
-use crate::rules::tx::Refusal;
+use crate::rules::tx::{Refusal, Rules};
+use crate::rules::upcoming::Upcoming;
 use crate::state::tables::Account;
 
 /// Maximum number of uncertain transactions per block. Further ones are skipped.
@@ -97,7 +98,9 @@ impl Before<'_> {
         gas: u64,
         authorizes: bool,
     ) -> Verdict {
-        if let Err(refusal) = checks::check(self.chain, self.head, tx) {
+        // These verdicts decide the contents of blocks, so they depend on the parent alone.
+        let block = Upcoming::at(Rules::Ethereum, self.chain, self.head, self.head.timestamp);
+        if let Err(refusal) = checks::check(&block, tx) {
             return Verdict::Fails(refusal);
         }
         if sender.is_contract() {

@@ -1,10 +1,7 @@
 //! The first step of admission, which needs no access to the pool's actor: decoding and signature checks.
 
-use alloy_consensus::Header;
 use baton_messages::types::Tx;
 
-use super::chain::Chain;
-use super::checks;
 use super::envelope::Batch;
 use super::ev_tx::{self, SignedEvTx};
 use super::pending::PendingTx;
@@ -59,16 +56,6 @@ fn read_ev_tx(senders: &Senders, raw: Tx, signed: SignedEvTx) -> Result<PendingT
     let sender = signed.sender()?;
     let tx = PendingTx::of_batch(raw, Batch::new(signed, sender))?;
     Ok(if senders.rules() == Rules::Extended { tx } else { PendingTx { decoded: None, ..tx } })
-}
-
-/// Runs the stateless checks for including a transaction in the block after `head`.
-pub(crate) fn check(rules: Rules, chain: &Chain, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
-    match (rules, &tx.decoded) {
-        (Rules::Ethereum | Rules::Extended, Some(sent)) => checks::check(chain, head, sent),
-        (Rules::Ethereum | Rules::Extended, None) => Err(Refusal::Type(tx.raw.0[0])),
-        (Rules::EvReth, Some(sent)) => checks::check_without_code_limit(chain, head, sent),
-        (Rules::EvReth, None) => SignedEvTx::decode(&tx.raw.0)?.tx.check_from(chain, head, Some(tx.sender)),
-    }
 }
 
 /// Refuses a high `s` in type `0x76`. Blocks allow it, so anyone could give a pending transaction a second hash.

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use alloy_consensus::Typed2718;
 use alloy_consensus::transaction::Transaction;
-use alloy_consensus::{Header, Typed2718};
 use alloy_evm::EvmEnv;
 use alloy_primitives::{Address, TxKind};
 use revm::context::CfgEnv;
@@ -17,45 +17,13 @@ use super::ev_tx::{self, Prices};
 use super::fees::floor;
 use super::runnable::Runnable;
 use super::tx::{Refusal, max_gas_limit};
+use super::upcoming::Upcoming;
 
-/// Runs the stateless checks for including a transaction in the block after `head`.
-///
-/// The transaction's fee is not compared with the base fee. The base fee can fall, so a fee that is too low
-/// now may be enough later.
-///
-/// # Errors
-///
-/// Returns an error for the first check that fails.
-pub fn check(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
-    let env = env_after(chain, head);
-    check_in(chain, head, tx, &env, Prices::Ethereum)
-}
-
-/// Like `check`, with ev-reth's prices. Accepts init code of any size, for chains that set their own limit.
-///
-/// # Errors
-///
-/// Returns an error for the first check that fails.
-pub(crate) fn check_without_code_limit(chain: &Chain, head: &Header, tx: &Sent) -> Result<(), Refusal> {
-    let mut env = env_after(chain, head);
-    env.cfg_env.limit_contract_initcode_size = Some(usize::MAX);
-    check_in(chain, head, tx, &env, Prices::EvReth)
-}
-
-/// Returns the rules for the block after `head`.
-///
-/// An external client may run Amsterdam, which `eth_config` does not reveal. Its headers then have a slot number.
-fn env_after(chain: &Chain, head: &Header) -> EvmEnv {
-    let mut env = chain.next(head, head.timestamp);
-    if head.slot_number.is_some() && !env.cfg_env.enable_amsterdam_eip8037 {
-        env.cfg_env.set_spec_and_mainnet_gas_params(SpecId::AMSTERDAM);
-    }
-    env
-}
-
-fn check_in(chain: &Chain, head: &Header, tx: &Sent, env: &EvmEnv, prices: Prices) -> Result<(), Refusal> {
+/// Checks a transaction against the rules of `block`.
+pub(crate) fn check(block: &Upcoming<'_>, tx: &Sent) -> Result<(), Refusal> {
+    let (chain, env, prices) = (block.chain, &block.env, block.prices());
     let (spec, cap) = (env.cfg_env.spec, revm::context::Cfg::tx_gas_limit_cap(&env.cfg_env));
-    let (number, batch) = (head.number + 1, tx.batch());
+    let (number, batch) = (block.number(), tx.batch());
     let extensions = chain.extensions_at(number);
     if let Some(batch) = batch {
         if !chain.has_batches_at(number) {
@@ -152,28 +120,13 @@ fn check_bounds(env: &EvmEnv, tx: &impl Transaction, prices: Prices) -> Result<(
 }
 
 impl ev_tx::EvTx {
-    /// Runs the stateless checks for including the transaction in the block after `head`.
-    ///
-    /// The size of the init code is not checked, because its limit is a setting of the chain.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error for the first check that fails.
-    pub fn check(&self, chain: &Chain, head: &Header) -> Result<(), Refusal> {
-        self.check_from(chain, head, None)
-    }
-
-    /// Like `check`. Since Amsterdam, a call to the sender itself needs less gas.
-    pub(super) fn check_from(
-        &self,
-        chain: &Chain,
-        head: &Header,
-        sender: Option<Address>,
-    ) -> Result<(), Refusal> {
+    /// Checks the transaction against the rules of ev-reth's `block`. Since Amsterdam, a call to the sender itself needs
+    /// less gas.
+    pub(super) fn check(&self, block: &Upcoming<'_>, sender: Option<Address>) -> Result<(), Refusal> {
         self.check_calls()?;
-        let (terms, env) = (self.terms(), env_after(chain, head));
-        check_chain_id(chain, &terms)?;
-        check_bounds(&env, &terms, Prices::EvReth)?;
-        self.check_gas(env.cfg_env.spec, sender, Prices::EvReth)
+        let terms = self.terms();
+        check_chain_id(block.chain, &terms)?;
+        check_bounds(&block.env, &terms, Prices::EvReth)?;
+        self.check_gas(block.env.cfg_env.spec, sender, Prices::EvReth)
     }
 }

@@ -13,7 +13,8 @@ use secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
 pub(crate) const MAX_TX_BYTES: usize = 128 * 1024;
 
 /// Returns the highest gas limit of a transaction. With EIP-8037, gas above Osaka's cap pays for new state.
-pub(crate) fn max_gas_limit(cfg: &CfgEnv) -> u64 {
+#[must_use]
+pub fn max_gas_limit(cfg: &CfgEnv) -> u64 {
     if cfg.enable_amsterdam_eip8037 { u32::MAX.into() } else { cfg.tx_gas_limit_cap() }
 }
 

@@ -7,6 +7,7 @@ use crate::dev::Key;
 use crate::pool::{Config, Fate, Order, Status};
 use crate::rules::genesis::add_amsterdam;
 use crate::rules::tx::Refusal;
+use crate::rules::upcoming::Clock;
 
 /// Returns a pool on a chain whose block 1 is the first of Amsterdam.
 async fn before_fork(config: Config) -> Rig {
@@ -55,4 +56,26 @@ async fn the_fork_admits_lower_and_higher_gas_limits() {
         assert_eq!(rig.send(tx).await, Ok(()));
     }
     assert_eq!(rig.mine().await, txs);
+}
+
+/// Returns a pool whose clock has reached the fork, which begins with block `first`.
+async fn with_clock_at_fork(first: u64) -> Rig {
+    let fork = 1_700_000_000 + first;
+    Rig::with_clock(by_tip(100), Clock::new(move || fork), |file| add_amsterdam(file, fork)).await
+}
+
+#[actix::test]
+async fn an_idle_chain_admits_by_the_rules_of_its_next_block() {
+    let mut rig = with_clock_at_fork(1).await;
+    let outdated = signed(1, TxEip1559 { gas_limit: 31_000, input: vec![0; 1_000].into(), ..transfer(0, 9) });
+    assert_eq!(rig.send(&outdated).await, Err(Refusal::FloorGas { have: 31_000, want: 79_000 }));
+    let cheap = rig.accepted(0, TxEip1559 { gas_limit: 15_000, ..transfer(0, 2) }).await;
+    assert_eq!(rig.mine().await, [cheap]);
+}
+
+#[actix::test]
+async fn a_tx_admitted_by_an_early_clock_waits_for_the_fork() {
+    let mut rig = with_clock_at_fork(3).await;
+    let cheap = rig.accepted(0, TxEip1559 { gas_limit: 15_000, ..transfer(0, 2) }).await;
+    assert_eq!([rig.mine().await, rig.mine().await, rig.mine().await], [vec![], vec![], vec![cheap]]);
 }

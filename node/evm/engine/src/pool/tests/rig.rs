@@ -22,6 +22,7 @@ use crate::pool::{Config, Mempool, Metrics, Order, Pool, Status};
 use crate::rules::admission;
 use crate::rules::genesis::{self, Fund};
 use crate::rules::tx::Refusal;
+use crate::rules::upcoming::Clock;
 use crate::state::{self, records};
 use crate::{Chain, Evm, EvmHandle};
 
@@ -78,6 +79,11 @@ impl Rig {
     }
 
     pub(super) async fn with_genesis(config: Config, edit: impl FnOnce(&mut Value)) -> Self {
+        Self::with_clock(config, Clock::default(), edit).await
+    }
+
+    /// The clock is the pool's. Block `n` always has the time 1 700 000 000 + `n`.
+    pub(super) async fn with_clock(config: Config, clock: Clock, edit: impl FnOnce(&mut Value)) -> Self {
         tokio::time::pause();
         let fund = |number| Fund { address: Key::of(number).address(), balance: U256::from(100 * ETHER) };
         let mut genesis: Value =
@@ -87,6 +93,7 @@ impl Rig {
         let open = async |disk: &Disk, pool| {
             let mut shared = EvmHandle::new(Arc::clone(&chain));
             shared.pool = pool;
+            shared.clock = clock.clone();
             let mut engine =
                 Evm::open(Arc::new(disk.attach()), shared.clone(), crate::Config::default()).unwrap();
             let init =

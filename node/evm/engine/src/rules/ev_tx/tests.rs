@@ -9,10 +9,13 @@ use crate::dev::{FIRST_KEY, Key};
 use crate::fixtures::ev_tx::{ORDER, as_sent_by_wallets, sign, transfer, with_high_s};
 use crate::rules::chain::Chain;
 use crate::rules::genesis;
+use crate::rules::tx::Rules;
+use crate::rules::upcoming::Upcoming;
 
 fn check(tx: &EvTx) -> Result<(), Refusal> {
     let chain = Chain::read(&genesis::new(CHAIN_ID, &funds())).unwrap();
-    tx.check(&chain, &Header { gas_limit: 10_000_000, ..chain.first_header(B256::ZERO) })
+    let head = Header { gas_limit: 10_000_000, ..chain.first_header(B256::ZERO) };
+    tx.check(&Upcoming::at(Rules::EvReth, &chain, &head, head.timestamp), None)
 }
 
 /// The expected hashes were computed with ev-reth's TypeScript client.

@@ -1,0 +1,113 @@
+//! The block after the head: its time and its rules.
+//!
+//! Estimates, the pool and the block builder all judge a transaction for this block. They take its rules from here, so
+//! they agree also when a fork begins while the chain is idle.
+
+use std::fmt;
+use std::sync::Arc;
+
+use alloy_consensus::Header;
+use alloy_evm::EvmEnv;
+use revm::primitives::hardfork::SpecId;
+
+use super::chain::Chain;
+use super::checks;
+use super::ev_tx::{Prices, SignedEvTx};
+use super::pending::PendingTx;
+use super::tx::{Refusal, Rules};
+
+/// The time by which the clock of the member that has admitted a transaction may be ahead of a block, in seconds.
+const MAX_CLOCK_LEAD_SECS: u64 = 60;
+
+/// A source of the time in seconds since the Unix epoch. The default always returns zero.
+#[derive(Clone, Default)]
+pub struct Clock(Option<Arc<dyn Fn() -> u64 + Send + Sync>>);
+
+impl Clock {
+    #[must_use]
+    pub fn new(now: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
+        Self(Some(Arc::new(now)))
+    }
+
+    #[must_use]
+    pub fn now(&self) -> u64 {
+        self.0.as_ref().map_or(0, |now| now())
+    }
+
+    /// Returns the expected timestamp of the block after one with `parent_time`.
+    ///
+    /// Blocks can share a second, but a contract that writes once per timestamp needs more gas in a new second.
+    /// Assuming a new second keeps gas estimates safe.
+    #[must_use]
+    pub fn next_block_time(&self, parent_time: u64) -> u64 {
+        self.now().max(parent_time.saturating_add(1))
+    }
+}
+
+impl fmt::Debug for Clock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Clock")
+    }
+}
+
+/// The block after `head`.
+#[derive(Debug)]
+pub struct Upcoming<'a> {
+    rules: Rules,
+    pub(super) chain: &'a Chain,
+    head: &'a Header,
+    pub env: EvmEnv,
+}
+
+impl<'a> Upcoming<'a> {
+    /// Returns the block that the embedded EVM would build now.
+    #[must_use]
+    pub fn expected(chain: &'a Chain, head: &'a Header, clock: &Clock) -> Self {
+        Self::at(chain.tx_rules(), chain, head, clock.next_block_time(head.timestamp))
+    }
+
+    /// Returns the block with the timestamp `time`.
+    pub(crate) fn at(rules: Rules, chain: &'a Chain, head: &'a Header, time: u64) -> Self {
+        let mut env = chain.next(head, time);
+        // An external client may run Amsterdam, which `eth_config` does not reveal. Its headers then have a slot number.
+        if head.slot_number.is_some() && !env.cfg_env.enable_amsterdam_eip8037 {
+            env.cfg_env.set_spec_and_mainnet_gas_params(SpecId::AMSTERDAM);
+        }
+        if rules == Rules::EvReth {
+            env.cfg_env.limit_contract_initcode_size = Some(usize::MAX);
+        }
+        Self { rules, chain, head, env }
+    }
+
+    pub(super) const fn number(&self) -> u64 {
+        self.head.number + 1
+    }
+
+    pub(super) const fn prices(&self) -> Prices {
+        match self.rules {
+            Rules::Ethereum | Rules::Extended => Prices::Ethereum,
+            Rules::EvReth => Prices::EvReth,
+        }
+    }
+
+    /// Runs the checks of a transaction that need no account.
+    ///
+    /// The fee is not compared with the base fee. The base fee can fall, so a fee that is too low now may be enough
+    /// later.
+    pub(crate) fn check(&self, tx: &PendingTx) -> Result<(), Refusal> {
+        match (&tx.decoded, self.rules) {
+            (Some(sent), _) => checks::check(self, sent),
+            (None, Rules::EvReth) => SignedEvTx::decode(&tx.raw.0)?.tx.check(self, Some(tx.sender)),
+            (None, Rules::Ethereum | Rules::Extended) => Err(Refusal::Type(tx.raw.0[0])),
+        }
+    }
+
+    /// Like `check`, for a transaction that a member has acknowledged. Around a fork, that member's clock may have been
+    /// on the other side of it. The transaction is therefore refused only if it is invalid on both sides.
+    pub(crate) fn check_acknowledged(&self, tx: &PendingTx) -> Result<(), Refusal> {
+        let check_at = |time| Upcoming::at(self.rules, self.chain, self.head, time).check(tx);
+        let soon = self.env.block_env.timestamp.saturating_to::<u64>().saturating_add(MAX_CLOCK_LEAD_SECS);
+        self.check(tx)
+            .or_else(|refusal| check_at(self.head.timestamp).or_else(|_| check_at(soon)).map_err(|_| refusal))
+    }
+}
