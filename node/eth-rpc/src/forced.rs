@@ -1,7 +1,7 @@
 //! The JSON-RPC methods of `baton force --listen`, which lets a wallet post transactions to DA.
 //!
 //! ```text
-//! eth_sendRawTransaction -> checks -> queue -> ledger -> DA -> the hash
+//! eth_sendRawTransaction -> checks -> queue -> ledger -> the file of payments -> DA -> the hash
 //! reads                  -> upstream
 //! ```
 //!
@@ -22,6 +22,7 @@ use std::time::Duration;
 use alloy_eips::BlockId;
 use alloy_primitives::{Address, B256, Bytes, U64};
 use axum::http::HeaderMap;
+use baton_evm_engine::Clock;
 use baton_evm_engine::rules::senders::Senders;
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_ports::da_cost::Pricing;
@@ -29,6 +30,7 @@ use serde_json::value::RawValue;
 use tokio::sync::{mpsc, oneshot};
 
 use self::ledger::Ledger;
+pub use self::ledger::Payment;
 use self::posting::Job;
 pub(crate) use self::posting::Poster;
 use self::upstream::{Head, Upstream};
@@ -100,6 +102,7 @@ pub struct Options {
     pub budget_utia: u64,
     /// The time within which the sequencer includes a forced transaction.
     pub inclusion_time: Duration,
+    pub clock: Clock,
 }
 
 /// The back end of the port. Clones share their state.
@@ -202,7 +205,8 @@ impl Port {
         if lock(&self.ledger).posted(hash).is_some() {
             return Ok(hash);
         }
-        let account = checks::check_on_chain(&self.upstream, self.chain, &head, &tx).await?;
+        let time = self.options.clock.next_block_time(head.timestamp.to());
+        let account = checks::check_on_chain(&self.upstream, self.chain, &head, time, &tx).await?;
         let (reply, posted) = oneshot::channel();
         let job = Job { tx: Arc::new(tx), account, chain_time: head.timestamp.to(), reply };
         if self.queue.try_send(job).is_err() {

@@ -82,6 +82,13 @@ async fn a_wallet_forces_txs_while_the_sequencer_is_away() {
         site.until("the forced transaction", has_run).await;
     }
     assert_eq!(port.terminate().await, Some(0));
-    let log = std::fs::read_to_string(&log).unwrap();
-    assert_eq!(log.matches("forced a transaction").count(), 2, "{log}");
+    let text = std::fs::read_to_string(&log).unwrap();
+    assert_eq!(text.matches("forced a transaction").count(), 2, "{text}");
+
+    // This budget would pay for one more transfer, but the two payments still count.
+    let _port = Child::start("force", &[&args[..], &["--budget=0.0009".to_owned()]].concat(), &[], &log);
+    site.until("the port", || async { wallet.ask("eth_chainId", json!([])).await.is_ok() }).await;
+    let raw = key.transfer(EthCluster::CHAIN_ID, 2, Address::ZERO, U256::ONE, 10_000_000_000);
+    let error = wallet.ask("eth_sendRawTransaction", json!([raw])).await.unwrap_err();
+    assert!(error.to_string().contains("what is left"), "{error}");
 }

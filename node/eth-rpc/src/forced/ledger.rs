@@ -5,17 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, U256};
+use baton_evm_engine::Clock;
 use baton_evm_engine::rules::pending::PendingTx;
 use baton_evm_engine::rules::tx::Refusal;
 use baton_ports::da_cost::Pricing;
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::Options;
 use super::checks::Account;
 use crate::error::RpcError;
 
-const MINUTE: Duration = Duration::from_secs(60);
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const MINUTE_SECS: u64 = 60;
+const DAY_SECS: u64 = 24 * 60 * 60;
 
 /// Maximum number of transactions per minute, in total and from one sender.
 pub(super) const TOTAL_RATE: usize = 60;
@@ -37,9 +39,11 @@ struct Entry {
     is_on_da: bool,
 }
 
-#[derive(Debug)]
-struct Payment {
-    at: Instant,
+/// The DA fee of one transaction. The port stores those of the last day.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Payment {
+    /// Unix time, in seconds.
+    time: u64,
     hash: B256,
     sender: Address,
     utia: u64,
@@ -60,6 +64,7 @@ pub(super) struct Ledger {
     pricing: Pricing,
     budget_utia: u64,
     inclusion_time: Duration,
+    clock: Clock,
     /// The transactions that are not overdue, mined or not, by sender and nonce.
     entries: BTreeMap<(Address, u64), Entry>,
     /// The payments of the last day, oldest first. The rate bounds their number.
@@ -67,14 +72,25 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
-    pub(super) const fn new(options: &Options) -> Self {
+    pub(super) fn new(options: &Options) -> Self {
         Self {
             pricing: options.pricing,
             budget_utia: options.budget_utia,
             inclusion_time: options.inclusion_time,
+            clock: options.clock.clone(),
             entries: BTreeMap::new(),
             payments: VecDeque::new(),
         }
+    }
+
+    /// Returns the payments that count against the limits.
+    pub(super) fn payments(&self) -> Vec<Payment> {
+        self.payments.iter().cloned().collect()
+    }
+
+    /// Continues from the payments of an earlier run.
+    pub(super) fn restore(&mut self, payments: Vec<Payment>) {
+        self.payments = payments.into();
     }
 
     /// Returns a transaction that DA has.
@@ -154,10 +170,13 @@ impl Ledger {
     }
 
     fn pay(&mut self, tx: &PendingTx) -> Result<(), RpcError> {
-        while self.payments.front().is_some_and(|payment| payment.at.elapsed() >= DAY) {
-            self.payments.pop_front();
+        let now = self.clock.now();
+        // After the clock is set back, no payment may count for more than another day.
+        for payment in &mut self.payments {
+            payment.time = payment.time.min(now);
         }
-        let recent = || self.payments.iter().rev().take_while(|payment| payment.at.elapsed() < MINUTE);
+        self.payments.retain(|payment| now - payment.time < DAY_SECS);
+        let recent = || self.payments.iter().rev().take_while(|payment| now - payment.time < MINUTE_SECS);
         if recent().filter(|payment| payment.sender == tx.sender).count() >= SENDER_RATE {
             return Err(RpcError::limit(format!("a sender may force {SENDER_RATE} transactions per minute")));
         }
@@ -177,7 +196,7 @@ impl Ledger {
                 "this sender has used its tenth of this port's --budget for 24 hours",
             ));
         }
-        self.payments.push_back(Payment { at: Instant::now(), hash: tx.hash, sender: tx.sender, utia });
+        self.payments.push_back(Payment { time: now, hash: tx.hash, sender: tx.sender, utia });
         Ok(())
     }
 

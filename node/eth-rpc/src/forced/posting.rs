@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use tracing::{info, warn};
 
 use super::checks::Account;
-use super::ledger::{Admitted, Ledger};
+use super::ledger::{Admitted, Ledger, Payment};
 use super::lock;
 use crate::error::RpcError;
 
@@ -40,7 +40,16 @@ pub struct Poster {
 
 impl Poster {
     /// Runs until the port is dropped. `submit` posts one blob for each transaction, atomically and in order.
-    pub async fn run(mut self, submit: impl AsyncFn(Vec<Bytes>) -> Result<DaHeight, DaError>) {
+    ///
+    /// `save` durably replaces the stored payments, before any of them is made. `saved` is its last list from an earlier
+    /// run.
+    pub async fn run(
+        mut self,
+        saved: Vec<Payment>,
+        save: impl Fn(&[Payment]) -> Result<(), String>,
+        submit: impl AsyncFn(Vec<Bytes>) -> Result<DaHeight, DaError>,
+    ) {
+        lock(&self.ledger).restore(saved);
         let mut jobs = Vec::new();
         while self.jobs.recv_many(&mut jobs, MAX_SUBMITTED_TXS).await > 0 {
             // Concurrent requests of one sender arrive in any order.
@@ -62,8 +71,17 @@ impl Poster {
             if txs.is_empty() {
                 continue;
             }
-            let submitted = submit(txs.iter().map(|tx| tx.raw.0.clone()).collect()).await;
+            let payments = lock(&self.ledger).payments();
+            let submitted = match save(&payments) {
+                Ok(()) => submit(txs.iter().map(|tx| tx.raw.0.clone()).collect()).await,
+                Err(cause) => Err(DaError::NotSent(cause)),
+            };
             let result = self.record(&txs, submitted);
+            let remaining = lock(&self.ledger).payments();
+            if remaining != payments {
+                // After a failure, the next run counts fees that were not paid, which is safe.
+                let _ = save(&remaining);
+            }
             for reply in replies {
                 let _ = reply.send(result.clone());
             }

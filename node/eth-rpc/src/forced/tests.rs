@@ -14,6 +14,7 @@ const RICH: Account = Account { nonce: 0, balance: U256::MAX };
 
 /// Returns a ledger whose budget pays for this many transfers.
 fn ledger(transfers: u64) -> Ledger {
+    let began = tokio::time::Instant::now();
     Ledger::new(&Options {
         origins: vec![],
         clients: crate::clients::ClientLimits::default(),
@@ -21,6 +22,7 @@ fn ledger(transfers: u64) -> Ledger {
         pricing: Pricing::default(),
         budget_utia: transfers * Pricing::default().fee([1]),
         inclusion_time: 10 * MINUTE,
+        clock: Clock::new(move || began.elapsed().as_secs()),
     })
 }
 
@@ -91,4 +93,15 @@ async fn a_tx_is_overdue_only_by_both_clocks() {
     assert_eq!(ledger.admit(&tx, RICH, 0), Ok(Admitted::OnDa));
     ledger.forget_overdue(601);
     assert_eq!(ledger.admit(&tx, RICH, 0), Ok(Admitted::New));
+}
+
+#[tokio::test(start_paused = true)]
+async fn stored_payments_count_for_a_day_even_if_the_clock_went_back() {
+    let stored = r#"[{"time":4000000000,"hash":"0x0101010101010101010101010101010101010101010101010101010101010101",
+        "sender":"0x0202020202020202020202020202020202020202","utia":1000000}]"#;
+    let mut ledger = ledger(3);
+    ledger.restore(serde_json::from_str(stored).unwrap());
+    assert!(post(&mut ledger, 0, 0).contains("what is left"));
+    advance(24 * 60 * MINUTE).await;
+    assert_eq!(post(&mut ledger, 0, 0), "");
 }

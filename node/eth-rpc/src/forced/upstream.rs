@@ -17,8 +17,8 @@ use crate::table::Answer;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Maximum size of the response to one of the port's own requests. The largest has the hashes of a block.
-const MAX_OWN_BYTES: usize = 4 << 20;
+/// Maximum size of the response to one of the port's own requests. The largest has the logs of a simulated transaction.
+const MAX_OWN_BYTES: usize = 8 << 20;
 
 /// The fields of a block that the port needs.
 #[derive(Debug, Deserialize)]
@@ -27,8 +27,6 @@ pub(super) struct Head {
     pub(super) number: U64,
     pub(super) timestamp: U64,
     pub(super) gas_limit: U64,
-    /// Present from Amsterdam on.
-    pub(super) slot_number: Option<U64>,
 }
 
 #[derive(Clone, Debug)]

@@ -7,14 +7,16 @@ use std::time::Duration;
 
 use ::gateway::{Gateway, table};
 use alloy_consensus::{TxEip1559, TxEip7702, TxLegacy};
+use alloy_eips::eip7702::Authorization;
 use alloy_primitives::{Bytes, TxKind, keccak256};
 use axum::http::HeaderMap;
+use baton_evm_engine::Clock;
 use baton_messages::da::DaError;
 use baton_messages::types::DaHeight;
 use baton_ports::da_cost::Pricing;
 
 use super::*;
-use crate::forced::{Options, Port};
+use crate::forced::{Options, Payment, Port};
 use crate::forward::NoAnswer;
 
 const FEE: u128 = 10_000_000_000;
@@ -35,6 +37,8 @@ impl Member for Away {
 struct Da {
     blobs: Vec<Bytes>,
     failure: Option<DaError>,
+    saved: Vec<Payment>,
+    is_disk_full: bool,
 }
 
 struct Stage {
@@ -52,19 +56,32 @@ fn options() -> Options {
         pricing: Pricing::default(),
         budget_utia: 1_000_000,
         inclusion_time: Duration::from_secs(600),
+        clock: Clock::default(),
     }
 }
 
 impl Stage {
     async fn of(node: Node) -> Self {
+        Self::with(node, options(), vec![]).await
+    }
+
+    async fn with(node: Node, options: Options, saved: Vec<Payment>) -> Self {
         let router = Server::Embedded(node.full_node(vec![Box::new(Away)]).await).router();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let gateway = Gateway::before(listener.local_addr().unwrap());
         tokio::spawn(async move { axum::serve(listener, router).await });
-        let (port, poster) = Port::connect(&gateway.url(), options()).await.unwrap();
+        let (port, poster) = Port::connect(&gateway.url(), options).await.unwrap();
         let da = Rc::new(RefCell::new(Da::default()));
-        let shared = Rc::clone(&da);
-        actix::spawn(poster.run(async move |txs: Vec<bytes::Bytes>| {
+        let (shared, disk) = (Rc::clone(&da), Rc::clone(&da));
+        let save = move |payments: &[Payment]| {
+            let mut disk = disk.borrow_mut();
+            if disk.is_disk_full {
+                return Err("no space".to_owned());
+            }
+            disk.saved = payments.to_vec();
+            Ok(())
+        };
+        actix::spawn(poster.run(saved, save, async move |txs: Vec<bytes::Bytes>| {
             let mut da = shared.borrow_mut();
             if let Some(failure) = da.failure.take() {
                 return Err(failure);
@@ -147,6 +164,79 @@ async fn a_tx_that_cannot_run_is_not_paid_for() {
         }
     }
     assert_eq!((wrong, stage.da.borrow().blobs.len()), (vec![], 0));
+}
+
+fn node_with(edit: impl FnOnce(&mut Value)) -> Node {
+    let mut file: Value = serde_json::from_str(&genesis::new(CHAIN_ID, &funds())).unwrap();
+    edit(&mut file);
+    Node::of(Arc::new(Chain::read(&file.to_string()).unwrap()))
+}
+
+#[actix::test]
+async fn the_port_and_the_pool_accept_what_the_next_block_runs() {
+    let delegation = Authorization { chain_id: U256::ZERO, address: Address::ZERO, nonce: 0 };
+    let signature = Key::of(9).sign_hash(delegation.signature_hash());
+    let authorization_list = vec![delegation.into_signed(signature)];
+    let (chain_id, gas_limit) = (CHAIN_ID, 400_000);
+    let txs = [
+        Key::of(0).raw(TxEip1559 { to: TxKind::Create, gas_limit, ..terms(0) }),
+        Key::of(1).raw(TxEip1559 { to: TxKind::Create, gas_limit, input: vec![0xfe].into(), ..terms(0) }),
+        Key::of(2).raw(TxEip1559 { gas_limit: 15_000, ..terms(0) }),
+        Key::of(3).raw(TxEip1559 { gas_limit: 31_000, input: vec![0; 1_000].into(), ..terms(0) }),
+        Key::of(4).raw(TxEip1559 { gas_limit: (1 << 24) + 1, ..terms(0) }),
+        Key::of(5).raw(TxEip7702 {
+            chain_id,
+            gas_limit,
+            max_fee_per_gas: FEE,
+            authorization_list,
+            ..TxEip7702::default()
+        }),
+    ];
+    let (first, barred, now) = (Key::of(0).address(), Key::of(9).address(), time(1).0 / 1_000_000_000);
+    let senders = json!({ "senderListMode": "deny", "senderListAdmin": first, "senderList": [barred] });
+    for (evolve, has_fork, expected) in [
+        (json!({}), false, [true, true, false, true, false, true]),
+        (json!({}), true, [true, true, true, false, true, true]),
+        (json!({ "deployAllowlist": [first] }), false, [true, false, false, true, false, true]),
+        (json!({ "gasPerByte": 100 }), false, [true, true, false, false, false, true]),
+        (senders, false, [true, true, false, true, false, false]),
+    ] {
+        let edit = |file: &mut Value| {
+            file["config"]["evolve"] = evolve.clone();
+            if has_fork {
+                genesis::add_amsterdam(file, now);
+            }
+        };
+        let (clock, mut member) = (Clock::new(move || now), node_with(edit));
+        member.shared.clock = clock.clone();
+        let pool = member.member(10).await.0;
+        let mut stage = Stage::with(node_with(edit), Options { clock, ..options() }, vec![]).await;
+        let (mut posted, mut pooled, mut mined) = (vec![], vec![], vec![]);
+        for raw in &txs {
+            posted.push(stage.send(raw).await == hash(raw));
+            pooled.push(pool.answer("eth_sendRawTransaction", json!([raw])).await.is_ok());
+        }
+        stage.node.execute(txs.iter().map(|raw| Tx(raw.0.clone())).collect());
+        for raw in &txs {
+            mined
+                .push(stage.ask("eth_getTransactionReceipt", json!([hash(raw)])).await["result"].is_object());
+        }
+        assert_eq!([posted, pooled, mined], [expected; 3], "{evolve}, Amsterdam: {has_fork}");
+    }
+}
+
+#[actix::test]
+async fn the_budget_outlasts_a_restart() {
+    let options = || Options { budget_utia: Pricing::default().fee([200]), ..options() };
+    let (first, second) = (Key::of(0).raw(terms(0)), Key::of(1).raw(terms(0)));
+    let stage = Stage::with(Node::at(0), options(), vec![]).await;
+    stage.da.borrow_mut().is_disk_full = true;
+    assert!(stage.send(&first).await.contains("has not reached") && stage.da.borrow().blobs.is_empty());
+    stage.da.replace(Da { failure: Some(DaError::NotSent(String::new())), ..Da::default() });
+    assert!(stage.send(&first).await.contains("has not reached") && stage.da.borrow().saved.is_empty());
+    assert_eq!(stage.send(&first).await, hash(&first));
+    let restarted = Stage::with(Node::at(0), options(), stage.da.take().saved).await;
+    assert!(restarted.send(&second).await.contains("what is left"));
 }
 
 #[actix::test]
@@ -233,10 +323,8 @@ async fn no_reply_of_a_gateway_passes_for_the_upstreams() {
             ("eth_getBlockByNumber", send(&next)),
             ("eth_getTransactionCount", send(&next)),
             ("eth_getBalance", send(&next)),
-            ("eth_feeHistory", send(&next)),
-            ("eth_config", send(&key.raw(TxEip1559 { gas_limit: 20_000_000, ..terms(1) }))),
             ("00ba71", send(&next)),
-            ("accessList", send(&next)),
+            ("eth_simulateV1", send(&next)),
             ("eth_getTransactionCount", ("eth_getTransactionCount", json!([key.address(), "pending"]))),
             ("eth_getTransactionReceipt", ("eth_getTransactionByHash", json!([hash(&posted)]))),
             ("eth_getTransactionReceipt", ("eth_getTransactionReceipt", json!([hash(&posted)]))),

@@ -1,6 +1,7 @@
 //! The HTTP server of `baton force --listen`.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Duration;
 
 use axum::Router;
@@ -10,15 +11,19 @@ use axum::response::{IntoResponse, Response};
 use baton_actors::availability::da::celestia::Celestia;
 use baton_base::body::{Budget, Unread};
 use baton_base::exit::ExitError;
-use baton_eth_rpc::forced::{Options, Port};
+use baton_eth_rpc::forced::{Options, Payment, Port};
+use baton_evm_engine::Clock;
 use baton_messages::da::{Blob, Namespace};
 use baton_ports::address::Address;
 use baton_ports::da::DaLayer;
 use baton_ports::da_cost::UTIA_PER_TIA;
+use baton_ports::signer::files::{FileError, Overwrite, read_public, write_private};
+use baton_ports::world::Clock as _;
 use baton_web::rpc::serve::{Limits, Listener, Metrics, raise_open_files};
 use bytes::Bytes;
 
 use super::eth_server;
+use crate::clock::SystemClock;
 use crate::config::table;
 use crate::config::text::bindable;
 use crate::init::args::FORCED_INCLUSION_EPOCH;
@@ -31,6 +36,9 @@ const BLOB_OVERHEAD_BYTES: u64 = 1 << 10;
 
 /// Minimum time for which a posted transaction is remembered. Very short epochs exist only in development.
 const MIN_INCLUSION_TIME: Duration = Duration::from_secs(60);
+
+/// Maximum size of the file of payments. The port's rate allows 15 MB in a day.
+const MAX_PAYMENTS_BYTES: u64 = 32 << 20;
 
 /// The flags of the port.
 #[derive(Clone, Debug)]
@@ -83,6 +91,7 @@ pub async fn serve(
         pricing: layer.pricing(),
         budget_utia: (flags.budget * UTIA_PER_TIA).round() as u64,
         inclusion_time: inclusion_time.max(MIN_INCLUSION_TIME),
+        clock: Clock::new(|| SystemClock(0).now().0 / 1_000_000_000),
     };
     let (port, poster) = Port::connect(url.as_str(), options).await.map_err(|cause| {
         ExitError::retry_later(format!(
@@ -92,6 +101,15 @@ pub async fn serve(
     let limits = Limits { connections: MAX_CONNECTIONS, ..Limits::default() }.within(raise_open_files());
     let listener = Listener::bind(&bindable(flags.listen), limits, Metrics::default()).await;
     let listener = listener.map_err(|error| ExitError::config(format!("--listen: {error}")))?;
+    // Several ports can share a home, and each has its own budget.
+    let name = format!("force-{}-{}.json", port.chain_id(), listener.local_addr());
+    let path = place.files.root().join(name);
+    let saved = load_payments(&path).and_then(|saved| save_payments(&path, &saved).map(|()| saved));
+    let saved = saved.map_err(|cause| {
+        ExitError::config(format!(
+            "cannot keep the port's budget: {cause}; correct the permissions, or delete that file to reset the budget"
+        ))
+    })?;
     tracing::info!(
         address = %listener.local_addr(),
         %upstream,
@@ -108,9 +126,22 @@ pub async fn serve(
     tokio::select! {
         biased;
         () = listener.with_fair_shares().serve(router, stop) => {}
-        () = poster.run(submit) => {}
+        () = poster.run(saved, |payments| save_payments(&path, payments), submit) => {}
     }
     Ok(())
+}
+
+fn load_payments(path: &Path) -> Result<Vec<Payment>, String> {
+    match read_public(path, MAX_PAYMENTS_BYTES) {
+        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| format!("{}: {error}", path.display())),
+        Err(FileError::Missing { .. }) => Ok(vec![]),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+fn save_payments(path: &Path, payments: &[Payment]) -> Result<(), String> {
+    let bytes = serde_json::to_vec(payments).map_err(|error| error.to_string())?;
+    write_private(path, &bytes, Overwrite::Replace).map_err(|error| error.to_string())
 }
 
 fn own_upstream(place: &StoppedNode) -> Result<Address, ExitError> {

@@ -36,10 +36,6 @@ const MAX_INLINE_TXS: usize = 4;
 /// Maximum number of batches that are decoded at a time.
 const CONCURRENT_DECODES: usize = 2;
 
-/// Maximum number of authorizations in a new transaction if the chain has a list of senders. The pool's thread recovers
-/// each authority, before anyone pays for it.
-const MAX_AUTHORIZATIONS: usize = 64;
-
 /// An account after a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AccountState {
@@ -280,12 +276,7 @@ impl StoreLedger {
     fn sender_list_refusal(&self, head: &Header, tx: &PendingTx) -> Option<Refusal> {
         self.chain.sender_list_at(head.number + 1)?;
         let sent = tx.decoded.as_deref()?;
-        if sent.authorization_list().is_some_and(|list| list.len() > MAX_AUTHORIZATIONS) {
-            return Some(Refusal::Other(format!(
-                "too many authorizations: a chain with a list of senders accepts {MAX_AUTHORIZATIONS} per transaction"
-            )));
-        }
-        self.barred(&mut sender_list::signers(sent))
+        sender_list::check_authorizations(sent).err().or_else(|| self.barred(&mut sender_list::signers(sent)))
     }
 
     fn describe(&self, account: Option<Account>, block: u64) -> Result<AccountState, StoreError> {

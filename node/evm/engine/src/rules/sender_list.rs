@@ -19,6 +19,9 @@ use super::tx::Refusal;
 /// The address of the precompile.
 pub const PRECOMPILE: Address = address!("0x000000000000000000000000000000000000ba71");
 
+/// Maximum number of authorizations in a new transaction. Each authority is recovered before anyone pays for it.
+const MAX_AUTHORIZATIONS: usize = 64;
+
 sol! {
     /// The functions and events of the precompile.
     interface ISenderList {
@@ -110,12 +113,26 @@ impl SenderList {
 
 /// Iterates over the accounts that have signed a part of `tx`: its sender, its sponsor, and the authorities of EIP-7702.
 /// With a new delegation, a barred account could act through any other sender.
-pub(crate) fn signers(tx: &Sent) -> impl Iterator<Item = Address> + '_ {
+pub fn signers(tx: &Sent) -> impl Iterator<Item = Address> + '_ {
     let sponsor = tx.inner().batch().and_then(|batch| batch.sponsor().ok().flatten());
     // The EVM's own recovery decides which authorizations are valid. It runs only once the iterator gets here.
     let recovered = tx.authorization_list().into_iter().flat_map(|_| Runnable::of(tx).env.authorization_list);
     let authorities = recovered.filter_map(|authorization| authorization.authority());
     std::iter::once(tx.signer()).chain(sponsor).chain(authorities)
+}
+
+/// Checks that a new transaction has few enough [`signers`] to look each of them up.
+///
+/// # Errors
+///
+/// Returns an error if it has too many authorizations.
+pub fn check_authorizations(tx: &Sent) -> Result<(), Refusal> {
+    if tx.authorization_list().is_some_and(|list| list.len() > MAX_AUTHORIZATIONS) {
+        return Err(Refusal::Other(format!(
+            "too many authorizations: a chain with a list of senders accepts {MAX_AUTHORIZATIONS} per transaction"
+        )));
+    }
+    Ok(())
 }
 
 /// Returns the call that lists `account`.
