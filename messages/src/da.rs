@@ -310,7 +310,26 @@ pub enum DaError {
     Other(String),
 }
 
+/// The texts that precede the limit in an error message. They come from celestia-app, from its mempool and from gRPC.
+const LIMIT_PREFIXES: [&str; 3] = ["MaxTxSize of ", "Max size is ", " vs. "];
+
+const REFUSAL_CAUSES: [(&str, DaRefusal); 4] = [
+    ("insufficient fee", DaRefusal::InsufficientFee),
+    ("insufficient funds", DaRefusal::InsufficientFunds),
+    ("missing permission", DaRefusal::Unauthorized),
+    ("unauthorized", DaRefusal::Unauthorized),
+];
+
+/// The parts of the error for an account that does not exist.
+const MISSING_ACCOUNT: [&str; 2] = ["account", "not found"];
+
 impl DaError {
+    /// Returns the phrases that [`Self::refusal`] and [`Self::limit`] search for. They must stay in a message from
+    /// which credentials are removed.
+    pub fn phrases() -> impl Iterator<Item = &'static str> {
+        REFUSAL_CAUSES.into_iter().map(|(phrase, _)| phrase).chain(MISSING_ACCOUNT).chain(LIMIT_PREFIXES)
+    }
+
     /// Returns the `reason` label for the failure metric. Labels match ev-node's where ev-node has one.
     #[must_use]
     pub fn reason(&self) -> &'static str {
@@ -345,9 +364,6 @@ impl DaError {
     /// limit.
     #[must_use]
     pub fn limit(&self) -> Option<usize> {
-        // The texts that precede the limit in an error message. They come from celestia-app, from
-        // celestia-app's mempool and from gRPC.
-        const LIMIT_PREFIXES: [&str; 3] = ["MaxTxSize of ", "Max size is ", " vs. "];
         let Self::TooBig(text) = self else { return None };
         let rest = LIMIT_PREFIXES.iter().find_map(|prefix| Some(text.split_once(prefix)?.1))?;
         let digits = rest.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(rest.len());
@@ -366,21 +382,15 @@ pub enum DaRefusal {
 impl DaRefusal {
     /// Classifies a DA node's error message.
     fn of(message: &str) -> Option<Self> {
-        const CAUSES: [(&str, DaRefusal); 4] = [
-            ("insufficient fee", DaRefusal::InsufficientFee),
-            ("insufficient funds", DaRefusal::InsufficientFunds),
-            ("missing permission", DaRefusal::Unauthorized),
-            ("unauthorized", DaRefusal::Unauthorized),
-        ];
         if message.starts_with("401") || message.starts_with("403") {
             return Some(Self::Unauthorized);
         }
         // On Celestia, an account does not exist until it has received funds, so a missing account means missing
         // funds.
-        if message.contains("account") && message.contains("not found") {
+        if MISSING_ACCOUNT.iter().all(|part| message.contains(part)) {
             return Some(Self::InsufficientFunds);
         }
-        CAUSES.into_iter().find(|(part, _)| message.contains(part)).map(|(_, cause)| cause)
+        REFUSAL_CAUSES.into_iter().find(|(part, _)| message.contains(part)).map(|(_, cause)| cause)
     }
 }
 

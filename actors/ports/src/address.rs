@@ -90,6 +90,13 @@ impl Address {
     /// the user, the path or the query remains either.
     #[must_use]
     pub fn quote(&self, text: &str) -> String {
+        self.quote_except(text, &[])
+    }
+
+    /// Like [`Self::quote`], but keeps the `phrases` by which the text will be classified. They are constants of this
+    /// program, so they reveal nothing.
+    #[must_use]
+    pub fn quote_except(&self, text: &str, phrases: &[&str]) -> String {
         let Parts { user, rest, .. } = self.parts();
         let words = user
             .into_iter()
@@ -112,10 +119,16 @@ impl Address {
             is_plain(&word) && !is_own && !credentials.iter().any(is_related)
         };
         let mut shown = String::with_capacity(text.len());
+        let (mut start, mut phrase_end) = (0, 0);
         for piece in text.split_inclusive(|letter: char| !letter.is_alphanumeric()) {
+            for phrase in phrases.iter().filter(|phrase| text[start..].starts_with(**phrase)) {
+                phrase_end = phrase_end.max(start + phrase.len());
+            }
             let word = piece.trim_end_matches(|letter: char| !letter.is_alphanumeric());
-            shown.push_str(if is_shown(word) { word } else { MARK });
+            let is_in_phrase = start + word.len() <= phrase_end;
+            shown.push_str(if is_in_phrase || is_shown(word) { word } else { MARK });
             shown.push_str(&piece[word.len()..]);
+            start += piece.len();
         }
         shown
     }
@@ -175,6 +188,13 @@ mod tests {
         let address = Address::new("https://alicecorp:x9@node.invalid/v3/strawberry?key=marmalade");
         let shown = address.quote("no straw for alicecorp at /v3/Strawberry?key=marmalade");
         assert_eq!(shown, "no straw for … at /v3/…?key=…");
+    }
+
+    #[test]
+    fn a_known_phrase_stays_but_not_its_words_elsewhere() {
+        let address = Address::new("https://node.invalid/blob?key=foundling");
+        let shown = address.quote_except("/blob: blob: not found, blob: not foundling", &["blob: not found"]);
+        assert_eq!(shown, "/…: blob: not found, blob: not …");
     }
 
     #[test]

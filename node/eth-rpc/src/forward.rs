@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use baton_evm_engine::rules::tx::Duplicate;
 use baton_ports::address::Address;
 use baton_ports::jsonrpc::{self, ErrorObject};
 use futures::StreamExt;
@@ -102,7 +103,9 @@ fn read(
     ids: &[u64],
     address: Option<&Address>,
 ) -> Result<Vec<Result<Value, RpcError>>, NoAnswer> {
-    let quote = |text: &str| address.map_or_else(|| text.to_owned(), |address| address.quote(text));
+    let quote = |text: &str| {
+        address.map_or_else(|| text.to_owned(), |address| address.quote_except(text, &Duplicate::PHRASES))
+    };
     let answers: Result<Vec<jsonrpc::Answer<Value>>, _> = match ids {
         [id] => jsonrpc::reply(body, *id).map(|answer| vec![answer]),
         _ => jsonrpc::batch(body, ids),

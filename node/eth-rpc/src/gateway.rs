@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use alloy_consensus::Transaction as _;
 use alloy_primitives::{Bytes, U128};
-use baton_evm_engine::remote::client::{CallError, Client};
+use baton_evm_engine::remote::client::{CallError, Client, ServerText};
 use baton_evm_engine::remote::{RemoteHandle, code_limit, deployers};
 use baton_evm_engine::rules::admission;
 use baton_evm_engine::rules::tx::{self, Refusal, Rules};
@@ -86,7 +86,9 @@ impl From<CallError> for RpcError {
     fn from(error: CallError) -> Self {
         let is_gateways = error.is_gateways();
         match error {
-            CallError::Rpc { code, message, data, .. } if !is_gateways => Self { code, message, data },
+            CallError::Rpc { code, message, data, .. } if !is_gateways => {
+                Self { code, message: message.to_string(), data }
+            }
             error => {
                 debug!(%error, "no reply from the engine to a client's request");
                 Self::unavailable("no reply from this node's engine: try again, or use another member")
@@ -97,7 +99,7 @@ impl From<CallError> for RpcError {
 
 /// Returns whether an error from the client's pool can be ignored. That pool may be full or may already have
 /// the transaction, but neither prevents the node from queueing it.
-fn is_ignorable(message: &str) -> bool {
+fn is_ignorable(message: &ServerText) -> bool {
     ["already known", "txpool is full", "AlreadyKnown", "already imported"]
         .iter()
         .any(|text| message.contains(text))
@@ -199,7 +201,7 @@ impl Gateway {
                 Ok(())
             }
             Err(CallError::Rpc { code, message, data, .. }) if !is_ignorable(&message) => {
-                Err(RpcError { code, message, data })
+                Err(RpcError { code, message: message.to_string(), data })
             }
             // The queue works without the client. The leader's engine then checks the state.
             Ok(_) | Err(_) => Ok(()),

@@ -127,28 +127,36 @@ fn is_too_large(text: &str) -> bool {
 /// Prefix of celestia-node's error for a transaction that failed the mempool's admission check.
 const REFUSED: &str = "broadcast tx error";
 
+/// Parts of the errors for a submission that has reached no mempool.
+const NEVER_SENT: [&str; 9] = [
+    REFUSED,
+    "was rejected by the node",
+    "insufficient",
+    "failed to setup a tx client",
+    "failed to get tx author",
+    "account for signer",
+    "missing permission",
+    "exceeds max gas price",
+    "fee-grant not found",
+];
+
+const LACK_OF_GAS: [&str; 2] = ["not enough gas to pay for blobs", "out of gas"];
+
+/// Returns the phrases that are searched for in a [`DaError`], after [`classify`].
+pub(crate) fn phrases() -> Vec<&'static str> {
+    DaError::phrases().chain(NEVER_SENT).chain(LACK_OF_GAS).chain([NOT_FOUND]).collect()
+}
+
 /// Returns whether the text of the DA node's error proves that the submission did not reach any mempool.
 #[must_use]
 pub(crate) fn was_never_sent(text: &str) -> bool {
-    const WORDS: [&str; 9] = [
-        REFUSED,
-        "was rejected by the node",
-        "insufficient",
-        "failed to setup a tx client",
-        "failed to get tx author",
-        "account for signer",
-        "missing permission",
-        "exceeds max gas price",
-        "fee-grant not found",
-    ];
-    WORDS.iter().any(|words| text.contains(words))
+    NEVER_SENT.iter().any(|words| text.contains(words))
 }
 
 /// Returns whether a mempool refused the submission because its gas limit is too low.
 #[must_use]
 pub(crate) fn lacks_gas(text: &str) -> bool {
-    text.contains(REFUSED)
-        && (text.contains("not enough gas to pay for blobs") || text.contains("out of gas"))
+    text.contains(REFUSED) && LACK_OF_GAS.iter().any(|words| text.contains(words))
 }
 
 /// Truncates text from a remote party to a length that suits a log line.

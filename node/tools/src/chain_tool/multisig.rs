@@ -31,7 +31,7 @@ impl Calls<'_> {
                 Ok(_) => {}
                 Err(error) if is_temporary(&error) => return Err(failed(error)),
                 Err(CallError::Rpc { message, .. }) => {
-                    let reason = message.escape_debug();
+                    let reason = message.to_string().escape_debug().to_string();
                     return Err(ExitError::other(format!(
                         "the chain refuses this call from {admin}: {reason}"
                     )));

@@ -77,9 +77,10 @@ async fn sign(node: &Client, target: Target, key: &Key, data: Bytes) -> Result<B
     let sender = key.address();
     let estimate = node.call("eth_estimateGas", [json!({ "from": sender, "to": target.to, "data": data })]);
     let gas: U64 = estimate.await.map_err(|error| match error {
-        CallError::Rpc { code: REVERTED, message, .. } => {
-            ExitError::other(format!("the chain refuses this call from {sender}: {}", message.escape_debug()))
-        }
+        CallError::Rpc { code: REVERTED, message, .. } => ExitError::other(format!(
+            "the chain refuses this call from {sender}: {}",
+            message.to_string().escape_debug()
+        )),
         error => failed(error),
     })?;
     let nonce: U64 = node.call("eth_getTransactionCount", (sender, "pending")).await.map_err(failed)?;

@@ -88,6 +88,7 @@ impl Response {
 }
 
 /// Removes the token, and the keys in the URL, from an error. A provider may quote them, and the status is public.
+/// The meaning of the error stays, even if the URL has one of its words.
 pub(super) fn without_credentials(
     mut error: DaError,
     address: &Address,
@@ -110,7 +111,7 @@ pub(super) fn without_credentials(
     if let Some(token) = token.map(AuthToken::reveal).filter(|token| token.len() >= MIN_TOKEN_BYTES) {
         *text = text.replace(token, "…");
     }
-    *text = address.quote(text);
+    *text = address.quote_except(text, &rpc::phrases());
     error
 }
 
@@ -127,6 +128,20 @@ mod tests {
             without_credentials(DaError::Other(quoted.to_owned()), &address, Some(&token)),
             DaError::Other("…, … and key …+… are over their quota".to_owned())
         );
+    }
+
+    #[test]
+    fn words_of_the_address_change_no_errors_meaning() {
+        let hidden = |kind: fn(String) -> DaError, text: &str| {
+            let address = Address::new(&format!("https://da.invalid/{}", text.replace(' ', "/")));
+            without_credentials(kind(text.to_owned()), &address, None)
+        };
+        assert!(rpc::is_not_found(&hidden(DaError::Other, "getting blobs: blob: not found")));
+        let refused =
+            hidden(DaError::Other, "broadcast tx error: not enough gas to pay for blobs").to_string();
+        assert!(rpc::lacks_gas(&refused) && rpc::was_never_sent(&refused));
+        assert_eq!(hidden(DaError::Rejected, "account celestia1 not found").reason(), "insufficient_funds");
+        assert_eq!(hidden(DaError::TooBig, "Tx too large. Max size is 512, but got 600").limit(), Some(512));
     }
 
     fn decode(purpose: Purpose, status: u16, body: &str) -> Result<Option<u64>, DaError> {

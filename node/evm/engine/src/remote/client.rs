@@ -15,6 +15,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 use super::token::Secret;
+use crate::rules::tx::Duplicate;
 
 /// A wall clock that returns Unix time in seconds.
 pub type Seconds = Arc<dyn Fn() -> u64 + Send + Sync>;
@@ -51,6 +52,43 @@ pub mod code {
     pub(crate) const UNSUPPORTED_FORK: i64 = -38005;
 }
 
+/// An error text of the server. It is searched as it arrived, and shown without the words of the server's address.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ServerText {
+    received: String,
+    shown: String,
+}
+
+impl ServerText {
+    /// Wraps a text that needs no hiding.
+    pub(crate) fn plain(text: &str) -> Self {
+        Self { received: text.to_owned(), shown: text.to_owned() }
+    }
+
+    fn of(address: &Address, text: &str) -> Self {
+        // A wallet that gets the text as its refusal searches it too.
+        Self { received: text.to_owned(), shown: address.quote_except(text, &Duplicate::PHRASES) }
+    }
+
+    /// Returns whether the server has written `part`, in any letter case.
+    #[must_use]
+    pub fn contains(&self, part: &str) -> bool {
+        self.received.to_ascii_lowercase().contains(&part.to_ascii_lowercase())
+    }
+}
+
+impl fmt::Display for ServerText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.shown)
+    }
+}
+
+impl fmt::Debug for ServerText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.shown, f)
+    }
+}
+
 /// Reason why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
@@ -64,15 +102,15 @@ pub enum CallError {
         method: String,
         status: u16,
         /// The beginning of the response body.
-        text: String,
+        text: ServerText,
     },
     /// The Ethereum client returned a JSON-RPC error.
-    #[error("{url} replies to {method} with an error: {} (code {code})", shorten(.message))]
+    #[error("{url} replies to {method} with an error: {} (code {code})", shorten(&message.shown))]
     Rpc {
         url: String,
         method: String,
         code: i64,
-        message: String,
+        message: ServerText,
         /// The error's optional `data` member.
         data: Option<Value>,
     },
@@ -82,7 +120,7 @@ pub enum CallError {
 }
 
 /// Returns advice for the operator on fixing an HTTP error.
-fn advice(status: &u16, text: &str) -> &'static str {
+fn advice(status: &u16, text: &ServerText) -> &'static str {
     match *status {
         401 | 403 if text.contains("token") && !text.contains("signature") && !text.contains("missing") => {
             "; the clocks of node and engine differ by more than a minute"
@@ -115,7 +153,7 @@ impl CallError {
     ///
     /// Timeouts and rate limits judge nothing. Gateways that speak JSON-RPC report their failures with those codes,
     /// or with an HTTP status as the code.
-    pub(super) fn verdict(&self) -> Option<&str> {
+    pub(super) fn verdict(&self) -> Option<&ServerText> {
         match self {
             _ if self.is_gateways() => None,
             Self::Rpc { code: code::TIMED_OUT | code::LIMIT_EXCEEDED, .. } => None,
@@ -282,7 +320,11 @@ impl Client {
             method: method.to_owned(),
             code,
             // The reason of a revert is a contract's text.
-            message: if code == code::REVERTED { message } else { self.address.quote(&message) },
+            message: if code == code::REVERTED {
+                ServerText::plain(&message)
+            } else {
+                ServerText::of(&self.address, &message)
+            },
             data: data.filter(|data| code == code::REVERTED || self.address.may_show(&data.to_string())),
         })
     }
@@ -365,7 +407,8 @@ impl Client {
         if status.is_success() {
             return Ok(answer);
         }
-        let text = shorten(&self.address.quote(&String::from_utf8_lossy(&answer)));
+        let body = String::from_utf8_lossy(&answer);
+        let text = ServerText { received: shorten(&body), shown: shorten(&self.address.quote(&body)) };
         Err(CallError::Http { url: self.shown(), method: method.to_owned(), status: status.as_u16(), text })
     }
 }
@@ -373,6 +416,18 @@ impl Client {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::remote::{Dialect, refusal};
+
+    #[test]
+    fn an_error_is_classified_before_its_words_are_hidden() {
+        let client = Client::new("http://geth.invalid/chain", None, Duration::from_secs(1)).unwrap();
+        let reply =
+            br#"{"jsonrpc":"2.0","id":1,"error":{"code":-32000,"message":"invalid chain id for signer"}}"#;
+        let error = client.decode::<IgnoredAny>("testing_buildBlockV1", reply, 1).unwrap_err();
+        let reason = refusal::reason(Dialect::Testing, &error).map(ToString::to_string);
+        assert_eq!(reason.as_deref(), Some("invalid … id for signer"));
+        assert!(!format!("{error} {error:?}").contains("chain"), "{error:?}");
+    }
 
     #[test]
     fn a_timeout_or_a_rate_limit_is_no_verdict() {
@@ -389,7 +444,7 @@ mod tests {
                 url: String::new(),
                 method: String::new(),
                 code,
-                message: "m".to_owned(),
+                message: ServerText::plain("m"),
                 data: None,
             };
             assert_eq!(error.verdict().is_some(), is_verdict, "{code}");

@@ -10,7 +10,7 @@ use revm::primitives::eip3860::MAX_INITCODE_SIZE;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use super::client::{CallError, Client};
+use super::client::{CallError, Client, ServerText};
 use crate::rules::tx;
 
 /// The error message of Ethereum clients for too much init code.
@@ -52,7 +52,7 @@ pub(super) async fn allows(eth: &Client, size: usize) -> Result<bool, CallError>
 }
 
 /// Returns whether the client's pool has refused, with `message`, a deployment that the chain accepts.
-pub async fn is_only_pools_limit(eth: &Client, tx: &Tx, message: &str) -> bool {
+pub async fn is_only_pools_limit(eth: &Client, tx: &Tx, message: &ServerText) -> bool {
     match tx::decode(&tx.0).ok().filter(|_| message.contains(TOO_LARGE)) {
         Some(tx) => allows(eth, tx.input().len()).await.unwrap_or(false),
         None => false,

@@ -83,7 +83,7 @@ impl BuildError {
     /// Converts the error of a request that runs the transactions.
     fn of_builder(dialect: Dialect, error: CallError) -> Self {
         match refusal::reason(dialect, &error) {
-            Some(message) => Self::Refused(message.to_owned()),
+            Some(message) => Self::Refused(message.to_string()),
             None => error.into(),
         }
     }

@@ -5,7 +5,7 @@
 //! After an unknown error the node builds the block again.
 
 use super::Dialect;
-use super::client::{CallError, code};
+use super::client::{CallError, ServerText, code};
 
 /// Parts of the errors that geth and reth return from `testing_buildBlockV1` because of a transaction.
 const INVALID_TRANSACTION: &[&str] = &[
@@ -46,15 +46,12 @@ const INVALID_TRANSACTION: &[&str] = &[
 ];
 
 /// Returns the client's reason if the error of a build proves that the list has an invalid transaction.
-pub(super) fn reason(dialect: Dialect, error: &CallError) -> Option<&str> {
+pub(super) fn reason(dialect: Dialect, error: &CallError) -> Option<&ServerText> {
     let message = error.verdict()?;
     let is_refusal = match dialect {
         // ev-reth reports a failed payload as unknown. The code belongs to the Engine API.
         Dialect::Evolve => error.code() == Some(code::UNKNOWN_PAYLOAD),
-        Dialect::Testing => {
-            let message = message.to_ascii_lowercase();
-            INVALID_TRANSACTION.iter().any(|part| message.contains(part))
-        }
+        Dialect::Testing => INVALID_TRANSACTION.iter().any(|part| message.contains(part)),
     };
     is_refusal.then_some(message)
 }
@@ -65,8 +62,11 @@ mod tests {
 
     fn is_refusal(dialect: Dialect, code: i64, message: &str) -> bool {
         let (url, method) = (String::new(), String::new());
-        reason(dialect, &CallError::Rpc { url, method, code, message: message.to_owned(), data: None })
-            .is_some()
+        reason(
+            dialect,
+            &CallError::Rpc { url, method, code, message: ServerText::plain(message), data: None },
+        )
+        .is_some()
     }
 
     #[test]

@@ -188,12 +188,16 @@ pub enum Duplicate {
 }
 
 impl Duplicate {
+    /// geth's texts for the variants, in order.
+    pub const PHRASES: [&str; 2] = ["already known", "nonce too low"];
+
     /// Decodes the refusal of another member or of an Ethereum client. Both send only geth's text.
     pub fn decode(refusal: &str) -> Option<Self> {
-        match refusal {
-            "already known" => Some(Self::Pending),
-            _ => refusal.starts_with("nonce too low").then_some(Self::NonceUsed),
+        let [pending, nonce_used] = Self::PHRASES;
+        if refusal == pending {
+            return Some(Self::Pending);
         }
+        refusal.starts_with(nonce_used).then_some(Self::NonceUsed)
     }
 }
 
