@@ -13,8 +13,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{Hash, Height};
 
-/// Maximum size of a hint in bytes.
-pub(crate) const MAX_HINT: usize = 32 << 10;
+/// Maximum size of a hint in bytes. From Amsterdam on, an Ethereum block's hint has its access list, which takes up to
+/// 2 MB in hex for 60 million gas.
+pub(crate) const MAX_HINT: usize = 4 << 20;
 
 /// The parts of a block built by the leader's engine, other than the transactions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +30,12 @@ pub struct BuildHint {
 }
 
 impl BuildHint {
+    /// Returns the size of `built`.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.built.as_ref().map_or(0, Bytes::len)
+    }
+
     /// Discards `built` if it exceeds `MAX_HINT`.
     pub fn shorten(&mut self) {
         self.built.take_if(|built| built.len() > MAX_HINT);

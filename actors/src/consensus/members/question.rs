@@ -101,6 +101,7 @@ questions! {
     hint(hint: BuildHint) -> () = Urgent(Request::Hint(hint)), Answer::Taken => ();
     root(report: RootReport) -> Option<Ruling> =
         Urgent(Request::Root(report)), Answer::App(reply) => codec::decode(&reply).ok();
+    large_hint(hint: BuildHint) -> () = Bulk(Request::Hint(hint)), Answer::Taken => ();
     app(request: Bytes) -> Bytes = Bulk(Request::App(request)), Answer::App(reply) => reply;
 
     // Catching up.

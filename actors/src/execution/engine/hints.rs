@@ -20,6 +20,8 @@ use super::result_cache::BlockId;
 
 /// Number of recent hints kept in memory, for an engine that lags slightly.
 const MAX_HINTS: usize = 64;
+/// Maximum total size of those hints.
+const MAX_HINT_BYTES: usize = 32 << 20;
 /// Minimum timeout for a hint. The timeout is derived from the delays of recent hints. Hints for empty blocks
 /// arrive quickly, so without a minimum the timeout would be too short for the next full block.
 const MIN_HINT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -64,7 +66,9 @@ impl Hints {
         self.delay = late.unwrap_or_default().max(self.delay / 2);
         self.expected = self.leader.is_some() && !self.leads && late.unwrap_or_default() <= MAX_HINT_TIMEOUT;
         self.known.insert(height, hint);
-        while self.known.len() > MAX_HINTS {
+        while self.known.len() > MAX_HINTS
+            || self.known.values().map(BuildHint::bytes).sum::<usize>() > MAX_HINT_BYTES
+        {
             self.known.pop_first();
         }
         self.waiting.retain(|(waiting, _)| *waiting > height);
@@ -204,5 +208,9 @@ mod tests {
         );
         let ends: Vec<_> = (0..10).filter_map(|_| hints.wait(Height(1_001), start)).collect();
         assert_eq!(ends.len(), MAX_WAITING_REQUESTS);
+        let built = Some(Bytes::from(vec![7; MAX_HINT_BYTES / 8]));
+        (1_001..=1_100)
+            .for_each(|height| hints.shared(BuildHint { built: built.clone(), ..hint(height) }, start));
+        assert_eq!(hints.known.len(), 8);
     }
 }
