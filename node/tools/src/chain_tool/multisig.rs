@@ -1,12 +1,12 @@
 //! Prints an admin's calls as a file of Safe's Transaction Builder, whose `transactions` also suit Safe's SDK.
 
-use alloy_primitives::{Address, Bytes, U64, U128};
+use alloy_primitives::{Address, B256, Bytes, U64, U128, keccak256};
 use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
 use baton_evm_engine::remote::client::{CallError, Client};
 use baton_ports::world::Clock;
 use baton_runtime::clock::SystemClock;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::show::{failed, is_temporary};
 
@@ -55,17 +55,51 @@ impl Calls<'_> {
         self.check(node).await?;
         let chain_id: U64 = node.call("eth_chainId", [(); 0]).await.map_err(failed)?;
         let transaction = |data| json!({ "to": self.to.to_string(), "value": "0", "data": data });
-        let file = json!({
+        let mut file = json!({
             "version": "1.0",
             "chainId": chain_id.to::<u64>().to_string(),
             "createdAt": SystemClock(0).now().0 / 1_000_000,
             "meta": { "name": self.purpose, "createdFromSafeAddress": admin.to_string() },
             "transactions": self.data.iter().map(transaction).collect::<Vec<_>>(),
         });
+        file["meta"]["checksum"] = json!(checksum(&file));
         note(&format!(
             "nothing was sent, because the admin {admin} is a contract: let its owners sign this file \
              (docs/ethereum/safe.md)"
         ));
         print(&format!("{file:#}\n"))
+    }
+}
+
+/// Returns the checksum of a file that has none yet. Without it, the Builder warns that the file was modified.
+fn checksum(file: &Value) -> B256 {
+    let mut unnamed = file.clone();
+    unnamed["meta"]["name"] = Value::Null;
+    keccak256(hashed_form(&unnamed))
+}
+
+/// Writes JSON as the Builder does for hashing. An object has the list of its sorted keys, and then their values.
+fn hashed_form(value: &Value) -> String {
+    match value {
+        Value::Array(items) => format!("[{}]", items.iter().map(hashed_form).collect::<Vec<_>>().join(",")),
+        Value::Object(fields) => {
+            let mut keys: Vec<&String> = fields.keys().collect();
+            keys.sort_unstable();
+            let values: String = keys.iter().map(|key| hashed_form(&fields[*key]) + ",").collect();
+            format!("{{{}{values}}}", json!(keys))
+        }
+        plain => plain.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_checksum_covers_everything_but_the_name() {
+        let file = json!({ "version": "1.0", "createdAt": 7, "meta": { "name": "fee" }, "transactions": [{ "to": "0x1" }, {}] });
+        let hashed = r#"{["createdAt","meta","transactions","version"]7,{["name"]null,},[{["to"]"0x1",},{[]}],"1.0",}"#;
+        assert_eq!(checksum(&file), keccak256(hashed));
     }
 }
