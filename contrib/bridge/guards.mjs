@@ -5,6 +5,7 @@ import { reasonOf } from "./route.mjs";
 const AGGREGATION = ["function modulesAndThreshold(bytes message) view returns (address[], uint8)"];
 const PAUSABLE = ["function paused() view returns (bool)", "function pause()", "function unpause()"];
 const RATE_LIMITED = [
+    "function DURATION() view returns (uint256)",
     "function calculateCurrentLevel() view returns (uint256)",
     "function maxCapacity() view returns (uint256)",
     "function setRefillRate(uint256 capacity)",

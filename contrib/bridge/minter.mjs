@@ -97,7 +97,10 @@ const commands = {
         if (!chain) throw new Error(`route ${id} has no chain ${name}`);
         if (!/^\d+(\.\d{1,18})?$/.test(coins)) throw new Error(`${coins} is not a number of coins, such as 250 or 0.5`);
         const limit = await rateLimit(chain);
-        await sendAsOwner(chain, limit.setRefillRate, parseEther(coins));
+        // The contract stores whole wei per second, and would round down.
+        const seconds = await limit.DURATION();
+        const perSecond = (parseEther(coins) + seconds - 1n) / seconds;
+        await sendAsOwner(chain, limit.setRefillRate, perSecond * seconds);
         console.log(`${name}: ${formatEther(await limit.calculateCurrentLevel())} of ${formatEther(await limit.maxCapacity())} available`);
     },
 };

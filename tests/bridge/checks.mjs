@@ -171,6 +171,7 @@ const checks = {
         await refused(hub, "relayer", /RateLimitExceeded/, hub.mailbox.process, ...(await delivery(["v1", "v2"], app, withdrawal)));
         assert.match(minter("guardian", "limit", ROUTE, "hub", "1000000").stderr, /not the owner/);
         assert.equal(minter("owner", "limit", ROUTE, "hub", "1000000").status, 0);
+        assert((await (await rateLimit(hub)).maxCapacity()) >= parseEther("1000000"), "a transfer of the whole limit can pass");
     },
 };
 
