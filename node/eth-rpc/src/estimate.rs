@@ -44,9 +44,15 @@ impl Api {
         let sandbox = if id.is_some() { self.sandbox(id, Work::Call)? } else { self.empty_next_block()? };
         let may_be_later =
             overrides.is_none() && sandbox.db.db.pending.as_ref().is_some_and(|block| !block.txs.is_empty());
+        let is_overridden = overrides.is_some();
         let mut sandbox = sandbox.overridden(state, overrides)?;
         let requested = request.gas.filter(|gas| *gas >= TRANSFER_GAS);
-        let cap = max_gas_limit(&sandbox.env.cfg_env);
+        let (mut cap, usable) =
+            (max_gas_limit(&sandbox.env.cfg_env), self.shared.chain.usable_gas(&sandbox.env));
+        // The pool of a chain without a base fee refuses more.
+        if !is_overridden && usable < sandbox.env.block_env.gas_limit {
+            cap = cap.min(usable);
+        }
         let most = requested.unwrap_or(sandbox.env.block_env.gas_limit).min(cap).min(self.config.call_gas);
         let tx = self.sendable(&mut sandbox, request)?;
         let gas = estimate(&mut sandbox, &tx, most)?;

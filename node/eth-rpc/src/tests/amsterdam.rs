@@ -375,3 +375,17 @@ async fn a_diff_shows_a_cleared_delegation() {
     let diff = get(&forked(vec![]).reads(), "debug_traceCall", json!([call, "latest", options])).await;
     assert_eq!(diff["post"][format!("{:#x}", wallet.address())]["code"], "0x", "{diff}");
 }
+
+#[tokio::test]
+async fn no_estimate_exceeds_the_target_that_keeps_a_chain_free() {
+    for has_rule in [false, true] {
+        let mut file: Value = serde_json::from_str(&genesis::new(CHAIN_ID, &funds())).unwrap();
+        genesis::add_amsterdam(&mut file, 0);
+        file["baseFeePerGas"] = json!("0x0");
+        file["config"]["evolve"] = json!({ "freeGas": has_rule });
+        let api = Node::of(Arc::new(Chain::read(&file.to_string()).unwrap())).reads();
+        // The code of 20 000 bytes takes more than half of a block's gas.
+        let estimate = api.answer("eth_estimateGas", json!([{ "data": "0x614e205ff3" }])).await;
+        assert_eq!(estimate.is_ok(), has_rule, "{estimate:?}");
+    }
+}

@@ -144,18 +144,11 @@ impl<'a> Filling<'a> {
         account: impl Fn(Address) -> Result<Option<Account>, StoreError>,
         max_bytes: usize,
     ) -> Result<(), StoreError> {
-        let (request, limit) = (&self.request.candidates, self.filter.gas_limit());
+        let (request, limit) = (&self.request.candidates, self.filter.block().usable_gas());
         let began = block.now();
         self.policy.rotations.begin_block(self.filter.head.number + 1);
         self.policy.unpaid.begin_block(began);
         let runnable = self.filter.runnable(&request.txs, &mut self.filled.statuses, account)?;
-        // A block above its gas target raises a base fee of zero to one wei, and the fee never falls back. Free
-        // transactions could then never run again.
-        let elasticity = self.filter.chain.base_fee_params(self.filter.head.number + 1).elasticity_multiplier;
-        let target = match self.filter.base_fee {
-            0 => limit / u64::try_from(elasticity).unwrap_or(u64::MAX),
-            _ => limit,
-        };
         let (mut stopped_senders, mut is_closed, mut now) = (BTreeSet::new(), false, block.now());
         for (place, Candidate { index, tx }) in runnable {
             self.filled.statuses[index] = FilterStatus::Later;
@@ -168,8 +161,7 @@ impl<'a> Filling<'a> {
                 stopped_senders.insert(tx.sender);
                 continue;
             }
-            let gas_left =
-                if block.gas_used() == 0 { limit } else { target.saturating_sub(block.gas_used()) };
+            let gas_left = limit.saturating_sub(block.gas_used());
             let fits = tx.gas_limit <= gas_left && self.bytes + tx.raw.encoded_len() <= max_bytes;
             let Some(sent) = listed(&tx).ok().filter(|_| fits) else {
                 stopped_senders.insert(tx.sender);

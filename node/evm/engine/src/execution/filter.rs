@@ -100,7 +100,7 @@ impl<P: Borrow<PoolLink>> Filter<'_, P> {
         let most = self.chain.forced_gas_limit(self.head);
         let mut left = most;
         let mut statuses: Vec<FilterStatus> = forced.iter().map(|tx| self.forced(tx, &mut left)).collect();
-        let mut gas = self.gas_limit().saturating_sub(most - left);
+        let mut gas = self.block().usable_gas().saturating_sub(most - left);
         let mut bytes: usize = forced.iter().map(Tx::encoded_len).sum();
         // A forced transaction may use the same nonce as a queued transaction from the same sender. So if a
         // sender has a forced transaction in this block, all its queued transactions wait for the next block.

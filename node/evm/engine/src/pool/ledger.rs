@@ -378,7 +378,11 @@ impl Ledger for StoreLedger {
     }
 
     fn lowest_base_fee(&self, head: &Header) -> u64 {
-        last_base_fee(self.chain.base_fee_params(head.number + 1)).max(self.chain.next_min_base_fee(head))
+        let (number, minimum) = (head.number + 1, self.chain.next_min_base_fee(head));
+        if self.chain.has_free_gas_at(number) {
+            return minimum;
+        }
+        last_base_fee(self.chain.base_fee_params(number)).max(minimum)
     }
 
     fn is_external(&self) -> bool {

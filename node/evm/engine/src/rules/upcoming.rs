@@ -90,6 +90,14 @@ impl<'a> Upcoming<'a> {
         }
     }
 
+    /// Returns the gas that clients' transactions may use. ev-reth's target is unknown.
+    pub(crate) fn usable_gas(&self) -> u64 {
+        match self.rules {
+            Rules::Ethereum | Rules::Extended => self.chain.usable_gas(&self.env),
+            Rules::EvReth => self.env.block_env.gas_limit,
+        }
+    }
+
     /// Runs the checks of a transaction that need no account.
     ///
     /// The fee is not compared with the base fee. The base fee can fall, so a fee that is too low now may be enough
@@ -99,7 +107,12 @@ impl<'a> Upcoming<'a> {
             (Some(sent), _) => checks::check(self, sent),
             (None, Rules::EvReth) => SignedEvTx::decode(&tx.raw.0)?.tx.check(self, Some(tx.sender)),
             (None, Rules::Ethereum | Rules::Extended) => Err(Refusal::Type(tx.raw.0[0])),
+        }?;
+        let cap = self.usable_gas();
+        if tx.gas_limit > cap {
+            return Err(Refusal::GasCap { cap, gas: tx.gas_limit });
         }
+        Ok(())
     }
 
     /// Like `check`, for a transaction that a member has acknowledged. Around a fork, that member's clock may have been

@@ -140,11 +140,13 @@ fn add_rules(
     {
         file["baseFeePerGas"] = json!(format!("{fee:#x}"));
     }
+    let is_free = file["baseFeePerGas"] == "0x0" && min_base_fee.is_none();
     let deployers = args.deploy_allowlist.iter().map(|text| account("--deploy-allowlist", text));
     let deployers = Some(deployers.collect::<Result<Vec<_>, _>>()?).filter(|list| !list.is_empty());
     let rules = [
         ("minBaseFee", json!(min_base_fee)),
         ("gasPerByte", json!(gas_per_byte)),
+        ("freeGas", json!(is_free.then_some(true))),
         ("feeRecipient", json!(fee_recipient)),
         ("parameterAdmin", json!(admin)),
         ("baseFeeSink", json!(sink)),
@@ -179,6 +181,9 @@ pub(super) fn refuse_repeated_funds(funds: &[String]) -> Result<(), ExitError> {
 /// Returns whether the flags that give `text` gave `existing`, in this release or in one with other defaults.
 pub(super) fn describes(text: &str, existing: &str) -> bool {
     let mut implied: Value = serde_json::from_str(text).unwrap_or_default();
+    if !existing.contains("freeGas") {
+        remove_free_gas(&mut implied);
+    }
     if let Some(Value::Object(evolve)) = implied.pointer_mut("/config/evolve") {
         evolve.retain(|key, value| key != "batchTransactions" || *value == false);
     }
@@ -200,6 +205,17 @@ pub(super) fn describes(text: &str, existing: &str) -> bool {
     text == existing
         || serde_json::from_str(existing)
             .is_ok_and(|existing: Value| [implied, proven, unproven, earlier].contains(&existing))
+}
+
+/// Removes the rule that earlier releases did not write, and `config.evolve` if only that rule needed it.
+fn remove_free_gas(file: &mut Value) {
+    let Some(Value::Object(config)) = file.get_mut("config") else { return };
+    let Some(Value::Object(evolve)) = config.get_mut("evolve") else { return };
+    if evolve.remove("freeGas").is_some()
+        && json!(evolve) == json!({ "strictPrecompiles": true, "batchTransactions": false })
+    {
+        config.remove("evolve");
+    }
 }
 
 /// Adds the accounts in these files to `alloc`. Returns those that have a balance.
@@ -365,6 +381,18 @@ mod tests {
     }
 
     #[test]
+    fn a_chain_that_begins_free_has_the_rule_to_stay_so() {
+        let text = created(&format!("--fund {ONE} --initial-base-fee 0")).unwrap();
+        let mut file: Value = serde_json::from_str(&text).unwrap();
+        let evolve = file["config"].as_object_mut().unwrap().remove("evolve");
+        assert_eq!(
+            evolve,
+            Some(json!({ "freeGas": true, "strictPrecompiles": true, "batchTransactions": false }))
+        );
+        assert!(describes(&text, &file.to_string()), "an earlier release wrote no rule");
+    }
+
+    #[test]
     fn a_package_of_contracts_is_unpacked_unless_it_is_cut() {
         let mut packed = Vec::new();
         flate2::read::GzEncoder::new(&b"6080"[..], flate2::Compression::fast())
@@ -385,7 +413,7 @@ mod tests {
         let paid = chain(&format!("--fund {ONE}"));
         assert_eq!(paid.fee_rules_at(0).unwrap().min_base_fee, 4_500_000_000);
         assert_eq!(paid.first_header(Default::default()).base_fee_per_gas, Some(4_500_000_000));
-        for free in ["--min-base-fee 0", "--initial-base-fee 0", "--fund-dev-accounts"] {
+        for free in ["--min-base-fee 0", "--fund-dev-accounts"] {
             assert_eq!(chain(&format!("--fund {ONE} {free}")).extensions(), None, "{free}");
         }
     }

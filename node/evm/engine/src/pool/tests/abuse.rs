@@ -30,7 +30,7 @@ async fn on_a_free_chain_a_large_tx_does_not_close_the_block() {
         (genesis["baseFeePerGas"], genesis["gasLimit"]) = (json!("0x0"), json!("0x33450"))
     };
     let mut rig = Rig::with_genesis(by_tip(100), edit).await;
-    rig.accepted(0, TxEip1559 { gas_limit: 150_000, input: vec![1; 3_000].into(), ..transfer(0, 5) }).await;
+    rig.accepted(0, TxEip1559 { gas_limit: 105_000, input: vec![1; 2_000].into(), ..transfer(0, 5) }).await;
     let expected = [rig.accepted(1, transfer(0, 9)).await, rig.accepted(2, transfer(0, 0)).await];
     assert_eq!(rig.mine().await, expected);
 }

@@ -151,6 +151,37 @@ async fn a_chain_without_a_base_fee_stays_free() {
     for expected in [5, 5, 2] {
         assert_eq!((rig.mine().await.len(), rig.base_fee()), (expected, 0));
     }
+    let above_target = signed(FUNDED, TxEip1559 { gas_limit: 105_001, ..free(12) });
+    assert_eq!(rig.send(&above_target).await, Err(Refusal::GasCap { cap: 105_000, gas: 105_001 }));
+}
+
+#[actix::test]
+async fn a_scheduled_rule_frees_a_chain_whatever_its_blocks_use() {
+    let edit = |genesis: &mut serde_json::Value| {
+        (genesis["baseFeePerGas"], genesis["gasLimit"]) = (json!("0x1"), json!("0x33450"));
+        genesis["config"]["evolve"] = json!({ "freeGas": true, "freeGasActivationHeight": 3 });
+    };
+    let mut rig = Rig::with_genesis(by_tip(100), edit).await;
+    for expected in [1, 0] {
+        rig.mine().await;
+        assert_eq!(rig.base_fee(), expected);
+    }
+    let burner =
+        |nonce| TxEip1559 { to: TxKind::Create, gas_limit: 210_000, input: vec![0xfe].into(), ..free(nonce) };
+    let queued = rig.accepted(FUNDED, burner(0)).await;
+    assert_eq!((rig.mine().await, rig.base_fee()), (vec![queued], 0));
+    rig.mine_with(vec![signed(FUNDED, burner(1))]).await;
+    assert_eq!((rig.mined_nonce(FUNDED), rig.base_fee()), (2, 0));
+}
+
+#[actix::test]
+async fn a_minimum_base_fee_overrides_free_gas() {
+    let edit = |genesis: &mut serde_json::Value| {
+        genesis["baseFeePerGas"] = json!("0x0");
+        genesis["config"]["evolve"] = json!({ "freeGas": true, "minBaseFee": 5 });
+    };
+    let rig = Rig::with_genesis(by_tip(100), edit).await;
+    assert!(matches!(rig.send(&signed(FUNDED, free(0))).await, Err(Refusal::FeeTooLow { base: 5, .. })));
 }
 
 #[actix::test]

@@ -119,7 +119,29 @@ impl Chain {
     /// Returns the base fee of the block after `parent`.
     #[must_use]
     pub fn next_base_fee(&self, parent: &Header) -> u64 {
-        self.eip1559_base_fee(parent).max(self.next_min_base_fee(parent))
+        match self.next_min_base_fee(parent) {
+            0 if self.has_free_gas_at(parent.number.saturating_add(1)) => 0,
+            minimum => self.eip1559_base_fee(parent).max(minimum),
+        }
+    }
+
+    pub(crate) fn has_free_gas_at(&self, number: u64) -> bool {
+        self.extensions().is_some_and(|extensions| active(&extensions.free_gas, number).is_some())
+    }
+
+    /// Returns the gas that clients' transactions may use in the block of `env`.
+    ///
+    /// Under EIP-1559, a block above its target raises a base fee of zero to one wei, and the fee never falls back.
+    /// Accounts without coins could then never send again.
+    #[must_use]
+    pub fn usable_gas(&self, env: &EvmEnv) -> u64 {
+        let (block, number) = (&env.block_env, env.block_env.number.saturating_to::<u64>());
+        // The next block's fee follows from this block's gas.
+        let next = number.saturating_add(1);
+        if block.basefee > 0 || self.has_free_gas_at(next) {
+            return block.gas_limit;
+        }
+        block.gas_limit / u64::try_from(self.base_fee_params(next).elasticity_multiplier).unwrap_or(u64::MAX)
     }
 
     /// Returns the base fee after `parent` without the minimum. A rise saturates.

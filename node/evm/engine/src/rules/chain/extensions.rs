@@ -67,6 +67,8 @@ pub struct Extensions {
     pub(in crate::rules) proven_rotations: Option<Scheduled<()>>,
     /// A rotation without that signature is pending until a block confirms it.
     pub(in crate::rules) pending_rotations: Option<Scheduled<()>>,
+    /// The base fee is zero while the chain has no minimum.
+    pub(super) free_gas: Option<Scheduled<()>>,
     /// The admin of the deploy permissions. It does not begin before `deploy_allowlist`.
     pub(in crate::rules) deploy_admin: Option<Scheduled<Address>>,
     /// Whether the file omits that admin's height, and ev-reth's default differs from Baton's.

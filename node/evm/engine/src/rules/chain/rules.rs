@@ -25,6 +25,7 @@ impl Chain {
             .chain(Rule::of("provenRotations", &extensions.proven_rotations, |()| "on".to_owned()))
             .chain(Rule::of("pendingRotations", &extensions.pending_rotations, |()| "on".to_owned()))
             .chain(Rule::of("deployAllowlistAdmin", &extensions.deploy_admin, |admin| format!("{admin:#x}")))
+            .chain(Rule::of("freeGas", &extensions.free_gas, |()| "on".to_owned()))
             .chain(self.announced_rules())
             .collect()
     }

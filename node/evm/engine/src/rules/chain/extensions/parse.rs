@@ -56,6 +56,7 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Extensions, Gen
     let batches = keys.scheduled("batchTransactions", "batchTransactionsActivationHeight", Field::boolean)?;
     let proven_rotations = keys.switch("provenRotations", "provenRotationsActivationHeight")?;
     let pending_rotations = keys.switch("pendingRotations", "pendingRotationsActivationHeight")?;
+    let free_gas = keys.switch("freeGas", "freeGasActivationHeight")?;
     let sender_admin = keys.value("senderListAdmin", address)?.filter(|admin| !admin.is_zero());
     let sender_mode = keys.value("senderListMode", mode)?;
     let senders = keys.value("senderList", addresses)?;
@@ -79,6 +80,7 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Extensions, Gen
         batches,
         proven_rotations,
         pending_rotations,
+        free_gas,
         deploy_admin,
         is_deploy_height_ambiguous,
         sender_list: sender_list.map(|value| Scheduled { from: senders_from, value }),
