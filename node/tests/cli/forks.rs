@@ -96,6 +96,17 @@ fn only_a_new_chain_must_state_an_ambiguous_deploy_height() {
     assert_eq!(begin().0, 0);
 }
 
+#[test]
+fn a_new_chain_needs_a_sender_and_names_an_admin_that_cannot_act() {
+    let [rich, admin] = ["11", "22"].map(|byte| format!("0x{}", byte.repeat(20)));
+    let (fund, list_admin) = (format!("--fund={rich}=1000"), format!("--sender-list-admin={admin}"));
+    let flags = ["--engine.kind=evm", &fund, "--sender-list=allow", &list_admin];
+    let (code, _, message) = Node::new().init(&flags);
+    assert!(code == 64 && message.contains("no account can both send and pay"), "{code} {message}");
+    let (code, _, message) = Node::new().init(&[&flags[..], &["--listed-senders", &rich]].concat());
+    assert!(code == 0 && message.contains(&format!("{admin}, cannot pay")), "{code} {message}");
+}
+
 /// Starts a server that replies as geth does at `now`, before the fork at `fork`. Only the exit contract can have code.
 fn client(runtime: &tokio::runtime::Runtime, now: u64, fork: u64, has_code: Arc<AtomicBool>) -> String {
     let reply = async move |body: String| {

@@ -11,6 +11,7 @@ mod file;
 mod fingerprint;
 mod import;
 mod json;
+mod lockouts;
 mod public_keys;
 mod reading;
 mod rules;
@@ -36,6 +37,7 @@ use alloy_primitives::{Address, B256, U256, keccak256};
 use self::extensions::Extensions;
 pub use self::import::Dumps;
 pub use self::import::ImportedAccounts;
+pub use self::lockouts::Lockout;
 pub use self::reading::Reading;
 
 /// Initial base fee in wei, if the genesis does not set one.

@@ -7,7 +7,7 @@ use alloy_primitives::Address;
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_base::logging::note;
-use baton_evm_engine::rules::chain::Reading;
+use baton_evm_engine::rules::chain::{Lockout, Reading};
 use baton_evm_engine::rules::fees::DEFAULT_GAS_PER_BYTE;
 use baton_evm_engine::rules::fees::units::{GWEI, format_fee};
 use baton_evm_engine::state::records;
@@ -165,6 +165,10 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
             reading = read_with(&path, Reading::for_empty_store)?;
         }
         show(&reading, settings);
+        // An own file may end a lockout with a later rule, so it is not refused.
+        if is_new_chain {
+            warn_of_lockouts(&reading.chain);
+        }
         Ok(())
     };
     if path.exists() {
@@ -205,9 +209,13 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
     let text = new_genesis::text(settings, args, id)?;
     let reading = Reading::for_empty_store(&text).map_err(ExitError::usage)?;
     check_keys(&reading.chain).map_err(ExitError::usage)?;
+    if is_new_chain && reading.chain.lockouts().contains(&Lockout::Everyone) {
+        return Err(ExitError::usage(Lockout::Everyone));
+    }
     write(text.as_bytes())?;
     note(&format!("created {} with Ethereum chain id {}", path.display(), reading.chain.id()));
     show(&reading, settings);
+    warn_of_lockouts(&reading.chain);
     let low = low_fee(&reading.chain).filter(|_| args.ethereum.gas_per_byte.is_none());
     missing_recipient(&reading.chain)
         .into_iter()
@@ -220,6 +228,12 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
         ));
     }
     Ok(())
+}
+
+fn warn_of_lockouts(chain: &Chain) {
+    for lockout in chain.lockouts() {
+        note(&format!("warning: {lockout}"));
+    }
 }
 
 /// Refuses flags for a new genesis if the home takes the file `other`, unless they describe that file. An

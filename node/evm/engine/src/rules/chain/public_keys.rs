@@ -17,33 +17,23 @@ impl Chain {
 
     fn roles(&self) -> Vec<(Address, &'static str)> {
         let mut roles = vec![(self.genesis.coinbase, "the coinbase")];
+        roles.extend(self.admins());
         let Some(extensions) = self.extensions() else { return roles };
         let mut add =
             |role, addresses: &[Address]| roles.extend(addresses.iter().map(|address| (*address, role)));
         if let Some(fees) = &extensions.fee_rules {
-            add("the parameter admin", fees.value.admin.as_slice());
             add("the fee recipient", fees.value.fee_recipient.as_slice());
         }
         if let Some(sink) = &extensions.base_fee_sink {
             add("the base fee sink", &[sink.value]);
         }
-        if let Some(admin) = &extensions.mint_admin {
-            add("the mint admin", &[admin.value]);
-        }
-        if let Some(control) = &extensions.proposer_control {
-            add("the proposer admin", &[control.value.admin]);
-        }
-        if let Some(admin) = &extensions.deploy_admin {
-            add("the admin of the deployers", &[admin.value]);
-        }
         if let Some(deployers) = &extensions.deploy_allowlist {
             add("a deployer", &deployers.value);
         }
-        if let Some(list) = &extensions.sender_list {
-            add("the admin of the senders", &[list.value.admin]);
-            if list.value.mode == Mode::Allow {
-                add("an allowed sender", &list.value.initial);
-            }
+        if let Some(list) = &extensions.sender_list
+            && list.value.mode == Mode::Allow
+        {
+            add("an allowed sender", &list.value.initial);
         }
         for change in self.state_changes() {
             roles.extend(change.effects.admins.values().map(|admin| (*admin, "a later admin")));

@@ -1,0 +1,117 @@
+//! Finds the accounts that a new chain needs, but that cannot send a transaction in its first block.
+
+use std::convert::Infallible;
+
+use alloy_eips::eip7702::constants::EIP7702_DELEGATION_DESIGNATOR;
+use alloy_primitives::{Address, B256, U256};
+
+use super::Chain;
+use super::checks::TRANSFER_GAS;
+
+/// A reason why a new chain cannot be used or governed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Lockout {
+    #[error(
+        "no account can both send and pay for a transaction: fund an account that has a key, and that the list of \
+         senders allows"
+    )]
+    Everyone,
+    #[error("{role}, {admin}, is barred by the list of senders, and cannot act until that changes")]
+    BarredAdmin { role: &'static str, admin: Address },
+    #[error("{role}, {admin}, cannot pay for a transaction, and cannot act until it is funded")]
+    UnfundedAdmin { role: &'static str, admin: Address },
+}
+
+impl Chain {
+    /// Returns the lockouts in block 1. The chain must still have the accounts of its genesis.
+    #[must_use]
+    pub fn lockouts(&self) -> Vec<Lockout> {
+        let alloc = &self.genesis.alloc;
+        let fee = U256::from(self.next_base_fee(&self.first_header(B256::ZERO))) * U256::from(TRANSFER_GAS);
+        let can_pay =
+            |address: &Address| alloc.get(address).map_or(U256::ZERO, |account| account.balance) >= fee;
+        let list = self.sender_list_at(1);
+        let may_send = |address: &Address| {
+            list.as_ref()
+                .is_none_or(|list| list.may_send(*address, |_| Ok::<_, Infallible>(U256::ZERO)) == Ok(true))
+        };
+        let has_key = |address: &Address| {
+            let code = alloc.get(address).and_then(|account| account.non_empty_code());
+            code.is_none_or(|code| code.starts_with(&EIP7702_DELEGATION_DESIGNATOR))
+        };
+        // On a free chain, senders need not be in the genesis.
+        let stranger = Address::repeat_byte(0xff);
+        let listed = list.iter().flat_map(|list| list.initial.iter().chain([&list.admin]));
+        let mut senders = alloc.keys().chain(listed).chain([&stranger]);
+        if !senders.any(|sender| has_key(sender) && may_send(sender) && can_pay(sender)) {
+            return vec![Lockout::Everyone];
+        }
+        // A contract acts through the transaction of any sender.
+        let admins = self.admins().into_iter().filter(|(admin, _)| has_key(admin));
+        let mut lockouts = vec![];
+        for (admin, role) in admins {
+            if !may_send(&admin) {
+                lockouts.push(Lockout::BarredAdmin { role, admin });
+            } else if !can_pay(&admin) {
+                lockouts.push(Lockout::UnfundedAdmin { role, admin });
+            }
+        }
+        lockouts
+    }
+
+    /// Returns the first admins, with a name for each one's role.
+    pub(super) fn admins(&self) -> Vec<(Address, &'static str)> {
+        let Some(extensions) = self.extensions() else { return vec![] };
+        let admins = [
+            (extensions.fee_rules.and_then(|rules| rules.value.admin), "the parameter admin"),
+            (extensions.mint_admin.map(|admin| admin.value), "the mint admin"),
+            (extensions.proposer_control.as_ref().map(|control| control.value.admin), "the proposer admin"),
+            (extensions.deploy_admin.map(|admin| admin.value), "the admin of the deployers"),
+            (extensions.sender_list.as_ref().map(|list| list.value.admin), "the admin of the senders"),
+        ];
+        admins.into_iter().filter_map(|(admin, role)| Some((admin?, role))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::Lockout::{BarredAdmin, Everyone, UnfundedAdmin};
+    use super::*;
+    use crate::rules::genesis;
+
+    const RICH: Address = Address::repeat_byte(0x11);
+    const POOR: Address = Address::repeat_byte(0x22);
+    const CONTRACT: Address = Address::repeat_byte(0x33);
+
+    fn lockouts(base_fee: &str, evolve: &Value) -> Vec<Lockout> {
+        let mut file: Value = serde_json::from_str(&genesis::new(7, &[])).unwrap();
+        file["alloc"][RICH.to_string()] = json!({ "balance": "0xffffffffff" });
+        file["alloc"][POOR.to_string()] = json!({ "balance": "0x1" });
+        file["alloc"][CONTRACT.to_string()] = json!({ "balance": "0xffffffffff", "code": "0x00" });
+        file["baseFeePerGas"] = json!(base_fee);
+        file["config"]["evolve"] = evolve.clone();
+        Chain::read(&file.to_string()).unwrap().lockouts()
+    }
+
+    #[test]
+    fn a_new_chain_needs_a_sender_that_can_pay_and_admins_that_can_act() {
+        let list = |mode: &str, admin: Address, listed: &[Address]| json!({ "senderListMode": mode, "senderListAdmin": admin, "senderList": listed });
+        let mut barred_minter = list("allow", RICH, &[]);
+        barred_minter["mintAdmin"] = json!(POOR);
+        let (admin, role) = (POOR, "the admin of the senders");
+        for (base_fee, evolve, expected) in [
+            ("0x7", json!({ "mintAdmin": CONTRACT, "parameterAdmin": RICH }), vec![]),
+            ("0xffffffffff", json!({}), vec![Everyone]),
+            ("0x7", list("allow", POOR, &[]), vec![Everyone]),
+            ("0x7", list("deny", POOR, &[RICH]), vec![Everyone]),
+            ("0x7", list("allow", POOR, &[RICH]), vec![UnfundedAdmin { role, admin }]),
+            ("0x7", barred_minter, vec![BarredAdmin { role: "the mint admin", admin }]),
+            ("0x0", list("allow", Address::repeat_byte(0x44), &[]), vec![]),
+            ("0x0", list("allow", CONTRACT, &[]), vec![Everyone]),
+        ] {
+            assert_eq!(lockouts(base_fee, &evolve), expected, "{base_fee} {evolve}");
+        }
+    }
+}
