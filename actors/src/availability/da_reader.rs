@@ -8,6 +8,7 @@
 //!
 //! A `Scan` reads upwards, and keeps the position, the pace and the backoff.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -151,7 +152,11 @@ pub(crate) async fn read(
     height: DaHeight,
     namespaces: &[Namespace],
 ) -> Result<Vec<Blob>, DaError> {
-    let blobs = layer.get_all(height, namespaces).await?;
+    // Headers and data can share a namespace. The DA node would return its blobs once for each mention.
+    let mut seen = BTreeSet::new();
+    let distinct: Vec<Namespace> =
+        namespaces.iter().copied().filter(|namespace| seen.insert(*namespace)).collect();
+    let blobs = layer.get_all(height, &distinct).await?;
     if namespaces.is_empty() {
         // The layer may have replied without contacting its DA node.
         layer.header(height).await?;

@@ -21,6 +21,7 @@ use crate::test_chain::TestChain;
 struct Slow {
     gate: Notify,
     submitted: RefCell<Vec<Vec<Blob>>>,
+    requested: RefCell<Vec<Namespace>>,
     waiting: Cell<usize>,
     funds_utia: Option<u64>,
 }
@@ -34,7 +35,8 @@ impl DaLayer for Slow {
         Ok(DaHeight(self.submitted.borrow().len() as u64))
     }
 
-    async fn get_all(&self, height: DaHeight, _: &[Namespace]) -> Result<Vec<Blob>, DaError> {
+    async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
+        self.requested.borrow_mut().extend(namespaces);
         Err(DaError::FromTheFuture(height.to_string()))
     }
 
@@ -110,6 +112,19 @@ async fn a_request_without_a_reply_times_out_and_frees_its_slot() {
             assert_eq!(metrics.in_flight.get_or_create(&labels).get(), 0);
             layer.gate.notify_one();
             assert!(da.send(submit(1)).await.unwrap().is_ok());
+        })
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_names_each_namespace_once() {
+    LocalSet::new()
+        .run_until(async {
+            let (layer, [one, two]) = (Rc::new(Slow::default()), ["one", "two"].map(Namespace::of));
+            let da = Da::new(layer.clone(), config(), Metrics::default(), None).start();
+            let read = GetBlobs { height: DaHeight(9), namespaces: vec![two, one, two] };
+            da.send(read).await.unwrap().unwrap_err();
+            assert_eq!(layer.requested.take(), [two, one]);
         })
         .await;
 }
