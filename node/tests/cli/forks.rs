@@ -77,23 +77,14 @@ fn doctor_prepares_the_embedded_evm_for_amsterdam() {
 }
 
 #[test]
-fn only_a_new_chain_must_state_an_ambiguous_deploy_height() {
+fn a_new_chain_may_begin_its_deployers_and_their_admin_at_one_height() {
     let first = made(&EVM);
     let (mut genesis, admin) = (genesis_of(&first), format!("0x{}", "12".repeat(20)));
     genesis["config"]["evolve"] = json!({ "deployAllowlist": [admin], "deployAllowlistActivationHeight": 3, "deployAllowlistAdmin": admin, "strictPrecompiles": true, "batchTransactions": false });
     fs::write(genesis_path(&first), genesis.to_string()).unwrap();
-    let chain = format!("--genesis={}", first.home().genesis().display());
-    let follower = ["init", "--engine.kind=evm", "--node.aggregator=false", "--da.namespace=n", &chain];
-    let (code, _, message) = Node::new().run(&follower);
-    assert_eq!(code, 0, "{message}");
-
     let own_file = format!("--eth.genesis={}", genesis_path(&first).display());
-    let begin = || Node::new().init(&[&EVM[..], &[&own_file]].concat());
-    let (code, _, message) = begin();
-    assert!(code == 78 && message.contains("ev-reth assumes 0, and Baton 3"), "{code} {message}");
-    genesis["config"]["evolve"]["deployAllowlistPrecompileActivationHeight"] = json!(4);
-    fs::write(genesis_path(&first), genesis.to_string()).unwrap();
-    assert_eq!(begin().0, 0);
+    let (code, _, message) = Node::new().init(&[&EVM[..], &[&own_file]].concat());
+    assert_eq!(code, 0, "{message}");
 }
 
 #[test]

@@ -32,22 +32,6 @@ fn a_plan_begins_with_amsterdam_or_schedules_it() {
     assert_eq!(read(&site, OF_HOST), genesis);
 }
 
-#[test]
-fn only_a_draft_must_state_an_ambiguous_deploy_height() {
-    let mut genesis = read(&Site::planned(&plan(FUND)), OF_HOST);
-    let (site, own) = (Site::new(), plan("eth_genesis: own.json"));
-    fs::write(site.path("own.json"), genesis.to_string()).unwrap();
-    site.plan(&own).unwrap();
-    genesis["config"]["evolve"] = json!({ "deployAllowlistActivationHeight": 3, "deployAllowlistAdmin": format!("0x{}", "12".repeat(20)) });
-    fs::write(site.path("own.json"), genesis.to_string()).unwrap();
-    site.refuses(&own, &["own.json", "deployAllowlistPrecompileActivationHeight"]);
-
-    // An earlier version has begun a chain with that file.
-    fs::write(site.path("out/chain/config/eth-genesis.json"), genesis.to_string()).unwrap();
-    fs::remove_file(site.path("out/chain/draft")).unwrap();
-    site.plan(&own).unwrap();
-}
-
 /// Writes a change in UTF-16, as PowerShell does, and returns the output of `baton chain accept`.
 fn accept(site: &Site, height: u64, balance: u64, flags: &str) -> String {
     let accounts = json!({ format!("0x{}", "34".repeat(20)): { "balance": balance } });

@@ -68,7 +68,6 @@ impl App for EvmApp {
         let Site { files, settings, genesis, store, .. } = site;
         let path = genesis::path(files, settings);
         let chain = Arc::new(genesis::load(&path, store.as_ref())?);
-        genesis::check_deploy_height(&chain, &path, files, store.as_ref())?;
         genesis::check_replaced(&path, files, settings, store.as_ref())?;
         if genesis.initial_height.0 != 1 {
             return Err(ExitError::config(format!(

@@ -46,7 +46,6 @@ impl ChainFile for EthereumGenesis {
     fn check_new_chain(&self, bytes: &[u8]) -> Result<(), String> {
         let text = decode(bytes).map_err(|error| error.to_string())?;
         let chain = Chain::read(&text).map_err(|error| error.to_string())?;
-        chain.check_deploy_height().map_err(|error| error.to_string())?;
         super::protections::check(&text, &chain)
     }
 

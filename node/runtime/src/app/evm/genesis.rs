@@ -22,7 +22,6 @@ use super::chain_file::EthereumGenesis;
 use super::{new_genesis, protections, public_keys};
 use crate::app::ChainFile;
 use crate::config::{Settings, table};
-use crate::import::record::Record;
 use crate::init::args::InitArgs;
 use crate::init::ethereum::{DEFAULT_MIN_BASE_FEE, random_chain_id};
 use crate::keys::KeysError;
@@ -51,22 +50,6 @@ pub(super) fn load(path: &Path, store: &dyn Backend) -> Result<Chain, ExitError>
         warn!(path = %path.display(), warning, "check the Ethereum genesis");
     }
     Ok(chain.release_accounts(path))
-}
-
-/// Refuses a file that ev-reth reads differently, if the home is about to import a chain. Other nodes only warn, because
-/// Baton may have begun their chain.
-pub(super) fn check_deploy_height(
-    chain: &Chain,
-    path: &Path,
-    files: &Home,
-    store: &dyn Backend,
-) -> Result<(), ExitError> {
-    let Err(warning) = chain.check_deploy_height() else { return Ok(()) };
-    if Record::read(files)?.is_some() && !has_chain(store)? {
-        return Err(ExitError::config(format!("{}: {warning}", path.display())));
-    }
-    warn!(path = %path.display(), %warning, "check the Ethereum genesis");
-    Ok(())
 }
 
 /// Applies the checks of a new chain before its first start, if the file has changed since `baton init`.
@@ -153,9 +136,7 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
         if !is_new_chain {
             return Ok(());
         }
-        let checked = chain.check_deploy_height().map_err(|error| error.to_string());
-        let checked = checked.and_then(|()| check_keys(chain));
-        checked.map_err(|why| ExitError::config(format!("{}: {why}", path.display())))
+        check_keys(chain).map_err(|why| ExitError::config(format!("{}: {why}", path.display())))
     };
     let protect_and_show = |mut reading: Reading| -> Result<(), ExitError> {
         let of_chain = args.genesis.as_ref().map(|other| other.with_file_name("eth-genesis.json"));
@@ -338,30 +319,6 @@ mod tests {
         let chain = load(&path, &disk.attach()).unwrap();
         assert_eq!(chain.id(), 1);
         open(chain).unwrap();
-    }
-
-    #[test]
-    fn only_an_import_without_blocks_needs_the_deploy_height() {
-        let (directory, store) = (tempfile::tempdir().unwrap(), Disk::new().attach());
-        let files = Home::new(directory.path());
-        let mut file: serde_json::Value = serde_json::from_str(&genesis::new(4242, &[])).unwrap();
-        file["config"]["evolve"] = serde_json::json!({
-            "deployAllowlistAdmin": Address::repeat_byte(1), "deployAllowlistActivationHeight": 7,
-        });
-        let chain = Chain::read(&file.to_string()).unwrap();
-        let check = || check_deploy_height(&chain, Path::new("file"), &files, &store);
-        check().unwrap();
-
-        let record = r#"{"from":"","chain_id":"","genesis":"","old_rpc":"","old_data":[],"old_key":""}"#;
-        std::fs::create_dir_all(files.import_record().parent().unwrap()).unwrap();
-        std::fs::write(files.import_record(), record).unwrap();
-        let error = check().unwrap_err();
-        assert!(error.message.contains("deployAllowlistPrecompileActivationHeight"), "{error}");
-
-        let mut batch = Batch::default();
-        batch.put(Family::Headers, 1_u64.to_be_bytes().to_vec(), vec![0]);
-        store.write(batch).unwrap();
-        check().unwrap();
     }
 
     #[test]

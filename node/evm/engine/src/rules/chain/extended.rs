@@ -8,7 +8,7 @@ use alloy_evm::EvmEnv;
 use alloy_genesis::Genesis;
 use alloy_primitives::Address;
 
-use super::extensions::{Extensions, Scheduled, active, parse};
+use super::extensions::{Extensions, active, parse};
 use super::{Chain, GenesisError, INITIAL_BASE_FEE};
 use crate::rules::fees::PRECOMPILE;
 use crate::rules::sender_list;
@@ -68,26 +68,6 @@ impl Chain {
     pub(crate) fn deploy_admin_at(&self, number: u64) -> Option<Address> {
         active(&self.extensions()?.deploy_admin, number)
             .map(|first| self.admin_at(Role::Deployers, number, *first))
-    }
-
-    /// Checks that Baton and ev-reth begin the precompile of the deploy permissions at the same height. An existing chain
-    /// need not pass: it keeps Baton's default.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the file omits the height, and the two defaults differ.
-    pub fn check_deploy_height(&self) -> Result<(), GenesisError> {
-        let Some(extensions) = self.extensions() else { return Ok(()) };
-        match extensions.deploy_admin {
-            Some(Scheduled { from, .. }) if extensions.is_deploy_height_ambiguous => {
-                let rule = format!(
-                    "the key is missing, so ev-reth assumes 0, and Baton {from}: write the height. A chain that \
-                     Baton began needs {from}"
-                );
-                Err(GenesisError::Refused { field: parse::DEPLOY_HEIGHT, rule })
-            }
-            _ => Ok(()),
-        }
     }
 
     /// Returns the rules by which the embedded EVM decodes this chain's transactions.

@@ -71,8 +71,6 @@ pub struct Extensions {
     pub(super) free_gas: Option<Scheduled<()>>,
     /// The admin of the deploy permissions. It does not begin before `deploy_allowlist`.
     pub(in crate::rules) deploy_admin: Option<Scheduled<Address>>,
-    /// Whether the file omits that admin's height, and ev-reth's default differs from Baton's.
-    pub(super) is_deploy_height_ambiguous: bool,
     /// The list of senders, with its first admin.
     pub(super) sender_list: Option<Scheduled<SenderList>>,
     /// The state changes, by height.

@@ -16,10 +16,6 @@ use crate::rules::sender_list::{Mode, SenderList};
 /// The path of the extensions in a genesis file.
 const PATH: &str = "config.evolve";
 
-/// The path of ev-reth's key for the height of the deploy permissions' precompile.
-pub(in crate::rules::chain) const DEPLOY_HEIGHT: &str =
-    "config.evolve.deployAllowlistPrecompileActivationHeight";
-
 /// Reads the extensions from their parsed form.
 pub(in crate::rules::chain) fn from_value(value: &Value) -> Result<Extensions, GenesisError> {
     let raw = serde_json::value::to_raw_value(value);
@@ -40,9 +36,6 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Extensions, Gen
     let admin = keys.value("deployAllowlistAdmin", address)?.filter(|admin| !admin.is_zero());
     let admin_from = deploy_admin_height(&mut keys, listed.is_some(), listed_from)?;
     let deploy_admin = admin.map(|value| Scheduled { from: admin_from.unwrap_or(listed_from), value });
-    // Block 0 is not executed, so heights 0 and 1 are the same.
-    let is_deploy_height_ambiguous =
-        admin.is_some() && admin_from.is_none() && listed_from > keys.from.max(1);
     let initial_base_fee = keys.value("initialBaseFeePerGas", Field::number)?;
     let base_fee_sink = keys.scheduled("baseFeeSink", "baseFeeRedirectActivationHeight", address)?;
     let base_fee_params = keys.schedule(params, "baseFeeParamsActivationHeight")?;
@@ -82,7 +75,6 @@ pub(in crate::rules::chain) fn read(field: &Field<'_>) -> Result<Extensions, Gen
         pending_rotations,
         free_gas,
         deploy_admin,
-        is_deploy_height_ambiguous,
         sender_list: sender_list.map(|value| Scheduled { from: senders_from, value }),
         state_changes,
     };
@@ -117,7 +109,9 @@ fn sender_list(
     }
 }
 
-/// Reads the height of the deploy permissions' precompile, which ev-reth and earlier versions of Baton name differently.
+/// Reads the height of the deploy permissions' precompile, if the file states one.
+///
+/// ev-reth's releases have no such key, and begin the precompile with the list. A draft had one, and Baton another.
 fn deploy_admin_height(
     keys: &mut Keys<'_>,
     has_list: bool,
@@ -130,7 +124,10 @@ fn deploy_admin_height(
     let ev_reths = keys.stated_height("deployAllowlistPrecompileActivationHeight", first_name, first)?;
     if own.is_some() && ev_reths.is_some() && own != ev_reths {
         let rule = "it must equal deployAllowlistAdminActivationHeight, if the file has both".to_owned();
-        return Err(GenesisError::Refused { field: DEPLOY_HEIGHT, rule });
+        return Err(GenesisError::Refused {
+            field: "config.evolve.deployAllowlistPrecompileActivationHeight",
+            rule,
+        });
     }
     Ok(ev_reths.or(own))
 }

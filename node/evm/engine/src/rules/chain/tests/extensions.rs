@@ -45,22 +45,17 @@ fn the_deploy_admins_height_has_two_names() {
     let (own, ev_reths) =
         ("deployAllowlistAdminActivationHeight", "deployAllowlistPrecompileActivationHeight");
     let later_list = "'deployAllowlist': ['@'], 'deployAllowlistActivationHeight': 3";
-    for (keys, from, is_clear) in [
-        (format!("{later_list}, '{ev_reths}': 4"), 4, true),
-        (format!("{later_list}, '{own}': 4"), 4, true),
-        (format!("{later_list}, '{own}': 4, '{ev_reths}': 4"), 4, true),
-        (format!("'deployAllowlistActivationHeight': 3, '{ev_reths}': 0"), 1, true),
-        ("'deployAllowlist': ['@']".to_owned(), 1, true),
-        ("'activationHeight': 3".to_owned(), 3, true),
-        (later_list.to_owned(), 3, false),
+    for (keys, from) in [
+        (format!("{later_list}, '{ev_reths}': 4"), 4),
+        (format!("{later_list}, '{own}': 4"), 4),
+        (format!("{later_list}, '{own}': 4, '{ev_reths}': 4"), 4),
+        (format!("'deployAllowlistActivationHeight': 3, '{ev_reths}': 0"), 1),
+        ("'deployAllowlist': ['@']".to_owned(), 1),
+        ("'activationHeight': 3".to_owned(), 3),
+        (later_list.to_owned(), 3),
     ] {
         let keys = format!("'deployAllowlistAdmin': '@', {keys}");
         assert_eq!(rules(&keys).last(), Some(&format!("deployAllowlistAdmin={ACCOUNT} from block {from}")));
-        assert_eq!(
-            Chain::read(&with_evolve(&keys)).unwrap().check_deploy_height().is_ok(),
-            is_clear,
-            "{keys}"
-        );
     }
     for keys in [format!("{later_list}, '{ev_reths}': 2"), format!("'{own}': 4, '{ev_reths}': 5")] {
         refusal(&with_evolve(&keys), &format!("config.evolve.{ev_reths}"));
