@@ -6,6 +6,7 @@
 #
 # The accounts of the mnemonic "test … junk" must be funded, as they are in `baton devnet --engine evm`.
 # Set PRIVATE_POOL=true for an endpoint with `eth.private_pool`. The devnet then gets that setting.
+# With AMSTERDAM=true, the devnet has that fork.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -47,7 +48,9 @@ stop() {
 trap stop EXIT
 if [ "$url" = --devnet ]; then
     baton=${BATON_BIN:-${CARGO_TARGET_DIR:-$root/target}/ci/baton}
-    "$baton" devnet --engine evm --nodes 3 --sample --home "$work/net" --base-port 28300 \
+    forks=()
+    if [ "${AMSTERDAM:-}" = true ]; then forks=(--amsterdam); fi
+    "$baton" devnet --engine evm "${forks[@]}" --nodes 3 --sample --home "$work/net" --base-port 28300 \
         -- "--eth.private_pool=${PRIVATE_POOL:-false}" >"$work/devnet.log" &
     devnet=$!
     # Wait for the sample transfer, which shows that the chain produces blocks.

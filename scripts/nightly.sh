@@ -58,6 +58,7 @@ define_step wallets 60 'scripts/clients.sh --devnet'
 define_step contracts 60 scripts/contracts.sh
 define_step safe 30 'BATON_BIN=${BATON_BIN:-$target/ci/baton} scripts/safe.sh'
 define_step tools 60 scripts/tools.sh
+define_step amsterdam 60 'export AMSTERDAM=true; scripts/clients.sh --devnet && scripts/tools.sh foundry'
 define_step private-pool 60 'export PRIVATE_POOL=true; scripts/clients.sh --devnet && scripts/tools.sh'
 define_step bridge 60 'BATON_BIN=${BATON_BIN:-$target/ci/baton} scripts/bridge.sh'
 define_step app 90 'app=$(scripts/your-app.sh); BATON_YOUR_APP=$app run processes your_app::'

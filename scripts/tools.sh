@@ -4,7 +4,7 @@
 #   scripts/tools.sh [foundry] [ignition] [ponder] [alto] [watchers]    default: all
 #
 # The devnets run $BATON_BIN (default: the build of `make test`) on 100 ports from $BASE_PORT (default: 28700).
-# With PRIVATE_POOL=true, they have `eth.private_pool`.
+# With PRIVATE_POOL=true, they have `eth.private_pool`. With AMSTERDAM=true, they have that fork.
 # A tool that cannot be installed is skipped by name. The logs of a failed test are kept.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh

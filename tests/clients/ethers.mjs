@@ -36,6 +36,12 @@ await run(async (url) => {
     await assert.rejects(contract.store(1, 13), (error) => error.reason === "no thirteen");
     await assert.rejects(contract.store.staticCall(666, 1), (error) => error.revert.name === "Forbidden");
 
+    // From Amsterdam on, a deployment's gas depends on its nonce, so a new account deploys twice.
+    for (const _ of [1, 2]) {
+        const copy = await factory.connect(bob.connect(provider)).deploy();
+        assert.equal((await copy.deploymentTransaction().wait(1, 20_000)).status, 1);
+    }
+
     // What the pool refuses, in words that ethers knows.
     const old = { to: bob.address, nonce: 0, gasLimit: 21_000 };
     await assert.rejects(alice.sendTransaction(old), { code: "NONCE_EXPIRED" });

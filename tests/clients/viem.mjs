@@ -54,6 +54,10 @@ await run(async (url) => {
     await rejects(failing(1n, 13n), ContractFunctionRevertedError, (error) => error?.reason === "no thirteen");
     await rejects(failing(666n, 1n), ContractFunctionRevertedError, (error) => error?.data.errorName === "Forbidden");
 
+    // From Amsterdam on, a deployment's gas depends on its nonce, so a new account deploys twice.
+    const bob = createWalletClient({ account: other, chain, transport: http(url) });
+    for (const _ of [1, 2]) assert.equal((await mined(await bob.deployContract(box))).status, "success");
+
     // What the pool refuses, in words that viem knows.
     const plain = { to: other.address, gas: 21_000n };
     await rejects(alice.sendTransaction({ ...plain, nonce: 0 }), NonceTooLowError, Boolean);

@@ -22,6 +22,9 @@ export const phrase = "test test test test test test test test test test test ju
 /** The first of these accounts. */
 export const deployer = "0xf39fd6e51aad88f6f4ce6ab8827279cfffb92266";
 
+/** Whether the devnet has Amsterdam. */
+export const isAmsterdam = process.env.AMSTERDAM === "true";
+
 export const readJson = (path) => JSON.parse(readFileSync(path));
 
 /** Starts a process, and appends its output to `name`.log. */
@@ -94,6 +97,7 @@ export async function rpc(url, method, ...params) {
 async function startCluster() {
     const devnet = start("devnet", process.env.BATON_BIN, [
         ...["devnet", "--engine", "evm", "--nodes", 3, "--json", "--home", resolve("../net"), "--base-port", basePort],
+        ...(isAmsterdam ? ["--amsterdam"] : []),
         ...["--block-time", "500ms", "--", `--eth.private_pool=${isPrivate}`],
     ]);
     const lines = () => devnet.stdout.split("\n").slice(0, -1).map((line) => JSON.parse(line));

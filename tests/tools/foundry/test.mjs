@@ -1,6 +1,6 @@
 // `forge script` broadcasts through a failover. `cast` sends, reads and replays transactions.
 import assert from "node:assert/strict";
-import { deployer, output, phrase, readJson, run, until } from "../common.mjs";
+import { deployer, isAmsterdam, output, phrase, readJson, run, until } from "../common.mjs";
 
 const binary = (name) => `node_modules/@foundry-rs/${name}-linux-${process.arch.replace("x64", "amd64")}/bin/${name}`;
 const STORE = "store(uint256,uint256)";
@@ -21,6 +21,14 @@ await run(async (cluster) => {
         assert.deepEqual(logs.map(({ topics }) => Number(topics[2])), Array.from({ length: count }, (_, i) => i + 1));
         assert.equal(await cast("call", box, "values(uint256)(uint256)", count), String(count * count));
         return box;
+    }
+
+    // Foundry's own EVM lacks Amsterdam's prices, so it must ask the node for estimates, and cannot replay.
+    if (isAmsterdam) {
+        await deploy(2, "--skip-simulation");
+        const box = await deploy(2, "--skip-simulation");
+        assert.equal((await send(box, STORE, 100, 7)).status, "0x1");
+        return;
     }
 
     // With --slow, forge waits for each receipt, so the script is still running when the leader dies.
