@@ -98,7 +98,7 @@ impl Site {
 
     fn use_ready_members(&mut self) {
         let backends = Vec::from_iter(self.cluster.up().filter(|index| self.has_engine(*index)));
-        if let Err(failure) = self.cluster.outage(&backends) {
+        if let Err(failure) = self.cluster.outage(&backends, 0) {
             self.fail(&format!("P14: {failure}"));
         }
     }
