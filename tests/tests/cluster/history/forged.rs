@@ -80,6 +80,45 @@ fn a_snapshot_with_a_forged_last_header_is_refused() {
 }
 
 #[test]
+fn a_full_node_executes_the_blocks_after_its_only_snapshot_is_refused() {
+    cluster_run(57, |seed| {
+        let net = P2pNet::new(seed);
+        let plan = ClusterPlan {
+            app: ChainApp::new(EvmChain),
+            p2p: Some(net.clone()),
+            snapshots_every: Some(HEIGHT.0),
+            ..ClusterPlan::default()
+        };
+        let mut cluster = Cluster::start_with(3, seed, plan);
+        cluster.reach(HEIGHT.0 + 15);
+        let machine = cluster.machine(0);
+        let snapshots = Snapshots::open(Arc::new(machine.snapshots.clone()), machine.genesis.hash(), 2)
+            .expect("readable");
+        for index in 0..3 {
+            let (offer, chunk) = forged(&snapshots, |header| header.timestamp += 1);
+            let offers = Vec::from_iter((index == 0).then_some(offer));
+            net.meddle(&name(index), move |request, answer| {
+                Some(match request {
+                    SnapshotRequest::Offers { .. } => SnapshotAnswer::Offers(offers.clone()),
+                    SnapshotRequest::Chunk { hash, .. } if hash == Hash::of(&chunk) => {
+                        SnapshotAnswer::Chunk(Some(chunk.clone()))
+                    }
+                    _ => answer,
+                })
+            });
+        }
+        cluster.add_full(Sources { peers: true, da: false }, false);
+        cluster.start_full();
+        cluster.until("execution past the snapshot", |cluster| {
+            cluster.full_node().is_some_and(|node| node.metrics.syncer.height.get() > HEIGHT.0.cast_signed())
+        });
+        let node = cluster.full_node().expect("it runs");
+        let metrics = &node.metrics.syncer.snapshot;
+        assert_eq!((metrics.refused.get(), metrics.taken.get(), node.reader().pruned()), (1, 0, Height(0)));
+    });
+}
+
+#[test]
 fn a_snapshot_without_a_trial_gives_way_to_an_older_one() {
     cluster_run(56, |seed| {
         // The root after the newer snapshot's next block has the signature of a key that the node cannot trust yet.

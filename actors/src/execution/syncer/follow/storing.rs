@@ -303,6 +303,10 @@ impl Syncer {
             if at < tip || follow.reopening {
                 return !follow.reopening;
             }
+            // The base of a rejected snapshot stays expected until its removal is on disk.
+            if self.reader.expected_base().is_some_and(|base| base.height != at) {
+                return true;
+            }
             if let Err(error) = follow.confirm_proposer() {
                 self.on_store_failure(StoreFailure::Store(error), ctx);
                 return false;
