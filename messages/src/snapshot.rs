@@ -71,6 +71,14 @@ pub struct Offer {
     pub next: SignedHeader,
 }
 
+impl Offer {
+    /// Returns whether the header commits to the manifest, and has a valid signature of any key.
+    #[must_use]
+    pub fn is_signed(&self) -> bool {
+        self.manifest.precedes(&self.next.header) && self.next.verify_signer().is_ok()
+    }
+}
+
 /// Find snapshots that other nodes hold.
 ///
 /// A cluster member's syncer sends this to Raft. A full node's syncer sends it to the peer-to-peer actor.

@@ -148,6 +148,16 @@ impl Site {
 }
 
 #[test]
+fn a_damaged_added_key_hides_no_other_key() {
+    let site = Site::new();
+    site.ok(&format!("init --home a {FILE}"));
+    let (intact, damaged) = (site.keys("a").remove(0), Hash::of(b"damaged").to_string());
+    site.write(&format!("a/config/keys/{damaged}/signer.json"), "{");
+    let (code, text) = site.run("keys list --home a");
+    assert!(code == 78 && text.contains(&intact) && text.contains(&damaged), "{code}: {text}");
+}
+
+#[test]
 fn init_tests_the_signer_and_start_does_not_need_it() {
     let site = Site::new();
     let init = format!("init --home a {}", site.aws());

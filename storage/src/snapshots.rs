@@ -7,8 +7,10 @@
 //!
 //! A new snapshot is in the state `Writing` until its chunks and manifest are on disk. It then stays in the
 //! state `Written` until its block is final. In both states, the snapshot is called *pending*. Finally,
-//! `next` is written, which completes the snapshot. A folder without `next` is incomplete.
+//! `next` is written, which completes the snapshot. A folder without `next` is incomplete. A snapshot that cannot be
+//! read never hides the others (`damage`).
 
+mod damage;
 mod directory;
 mod memory;
 #[cfg(test)]
@@ -16,6 +18,7 @@ mod tests;
 mod transfers;
 mod uploads;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -137,6 +140,8 @@ pub struct Snapshots {
     transfers: Arc<Mutex<Transfers>>,
     /// The snapshot of each running upload.
     uploads: Arc<Mutex<Vec<Height>>>,
+    /// The snapshots that are [set aside](Self::set_aside).
+    unusable: Arc<Mutex<BTreeSet<Height>>>,
 }
 
 impl std::fmt::Debug for Snapshots {
@@ -151,7 +156,7 @@ impl Snapshots {
     ///
     /// # Errors
     ///
-    /// Returns an error if the existing snapshots cannot be listed or read.
+    /// Returns an error if the existing snapshots cannot be listed.
     pub fn open(files: Arc<dyn SnapshotFiles>, genesis: Hash, keep: usize) -> io::Result<Self> {
         let snapshots = Self {
             files,
@@ -163,19 +168,23 @@ impl Snapshots {
             newest: Arc::default(),
             transfers: Arc::default(),
             uploads: Arc::default(),
+            unusable: Arc::default(),
         };
         for height in snapshots.files.heights()? {
-            let is_written = snapshots.files.read(height, MANIFEST)?.is_some();
-            match snapshots.files.read(height, NEXT)? {
-                Some(_) => {
-                    snapshots.newest.store(height.0, Ordering::Relaxed);
-                    snapshots.restore_transfer(height)?;
-                }
-                None if is_written => *snapshots.creation() = CreationState::Written(height),
-                None => {}
-            }
+            damage::or_skip(height, snapshots.restore(height));
         }
         Ok(snapshots)
+    }
+
+    /// Records the state of a folder from an earlier run.
+    fn restore(&self, height: Height) -> Result<(), SnapshotError> {
+        if self.offer(height)?.is_some() {
+            self.newest.store(height.0, Ordering::Relaxed);
+            self.restore_transfer(height)?;
+        } else if self.files.read(height, NEXT)?.is_none() && self.files.read(height, MANIFEST)?.is_some() {
+            *self.creation() = CreationState::Written(height);
+        }
+        Ok(())
     }
 
     /// Sets the approximate chunk size in bytes. Nodes with different chunk sizes produce different
@@ -230,13 +239,19 @@ impl Snapshots {
         let pending = self.pending();
         stored.retain(|height| Some(*height) != pending);
         stored.sort_by_cached_key(|height| self.is_being_copied(*height));
-        let Some(height) = holds::expendable_snapshot(&stored, self.newest(), is_newest_held) else {
-            return Ok(None);
-        };
-        let _ = self.newest.compare_exchange(height.0, 0, Ordering::Relaxed, Ordering::Relaxed);
-        self.files.remove(height)?;
-        self.transfers().forget(height);
-        Ok(Some(height))
+        let mut failure = None;
+        while let Some(height) = holds::expendable_snapshot(&stored, self.newest(), is_newest_held) {
+            let _ = self.newest.compare_exchange(height.0, 0, Ordering::Relaxed, Ordering::Relaxed);
+            match self.remove_folder(height) {
+                Ok(()) => {
+                    self.transfers().forget(height);
+                    return Ok(Some(height));
+                }
+                Err(error) => failure = Some(error),
+            }
+            stored.retain(|other| *other != height);
+        }
+        failure.map_or(Ok(None), Err)
     }
 
     /// Returns the height of the snapshot that is being written or is waiting for its block to become final.
@@ -311,7 +326,7 @@ impl Snapshots {
         view_ready: &mut dyn FnMut(),
     ) -> Result<Manifest, SnapshotError> {
         let height = at.height;
-        self.files.remove(height)?;
+        self.remove_folder(height)?;
         let mut chunks = Chunks {
             snapshots: self,
             limit: self.chunk,
@@ -388,8 +403,8 @@ impl Snapshots {
         }
         // Without the public key, no other node could verify the header.
         let Some(next) = next.filter(|next| !next.signer.pub_key.is_empty()) else { return Ok(None) };
-        let Some(manifest) = self.manifest(height)? else {
-            *self.creation() = CreationState::Idle;
+        let Some(manifest) = self.unless_damaged(height, self.manifest(height))? else {
+            self.remove(height)?;
             return Ok(None);
         };
         if !manifest.precedes(&next.header) {
@@ -421,54 +436,56 @@ impl Snapshots {
         Ok(Some(StoredSnapshot { manifest, is_complete }))
     }
 
-    /// Returns all snapshots that have a manifest, in ascending order of height.
+    /// Returns the snapshots that have a manifest, in ascending order of height. An unreadable one has its error.
     ///
     /// # Errors
     ///
-    /// Returns an error if the files cannot be read.
-    pub fn list(&self) -> Result<Vec<StoredSnapshot>, SnapshotError> {
-        let heights = self.files.heights()?.into_iter();
-        heights.filter_map(|height| self.kept(height).transpose()).collect()
+    /// Returns an error if the folders cannot be listed.
+    pub fn list(&self) -> io::Result<Vec<(Height, Result<StoredSnapshot, SnapshotError>)>> {
+        let read = |height| {
+            let stored = self.read_offer(height).and_then(|_| self.kept(height));
+            Some((height, stored.transpose()?))
+        };
+        Ok(self.files.heights()?.into_iter().filter_map(read).collect())
     }
 
     /// Returns the heights of partially fetched snapshots.
     ///
     /// # Errors
     ///
-    /// Returns an error if the files cannot be read.
+    /// Returns an error if the folders cannot be listed.
     pub fn begun(&self) -> io::Result<Vec<Height>> {
         let pending = self.pending();
-        let mut begun = vec![];
-        for height in self.files.heights()?.into_iter().filter(|height| Some(*height) != pending) {
-            if self.files.read(height, MANIFEST)?.is_none() {
-                begun.push(height);
-            }
-        }
-        Ok(begun)
+        let mut heights = self.files.heights()?;
+        heights.retain(|height| {
+            Some(*height) != pending && matches!(self.files.read(*height, MANIFEST), Ok(None))
+        });
+        Ok(heights)
     }
 
-    /// Returns the complete snapshots at or above `from`, newest first.
+    /// Returns the complete, readable snapshots at or above `from`, newest first.
     ///
     /// # Errors
     ///
-    /// Returns an error if the files cannot be read.
+    /// Returns an error if the folders cannot be listed.
     pub fn offers(&self, from: Height) -> Result<Vec<Offer>, SnapshotError> {
         let heights = self.files.heights()?.into_iter().rev().filter(|height| *height >= from);
-        let mut offers = vec![];
-        for height in heights {
-            if let Some(offer) = self.offer(height)? {
-                offers.push(offer);
-            }
-        }
-        Ok(offers)
+        Ok(heights.filter_map(|height| damage::or_skip(height, self.offer(height)).flatten()).collect())
     }
 
-    /// Returns the snapshot at a height, if it is complete.
+    /// Returns the snapshot at a height, if it is complete and not set aside. A damaged one is set aside.
     ///
     /// # Errors
     ///
-    /// Returns an error if the snapshot's files cannot be read or belong to another chain or height.
+    /// Returns an error if the snapshot's files cannot be read.
     pub fn offer(&self, height: Height) -> Result<Option<Offer>, SnapshotError> {
+        if self.is_set_aside(height) {
+            return Ok(None);
+        }
+        self.unless_damaged(height, self.read_offer(height))
+    }
+
+    fn read_offer(&self, height: Height) -> Result<Option<Offer>, SnapshotError> {
         let Some(next) = self.files.read(height, NEXT)? else { return Ok(None) };
         let Some(manifest) = self.manifest(height)? else { return Ok(None) };
         if manifest.genesis != self.genesis || manifest.height != height {
@@ -531,6 +548,7 @@ impl Snapshots {
         let height = offer.manifest.height;
         self.files.write(height, MANIFEST, &codec::encode(&offer.manifest))?;
         self.files.write(height, NEXT, &codec::encode(&offer.next))?;
+        self.unusable.lock().remove(&height);
         self.newest.fetch_max(height.0, Ordering::Relaxed);
         self.remove_old()
     }
@@ -542,20 +560,12 @@ impl Snapshots {
     /// Returns an error if the folder cannot be removed.
     pub fn remove(&self, height: Height) -> io::Result<()> {
         self.transfers().forget(height);
-        if self.newest() == Some(height) {
-            let mut previous = Height(0);
-            for other in self.files.heights()?.into_iter().filter(|other| *other < height) {
-                if self.files.read(other, NEXT)?.is_some() {
-                    previous = other;
-                }
-            }
-            let _ = self.newest.compare_exchange(height.0, previous.0, Ordering::Relaxed, Ordering::Relaxed);
-        }
+        self.demote(height);
         let mut creation = self.creation();
         if *creation == CreationState::Written(height) {
             *creation = CreationState::Idle;
         }
-        self.files.remove(height)
+        self.remove_folder(height)
     }
 
     /// Removes a partially fetched snapshot. Any other snapshot at that height stays.
@@ -578,20 +588,23 @@ impl Snapshots {
     }
 
     /// Removes old and incomplete snapshots. Keeps the newest `keep` complete snapshots, those that are being copied,
-    /// the pending snapshot, and a download above the newest one.
+    /// the pending snapshot, and a download above the newest one. An unreadable snapshot does not count towards `keep`.
     fn remove_old(&self) -> Result<(), SnapshotError> {
-        let mut complete = 0;
+        let mut newer = 0;
         for height in self.files.heights()?.into_iter().rev() {
-            let is_complete = self.files.read(height, NEXT)?.is_some();
-            complete += usize::from(is_complete);
-            let is_old = if is_complete {
-                complete > self.keep && !self.is_being_copied(height)
-            } else {
-                complete > 0
+            let offer = self.offer(height);
+            let is_old = match offer {
+                Ok(None) => newer > 0,
+                // A read may fail only once.
+                Ok(Some(_)) | Err(_) => newer >= self.keep && !self.is_being_copied(height),
             };
+            newer += usize::from(matches!(offer, Ok(Some(_))));
             // Check `pending` for each folder, because a new snapshot may start during the loop.
-            if is_old && Some(height) != self.pending() {
-                self.files.remove(height)?;
+            if is_old
+                && Some(height) != self.pending()
+                && let Err(error) = self.remove_folder(height)
+            {
+                warn!(%error, height = height.0, "cannot remove an old snapshot");
             }
         }
         Ok(())

@@ -278,9 +278,7 @@ impl Archive {
             next: codec::decode(&self.get(&next, MAX_TEXT_BYTES).await?)
                 .map_err(|error| Error::damaged(&next, error))?,
         };
-        let is_whole = offer.manifest.height == height
-            && offer.manifest.precedes(&offer.next.header)
-            && offer.next.verify_signer().is_ok();
+        let is_whole = offer.manifest.height == height && offer.is_signed();
         if is_whole { Ok(offer) } else { Err(Error::damaged(&manifest, "no signed header commits to it")) }
     }
 

@@ -88,10 +88,15 @@ pub(crate) fn run(command: &SnapshotCommand) -> Result<(), ExitError> {
         SnapshotCommand::Create { .. } => Err(ExitError::usage("this command is for a running node")),
         SnapshotCommand::List(args) => {
             let place = StoppedNode::of(args)?;
-            for StoredSnapshot { manifest, is_complete } in open(&place)?.list().map_err(ExitError::other)? {
-                let state = if is_complete { "complete" } else { "waiting until its block is final" };
-                let (height, root) = (manifest.height, &manifest.root);
-                print(&format!("{height}\t{} bytes\troot {root}\t{state}\n", manifest.bytes))?;
+            for (height, stored) in open(&place)?.list().map_err(ExitError::other)? {
+                let description = match stored {
+                    Ok(StoredSnapshot { manifest, is_complete }) => {
+                        let state = if is_complete { "complete" } else { "waiting until its block is final" };
+                        format!("{} bytes\troot {}\t{state}", manifest.bytes, manifest.root)
+                    }
+                    Err(error) => format!("unusable: {error}"),
+                };
+                print(&format!("{height}\t{description}\n"))?;
             }
             Ok(())
         }

@@ -1,4 +1,4 @@
-//! Tests which snapshots stay: on a disk with little room, and during transfers.
+//! Tests which snapshots stay: on a disk with little room, during transfers, and beside damaged ones.
 
 use uuid::Uuid;
 
@@ -63,7 +63,7 @@ fn take_four(room: u32, is_held: bool) -> Snapshots {
 }
 
 fn heights(snapshots: &Snapshots) -> Vec<u64> {
-    snapshots.list().unwrap().iter().map(|stored| stored.manifest.height.0).collect()
+    snapshots.list().unwrap().iter().map(|(height, _)| height.0).collect()
 }
 
 #[test]
@@ -178,4 +178,42 @@ fn a_download_stays_until_a_later_snapshot_is_complete() {
     assert_eq!((heights(&snapshots), snapshots.begun().unwrap()), (vec![4], vec![Height(5)]));
     adopt(&snapshots, 6);
     assert_eq!(snapshots.begun().unwrap(), []);
+}
+
+fn offered(snapshots: &Snapshots) -> Vec<u64> {
+    snapshots.offers(Height(0)).unwrap().iter().map(|offer| offer.manifest.height.0).collect()
+}
+
+#[test]
+fn a_damaged_snapshot_hides_no_other_and_replaces_none() {
+    for name in [MANIFEST, NEXT] {
+        for (damaged, intact) in [(1, 2), (2, 1)] {
+            let files = Arc::new(MemoryFiles::default());
+            let open = || Snapshots::open(files.clone(), Hash::default(), 2).unwrap();
+            let running = open();
+            (1..=2).for_each(|height| adopt(&running, height));
+            files.write(Height(damaged), name, b"x").unwrap();
+            for snapshots in [&running, &open()] {
+                assert_eq!((offered(snapshots), snapshots.newest()), (vec![intact], Some(Height(intact))));
+                let listed = snapshots.list().unwrap().into_iter();
+                let readable: Vec<_> = listed.map(|(_, stored)| stored.is_ok()).collect();
+                assert_eq!(readable, [intact == 1, intact == 2]);
+            }
+            adopt(&running, 3);
+            assert_eq!(heights(&running), [intact, 3], "{name} of {damaged}");
+        }
+    }
+}
+
+#[test]
+fn a_folder_that_cannot_be_read_or_removed_blocks_nothing() {
+    let root = tempfile::tempdir().unwrap();
+    std::fs::write(root.path().join("2"), "a file in place of a folder").unwrap();
+    let snapshots = Snapshots::open(Arc::new(Directory::new(root.path(), 0)), Hash::default(), 2).unwrap();
+    for height in [1, 3, 4] {
+        adopt(&snapshots, height);
+    }
+    snapshots.keep_chunk(Height(5), 0, b"chunk").unwrap();
+    assert_eq!((offered(&snapshots), snapshots.begun().unwrap()), (vec![4, 3], vec![Height(5)]));
+    assert_eq!(snapshots.make_room().unwrap(), Some(Height(3)));
 }

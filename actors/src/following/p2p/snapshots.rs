@@ -221,10 +221,15 @@ fn bytes_of(answer: &SnapshotAnswer) -> usize {
 
 /// Reads the offers for a peer. Unreadable snapshots are reported to the peer as missing.
 fn read_offers(snapshots: &Snapshots, from: Height) -> SnapshotAnswer {
-    SnapshotAnswer::Offers(snapshots.serve_offers(from, MAX_OFFERS).unwrap_or_else(|error| {
+    let mut offers = snapshots.serve_offers(from, MAX_OFFERS).unwrap_or_else(|error| {
         warn!(%error, "cannot read this node's snapshots");
         vec![]
-    }))
+    });
+    // A damaged file may still decode. The peer would then ban this node, and ignore its other offers.
+    for damaged in offers.extract_if(.., |offer| !offer.is_signed()) {
+        snapshots.set_aside(damaged.manifest.height, "no signed header commits to it");
+    }
+    SnapshotAnswer::Offers(offers)
 }
 
 /// Reads a chunk. An unreadable chunk is reported to the peer as missing.

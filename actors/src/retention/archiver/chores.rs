@@ -15,6 +15,9 @@ use crate::retention::archive::{
     CHUNKS_IN_FLIGHT, Head, Listed, MAX_RUN_BLOCKS, chunk_name, in_time, offer_names,
 };
 
+/// Number of objects that a removal passes over because it cannot delete them. More indicate an outage.
+const MAX_FAILED_REMOVALS: u32 = 4;
+
 impl Task {
     /// Uploads a snapshot if the archive has none, or none that is recent and has the current key's signature.
     pub(super) async fn upload_due_snapshot(
@@ -35,8 +38,8 @@ impl Task {
         // A reader verifies the state with the next two blocks, which the very newest snapshot may always lack.
         let usable =
             head.snapshots.last().map_or(head.first, |last| last.height.next())..head.point.height.previous();
-        let complete = snapshots.list()?.into_iter().filter(|stored| stored.is_complete);
-        let heights = complete.map(|stored| stored.manifest.height).filter(|height| usable.contains(height));
+        let offers = snapshots.offers(usable.start)?.into_iter();
+        let heights = offers.map(|offer| offer.manifest.height).filter(|height| usable.contains(height));
         // The oldest one has the most blocks above it, which a restore needs. But it is also the next to go.
         let height = if head.snapshots.is_empty() && !has_failed { heights.min() } else { heights.max() };
         let Some(height) = height else { return Ok(None) };
@@ -130,6 +133,8 @@ impl Task {
         is_stale: impl Fn(Height) -> bool,
     ) -> Result<(), Error> {
         let mut names = self.setup.archive.0.list(folder);
+        let mut failures = 0;
+        let mut outcome = Ok(());
         while let Some(name) = in_time(folder, 0, names.try_next()).await? {
             if name
                 .split('/')
@@ -137,11 +142,16 @@ impl Task {
                 .and_then(|text| text.parse().ok())
                 .map(Height)
                 .is_some_and(&is_stale)
+                && let Err(error) = self.setup.archive.delete(&name).await
             {
-                self.setup.archive.delete(&name).await?;
+                outcome = Err(error.into());
+                failures += 1;
+                if failures == MAX_FAILED_REMOVALS {
+                    break;
+                }
             }
         }
-        Ok(())
+        outcome
     }
 }
 

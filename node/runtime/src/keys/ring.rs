@@ -135,7 +135,27 @@ impl Keyring {
     /// name another key than before.
     pub fn of(home: &Home, settings: &Settings) -> Result<Self, ExitError> {
         let added = layout::added(home)?.into_iter().map(|address| read_added(home, settings, address));
-        let entries = added.collect::<Result<_, _>>()?;
+        Self::with_added(home, settings, added.collect::<Result<_, _>>()?)
+    }
+
+    /// Like [`Keyring::of`], but leaves out the added keys that cannot be read, and returns their errors.
+    ///
+    /// # Errors
+    ///
+    /// Returns the other errors of [`Keyring::of`].
+    pub fn readable(home: &Home, settings: &Settings) -> Result<(Self, Vec<ExitError>), ExitError> {
+        let mut entries = vec![];
+        let mut errors = vec![];
+        for address in layout::added(home)? {
+            match read_added(home, settings, address) {
+                Ok(entry) => entries.push(entry),
+                Err(error) => errors.push(error),
+            }
+        }
+        Ok((Self::with_added(home, settings, entries)?, errors))
+    }
+
+    fn with_added(home: &Home, settings: &Settings, entries: Vec<Entry>) -> Result<Self, ExitError> {
         let mut ring =
             Self { home: home.clone(), settings: settings.clone(), entries, configured: None, fetched: None };
         let (source, directory) = (Source::of(settings, home.root())?, home.signer_directory().to_owned());

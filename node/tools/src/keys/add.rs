@@ -193,9 +193,17 @@ fn begin(home: &Home, entry: &Entry) -> Result<(), ExitError> {
 ///
 /// # Errors
 ///
-/// Returns an error if [`Keyring::of`] fails.
+/// Returns an error if [`Keyring::of`] would fail. An unreadable added key does not hide the others.
 pub fn list(node: &NodeArgs, as_json: bool) -> Result<(), ExitError> {
-    let ring = StoppedNode::of(node)?.keyring()?;
+    let place = StoppedNode::of(node)?;
+    let (ring, mut unreadable) = Keyring::readable(&place.files, &place.settings)?;
+    print_keys(&ring, as_json)?;
+    let last = unreadable.pop();
+    unreadable.iter().for_each(|error| note(&format!("warning: {error}")));
+    last.map_or(Ok(()), Err)
+}
+
+fn print_keys(ring: &Keyring, as_json: bool) -> Result<(), ExitError> {
     ring.leftovers().iter().for_each(|leftover| note(&format!("warning: {leftover}")));
     let entries = ring.entries().iter();
     if !as_json {

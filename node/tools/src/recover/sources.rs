@@ -27,7 +27,7 @@ pub(super) fn check(config: &Config, store: &Store) -> Result<(), ExitError> {
             .snapshots
             .extend(head.snapshots.iter().map(|listed| Snapshot::at(Source::Archive, listed.height)));
     }
-    // The start reports unreadable snapshots.
+    // The start reports a directory that cannot be listed.
     let files = std::sync::Arc::new(Directory::new(config.files.snapshots(), 0));
     let own = Snapshots::open(files, reader.genesis().hash(), usize::MAX).ok().and_then(|own| own.newest());
     offers.snapshots.extend(own.map(|height| Snapshot::at(Source::Local, height)));
