@@ -6,6 +6,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::Message;
 use bytes::Bytes;
@@ -232,6 +233,8 @@ pub struct SyncView {
     pub catch_up: Option<CatchUpView>,
     /// The number of pairs of conflicting headers.
     pub evidence: usize,
+    /// The time since a source last confirmed that this node had the chain's last block.
+    pub confirmed_ago: Option<Duration>,
 }
 
 /// The progress of a node that is catching up.
@@ -280,7 +283,16 @@ pub struct FollowView {
     pub sync: Option<SyncView>,
     /// The node counts as ready only if it is at most this many blocks behind. Zero allows no lag.
     pub max_behind: u64,
-    /// The node counts as ready only if its last block is at most this many seconds old. Zero disables the
-    /// check.
+    /// The node counts as ready only if its last block was made, or confirmed as the chain's last, within this many
+    /// seconds. Zero disables the check.
     pub readiness_window: u64,
+}
+
+impl FollowView {
+    /// Returns whether a source has confirmed, within the readiness window, that this node has the chain's last block.
+    #[must_use]
+    pub fn is_tip_confirmed(&self) -> bool {
+        let confirmed_ago = self.sync.as_ref().and_then(|sync| sync.confirmed_ago);
+        confirmed_ago.is_some_and(|ago| ago <= Duration::from_secs(self.readiness_window))
+    }
 }

@@ -52,6 +52,38 @@ fn follow(plan: FollowPlan, height: Height) {
     });
 }
 
+/// Returns whether a source confirms the node's tip during the last seconds of a minute in which only DA grows.
+async fn stays_confirmed(node: &FollowingNode, machine: &Machine) -> bool {
+    for _ in 0..60 {
+        machine.ledger.make_block();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    node.sync().await.confirmed_ago.is_some_and(|ago| ago < Duration::from_secs(15))
+}
+
+#[test]
+fn da_confirms_the_last_block_unless_the_node_has_lost_its_peers() {
+    let machine = produced(2, 12);
+    let plan = FollowPlan::on(machine.another(1), Power::default());
+    sim_run(3, move || async move {
+        let node = FollowingNode::start(&plan).await.expect("the power stays on");
+        assert!(stays_confirmed(&node, &machine).await);
+        plan.da_cut.store(true, std::sync::atomic::Ordering::Relaxed);
+        assert!(!stays_confirmed(&node, &machine).await);
+        plan.da_cut.store(false, std::sync::atomic::Ordering::Relaxed);
+        assert!(stays_confirmed(&node, &machine).await);
+
+        let tip = node.tip().height;
+        for (height, confirms) in [(tip.previous(), false), (tip, true)] {
+            let signed =
+                node.reader().signed_header(height, &machine.signer()).expect("readable").expect("stored");
+            offer(&node, vec![(Piece::Header(Arc::new(signed)), peer("member"))], None).await;
+            assert_eq!(node.sync().await.confirmed_ago == Some(Duration::ZERO), confirms, "header {height}");
+            assert!(!stays_confirmed(&node, &machine).await, "DA may lag behind the lost peer");
+        }
+    });
+}
+
 #[test]
 fn a_full_node_finalizes_after_a_move_to_lower_heights() {
     let machine = produced(2, 12);

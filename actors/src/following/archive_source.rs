@@ -23,7 +23,8 @@ use futures::FutureExt;
 use futures::future::select_ok;
 use tokio::time::timeout;
 
-use self::reading::{PEER, Reading};
+pub(crate) use self::reading::PEER;
+use self::reading::Reading;
 use crate::retention::archive::{Archive, Run};
 
 /// Time after which the second source is asked too.

@@ -55,7 +55,8 @@ impl Server {
         {
             return tip.to::<u64>() <= head;
         }
-        follow.readiness_window == 0 && follow.sync.as_ref().is_some_and(|sync| sync.highest.0 <= head)
+        let may_rest = follow.readiness_window == 0 || follow.is_tip_confirmed();
+        may_rest && follow.sync.as_ref().is_some_and(|sync| sync.highest.0 <= head)
     }
 }
 

@@ -104,7 +104,7 @@ pub struct Node {
     pub keep_blocks: Option<u64>,
     /// A full or light node counts as ready only if it is at most this many blocks behind.
     pub readiness_max_behind: u64,
-    /// A full or light node counts as ready only if its last block is at most this many seconds old. Zero
+    /// A full or light node counts as ready only if its last block was made or confirmed within this many seconds. Zero
     /// disables the check.
     pub readiness_window: u64,
     /// Whether a full or light node has a DA node to read from.

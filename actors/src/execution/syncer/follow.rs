@@ -23,9 +23,11 @@
 //! - `proposer` follows rotations of the proposer's key.
 //! - `forks` handles conflicting headers, and `skipped` those below a snapshot.
 //! - `base_link` fetches what a restored sequencer needs beside its snapshot.
+//! - `chain_end` records when a source last confirmed that the tip is the chain's last block.
 //! - `progress` reports the sync state, with the estimates of `catch_up`.
 
 mod base_link;
+mod chain_end;
 mod cursor;
 mod flushing;
 pub mod forced;
@@ -194,6 +196,7 @@ pub struct Following {
     base_link: Option<base_link::BaseLink>,
     flushing: flushing::State,
     stranding: stranding::State,
+    chain_end: chain_end::ChainEnd,
     /// The wall time of the start.
     started_at: Timestamp,
 }
@@ -269,6 +272,7 @@ impl Following {
             base_link,
             flushing: flushing::State::default(),
             stranding: stranding::State::default(),
+            chain_end: chain_end::ChainEnd::default(),
         })
     }
 

@@ -21,7 +21,7 @@ use crate::retention::archive::{Archive, Error, Head, Run};
 use crate::support::log_throttle::LogThrottle;
 
 /// The archive's name among the peers.
-pub(super) const PEER: &str = "archive";
+pub(crate) const PEER: &str = "archive";
 
 const HEAD_LIFETIME: Duration = Duration::from_millis(900);
 /// Time after an invalid block for which the peers are asked first.

@@ -64,4 +64,7 @@ async fn subscriptions_end_on_a_full_node_unless_the_chain_rests() {
         let status = NodeStatus { follow, ..NodeStatus::default() };
         assert_eq!(closed_after(status, member, "newHeads").await, expected, "{readiness_window} {member:?}");
     }
+    let sync = Some(SyncView { confirmed_ago: Some(Duration::from_secs(1)), ..SyncView::default() });
+    let follow = Some(FollowView { readiness_window: 15, sync, ..FollowView::default() });
+    assert_eq!(closed_after(NodeStatus { follow, ..NodeStatus::default() }, None, "newHeads").await, None);
 }

@@ -135,7 +135,7 @@ settings! {
         .doc("Also delete the headers, signatures and indexes of the blocks that `node.keep_blocks` removes, except around key rotations. Members with an external engine remove blocks only with this setting."),
         scope(Retention, BLOCK_HOLDERS);
     NODE_READINESS_WINDOW_SECONDS = translated("node.readiness_window_seconds", Count, "15", ONLY_FULL_NODES)
-        .doc("A full node is not ready if its last block is older than this; 0: no limit.");
+        .doc("A full node is not ready if, for this long, it has had neither a new block nor a confirmation that there is none; 0: no limit.");
     NODE_READINESS_MAX_BLOCKS_BEHIND = translated("node.readiness_max_blocks_behind", Count, "15", ONLY_FULL_NODES)
         .doc("Maximum lag of a ready full node.");
     // da

@@ -215,16 +215,6 @@ impl Given<'_> {
             adopted.0.insert(trusted.name, proposer.to_string());
         }
         let with = |adopted: &Flags| Flags(flags.0.clone().into_iter().chain(adopted.0.clone()).collect());
-        let settings = Settings::gather(None, &with(&adopted), env)?;
-        let window = table::NODE_READINESS_WINDOW_SECONDS;
-        // With the default window, a node that follows a lazy chain would not be ready between two blocks.
-        if matches!(role, Role::Full | Role::Light)
-            && settings.value(table::NODE_LAZY_MODE)
-            && !given.setting(window).is_set()
-        {
-            let seconds = settings.value(table::NODE_LAZY_BLOCK_INTERVAL).as_secs().saturating_mul(2);
-            adopted.0.insert(window.name, seconds.max(given.value(window)).to_string());
-        }
         let (config, _) = Config::without_file(root, &with(&adopted), env)?;
         // Without its name, other settings could select another engine.
         let is_engine = |name: &str| name == table::ENGINE_KIND.name;

@@ -21,7 +21,7 @@ pub struct Config {
     pub mode: &'static str,
     /// Maximum lag in blocks at which the node is still ready.
     pub max_behind: u64,
-    /// Maximum age of the last block, in seconds, at which the node is still ready. Zero disables the check.
+    /// Maximum age of an unconfirmed last block, in seconds, at which the node is still ready. Zero disables the check.
     pub readiness_window: u64,
 }
 

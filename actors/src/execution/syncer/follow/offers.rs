@@ -73,6 +73,9 @@ impl Handler<Offer> for Syncer {
 
     fn handle(&mut self, offer: Offer, ctx: &mut Context<Self>) -> Self::Result {
         let Offer { candidates, read } = offer;
+        if let Some(follow) = &mut self.follow {
+            follow.observe_chain_end(&candidates, read);
+        }
         let judged = self.validate_pieces(candidates, ctx);
         let reads = read.is_some();
         if let (Some(follow), Some(read)) = (&mut self.follow, read) {

@@ -133,6 +133,7 @@ impl Syncer {
     pub(super) fn on_progress_tick(&mut self, ctx: &mut Context<Self>) {
         let Some(follow) = &mut self.follow else { return };
         follow.update_catch_up(Trigger::Now);
+        follow.confirm_chain_end_by_da();
         // A failing store is reported by the write below.
         let _ = follow.review_gap();
         if let Some(check) = &mut follow.check {
@@ -176,6 +177,7 @@ impl Handler<GetSyncView> for Syncer {
                 .map(|read| DaRead { next: read.next.min(follow.rewind.unwrap_or(read.next)), ..read }),
             catch_up: follow.catch_up.view(),
             evidence: self.reader.evidence().len(),
+            confirmed_ago: follow.chain_end.confirmed_ago(),
         })
     }
 }

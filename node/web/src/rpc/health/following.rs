@@ -12,7 +12,7 @@ use super::reason::Unready;
 
 /// Returns the reasons why the node is not ready. The list is empty if it is ready.
 ///
-/// The node is ready if it executes blocks and its tip is recent. The tip must also be at most `max_behind`
+/// The node is ready if it executes blocks and its tip is recent, or confirmed as the chain's last block. The tip must also be at most `max_behind`
 /// blocks below the highest known header.
 pub(super) fn unready(status: &NodeStatus, follow: &FollowView, now: Timestamp) -> Vec<Unready> {
     let mut reasons = vec![];
@@ -41,7 +41,7 @@ pub(super) fn unready(status: &NodeStatus, follow: &FollowView, now: Timestamp) 
     }
     let age = Duration::from_nanos(now.0.saturating_sub(status.tip.time.0));
     let limit = Duration::from_secs(follow.readiness_window);
-    if status.tip.height.0 > 0 && !limit.is_zero() && age > limit {
+    if status.tip.height.0 > 0 && !limit.is_zero() && age > limit && !follow.is_tip_confirmed() {
         reasons.push(Unready::Old(Duration::from_secs(age.as_secs())));
     }
     reasons
@@ -130,6 +130,15 @@ mod tests {
         let stands = FollowView { readiness_window: 8, ..follow() };
         assert_eq!(reasons(&stands), [Unready::Old(Duration::from_secs(9))]);
         assert_eq!(reasons(&FollowView { readiness_window: 0, ..follow() }), []);
+    }
+
+    #[test]
+    fn an_old_block_is_enough_while_a_source_confirms_that_it_is_the_last() {
+        for (seconds, expected) in [(8, vec![]), (9, vec![Unready::Old(Duration::from_secs(9))])] {
+            let confirmed_ago = Some(Duration::from_secs(seconds));
+            let sync = Some(SyncView { highest: Height(7), confirmed_ago, ..SyncView::default() });
+            assert_eq!(reasons(&FollowView { sync, readiness_window: 8, ..follow() }), expected);
+        }
     }
 
     #[test]

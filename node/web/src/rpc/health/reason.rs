@@ -71,8 +71,8 @@ pub(crate) enum Unready {
     /// about.
     #[error("{0} DA blocks are not read yet")]
     DaUnread(u64),
-    /// A full or light node has received no recent block.
-    #[error("the last block is {} old", crate::units::age(*.0))]
+    /// A full or light node has received no recent block, and may have missed some.
+    #[error("the last block is {} old, and no source confirms that the chain ends there", crate::units::age(*.0))]
     Old(Duration),
 }
 
