@@ -73,8 +73,8 @@ pub struct HistoryRange {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OldBlock {
     pub block: Arc<Block>,
-    /// The state root after the block, from the next header.
-    pub root: StateRoot,
+    /// The state root after the block, from the next header. `None` if the operator has listed it as wrong.
+    pub root: Option<StateRoot>,
     /// The output of [`EngineHistory::record`] on any node.
     pub record: Bytes,
 }

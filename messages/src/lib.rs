@@ -57,3 +57,4 @@ pub mod timing;
 pub mod tips;
 pub mod types;
 pub mod wire;
+pub mod wrong_roots;

@@ -53,6 +53,7 @@ mod store;
 mod takeover;
 pub mod verdict;
 mod writer;
+mod wrong_roots;
 
 pub use accepted::Accepted;
 pub use backend::{Backend, Batch, Direction, Family, StoreError, View};

@@ -393,6 +393,11 @@ impl Snapshots {
     /// error if the files or the store cannot be accessed.
     pub fn complete(&self, reader: &Reader, signer: &Signer) -> Result<Option<Manifest>, SnapshotError> {
         let CreationState::Written(height) = *self.creation() else { return Ok(None) };
+        if reader.wrong_roots().contains(height) {
+            // No header can vouch for this state.
+            self.remove(height)?;
+            return Ok(None);
+        }
         if reader.da_progress().included < height {
             return Ok(None);
         }

@@ -164,6 +164,8 @@ pub(crate) struct Inner {
     pub(crate) cluster: Mutex<Option<Uuid>>,
     /// The roster that is in force until the log has one.
     pub(crate) first_roster: std::sync::OnceLock<baton_messages::roster::Roster>,
+    /// The operator's list of wrong state roots, which is not stored.
+    pub(crate) wrong_roots: std::sync::OnceLock<baton_messages::wrong_roots::WrongRoots>,
     /// Set by a takeover, which converts a full node's store into a cluster member's. `Writer::follow` fails
     /// afterwards.
     pub(crate) taken_over: AtomicBool,
@@ -377,6 +379,7 @@ impl Store {
             known,
             cluster,
             first_roster: std::sync::OnceLock::new(),
+            wrong_roots: std::sync::OnceLock::new(),
             taken_over: AtomicBool::default(),
             engine_generation: AtomicU64::default(),
             staged_files: Mutex::default(),

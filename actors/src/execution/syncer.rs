@@ -134,7 +134,9 @@ pub enum Error {
     Store(#[from] StoreError),
     #[error(
         "the engine's state root after height {height} is {own}, but the chain's is {chain}: \
-         if this node has missed a fork, correct its genesis; roll the engine back or restore it, then restart the node"
+         if this node has missed a fork, correct its genesis; roll the engine back or restore it, then restart the node; \
+         if the chain's operator confirms that the chain's root is wrong, set node.wrong_roots \
+         (docs/operate/failures.md#a-header-has-a-wrong-root)"
     )]
     OtherRoot {
         /// The executed height.
@@ -808,7 +810,7 @@ impl EngineCalls {
             return Err(Error::OtherRules { height: next, difference });
         }
         let chain = StateRoot(block.header().app_hash.clone());
-        if chain != root {
+        if self.reader.wrong_roots().contradicts(block.header(), &root) {
             return Err(Error::OtherRoot { height: at, own: root, chain });
         }
         Ok(Step::Executed(self.reply(self.links.execute.send(ExecuteBlock { block })).await?))

@@ -171,6 +171,11 @@ fn restore(from: &Path, args: &NodeArgs) -> Result<(), ExitError> {
         Folder::open(from).map_err(|error| ExitError::config(format!("{}: {error}", from.display())))?;
     expect_committed(&genesis, folder.offer())
         .map_err(|reason| ExitError::config(format!("{}: {reason}", from.display())))?;
+    if place.settings.wrong_roots()?.contains(folder.offer().manifest.height) {
+        return Err(ExitError::config(
+            "node.wrong_roots lists the snapshot's block, so its state is wrong: use another one",
+        ));
+    }
     let follows = !place.settings.value(table::NODE_AGGREGATOR);
     if follows && place.settings.value(table::NODE_LIGHT) {
         return Err(ExitError::config("a light node has no state to restore"));

@@ -81,4 +81,5 @@ mod timing;
 mod traces;
 mod two_machines;
 mod verdict;
+mod wrong_header;
 mod your_app;

@@ -24,6 +24,8 @@ pub fn fail_points() -> BTreeSet<String> {
     }
     // `disk.free` is not a place to kill the process. It only injects a fake measurement of free space.
     found.remove("disk.free");
+    // This one only makes the engine compute a wrong state.
+    found.remove("kv.lose_write");
     found
 }
 

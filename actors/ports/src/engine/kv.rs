@@ -128,6 +128,13 @@ pub enum OpenError {
     },
 }
 
+/// Returns whether a test's failpoint makes the engine compute a wrong state.
+#[allow(clippy::missing_const_for_fn, reason = "only without failpoints")]
+fn loses_a_write() -> bool {
+    fail::fail_point!("kv.lose_write", |_| true);
+    false
+}
+
 impl Kv {
     /// Opens the app's state in a store. A new store gives an empty state.
     ///
@@ -304,6 +311,9 @@ impl Kv {
         let owned = |(key, value)| (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
         let mut changed: Vec<(Bytes, Bytes)> = changed.into_iter().map(owned).collect();
         changed.sort_unstable();
+        if !changed.is_empty() && loses_a_write() {
+            changed.pop();
+        }
         let values = self.replaced(before.hash, &mut changed)?;
         let mut batch = Batch::default();
         let new = changed.iter().map(|(key, value)| (key, Some(value)));

@@ -28,7 +28,8 @@ impl Task {
         let Some(snapshots) = &self.snapshots else { return Ok(None) };
         let is_due = |header: &Header| {
             head.snapshots.last().is_none_or(|last| {
-                last.proposer != hex::encode(&header.proposer_address)
+                self.reader.wrong_roots().contains(last.height)
+                    || last.proposer != hex::encode(&header.proposer_address)
                     || last.time.plus(self.setup.snapshot_interval) <= header.time
             })
         };

@@ -241,6 +241,7 @@ impl Work {
         let mut offers = Offers::stored_in(&self.reader);
         offers.add_blocks(Source::Archive, head.first, head.last);
         let heights = head.snapshots.iter().map(|listed| listed.height);
+        let heights = heights.filter(|height| !self.reader.wrong_roots().contains(*height));
         let usable = heights.filter(|height| *height < goal && !self.broken.contains(height));
         offers.snapshots = usable.map(|height| Snapshot::at(Source::Archive, height)).collect();
         let node = Node {
@@ -345,7 +346,7 @@ impl Session {
             Some(block) => block,
             None => self.archived_block(archive, head, height).await?,
         };
-        if block.header().app_hash != position.root.0 {
+        if reader.wrong_roots().contradicts(block.header(), &position.root) {
             return Err(Error::OtherRoot(height));
         }
         self.engine.execute_block(block).await?;

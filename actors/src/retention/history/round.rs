@@ -12,7 +12,7 @@ use baton_messages::history::{
     ReadHistory, StoreHistory, VerifiedHistory,
 };
 use baton_messages::p2p::FetchHeaders;
-use baton_messages::types::{Height, StateRoot};
+use baton_messages::types::Height;
 use baton_storage::{Backfill, BackfillError, Filler, Reader, StoreError};
 use bytes::Bytes;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -260,9 +260,11 @@ impl Local {
     fn pair(&self, blocks: &[Arc<Block>], records: Vec<Bytes>) -> Result<Vec<OldBlock>, Error> {
         let Some(above) = blocks.first().map(|block| block.height().next()) else { return Ok(vec![]) };
         let header = self.reader.header(above)?;
-        let mut root = header.ok_or_else(|| Error::Local(format!("header {above} is not stored")))?.app_hash;
+        let header = header.ok_or_else(|| Error::Local(format!("header {above} is not stored")))?;
+        let wrong_roots = self.reader.wrong_roots();
+        let mut root = wrong_roots.root_before(&header);
         let pair = |(block, record): (&Arc<Block>, Bytes)| {
-            let root = StateRoot(std::mem::replace(&mut root, block.header().app_hash.clone()));
+            let root = std::mem::replace(&mut root, wrong_roots.root_before(block.header()));
             OldBlock { block: Arc::clone(block), root, record }
         };
         Ok(blocks.iter().zip(records).map(pair).collect())

@@ -114,6 +114,7 @@ impl Search {
             manifest.genesis == genesis.hash()
                 && (manifest.height < self.node.goal || !self.is_member())
                 && manifest.precedes(&next.header)
+                && !self.reader.wrong_roots().contains(manifest.height)
                 && rules::header_of_any_key(genesis, next, self.now).is_ok()
                 && !self.refused.contains(&manifest.id())
         });
@@ -179,6 +180,10 @@ impl Search {
             (_, None) if self.is_member() => self.stored_trial(header.height),
             _ => return Some(None),
         };
+        // A right snapshot would fail this trial, and its source would be banned.
+        if self.reader.wrong_roots().contains(header.height) {
+            return None;
+        }
         if trial.is_none() {
             info!(
                 height = offer.manifest.height.0,

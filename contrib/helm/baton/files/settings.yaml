@@ -13,6 +13,7 @@ node.confirm_tip: text
 node.strict_env: bool
 node.trust_tip: text
 node.trusted_block: text
+node.wrong_roots: text
 node.memory: bytes
 node.archive: bool
 node.keep_blocks: number

@@ -248,7 +248,7 @@ async fn install_snapshot(node: &mut Node) -> Vec<OldBlock> {
         let header = records::block_record(node.store.backend().as_ref(), number).unwrap().unwrap().header;
         OldBlock {
             block: node.store.reader().block(Height(number)).unwrap().unwrap(),
-            root: records::root(header.state_root),
+            root: Some(records::root(header.state_root)),
             record: history.record(Height(number)).unwrap().unwrap(),
         }
     };

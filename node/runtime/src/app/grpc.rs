@@ -92,6 +92,7 @@ impl App for GrpcEngine {
     fn open(&self, site: &Site<'_>) -> Result<Opened, ExitError> {
         let mut engine = Remote::new(config(site.settings, site.genesis)?, Arc::clone(&site.store));
         engine.prunes_records = site.settings.value(table::NODE_PRUNE_HEADERS);
+        engine.wrong_roots = site.settings.wrong_roots()?;
         if let Some(reader) = site.reader.clone() {
             engine.blocks = Box::new(move |height| reader.block(height));
         }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use baton_messages::types::{Hash, Height};
+use baton_messages::wrong_roots::{InvalidRanges, WrongRoots};
 use baton_signers::{Aws, Gcp, Grpc, Limits, Pkcs11, Provider, Vault};
 
 use super::key::TypedKey;
@@ -239,6 +240,7 @@ pub(crate) fn max_unsigned(settings: &Settings, has_external_key: bool) -> usize
 pub(super) fn check(settings: &Settings, home: &Path) -> Result<Vec<Warning>, ConfigError> {
     settings.trusted_proposer()?;
     settings.trusted_block()?;
+    settings.wrong_roots()?;
     for key in [table::SIGNER_ROTATED_ADDRESS, table::ETH_ANNOUNCED_PROPOSER] {
         if let Some(address) = settings.non_empty(key) {
             parse_address(&address).map_err(|rule| settings.setting(key).bad_value(rule))?;
@@ -263,6 +265,16 @@ impl Settings {
         let key = table::SNAPSHOT_TRUSTED_PROPOSER;
         let address = self.non_empty(key).map(|text| parse_address(&text));
         address.transpose().map_err(|rule| self.setting(key).bad_value(rule))
+    }
+
+    /// Returns the blocks in `node.wrong_roots`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the value is not a list of ranges.
+    pub fn wrong_roots(&self) -> Result<WrongRoots, ConfigError> {
+        let key = table::NODE_WRONG_ROOTS;
+        self.value(key).parse().map_err(|rule: InvalidRanges| self.setting(key).bad_value(&rule.to_string()))
     }
 
     /// Returns the height and the hash in `node.trusted_block`, if it is set.

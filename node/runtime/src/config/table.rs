@@ -124,6 +124,8 @@ settings! {
     NODE_TRUSTED_BLOCK = own("node.trusted_block", Text, "")
         .doc("`HEIGHT:HASH` of a header on DA. Up to that height, a full node or a restored sequencer ignores every header on DA that is not its ancestor. Selects the branch after a fork."),
         restore(Reset);
+    NODE_WRONG_ROOTS = own("node.wrong_roots", Text, "")
+        .doc("Blocks whose state root in the next header is wrong, like `41-57,900`. The node does not compare its own root with those, and uses no snapshot of those blocks. Set it only to what the chain's operator has announced.");
     NODE_MEMORY = own("node.memory", Bytes, "0")
         .doc("Memory by which the node sizes its store's cache and write buffers; 0: that of the machine or cgroup, which is also the maximum. Set it if the node shares them with other nodes or programs. It is no hard limit.");
     NODE_ARCHIVE = own("node.archive", Bool, "false")

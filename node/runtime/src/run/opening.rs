@@ -150,13 +150,15 @@ pub(super) async fn open(start: Start, mode: &Mode) -> Result<(OpenHome, Newcome
 fn open_store(config: &Config, genesis: &Genesis, mode: &Mode) -> Result<Store, ExitError> {
     let options = open_options(&config.files, genesis);
     let is_new = assumed::creates_store(config);
-    Ok(match mode {
+    let wrong_roots = config.settings.wrong_roots()?;
+    let store = match mode {
         Mode::Real if is_new => Store::create(options, Uuid::new_v4())?,
         Mode::Real => Store::open(options)?,
         Mode::Rehearsal if is_new => Store::create_in_memory(&Disk::new(), options, Uuid::new_v4())?,
         Mode::Rehearsal => Store::rehearse_open(options)?,
         Mode::RehearsedRestore(store) => store.clone(),
-    })
+    };
+    Ok(store.with_wrong_roots(wrong_roots))
 }
 
 /// Returns whether the node executes blocks. Witnesses and light nodes do not.

@@ -34,6 +34,12 @@ pub(super) fn plan(
     // A member prunes only below a snapshot. A full node prunes without one, so removing it frees the blocks too.
     let prunes = config.node.keep_blocks.is_some() || store.reader().pruned() > Height(0);
     let snapshots = opened.map_err(ExitError::retry_later)?.with_newest_held(is_member && prunes);
+    let reader = store.reader();
+    for offer in snapshots.offers(Height(0)).map_err(ExitError::retry_later)? {
+        if reader.wrong_roots().contains(offer.manifest.height) {
+            snapshots.set_aside(offer.manifest.height, "node.wrong_roots lists its state root");
+        }
+    }
     Ok(SnapshotPlan::new(snapshots, store.clone(), signer.clone(), config.snapshot.interval))
 }
 

@@ -220,6 +220,8 @@ pub(super) async fn choose_start(
     flags: &mut Flags,
     is_own: impl Fn(Hash) -> bool,
 ) -> Result<(Height, Option<Hash>), ExitError> {
+    let wrong_roots = given.wrong_roots()?;
+    head.snapshots.retain(|listed| !wrong_roots.contains(listed.height));
     let named = given.trusted_proposer()?;
     let key_of = |listed: &Listed| keys::parse_address(&listed.proposer).ok();
     let is_trusted = |key: Hash| named.map_or_else(|| is_own(key), |named| named == key);

@@ -138,7 +138,9 @@ fn isolated(live: &Settings, given: &Flags) -> Result<Flags, ExitError> {
     check_engine(live, given)?;
     let is_kept = |name: &str| {
         let is_shared = KEYS.iter().any(|key| key.name == name) && !name.starts_with("signer.");
-        is_shared || name.starts_with("archive.") || name == table::SNAPSHOT_JOIN_BLOCKS.name
+        is_shared
+            || name.starts_with("archive.")
+            || [table::SNAPSHOT_JOIN_BLOCKS.name, table::NODE_WRONG_ROOTS.name].contains(&name)
     };
     let kept = live.iter().filter(|one| one.is_set() && is_kept(one.key.name));
     let mut flags = Flags(kept.map(|one| (one.key.name, one.value.to_string())).collect());

@@ -203,8 +203,9 @@ impl Contents {
         };
         let (height, differs) = (position.height, |(one, other): (Hash, Hash)| one != other);
         let is_other_block = position.hash.zip(reader.hash(height)?).is_some_and(differs);
+        let wrong_roots = self.settings.wrong_roots()?;
         let is_other_root =
-            reader.header(height.next())?.is_some_and(|next| next.app_hash != position.root.0);
+            reader.header(height.next())?.is_some_and(|next| wrong_roots.contradicts(&next, &position.root));
         if height >= reader.initial_height() && (is_other_block || is_other_root) {
             Err(ExitError::integrity(format!("the engine's state after block {height} is not the chain's")))
         } else {

@@ -78,7 +78,8 @@ pub const EXCLUDED: &[(&str, &str)] = &[
     ),
     (
         "it is an operator's decision in one recovery or import",
-        "node.trust_tip node.trusted_block node.catchup_timeout da.start_height snapshot.trusted_proposer",
+        "node.trust_tip node.trusted_block node.catchup_timeout da.start_height snapshot.trusted_proposer \
+         node.wrong_roots",
     ),
     ("it only sets other settings, which are varied", "node.archive raft.heartbeat_timeout"),
     ("only full nodes read it", "eth.forward"),

@@ -148,7 +148,10 @@ impl Following {
         if let Some(base) = self.store.reader().expected_base() {
             return self.store_base(ready, base);
         }
-        match rules::next_by(self.store.reader().genesis(), &self.proposer.expected, &tip, root, header) {
+        let reader = self.store.reader();
+        let chain = StateRoot(header.app_hash.clone());
+        let expected = if reader.wrong_roots().contradicts(header, root) { root } else { &chain };
+        match rules::next_by(reader.genesis(), &self.proposer.expected, &tip, expected, header) {
             Ok(()) => {}
             Err(not_next @ NotNext::Parent { .. }) => {
                 let second = ready.signed;
@@ -156,7 +159,6 @@ impl Following {
                 return Err(StoreFailure::Parent { second, from, tip, reason: not_next.to_string() });
             }
             Err(NotNext::StateRoot { .. }) => {
-                let chain = StateRoot(header.app_hash.clone());
                 return Err(StoreFailure::Root { height: tip.height, own: root.clone(), chain });
             }
             Err(not_next) => {

@@ -138,7 +138,8 @@ impl StoredHistory {
         let time = (old.block.header().time.0 / 1_000_000_000).max(self.chain.genesis().timestamp);
         checks::require(header.number == old.block.height().0, "it has another number")?;
         checks::require(header.timestamp == time, "it has another timestamp")?;
-        checks::require(header.state_root[..] == old.root.0[..], "it has another state root")?;
+        let has_root = old.root.as_ref().is_none_or(|root| header.state_root[..] == root.0[..]);
+        checks::require(has_root, "it has another state root")?;
         checks::fixed_fields(&self.chain, header)?;
         if let Some(above) = above {
             checks::succession(&self.chain, header, above)?;

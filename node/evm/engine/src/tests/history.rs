@@ -156,7 +156,7 @@ fn served(rig: &Rig, from: u64, down_to: u64) -> Vec<OldBlock> {
         let block = Arc::clone(&rig.blocks[usize::try_from(number).unwrap() - 1]);
         OldBlock {
             block,
-            root: records::root(root),
+            root: Some(records::root(root)),
             record: history.record(Height(number)).unwrap().unwrap(),
         }
     };
@@ -320,7 +320,7 @@ fn forged_history_is_refused() {
                 record.receipts = tables::encode(&receipts).into();
             });
         }),
-        ("contradicts the chain: it has another state root", |old| old.root = StateRoot(Bytes::new())),
+        ("contradicts the chain: it has another state root", |old| old.root = Some(StateRoot(Bytes::new()))),
         ("contradicts the chain: it has another timestamp", |old| {
             let header = Header { time: Timestamp(u64::MAX), ..old.block.header().clone() };
             old.block = Block::shared(header, old.block.data().clone());

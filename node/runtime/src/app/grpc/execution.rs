@@ -18,6 +18,7 @@ use baton_messages::wire::executor::{
     GetTxsResponse, RollbackRequest, SetFinalRequest, TxBatch,
 };
 use baton_messages::wire::rpc::Empty;
+use baton_messages::wrong_roots::WrongRoots;
 use baton_ports::engine::{Activity, BlockTimeout, Execution};
 use baton_storage::Backend;
 use tonic::Code;
@@ -67,6 +68,8 @@ pub(crate) struct Remote {
     /// Whether the records of pruned blocks are deleted. Otherwise they verify an engine that was restored from a
     /// backup of any age.
     pub(super) prunes_records: bool,
+    /// The blocks whose root may differ from the next header's, and from the recorded one.
+    pub(super) wrong_roots: WrongRoots,
     pub(super) session: Option<Session>,
     pub(super) blocks: ReadBlock,
     pub(super) activity: Activity,
@@ -114,6 +117,7 @@ impl Remote {
             config,
             records: Records::new(store),
             prunes_records: false,
+            wrong_roots: WrongRoots::NONE,
             session: None,
             blocks: Box::new(|_| Ok(None)),
             activity: Activity::default(),
@@ -199,7 +203,9 @@ impl Remote {
         let generation = self.records.generation();
         let (height, hash, mut session) = (block.height(), block.hash(), self.session().await?);
         let recorded = self.records.executed(height)?;
-        let (at, before) = (&session.at, StateRoot(block.header().app_hash.clone()));
+        let at = &session.at;
+        // In place of a wrong root, the engine receives its own.
+        let before = self.wrong_roots.root_before(block.header()).unwrap_or_else(|| at.root.clone());
         // The engine may already have executed this block. Normally the node then has a record of the
         // execution. A missing record means that a crash lost the engine's response. In that case the block
         // is sent again below, and the engine returns the same root.
@@ -254,6 +260,7 @@ impl Remote {
         session.at = Position { height, root: root.clone(), finalized };
         if let Some(recorded) =
             recorded.filter(|recorded| recorded.block == hash && !recorded.has_root(&root))
+            && !self.wrong_roots.contains(height)
         {
             self.session = None;
             return Err(self.root_mismatch(&session.first_root, height, &root, recorded, session.reports)?);

@@ -101,6 +101,18 @@ async fn blocks_are_executed_once_and_in_order() {
 }
 
 #[tokio::test]
+async fn an_engine_receives_its_own_root_in_place_of_a_listed_one() {
+    let (fake, disk, mut chain) = (Fake::start(Kind::Compares).await, Disk::new(), chain(4));
+    let header = Header { app_hash: Bytes::from_static(b"wrong"), ..chain[2].header().clone() };
+    chain[2] = Block::shared(header, chain[2].data().clone());
+    let mut engine = remote(&fake, &disk);
+    assert_unavailable_with(follow(&mut engine, &chain).await, &["block 3 builds on state root"]);
+    engine.wrong_roots = "2".parse().unwrap();
+    assert_eq!(follow(&mut engine, &chain).await, Ok(2));
+    assert_eq!(fake.root(), "1,2,3,4");
+}
+
+#[tokio::test]
 async fn an_engine_that_restarts_empty_executes_all_blocks_again() {
     for kind in [Kind::Reports, Kind::Compares] {
         let (mut fake, disk, chain) = (Fake::start(kind).await, Disk::new(), chain(5));
