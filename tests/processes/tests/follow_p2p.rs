@@ -165,3 +165,23 @@ async fn a_gossiping_full_node_sees_one_chain_across_leader_kills() {
     assert!(seen.len() as u64 >= height);
     assert_eq!(seen, chain[..seen.len()]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_full_node_is_ready_in_a_pause_until_it_loses_its_peer() {
+    let site = Site::new(&["--node.block_time", "100ms"]).await;
+    let node = site.started().await;
+    let peer = site.peer_address().await;
+    let flags = ["--p2p.peers", &peer, "--node.readiness_window_seconds", "3"];
+    let mut full = Follower::new(&site.home.genesis(), &site.da_url(), &flags).await;
+    full.start();
+    full.execute(2).await;
+    let mut pause = tokio::process::Command::new(sim::process::baton());
+    let paused = pause.arg("pause").arg("--home").arg(site.home.root()).output().await.expect("it runs");
+    assert!(paused.status.success(), "{paused:?}");
+    // The last block must grow older than the window.
+    sleep(Duration::from_secs(4)).await;
+    full.until("readiness", || async { full.unready().await.is_empty() }).await;
+    node.kill().await;
+    full.until("doubt", || async { full.unready().await.contains("no source confirms") }).await;
+    full.terminate().await;
+}
