@@ -6,9 +6,9 @@ use baton_messages::types::{Member, MemberId};
 use futures::future::join_all;
 use tracing::debug;
 
+use super::links::observe;
 use super::question::Question;
 use super::shared::ClusterState;
-use super::stalls;
 use super::transport::CallError;
 use super::wire::{self, Answer};
 
@@ -43,7 +43,7 @@ impl ClusterState {
         let within = question.within.unwrap_or(self.times.request_timeout);
         let call =
             self.transport.call(self.moved.find(member.clone()), class, question.request.clone(), within);
-        let call = stalls::observe(&self.links, MemberId::of(member.storage), class, call);
+        let call = observe(&self.links, MemberId::of(member.storage), class, call);
         let (_, answer) = call.await.inspect_err(|error| self.metrics.call_failed(name, class, error))?;
         let answer =
             wire::answer(&answer).map_err(|error| CallError::Denied(format!("invalid reply: {error}")));

@@ -15,15 +15,17 @@
 mod tests;
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::time::Duration;
 
 use baton_messages::reason::{Kind, Reason};
+use baton_messages::sync::Mutex;
 use baton_messages::types::{Member, MemberId};
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::stalls::{self, Connection, Notice, Outcome};
-use super::transport::Class;
+use super::transport::{CallError, Class};
 use super::wire::StatusReport;
 
 /// The kinds of reason that this module finds.
@@ -187,12 +189,7 @@ impl Links {
         members
     }
 
-    pub(super) fn update_connection(
-        &mut self,
-        to: MemberId,
-        class: Class,
-        update: impl FnOnce(&mut Connection),
-    ) {
+    fn update_connection(&mut self, to: MemberId, class: Class, update: impl FnOnce(&mut Connection)) {
         if let Some(connection) = self.links.get_mut(&to).and_then(|link| link.connections.get_mut(&class)) {
             update(connection);
         }
@@ -347,4 +344,26 @@ impl Links {
         let Member { name, address, .. } = roles.own;
         Some(Kind::Inbound.because(format!("{} cannot call {name} at {address}", names.join(" and "))))
     }
+}
+
+/// Runs a call, and records its progress on its connection. Status reports already test the urgent one.
+pub(crate) async fn observe<T>(
+    links: &Mutex<Links>,
+    to: MemberId,
+    class: Class,
+    call: impl Future<Output = Result<T, CallError>>,
+) -> Result<T, CallError> {
+    if class == Class::Urgent {
+        return call.await;
+    }
+    let mut call = pin!(call);
+    let reply = match timeout(stalls::SLOW_CALL, &mut call).await {
+        Ok(reply) => reply,
+        Err(_) => {
+            links.lock().update_connection(to, class, Connection::suspect);
+            call.await
+        }
+    };
+    links.lock().update_connection(to, class, |connection| connection.end_call(reply.as_ref().err()));
+    reply
 }

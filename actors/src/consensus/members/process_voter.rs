@@ -20,11 +20,10 @@ use tracing::{debug, info};
 use super::disk_rollback::{Rollback, RollbackDetector};
 use super::head_parts;
 use super::legacy;
-use super::links::Links;
+use super::links::{Links, observe};
 use super::metrics::Metrics;
 use super::outdated::Outdated;
 use super::shared::Moved;
-use super::stalls;
 use super::transport::{CallError, Class, Transport, transfer_time};
 use super::voter::{MAX_ENTRIES, Pending, RemoteVoter, VoteReply};
 use super::wire::{self, Answer, Append, Appended, Ballot, Call, RaftCall, Request, TransferRefusal};
@@ -176,7 +175,7 @@ impl ProcessVoter {
             return Err(CallError::TooLarge { bytes: request.len(), limit });
         }
         let call = transport.call(self.member(), class, request, within);
-        let (caller, answer) = stalls::observe(links, self.target(), class, call)
+        let (caller, answer) = observe(links, self.target(), class, call)
             .await
             .inspect_err(|error| metrics.call_failed(&self.member.name, class, error))?;
         metrics.record_contact(&self.member.name);

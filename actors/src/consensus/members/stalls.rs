@@ -8,20 +8,16 @@
 //! counts from the last progress, so a slow link passes. Only a probe ends a stall, because each new connection carries
 //! small calls until its first large one.
 
-use std::pin::pin;
 use std::time::Duration;
 
-use baton_messages::sync::Mutex;
-use baton_messages::types::MemberId;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-use super::links::Links;
-use super::transport::{CallError, Class};
+use super::transport::CallError;
 
 /// The padding of a probe. It exceeds a jumbo frame, and fits into TCP's first window.
 pub(crate) static PADDING: [u8; 10_000] = [0; _];
 /// Duration after which a call makes its connection suspect, and the minimum timeout of a probe.
-const SLOW_CALL: Duration = Duration::from_millis(500);
+pub(super) const SLOW_CALL: Duration = Duration::from_millis(500);
 /// Number of failed probes after which all members test their connections, so that the next leader is a tested one.
 const FAILURES_TO_WARN: u32 = 2;
 /// Number of failed probes that are a stall.
@@ -32,34 +28,9 @@ pub(crate) fn probe_timeout(silent_after: Duration) -> Duration {
     SLOW_CALL.max(silent_after / 4)
 }
 
-/// Returns whether a call may have failed because of its bytes' way. A refused handshake has its own reasons.
+/// Returns whether a call may have failed because its bytes were lost. A refused handshake has its own reasons.
 pub(crate) const fn is_lost(error: &CallError) -> bool {
     matches!(error, CallError::Unreachable(_) | CallError::TimedOut(_))
-}
-
-/// Runs a call, and records its progress on its connection. Status reports already test the urgent one.
-pub(crate) async fn observe<T>(
-    links: &Mutex<Links>,
-    to: MemberId,
-    class: Class,
-    call: impl Future<Output = Result<T, CallError>>,
-) -> Result<T, CallError> {
-    if class == Class::Urgent {
-        return call.await;
-    }
-    let mut call = pin!(call);
-    let reply = match timeout(SLOW_CALL, &mut call).await {
-        Ok(reply) => reply,
-        Err(_) => {
-            links.lock().update_connection(to, class, Connection::suspect);
-            call.await
-        }
-    };
-    links.lock().update_connection(to, class, |connection| match &reply {
-        Err(error) if is_lost(error) => connection.suspect(),
-        Ok(_) | Err(_) => connection.has_replied = true,
-    });
-    reply
 }
 
 /// The end of a padded probe.
@@ -94,6 +65,14 @@ pub(super) struct Connection {
 impl Connection {
     pub(super) const fn suspect(&mut self) {
         self.is_suspect = true;
+    }
+
+    /// Records the end of a call.
+    pub(super) const fn end_call(&mut self, error: Option<&CallError>) {
+        match error {
+            Some(error) if is_lost(error) => self.suspect(),
+            Some(_) | None => self.has_replied = true,
+        }
     }
 
     pub(super) const fn is_stalled(&self) -> bool {
