@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use baton_actors::signing::signer::audit::Event;
 use baton_messages::cluster::ChangeError;
+use baton_messages::reason::Kind;
 use baton_messages::settings::{AdoptSettings, ClusterSettings, Rules};
 use baton_messages::supervisor::SupervisorView;
 use baton_messages::types::{Hash, Height};
@@ -110,6 +111,13 @@ impl Forking {
         self.expect_nothing_signed(index, fork);
     }
 
+    /// Checks that a leader is in order, but that no other member executes its blocks.
+    fn expect_unchecked(&mut self, index: usize) {
+        let reasons = self.view(index).eligibility.reasons;
+        assert_eq!(reasons.iter().map(|reason| reason.kind).collect::<Vec<_>>(), [Kind::Unchecked]);
+        assert_eq!(self.cluster.metrics(index).supervisor.rules_differ.get(), 0);
+    }
+
     fn expect_eligible(&mut self, index: usize) {
         assert_eq!(self.view(index).eligibility.reasons, []);
         assert_eq!(self.cluster.metrics(index).supervisor.rules_differ.get(), 0);
@@ -180,7 +188,7 @@ fn a_fork_of_a_minority_holds_only_that_minority() {
         // A majority that forms after the fork's time cannot change the rules of committed blocks.
         all.restart_with(late, Some(fork));
         assert_eq!(all.recorded(leader), Some(settings(None)));
-        all.expect_eligible(leader);
+        all.expect_unchecked(leader);
         all.restart_with(hasty, None);
         all.restart_with(late, None);
         all.cluster.come_to_rest();
@@ -221,7 +229,7 @@ fn an_operator_settles_a_tie_of_two_members() {
         );
         assert_eq!(all.adopt(leader, true), Ok(3));
         all.advance(10);
-        all.expect_eligible(leader);
+        all.expect_unchecked(leader);
         all.restart_with(updated, None);
         all.cluster.come_to_rest();
     });

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use baton_messages::cluster::DiskSpace;
 use baton_messages::cluster::{CompareSettings, HandOff};
+use baton_messages::reason::Kind;
 use baton_messages::supervisor::DiskHealthChanged;
 use baton_messages::types::Hash;
 use sim::{Cluster, ClusterPlan, cluster_run, listed_seeds, name};
@@ -64,7 +65,8 @@ fn a_witness_leads_only_until_another_member_has_its_entries() {
             assert!(took < Duration::from_secs(4), "P6: it took {took:?}");
             assert_eq!(cluster.leader(), Some(other));
             let view = cluster.ask(other, |node| async move { node.supervisor().await }).expect("up");
-            assert_eq!(view.eligibility.reasons, []);
+            let kinds: Vec<_> = view.eligibility.reasons.iter().map(|reason| reason.kind).collect();
+            assert_eq!(kinds, [Kind::Unchecked]);
             cluster.restart(leader);
             cluster.reach_everywhere(before + 25);
             // A hand-off between the two members with an engine still works, because the witness's settings
