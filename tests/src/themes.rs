@@ -118,8 +118,8 @@ impl Theme {
             Self::Archive => 1_000,
             Self::Floor => 4_000,
             Self::Forgetful => 1_000,
-            Self::Verdicts => 2_000,
-            Self::Replies => 1_000,
+            Self::Verdicts => 2_500,
+            Self::Replies => 1_200,
             Self::Firewall => 600,
             #[cfg(feature = "evm")]
             Self::Exploit => 1_200,

@@ -94,7 +94,8 @@ pub(super) fn play(seed: u64, faults: &mut Faults) {
     let rollback = Rollback {
         outage_ticks: rng.pick(&[0, 0, 0, 2]),
         idle_ticks: rng.pick(&[0, 8, 12]),
-        leader_restarts: rng.percent(20),
+        // A sole voter that starts above DA's head waits for `node.trust_tip`, as it must.
+        leader_restarts: rng.percent(20) && cluster.len() > 1,
     };
     if faults.inject(cluster.elapsed(), "da goes back", format!("{rollback:?}")) {
         roll_back(cluster, rollback);

@@ -115,6 +115,8 @@ impl Site {
         }
         self.cluster.limit_bandwidth(index, Some(THIN_LINK_BYTES_PER_SECOND));
         self.cluster.restart(index);
+        // A member takes no request until its boot has begun.
+        self.cluster.step();
         self.sick = Some((index, Trouble::FarBehind));
         self.cured_at = self.cluster.elapsed() + lasts;
     }
