@@ -42,6 +42,9 @@ pub(super) fn of_reason(kind: Kind) -> Option<&'static str> {
         Kind::Deadline | Kind::Files => "docs/operate/monitor.md#deadlines",
         Kind::Clock => "docs/operate/failures.md#a-clock-is-wrong",
         Kind::Fork => "docs/operate/failures.md#the-key-signed-two-blocks",
+        Kind::WrongRoot => "docs/operate/wrong-root.md#a-member-is-outvoted",
+        Kind::RootTie => "docs/operate/wrong-root.md#the-engines-are-tied",
+        Kind::Unchecked => "docs/operate/wrong-root.md#the-roots-are-unchecked",
         _ => return None,
     })
 }
@@ -81,6 +84,7 @@ pub(super) fn remedy(runbook: &str) -> Option<&'static str> {
         "a-member-cannot-connect" => {
             "Run `baton doctor` on that machine, which checks its ports and certificates."
         }
+        "a-member-is-outvoted" => "If this lasts, collect `baton bundle`, and replace that member.",
         "a-member-is-sick" => {
             "Run `baton doctor` on that machine, and repair what it names. A restart does not help."
         }
@@ -118,6 +122,9 @@ pub(super) fn remedy(runbook: &str) -> Option<&'static str> {
         "the-engine-fails" => {
             "Restart an external engine. Otherwise delete nothing, and collect `baton bundle`."
         }
+        "the-engines-are-tied" => {
+            "Start any voter that is down. Otherwise find the right member, and run `baton cluster trust-root` there."
+        }
         "the-guard-refuses" => "Delete nothing. Run `baton keys guard` there, and follow the manual.",
         "the-key-signed-two-blocks" => {
             "Stop every other program that has the key, and collect `baton bundle`."
@@ -128,6 +135,7 @@ pub(super) fn remedy(runbook: &str) -> Option<&'static str> {
         "the-leader-makes-no-blocks" => {
             "Repair what the leader waits for. If it names nothing, collect `baton bundle`."
         }
+        "the-roots-are-unchecked" => "Start or repair the other voters, which `baton cluster status` lists.",
         "when-something-is-wrong" => "Stop no member. `baton doctor` tests the vote record.",
         _ => return None,
     })

@@ -73,6 +73,7 @@ pub(super) async fn every_reason_has_its_colour(browser: &mut Browser) {
         let shown = show(browser, &cluster(Some(reason.clone())), Value::Null).await;
         let expected = match kind {
             Kind::Fork => ["bad", "failed"],
+            Kind::RootTie => ["warn", "failed"],
             _ if kind.is_obstacle() => ["warn", "failed"],
             _ => ["warn", "warns"],
         };
