@@ -24,6 +24,7 @@ mod running;
 mod snapshot;
 mod timing;
 mod tools;
+mod trust_root;
 mod wait;
 
 use std::ffi::OsString;

@@ -347,6 +347,7 @@ fn admin_links(node: &Node, board: Addr<Board>, journal: Addr<Journal>, stop: Ar
         history: Some(node.compare_history.clone()),
         timing: Some(node.timing.clone()),
         adopt: node.cluster.adopt.clone(),
+        trust_root: node.trust_root.clone(),
         plan: node.cluster.plan.clone(),
         stop,
         change: node.cluster.change.clone(),

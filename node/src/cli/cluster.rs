@@ -28,7 +28,7 @@ use crate::cli::roster::{self, RosterArgs};
 use crate::cli::running::{RunningNodeArgs, ask, refused, reply, unexpected_reply};
 use crate::cli::timing::{self, TimingArgs};
 use crate::cli::wait::{WaitArgs, wait};
-use crate::cli::{members, run_client};
+use crate::cli::{members, run_client, trust_root};
 
 /// Arguments of `handoff`.
 #[derive(Clone, Debug, Args)]
@@ -167,6 +167,12 @@ pub(crate) enum ClusterCommand {
         #[command(flatten)]
         node: RunningNodeArgs,
     },
+    /// End a tie of state roots: the chain continues with the root of this member. That cannot be undone.
+    TrustRoot {
+        /// The member whose root is right.
+        #[command(flatten)]
+        node: RunningNodeArgs,
+    },
 }
 
 /// Options common to all membership changes.
@@ -199,6 +205,7 @@ impl ClusterCommand {
             Self::Roster(args) => &mut args.home,
             Self::Status { node, .. }
             | Self::AdoptSettings { node, .. }
+            | Self::TrustRoot { node }
             | Self::Timing(TimingArgs { node, .. })
             | Self::Wait(WaitArgs { node, .. }) => &mut node.home,
             Self::Add { how, .. }
@@ -347,6 +354,7 @@ pub(crate) fn run(command: ClusterCommand) -> Result<(), ExitError> {
         ClusterCommand::AdoptSettings { name, force, node } => {
             return run_client(adopt_settings(&node, name, force));
         }
+        ClusterCommand::TrustRoot { node } => return run_client(trust_root::run(node)),
         ClusterCommand::Add { member, how } => (parse_add(&member)?, how),
         ClusterCommand::Promote { names, how } => (Change::Promote { names }, how),
         ClusterCommand::Demote { name, how } => (Change::Demote { name }, how),

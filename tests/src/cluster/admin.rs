@@ -27,6 +27,7 @@ fn service(index: usize, node: &Node) -> AdminService {
         history: None,
         timing: None,
         adopt: ports.cluster.adopt.clone(),
+        trust_root: ports.trust_root.clone(),
         plan: ports.cluster.plan.clone(),
         stop: Arc::default(),
         change: ports.cluster.change.clone(),

@@ -61,6 +61,7 @@ impl Verdict {
             | Answer::SnapshotBegun { .. }
             | Answer::Queue(_)
             | Answer::SettingsAdopted { .. }
+            | Answer::RootTrusted { .. }
             | Answer::Roster(_)
             | Answer::Retention(_)
             | Answer::Diagnostics(_)

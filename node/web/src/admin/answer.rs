@@ -13,6 +13,7 @@ use baton_messages::control::Principal;
 use baton_messages::history::CompareHistory;
 use baton_messages::key_proof::ProveKey;
 use baton_messages::reason;
+use baton_messages::roots::TrustRoot;
 use baton_messages::settings::AdoptSettings;
 use baton_messages::snapshot::TakeSnapshot;
 use baton_messages::status::{GetNodeStatus, NodeChanged};
@@ -66,6 +67,8 @@ pub struct Links {
     pub timing: Option<Recipient<MeasureTiming>>,
     /// Records a member's settings as the cluster's. Handled by Raft.
     pub adopt: Recipient<AdoptSettings>,
+    /// Ends a tie of state roots. Handled by the root verifier.
+    pub trust_root: Recipient<TrustRoot>,
     /// Validates a membership change without applying it. Handled by Raft.
     pub plan: Recipient<PlanChange>,
     /// Triggers the same graceful shutdown as SIGTERM.
@@ -166,6 +169,10 @@ impl AdminService {
             Command::AdoptSettings { name, force } => {
                 let revision = ask("raft", &self.links.adopt, AdoptSettings { name, force }, long).await??;
                 Ok(Answer::SettingsAdopted { revision })
+            }
+            Command::TrustRoot => {
+                let trusted = ask("the root verifier", &self.links.trust_root, TrustRoot, look).await??;
+                Ok(Answer::RootTrusted { height: trusted.height.0, root: trusted.root.to_string() })
             }
             Command::CanStop => {
                 ask("the supervisor", prepare_stop, PrepareStop { force: false }, look).await??;

@@ -7,6 +7,7 @@ use baton_messages::cluster::{
 };
 use baton_messages::control::Options;
 use baton_messages::key_proof::KeyProof;
+use baton_messages::roots::TrustError;
 use baton_messages::timing::{MemberTiming, TimingError};
 use baton_messages::types::{Hash, Tip};
 use serde::{Deserialize, Serialize};
@@ -142,6 +143,8 @@ pub enum Command {
         #[serde(default)]
         force: bool,
     },
+    /// Name this member's state root as the right one in a tie.
+    TrustRoot,
     /// Edit the roster. Without statements, return this member's roster.
     #[serde(skip)]
     Roster { statements: Vec<String>, reason: String },
@@ -270,6 +273,13 @@ pub enum Answer {
         /// The record's revision.
         revision: u64,
     },
+    /// The member's state root ends the tie.
+    RootTrusted {
+        /// The block after which the state has this root.
+        height: u64,
+        /// The root in hex, or its SHA-256 hash if it has more than 64 bytes.
+        root: String,
+    },
     /// The command was rejected or failed.
     Refused(Refusal),
     /// The roster after the command.
@@ -314,6 +324,7 @@ impl Answer {
             Self::Outcomes(outcomes) => Outcome::tally(outcomes),
             Self::Changed { version } => format!("changed: version {version}"),
             Self::SettingsAdopted { revision } => format!("recorded: revision {revision}"),
+            Self::RootTrusted { height, root } => format!("trusted: root {root} after block {height}"),
             Self::Refused(refusal) => format!("refused: {}", refusal.message),
         }
     }
@@ -436,6 +447,16 @@ impl From<TimingError> for Refusal {
     }
 }
 
+impl From<TrustError> for Refusal {
+    fn from(error: TrustError) -> Self {
+        let kind = match error {
+            TrustError::NoTie | TrustError::Outvoted(_) => Kind::Refused,
+            TrustError::Repeating(_) => Kind::InProgress,
+        };
+        Self::new(kind, error)
+    }
+}
+
 impl From<StopRefused> for Refusal {
     fn from(refused: StopRefused) -> Self {
         Self::new(Kind::Refused, refused)
@@ -492,6 +513,7 @@ mod tests {
             r#"{"v":1,"command":{"repost":{"from":3,"to":9}}}"#
         );
         assert_eq!(command(Command::TakeSnapshot), r#"{"v":1,"command":"take_snapshot"}"#);
+        assert_eq!(command(Command::TrustRoot), r#"{"v":1,"command":"trust_root"}"#);
         let answer = Answer::Refused(Refusal::new(Kind::NotLeader, "ask n2"));
         assert_eq!(
             serde_json::to_string(&Response { v: VERSION, answer }).unwrap(),

@@ -13,10 +13,11 @@ use baton_messages::cluster::{
     StopRefused,
 };
 use baton_messages::control::{AccessRole, Options, Principal};
+use baton_messages::roots::{RootReport, TrustError, TrustRoot};
 use baton_messages::settings::AdoptSettings;
 use baton_messages::status::{GetNodeStatus, NodeChanged, NodeStatus};
 use baton_messages::sync::Mutex;
-use baton_messages::types::{Height, LogIndex, Role, Term};
+use baton_messages::types::{Height, LogIndex, Role, StateRoot, Term};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
@@ -39,6 +40,7 @@ struct FakeActors {
     hand_off: Result<HandedOff, HandOffError>,
     change: Result<LogIndex, ChangeError>,
     stop: Result<(), StopRefused>,
+    trust: Result<RootReport, TrustError>,
     can_record: bool,
 }
 
@@ -146,6 +148,14 @@ impl Handler<AdoptSettings> for FakeActors {
     }
 }
 
+impl Handler<TrustRoot> for FakeActors {
+    type Result = Result<RootReport, TrustError>;
+
+    fn handle(&mut self, _: TrustRoot, _: &mut Context<Self>) -> Self::Result {
+        self.trust.clone()
+    }
+}
+
 impl Handler<CommandAudited> for FakeActors {
     type Result = bool;
 
@@ -175,6 +185,7 @@ fn parts() -> FakeActors {
         hand_off: Ok(HandedOff { to: "n2".to_owned(), term: Term(4) }),
         change: Ok(LogIndex(9)),
         stop: Err(StopRefused::NoQuorum { left: 1, voters: 3, quorum: 2 }),
+        trust: Err(TrustError::NoTie),
         can_record: true,
     }
 }
@@ -198,6 +209,7 @@ impl TestSocket {
             settings: address.clone().recipient(),
             plan: address.clone().recipient(),
             adopt: address.clone().recipient(),
+            trust_root: address.clone().recipient(),
             stop: stop.clone(),
             change: address.clone().recipient(),
             repost: address.clone().recipient(),
@@ -490,4 +502,34 @@ async fn an_unrecorded_command_runs_only_on_the_socket() {
         assert!(matches!(socket.ask(Command::HandOff { to: None }).await, Answer::HandedOff { .. }));
     };
     LocalSet::new().run_until(test).await;
+}
+
+#[test]
+fn a_trusted_root_is_shown_and_audited() {
+    run(|| async {
+        let root = StateRoot(vec![0xab, 0xcd].into());
+        let trust = Ok(RootReport { height: Height(7), root, is_trusted: true });
+        let socket = TestSocket::of(FakeActors { trust, ..parts() }, |_| {});
+        let answer = socket.ask(Command::TrustRoot).await;
+        assert_eq!(answer, Answer::RootTrusted { height: 7, root: "abcd".to_owned() });
+        let record = |outcome: &str| format!("record: trust root by {}: {outcome}", uid());
+        assert_eq!(
+            socket.received(),
+            [record(OUTCOME_REQUESTED), record("trusted: root abcd after block 7")]
+        );
+    });
+}
+
+#[test]
+fn only_a_running_second_execution_invites_another_trust_root() {
+    run(|| async {
+        for (error, kind) in [
+            (TrustError::NoTie, Kind::Refused),
+            (TrustError::Outvoted(Height(7)), Kind::Refused),
+            (TrustError::Repeating(Height(7)), Kind::InProgress),
+        ] {
+            let socket = TestSocket::of(FakeActors { trust: Err(error), ..parts() }, |_| {});
+            assert_eq!(socket.refusal(Command::TrustRoot).await, Refusal::new(kind, error));
+        }
+    });
 }

@@ -66,6 +66,7 @@ methods! {
     DropTransactions(request: DropTransactionsRequest) =>
         Command::QueueDrop { ids: hex_list(request.ids), reason: request.reason };
     AdoptSettings(request: AdoptSettingsRequest) => Command::AdoptSettings { name: request.name, force: request.force };
+    TrustRoot(request: Request) => Command::TrustRoot;
     Add(request: AddRequest) => change!(request, Change::Add { name: request.name, address: request.address });
     Promote(request: PromoteRequest) => change!(request, Change::Promote { names: request.names });
     Demote(request: MemberRequest) => change!(request, Change::Demote { name: request.name });
@@ -106,6 +107,7 @@ async fn respond(exchange: &Exchange, command: Command, options: Options) -> Rep
         Answer::Reposting { from, to } => exchange.reply(&wire::RepostResponse { from, to }),
         Answer::SnapshotBegun { height } => exchange.reply(&wire::TakeSnapshotResponse { height }),
         Answer::SettingsAdopted { revision } => exchange.reply(&wire::AdoptSettingsResponse { revision }),
+        Answer::RootTrusted { height, root } => exchange.reply(&wire::TrustRootResponse { height, root }),
         Answer::Changed { version } => exchange.reply(&ChangeResponse { version, before: None, after: None }),
         Answer::WouldChange(planned) => {
             let members = |MemberNames { voters, learners }| Some(Members { voters, learners });

@@ -31,6 +31,8 @@ function cause(s) {
   }
   if (!leader) return 'electing a leader';
   if (member && !(member.told_ms_ago <= MISSED)) return `no heartbeat from ${leader.name}, electing another leader`;
+  const tie = problems(s).find((problem) => problem.reason?.startsWith('root_tie:'));
+  if (tie) return tie.text;
   if (da.max_backlog && da.backlog >= da.max_backlog) return `${count(da.backlog)} blocks wait for DA, the limit`;
   if (leader.id === raft.member_id && supervisor.pause) return supervisor.pause;
   if (member?.reasons.length) return `${leader.name} leads: ${member.reasons.join('; ')}`;

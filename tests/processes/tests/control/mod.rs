@@ -7,6 +7,7 @@ mod clients;
 mod cluster;
 mod key_proof;
 mod roster;
+mod trust_root;
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
