@@ -4,6 +4,7 @@
 //! - [`engine`]: calls the execution engine, one call at a time, on its own thread.
 //! - `slow_block_monitor`: distinguishes a slow block from an engine that hangs.
 //! - [`root_verifier`]: has the members' engines agree on each state root before it enters a header.
+//! - [`root_recorder`]: keeps the evidence of a disputed root.
 //! - [`barrier`]: delays a read until this node has caught up with the cluster.
 //!
 //! **Receives** `Applied` and `TermApplied` from Raft, and `BuildBlock` and `ExecuteBlock` from the executor.
@@ -14,6 +15,7 @@
 
 pub mod barrier;
 pub mod engine;
+pub mod root_recorder;
 pub mod root_verifier;
 pub mod slow_block_monitor;
 pub mod syncer;

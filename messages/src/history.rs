@@ -49,6 +49,13 @@ pub trait EngineHistory: fmt::Debug + Send + Sync {
         false
     }
 
+    /// Describes the first receipt in which this engine's record of a block differs from another member's, for a bug
+    /// report. The text is public, and is cut after 2 KiB. Returns `None` if the engine cannot compare the records.
+    fn describe_difference(&self, block: &Block, own: &[u8], other: &[u8]) -> Option<String> {
+        let _ = (block, own, other);
+        None
+    }
+
     /// Verifies the records of consecutive blocks. The first block is the one below [`HistoryRange::first`], and
     /// the heights descend. Stores nothing.
     ///

@@ -6,7 +6,7 @@
 use actix::{Message, MessageResponse, Recipient};
 use serde::{Deserialize, Serialize};
 
-use crate::types::{Height, MemberId, StateRoot};
+use crate::types::{Hash, Height, MemberId, StateRoot};
 
 /// The root that a member's engine has computed for its last executed block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,6 +119,19 @@ pub struct KeepEvidence {
     pub own: StateRoot,
     /// The root of the majority or of the next header, or the other roots of a tie.
     pub others: Vec<StateRoot>,
+}
+
+/// The evidence of a difference is complete. Sent by the root recorder to the journal.
+#[derive(Clone, Debug, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+pub struct RootDisputeAudited {
+    pub height: Height,
+    /// The block's hash. `None` if the store lacks it.
+    pub hash: Option<Hash>,
+    pub own: StateRoot,
+    pub others: Vec<StateRoot>,
+    /// The first receipt that differs, or the reason why it is unknown.
+    pub difference: String,
 }
 
 /// Name this node's root as the right one in a tie, and reply with it. Sent for an operator to the root verifier.

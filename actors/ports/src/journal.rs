@@ -89,6 +89,19 @@ pub enum Event {
         /// Description of the cause.
         reason: String,
     },
+    /// This member's state root after a block differed from another engine's. Roots are in hex; one of more than
+    /// 64 bytes is replaced by its SHA-256 hash.
+    RootDispute {
+        height: Height,
+        /// The header hash, if the store has it.
+        hash: Option<String>,
+        /// The root of this member's first execution.
+        own: String,
+        /// The root of the majority or of the next header, or the other roots of a tie.
+        others: Vec<String>,
+        /// The first receipt that differs, or the reason why it is unknown.
+        difference: String,
+    },
     /// A full or light node found that the proposer signed two conflicting chains.
     Fork {
         /// Height at which the chains diverge.

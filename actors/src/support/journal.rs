@@ -1,7 +1,7 @@
 //! The journal writes audit events to a file, one JSON object per line.
 //!
-//! On a member, it records committed blocks, leadership and membership changes, operator commands, and
-//! refused connections. On a full or light node, it records applied blocks and detected forks.
+//! On a member, it records committed blocks, leadership and membership changes, operator commands, refused
+//! connections, and disputed state roots. On a full or light node, it records applied blocks and detected forks.
 //!
 //! The file is meant for operators, for example to compare members after an incident. Node behaviour does not
 //! depend on it. Written lines survive a process crash.
@@ -22,6 +22,7 @@ use baton_messages::cluster::{CommandAudited, HandshakeRefused, MembersChanged};
 use baton_messages::follow::ForkFound;
 use baton_messages::raft::{Applied, BlocksApplied};
 use baton_messages::report::DaReported;
+use baton_messages::roots::RootDisputeAudited;
 use baton_messages::supervisor::LeadershipAudited;
 use baton_messages::types::{Height, LogIndex, MemberId, Term, Tip};
 use baton_ports::journal::{Event, GetRecent, Leadership, Line, Lists, Now, Posted, RecentView, Takeover};
@@ -260,6 +261,21 @@ impl Handler<ForkFound> for Journal {
     }
 }
 
+impl Handler<RootDisputeAudited> for Journal {
+    type Result = ();
+
+    fn handle(&mut self, message: RootDisputeAudited, _: &mut Context<Self>) {
+        let RootDisputeAudited { height, hash, own, others, difference } = message;
+        self.record(vec![Event::RootDispute {
+            height,
+            hash: hash.as_ref().map(ToString::to_string),
+            own: own.to_string(),
+            others: others.iter().map(ToString::to_string).collect(),
+            difference,
+        }]);
+    }
+}
+
 impl Handler<LeadershipAudited> for Journal {
     type Result = ();
 
@@ -457,6 +473,27 @@ mod tests {
         let reason = "two headers".to_owned();
         journal.handle(ForkFound { height, reason: reason.clone() }, &mut ctx);
         assert_eq!(events(&path), [Event::Fork { height, reason }]);
+    }
+
+    #[test]
+    fn a_disputed_root_is_among_the_events_after_a_restart() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("events.jsonl");
+        let dispute = RootDisputeAudited {
+            height: Height(7),
+            hash: Some(Hash([7; 32])),
+            own: StateRoot(vec![0xab].into()),
+            others: vec![StateRoot(vec![0xcd].into())],
+            difference: "a receipt".to_owned(),
+        };
+        journal(&path, Rotation::NEVER).handle(dispute, &mut Context::new());
+        let hash = "07".repeat(32);
+        let wanted = format!(
+            r#"{{"time":"2025-01-02T03:04:06Z","event":"root_dispute","height":7,"hash":"{hash}","own":"ab","others":["cd"],"difference":"a receipt"}}"#
+        );
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), wanted + "\n");
+        let after_restart = journal(&path, Rotation::NEVER).recent.view(None).lists.unwrap();
+        assert_eq!(after_restart.events, read(&path).unwrap(), "a bundle takes the event from `/status`");
     }
 
     #[test]

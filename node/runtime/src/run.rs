@@ -186,6 +186,7 @@ async fn serve(
     wiring.leadership_audit = vec![journal.clone().recipient()];
     wiring.members.push(journal.clone().recipient());
     wiring.da_reports = vec![journal.clone().recipient()];
+    wiring.root_disputes = Some(journal.clone().recipient());
     wiring.metrics.da.accounts = accounts;
     wiring.metrics.register(outside.registry.registry());
     options.apply(&mut wiring);

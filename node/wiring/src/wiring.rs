@@ -51,7 +51,7 @@ use baton_messages::raft::BlocksApplied;
 use baton_messages::reads::GetReadsView;
 use baton_messages::reason::ReasonsFound;
 use baton_messages::report::DaReported;
-use baton_messages::roots::TrustRoot;
+use baton_messages::roots::{RootDisputeAudited, TrustRoot};
 use baton_messages::sequencer::{CheckQueued, PostEach};
 use baton_messages::snapshot::{ImportState, TakeSnapshot};
 use baton_messages::supervisor::{
@@ -250,6 +250,8 @@ pub struct Wiring {
     /// Recipients that record the members' DA submissions. If this is empty, members do not send DA reports
     /// to each other.
     pub da_reports: Vec<Recipient<DaReported>>,
+    /// The recipient that records disputed state roots. Without one, no evidence is collected.
+    pub root_disputes: Option<Recipient<RootDisputeAudited>>,
     /// The functions that create the core actors.
     factories: Factories,
     /// The callbacks of [`Wiring::on_start`].
@@ -361,6 +363,7 @@ impl Wiring {
             integrity_stop,
             leadership_audit: Vec::new(),
             da_reports: Vec::new(),
+            root_disputes: None,
             factories: Factories::default(),
             connects: Vec::new(),
         }

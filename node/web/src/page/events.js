@@ -46,6 +46,7 @@ function told(event) {
     case 'members': return `Members are ${event.joint ? 'changing' : 'set'}: voters ${names(event.voters)}; learners ${names(event.learners)}`;
     case 'command': return `Command ${event.command}: ${event.outcome}`;
     case 'handshake_refused': return `Refused a connection of ${event.name || 'an unknown node'}: ${event.reason}`;
+    case 'root_dispute': return `The state root after block ${event.height} was ${event.own} here, and ${event.others.join(', ')} elsewhere`;
     case 'fork': return `Two chains from block ${event.height} on: ${event.reason}`;
     default: return event.event;
   }

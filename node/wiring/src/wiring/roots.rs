@@ -1,12 +1,14 @@
-//! Starts a member's root verifier.
+//! Starts a member's root verifier, and the recorder of its evidence.
 
 use actix::{Addr, Recipient};
 use baton_actors::execution::barrier::Barrier;
+use baton_actors::execution::root_recorder::{self, RootRecorder};
 use baton_actors::execution::root_verifier::{self, RootVerifier};
 use baton_messages::reason::ReasonsFound;
 use baton_ports::health::silent_after;
 
-use super::start::context;
+use super::addresses::RaftAddress;
+use super::start::{StartedEngine, context};
 use super::{Wiring, port};
 
 impl Wiring {
@@ -14,12 +16,20 @@ impl Wiring {
         &self,
         reasons: Recipient<ReasonsFound>,
         barrier: Option<&Addr<Barrier>>,
+        engine: &StartedEngine,
+        raft: &RaftAddress,
     ) -> Addr<RootVerifier> {
         let config = root_verifier::Config {
             executes: self.settings.syncer.executes,
             silent_after: silent_after(self.settings.supervisor.times.election_max),
         };
-        let links = root_verifier::Links { reasons, reads: barrier.map(port), evidence: None };
+        let recorder = self.root_disputes.clone().map(|journal| {
+            let links =
+                root_recorder::Links { history: engine.actor.as_ref().map(port), fetch: port(raft), journal };
+            context().run(RootRecorder::new(links, self.parts.store.reader()))
+        });
+        let links =
+            root_verifier::Links { reasons, reads: barrier.map(port), evidence: recorder.as_ref().map(port) };
         context().run(RootVerifier::new(config, links, self.metrics.roots.clone(), self.parts.store.reader()))
     }
 }

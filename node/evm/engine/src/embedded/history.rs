@@ -6,6 +6,7 @@
 //! block, and are never sent.
 
 pub(crate) mod checks;
+mod difference;
 
 use std::sync::Arc;
 
@@ -94,6 +95,10 @@ impl EngineHistory for StoredHistory {
         let account = self.chain.genesis().alloc.get(&HISTORY_STORAGE_ADDRESS);
         account.is_some_and(|account| account.code.as_ref() == Some(&HISTORY_STORAGE_CODE))
             && self.chain.is_prague_active_at_timestamp(time.0 / 1_000_000_000)
+    }
+
+    fn describe_difference(&self, block: &Block, own: &[u8], other: &[u8]) -> Option<String> {
+        difference::describe(block, own, other)
     }
 
     fn verify(&self, blocks: &[OldBlock]) -> Result<VerifiedHistory, HistoryError> {

@@ -348,3 +348,35 @@ fn the_encoding_of_a_history_record_is_stable() {
     let golden = format!("f901fb{}c10188c7c60201825208c0", hex::encode(alloy_rlp::encode(header)));
     assert_eq!(hex::encode(tables::encode(&record)), golden);
 }
+
+#[test]
+fn the_first_differing_receipt_is_described() {
+    let mut rig = Rig::new();
+    rig.execute(vec![transfer(0, 0, 7, 1), transfer(2, 999, 7, 1), transfer(1, 0, 7, 1)]);
+    let OldBlock { block, record, .. } = served(&rig, 1, 1).remove(0);
+    let history = rig.engine.history().unwrap();
+    let describe = |change: fn(&mut Vec<u64>, &mut Vec<ReceiptRecord>)| {
+        let mut other: WireRecord = tables::decode("a record", &record).unwrap();
+        let mut receipts = tables::decode("receipts", &other.receipts).unwrap();
+        change(&mut other.included, &mut receipts);
+        other.receipts = tables::encode(&receipts).into();
+        history.describe_difference(&block, &record, &tables::encode(&other)).unwrap()
+    };
+    let hash = alloy_primitives::keccak256(&block.txs()[2].0);
+    let here = format!("transaction 2 ({hash}) succeeded at a cumulative gas of 42000 with 0 logs here; it");
+
+    assert_eq!(describe(|_, _| {}), "all 2 receipts are equal");
+    assert_eq!(
+        describe(|_, receipts| receipts[1].success = false),
+        format!("{here} failed at a cumulative gas of 42000 with 0 logs there")
+    );
+    assert_eq!(describe(|included, _| included.truncate(1)), format!("{here} was skipped there"));
+    let executed_there = describe(|included, _| included[1] = 1);
+    assert!(executed_there.starts_with("transaction 1 ") && executed_there.contains("was skipped here"));
+    let large_log = describe(|_, receipts| {
+        let data = vec![0xab; 100_000].into();
+        receipts[1].logs.push(alloy_primitives::Log::new_unchecked(Address::ZERO, vec![B256::ZERO; 4], data));
+    });
+    assert!(large_log.contains("100000 bytes from 0xabab") && large_log.len() < 1_024, "{large_log}");
+    assert_eq!(history.describe_difference(&block, &record, b"malformed"), None);
+}
