@@ -378,3 +378,32 @@ tests:
     promql_expr_test:
       - { expr: *firing, eval_time: 3m, exp_samples: [] }
       - { expr: *firing, eval_time: 6m, exp_samples: [{ labels: '{alertname="BatonFullNodeDown"}', value: 1 }] }
+  - name: a corrected root is a ticket, and a lasting one pages
+    interval: 15s
+    input_series:
+      - { series: 'evnode_roots_disputes_total{chain_id="c", instance="a"}', values: 0x3 1x15 2x300 }
+      - { series: 'evnode_failover_ineligible{chain_id="c", instance="a", part="wrong_root"}', values: 0x3 1 0x14 1x20 0x280 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 1m, exp_samples: [{ labels: '{alertname="BatonRootsDiffered"}', value: 1 }] }
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="BatonRootsDiffered"}', value: 1 }
+          - { labels: '{alertname="BatonWrongRoot"}', value: 1 }
+      - { expr: *firing, eval_time: 70m, exp_samples: [] }
+  - name: a tie of state roots pages once for the chain
+    interval: 1m
+    input_series:
+      - { series: 'evnode_failover_ineligible{chain_id="c", instance="a", part="root_tie"}', values: 0 1x3 0x3 }
+      - { series: 'evnode_failover_ineligible{chain_id="c", instance="b", part="root_tie"}', values: 0 1x3 0x3 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 2m, exp_samples: [{ labels: '{alertname="BatonRootTie"}', value: 1 }] }
+      - { expr: *firing, eval_time: 6m, exp_samples: [] }
+  - name: unchecked roots are a ticket after a quarter of an hour, also across a hand-off
+    interval: 1m
+    input_series:
+      - { series: 'evnode_failover_unchecked{chain_id="c", instance="a"}', values: 1x9 0x9 }
+      - { series: 'evnode_failover_unchecked{chain_id="c", instance="b"}', values: 0x9 1x9 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 14m, exp_samples: [] }
+      - { expr: *firing, eval_time: 16m, exp_samples: [{ labels: '{alertname="BatonRootsUnchecked"}', value: 1 }] }

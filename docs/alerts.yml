@@ -63,6 +63,20 @@ groups:
           runbook: "docs/operate/failures.md#the-key-signed-two-blocks"
           summary: "{{ $labels.instance }}: the key has signed two headers of one height"
           description: "Another program has the sequencer's key, or a guard was lost. Stop every program with this key that is not a cluster member."
+      - alert: BatonRootTie
+        expr: max by (chain_id) (evnode_failover_ineligible{part="root_tie"} unless on (chain_id, instance) baton:outdated) == 1
+        for: 15s
+        labels: { severity: page }
+        annotations:
+          runbook: "docs/operate/wrong-root.md#the-engines-are-tied"
+          summary: "Chain {{ $labels.chain_id }} has stopped, because its engines differ on a state root; restart no member"
+      - alert: BatonRootsUnchecked
+        expr: max by (chain_id) (evnode_failover_unchecked unless on (chain_id, instance) baton:outdated) == 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/wrong-root.md#the-roots-are-unchecked"
+          summary: "Chain {{ $labels.chain_id }}: no second engine checks the leader's state roots"
       - alert: BatonApplyRefused
         expr: increase(evnode_raft_refused_total[10m]) > increase(evnode_failover_leadership_changes_total[10m])
         for: 1m
@@ -144,6 +158,20 @@ groups:
         annotations:
           runbook: "docs/operate/failures.md#a-member-is-sick"
           summary: "{{ $labels.instance }} should not lead ({{ $labels.part }}); `baton cluster status` shows the cause"
+      - alert: BatonWrongRoot
+        # A member that corrects itself raises only BatonRootsDiffered.
+        expr: evnode_failover_ineligible{part="wrong_root"} == 1
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          runbook: "docs/operate/wrong-root.md#a-member-is-outvoted"
+          summary: "{{ $labels.instance }} computes another state than the other members"
+      - alert: BatonRootsDiffered
+        expr: increase(evnode_roots_disputes_total[1h]) > 0
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/wrong-root.md#the-evidence"
+          summary: "{{ $labels.instance }}: a state root differed from another member's; collect `baton bundle`"
       - alert: BatonSettingsDiffer
         expr: evnode_failover_ineligible{part="settings"} == 1
         for: 30m

@@ -33,6 +33,7 @@ baton_ports::metrics! {
                 => "ineligible", "1 for each kind of reason why this node cannot or should not lead";
             pub rules_differ: Gauge => "rules_differ",
                 "1 while this node's rules or fork schedule differ from the cluster's, even before that matters";
+            pub unchecked: Gauge => "unchecked", "1 while no other voter's engine checks this leader's state roots";
             pub abdications: Family<ByPart, Counter> => "abdications",
                 "Times this leader handed over or paused heartbeats because it was unhealthy, by part";
             pub hand_overs: Family<ByOutcome, Counter> => "hand_overs", "Hand-offs by reason and outcome";
@@ -98,6 +99,7 @@ impl Metrics {
     }
 
     pub(super) fn set_reasons(&self, kinds: &[Kind]) {
+        self.unchecked.set(i64::from(kinds.contains(&Kind::Unchecked)));
         for kind in Kind::ALL.iter().filter(|kind| !kind.is_warning()) {
             self.ineligible.get_or_create(&ByPart { part: kind.name() }).set(i64::from(kinds.contains(kind)));
         }
