@@ -1,6 +1,6 @@
 //! Baton's actors: a cluster of them sequences one chain, and never signs two blocks for one height.
 //!
-//! A *member* is a node of the cluster. The *engine* executes transactions, for example the EVM. P1 to P16 are the
+//! A *member* is a node of the cluster. The *engine* executes transactions, for example the EVM. P1 to P17 are the
 //! promises in `docs/internals/promises.md`.
 //!
 //! # The six core actors
@@ -18,11 +18,14 @@
 //!
 //! 1. A server in `node/` sends a client's transaction (`PostTxs`) to the queue, [`production::sequencer`]. On an
 //!    Ethereum chain it passes the mempool first (`node/evm/engine`). A follower passes it on to the leader.
-//! 2. The executor reads the queue (`NextBatch`), and the engine selects a block from it (`BuildBlock`).
+//! 2. The executor reads the queue (`NextBatch`), and the engine selects a block from it (`BuildBlock`). The
+//!    header holds the state root after the last block, so the executor waits until [`execution::root_verifier`] has
+//!    that root from a majority of the engines (`ConfirmRoot`).
 //! 3. Raft replicates the block (`ProposeBlock`). On each member, `storage/src/writer.rs` then stores it, and a
 //!    callback in `raft/opening.rs` notifies the actors (`Applied`).
 //! 4. The executor has the block executed (`ExecuteBlock`) and, at the same time, signed (`SignHeader`). Every
-//!    member's syncer sends `ExecuteBlock` too; an engine executes a block only once.
+//!    member's syncer sends `ExecuteBlock` too; an engine executes a block only once. Each voter reports its root
+//!    to the leader (`SendRootReport`).
 //! 5. The DA submitter finds the block in the store, posts it (`SubmitBlobs`), and logs `Command::Included`.
 //! 6. After that entry's `Applied`, the syncer reads the included height from the store, and sends `SetFinal`.
 //!
