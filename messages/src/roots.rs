@@ -72,6 +72,9 @@ pub enum Unconfirmed {
     /// The tip or this node's root has changed since the block was built.
     #[error("the state root after block {0} is outdated")]
     Outdated(Height),
+    /// The leader's lease has lapsed, so the missing reports prove nothing about the other engines.
+    #[error("no quorum has confirmed the state root")]
+    NoQuorum,
 }
 
 /// A committed header contradicts this node's root. Sent by the syncer to the root verifier, again with each retry.

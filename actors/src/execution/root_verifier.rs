@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Handler, Recipient};
 use baton_messages::cluster::{ConditionReceived, MembersChanged};
-use baton_messages::raft::LeadershipChanged;
+use baton_messages::raft::{LeadershipChanged, LeaseChanged};
 use baton_messages::reason::{Reason, ReasonsFound};
 use baton_messages::roots::{
     ExecuteAgain, KeepEvidence, RaftConnected, RootDoubted, RootReport, Ruling, SendRootReport,
@@ -90,6 +90,8 @@ pub struct RootVerifier {
     term: Term,
     role: Role,
     leader: Option<MemberId>,
+    /// Whether this leader has lost its quorum. It then takes no other engine for absent.
+    has_lost_quorum: bool,
     /// The last other member that was known to lead.
     former_leader: Option<MemberId>,
     is_voter: bool,
@@ -120,6 +122,7 @@ impl RootVerifier {
             term: Term::default(),
             role: Role::default(),
             leader: None,
+            has_lost_quorum: false,
             former_leader: None,
             is_voter: false,
             peers: BTreeMap::new(),
@@ -149,6 +152,15 @@ impl RootVerifier {
         self.begin_reports(ctx);
         self.review_dispute(ctx);
         ruling
+    }
+
+    /// Restarts the wait for the other engines. This node may have been the one that was cut off.
+    fn await_reports_again(&mut self) {
+        let now = Instant::now();
+        self.counting_since = now;
+        for peer in self.peers.values_mut() {
+            peer.await_again(now);
+        }
     }
 
     fn tick(&mut self, ctx: &mut Context<Self>) {
@@ -192,13 +204,13 @@ impl Handler<LeadershipChanged> for RootVerifier {
         self.term = term;
         self.role = role;
         self.leader = leader;
-        self.counting_since = Instant::now();
+        self.has_lost_quorum = false;
         self.waiter = None;
         for peer in self.peers.values_mut() {
-            peer.is_late = false;
             peer.attempted = None;
         }
         if self.leads() {
+            self.await_reports_again();
             // The voters have given up the former leader, so the first block does not wait for its silence.
             let lost = self.former_leader.take().filter(|_| !handed_over);
             if let Some(peer) = lost.and_then(|member| self.peers.get_mut(&member)) {
@@ -208,6 +220,21 @@ impl Handler<LeadershipChanged> for RootVerifier {
             peer.delivered = None;
             self.former_leader = leader;
         }
+        self.review(ctx);
+    }
+}
+
+impl Handler<LeaseChanged> for RootVerifier {
+    type Result = ();
+
+    fn handle(&mut self, LeaseChanged { term, held }: LeaseChanged, ctx: &mut Context<Self>) {
+        if term != self.term || !self.leads() {
+            return;
+        }
+        if held && self.has_lost_quorum {
+            self.await_reports_again();
+        }
+        self.has_lost_quorum = !held;
         self.review(ctx);
     }
 }

@@ -63,6 +63,7 @@ impl RootVerifier {
         let is_overdue = now.saturating_duration_since(self.counting_since) >= REPORT_TIMEOUT;
         let engines = self.peers.values().filter(|peer| peer.has_engine);
         let others = engines.map(|peer| match peer.ballot(height, now, self.config.silent_after) {
+            Ballot::Expected | Ballot::Absent if self.has_lost_quorum => Ballot::Expected,
             Ballot::Expected if is_overdue => Ballot::Absent,
             ballot => ballot,
         });
@@ -79,6 +80,7 @@ impl RootVerifier {
             _ if request.height != height => Err(Unconfirmed::Outdated(request.height)),
             Some(root) if *root == request.root => Ok(()),
             Some(_) if has_executed => Err(Unconfirmed::Outdated(request.height)),
+            None if self.has_lost_quorum => Err(Unconfirmed::NoQuorum),
             Some(_) | None => return,
         };
         if let Some(Waiter { since, reply, .. }) = self.waiter.take() {

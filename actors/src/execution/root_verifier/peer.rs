@@ -41,6 +41,8 @@ pub(super) struct Peer {
     pub(super) is_sending: bool,
     boot: u64,
     status: Option<Status>,
+    /// Whether the member has ended, or was voted out as leader, since its last status report.
+    is_lost: bool,
 }
 
 impl Peer {
@@ -56,6 +58,7 @@ impl Peer {
             self.is_unsupported = false;
             self.delivered = None;
         }
+        self.is_lost = false;
         let is_disputed = condition.kinds().any(|kind| matches!(kind, Kind::WrongRoot | Kind::RootTie));
         self.status = Some(Status {
             at: now,
@@ -67,6 +70,15 @@ impl Peer {
     /// Counts the member as absent until its next status report.
     pub(super) fn on_loss(&mut self) {
         self.status = None;
+        self.is_lost = true;
+    }
+
+    /// Forgets the member's silence and lateness. One that has never reported counts as working.
+    pub(super) fn await_again(&mut self, now: Instant) {
+        self.is_late = false;
+        if !self.is_lost {
+            self.status.get_or_insert(Status { at: now, can_execute: true, disputed: None }).at = now;
+        }
     }
 
     pub(super) fn on_report(&mut self, report: RootReport, tip: Height) {
@@ -164,6 +176,20 @@ mod tests {
         assert_eq!(peer.ballot(Height(10), now, SILENCE), Ballot::Absent);
         peer.on_report(report(8, "a"), Height(10));
         assert_eq!(peer.ballot(Height(10), now, SILENCE), Ballot::Expected);
+    }
+
+    #[test]
+    fn only_a_lost_member_is_not_awaited_again() {
+        let later = Instant::now() + SILENCE * 2;
+        let silent = Peer { is_late: true, ..with_reasons(&[], Instant::now()) };
+        let mut lost = with_reasons(&[], Instant::now());
+        lost.on_loss();
+        for (mut peer, ballot) in
+            [(silent, Ballot::Expected), (Peer::default(), Ballot::Expected), (lost, Ballot::Absent)]
+        {
+            peer.await_again(later);
+            assert_eq!(peer.ballot(Height(8), later, SILENCE), ballot);
+        }
     }
 
     #[test]

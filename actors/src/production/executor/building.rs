@@ -14,7 +14,8 @@ use baton_messages::epoch::Epochs;
 use baton_messages::forced::{Forced, ForcedTx, NextForced, OWED_BYTES};
 use baton_messages::forced_network::{self, ForcedNetwork};
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::roots::ConfirmRoot;
+use baton_messages::raft::ProposeError;
+use baton_messages::roots::{ConfirmRoot, Unconfirmed};
 use baton_messages::sequencer::{Batch as QueuedBatch, DropTxs, HoldTxs, NextBatch};
 use baton_messages::settings::Rules;
 use baton_messages::types::{Height, StateRoot, Timestamp, Tx};
@@ -99,7 +100,10 @@ impl BlockBuilder {
         }
         let request = verifier.send(ConfirmRoot { height: height.previous(), root: root.clone() });
         let reply = request.timeout(self.config.reply_within).await;
-        Ok(reply.map_err(|source| Error::NoReply { callee: "root verifier", source })??)
+        match reply.map_err(|source| Error::NoReply { callee: "root verifier", source })? {
+            Err(Unconfirmed::NoQuorum) => Err(ProposeError::NoQuorum.into()),
+            confirmed => Ok(confirmed?),
+        }
     }
 
     /// Waits for a reply of the engine.

@@ -866,6 +866,7 @@ impl Wiring {
                 connected: port(roots),
                 reported: port(roots),
                 status: port(roots),
+                lease: port(roots),
             },
             reasons: port(supervisor_address),
             ends_archive: self.ends_archive,

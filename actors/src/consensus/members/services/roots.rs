@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use actix::Recipient;
 use baton_messages::cluster::ConditionReceived;
+use baton_messages::raft::LeaseChanged;
 use baton_messages::roots::{RaftConnected, ReportError, RootReport, RootReported, Ruling, SendRootReport};
 use baton_messages::types::MemberId;
 
@@ -22,6 +23,7 @@ pub struct RootVerifierLinks {
     pub reported: Recipient<RootReported>,
     /// Receives the other members' status reports, which show whose engines work.
     pub status: Recipient<ConditionReceived>,
+    pub lease: Recipient<LeaseChanged>,
 }
 
 pub(crate) async fn send(shared: &ClusterState, message: SendRootReport) -> Result<Ruling, ReportError> {
