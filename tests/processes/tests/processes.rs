@@ -41,6 +41,7 @@ mod evm_private_pool;
 mod evm_proofs;
 mod evm_reads;
 mod evm_tip_cap;
+mod evm_wrong_root;
 mod exploit;
 mod follow;
 mod follow_gateway;

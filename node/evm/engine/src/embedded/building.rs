@@ -141,10 +141,11 @@ impl Evm {
     }
 
     fn sealed(&mut self, progress: Progress) -> Result<Sealed, StoreError> {
-        let (ran, listed) = match progress {
+        let (mut ran, listed) = match progress {
             Progress::Executed(ran, listed) => (ran, listed),
             Progress::Sealed(sealed) => return Ok(*sealed),
         };
+        damage_at_failpoint(&mut ran);
         // The writer moves into the result, with all its caches. The engine keeps a new writer for the parent's
         // state, so discarding the result leaves no trace.
         let at = self.at.as_mut().expect("the caller has read it");
@@ -157,4 +158,17 @@ impl Evm {
         let record = builder.seal(&ran, &listed)?;
         Ok(Sealed { skipped: ran.skipped, batch, record, state, effort: (ran.change_count, began.elapsed()) })
     }
+}
+
+/// Flips a bit in the balance of each changed account, as bad memory might. Only test builds have the failpoint. Its
+/// argument names a file, which it removes, and without which it does nothing.
+#[allow(unused_variables)] // Without failpoints, the body is empty.
+fn damage_at_failpoint(ran: &mut ExecutionOutput) {
+    fail::fail_point!("engine.wrong_write", |trigger: Option<String>| {
+        if !ran.receipts.is_empty() && trigger.is_some_and(|file| std::fs::remove_file(file).is_ok()) {
+            for account in ran.changes.values_mut().filter_map(|change| change.account.as_mut()) {
+                account.balance ^= alloy_primitives::U256::ONE << 40;
+            }
+        }
+    });
 }
