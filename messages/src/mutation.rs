@@ -234,6 +234,8 @@ mutations! {
         "A member keeps waiting for blocks that the cluster has pruned.";
     ReleaseNothing: "release no block", "L1", "actors/src/retention/keeper/floor.rs",
         "A member that waits for the floor never releases a block.";
+    UnconfirmedRoot: "unconfirmed root", "C22, P17", "actors/src/production/executor/building.rs",
+        "A block is proposed before other engines have confirmed the root in its header.";
     KeepHalf: "keep half the blocks", "P15", "actors/src/retention/keeper/holds.rs",
         "A node keeps half of `node.keep_blocks`.";
     PruneUnposted: "prune before finality", "P7", "messages/src/holds.rs",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use baton_messages::engine::Executed;
 use baton_messages::sequencer::Results;
-use baton_messages::types::{Hash, Place, Tx};
+use baton_messages::types::{Hash, Place, StateRoot, Tx};
 use baton_storage::Reader;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -96,6 +96,8 @@ struct Records {
     attempts: BTreeMap<Hash, Attempt>,
     /// The results of each block, by its hash, from the first engine that executed it.
     results: BTreeMap<Hash, Results>,
+    /// The roots of the states that a fault has made wrong.
+    wrong_roots: BTreeSet<StateRoot>,
     /// The node and the transactions of each sitting. A sitting is a client's session with one node during
     /// one boot. The client submits each transaction after the previous one was accepted.
     sittings: BTreeMap<u64, (usize, Vec<Hash>)>,
@@ -282,6 +284,15 @@ impl Oracle {
     pub(crate) fn record_results(&self, Executed { height, hash, results, .. }: &Executed) {
         let first = self.lock().results.entry(*hash).or_insert_with(|| results.clone()).clone();
         assert!(first == *results, "P3: two executions of block {height} gave {first:?} and {results:?}");
+    }
+
+    /// Records the root of a state that no correct execution gives.
+    pub(crate) fn record_wrong_root(&self, root: StateRoot) {
+        self.lock().wrong_roots.insert(root);
+    }
+
+    pub(crate) fn is_wrong_root(&self, root: &StateRoot) -> bool {
+        self.lock().wrong_roots.contains(root)
     }
 
     /// Records that a posted transaction is also forced through DA.

@@ -4,6 +4,7 @@
 //! violations.
 
 mod replying;
+mod wrong_state;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +26,10 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
+pub use self::wrong_state::RootFault;
+use self::wrong_state::WrongState;
 use crate::app::ChainApp;
+use crate::client::Oracle;
 use crate::key::{Keys, rotating};
 use crate::moments::{self, Moment, Reply};
 use crate::node::{Machine, MakeEngine};
@@ -40,9 +44,11 @@ struct State {
     unavailable: BTreeSet<&'static str>,
     poison: Option<Tx>,
     other_root_from: Option<Height>,
+    wrong: WrongState,
     restart: Option<Keep>,
     ignores_rollback: bool,
     replies: replying::Replies,
+    refuses_rollback: bool,
     pool: Vec<Tx>,
     executed: Vec<Height>,
     rolled_back: Vec<Height>,
@@ -131,6 +137,11 @@ impl Script {
         self.state().ignores_rollback = ignores_rollback;
     }
 
+    /// Sets whether the engine replies to a rollback that it keeps no earlier state.
+    pub fn refuse_rollback(&self, refuses_rollback: bool) {
+        self.state().refuses_rollback = refuses_rollback;
+    }
+
     /// Crashes and restarts the engine before its next call. `keep` selects the unsynced writes that survive.
     pub fn restart(&self, keep: Keep) {
         self.state().restart = Some(keep);
@@ -191,6 +202,7 @@ pub struct FakeEngine {
     app: ChainApp,
     keys: Arc<Keys>,
     reader: Reader,
+    oracle: Oracle,
     script: Script,
     /// Whether a snapshot import has begun since the engine's last restart.
     importing: bool,
@@ -211,6 +223,7 @@ impl FakeEngine {
 
     fn at(machine: &Machine, script: &Script, place: impl Fn(&Store) -> StateDisk + 'static) -> MakeEngine {
         let (app, keys, script) = (machine.app.clone(), machine.keys.clone(), script.clone());
+        let oracle = machine.oracle.clone();
         Box::new(move |store| {
             let place = place(store);
             let inner = rotating(app.open(place.attach()).expect("the engine's state opens"), &keys);
@@ -221,6 +234,7 @@ impl FakeEngine {
                 app,
                 keys,
                 reader: store.reader(),
+                oracle: oracle.clone(),
                 script,
                 importing: false,
                 activity: Activity::default(),
@@ -258,6 +272,7 @@ impl FakeEngine {
 
     fn scripted_statuses(&self, txs: &[Tx], mut statuses: Vec<FilterStatus>) -> Vec<FilterStatus> {
         let limit = if self.script.state().picky { PICKY_TXS } else { usize::MAX };
+        self.reject_if_wrong(&mut statuses);
         for (index, (status, tx)) in statuses.iter_mut().zip(txs).enumerate() {
             if tx.0.starts_with(REJECTED.as_bytes()) {
                 *status = FilterStatus::Remove;
@@ -269,6 +284,7 @@ impl FakeEngine {
     }
 
     fn root(&self, height: Height, root: StateRoot) -> StateRoot {
+        self.note_root(&root);
         match self.script.state().other_root_from {
             Some(from) if height >= from => StateRoot(Hash::of(&root.0).to_bytes()),
             _ => root,
@@ -305,6 +321,7 @@ impl Execution for FakeEngine {
         self.apply_script("filter_txs").await?;
         let txs = request.candidates.txs.clone();
         let built = self.inner.build_block(request).await?;
+        self.note_build();
         if !txs.is_empty() {
             self.script.reach(Moment::Built)?;
         }
@@ -400,7 +417,12 @@ impl Execution for FakeEngine {
         if ignores_rollback {
             return self.position().await;
         }
+        if self.script.state().refuses_rollback {
+            let oldest = self.inner.position().await?.height;
+            return Err(EngineError::CannotRollBack { asked: height, oldest });
+        }
         let position = self.inner.rollback(height).await?;
+        self.note_root(&position.root);
         self.script.reach(Moment::RolledBack).map(|()| position)
     }
 

@@ -49,6 +49,7 @@ pub(crate) mod swarm;
 mod trials;
 mod triggers;
 mod verdicts;
+mod wrong_root;
 
 use std::sync::Arc;
 use std::time::Duration;

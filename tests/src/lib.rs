@@ -91,7 +91,7 @@ pub use cluster::{
     Reading, Sources, Way, address, cluster_run, member, name,
 };
 pub use da::{FakeDa, Ledger};
-pub use engine::{CALLS, FakeEngine, Script};
+pub use engine::{CALLS, FakeEngine, RootFault, Script};
 pub use following::{FollowPlan, FollowingNode, check_follows};
 pub use key::{KeyFault, KeyPlan, KeyService, Keys, Rotation, SimKey};
 pub use neighbours::Neighbours;

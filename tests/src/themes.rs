@@ -15,6 +15,7 @@ pub mod lasting;
 mod lazy;
 mod posting;
 mod replies;
+pub mod roots;
 pub mod sick;
 mod verdicts;
 
@@ -71,6 +72,8 @@ pub enum Theme {
     Busy,
     /// Ports stay closed and links stay cut, while clients use the one URL.
     Firewall,
+    /// A minority of the engines computes a wrong state, while members crash and the lead moves.
+    Roots,
     /// The list of senders changes, and state changes reach some nodes late, also during a long pause.
     #[cfg(feature = "evm")]
     Exploit,
@@ -100,6 +103,7 @@ impl Theme {
         #[cfg(feature = "evm")]
         Self::Busy,
         Self::Firewall,
+        Self::Roots,
         #[cfg(feature = "evm")]
         Self::Exploit,
         Self::Verdicts,
@@ -120,6 +124,7 @@ impl Theme {
             Self::Forgetful => 1_000,
             Self::Verdicts => 2_500,
             Self::Replies => 1_200,
+            Self::Roots => 1_000,
             Self::Firewall => 600,
             #[cfg(feature = "evm")]
             Self::Exploit => 1_200,
@@ -182,6 +187,7 @@ impl Theme {
             Self::Forgetful => forgetful::play(seed, faults),
             Self::Verdicts => verdicts::play(seed, faults),
             Self::Replies => replies::play(seed, faults),
+            Self::Roots => roots::play(seed, faults),
             #[cfg(feature = "evm")]
             Self::Exploit => exploit::play(seed, faults),
             #[cfg(feature = "evm")]

@@ -98,6 +98,11 @@ fn clients_are_served_while_ports_are_closed() {
 }
 
 #[test]
+fn a_wrong_minority_neither_decides_nor_stops_the_chain() {
+    run(Theme::Roots);
+}
+
+#[test]
 fn all_nodes_bar_the_same_senders_and_apply_the_same_changes() {
     run(Theme::Exploit);
 }

@@ -22,11 +22,11 @@ use std::rc::Rc;
 use baton_actors::consensus::raft::metrics::Peer;
 use baton_actors::signing::signer::audit::Event as Audit;
 use baton_actors::signing::signer::guard::Guard;
-use baton_messages::chain::P2pSignedHeader;
+use baton_messages::chain::{Header, P2pSignedHeader};
 use baton_messages::command::Lane;
 use baton_messages::p2p::PeerId;
 use baton_messages::signer::STALE_GRANT;
-use baton_messages::types::{Hash, Height, MemberId, Place, Term};
+use baton_messages::types::{Hash, Height, MemberId, Place, StateRoot, Term};
 use baton_messages::wire::p2p::Service;
 use baton_ports::signer::slot::{self, ChainId, Verdict};
 use baton_storage::Reader;
@@ -477,6 +477,7 @@ impl Checks {
                 let header = node.reader().header(height).ok().flatten();
                 if let Some(header) = header.as_ref().filter(|_| before.is_none()) {
                     keys::check_proposer(host, header, &mut self.notes);
+                    check_root(host, header);
                 }
                 let below = self.committed.get(&height.previous());
                 if let (Some(header), Some(below)) = (header, below) {
@@ -782,6 +783,13 @@ impl Checks {
     }
 }
 
+/// Checks that a committed header holds no root of a wrong state (P17).
+fn check_root(host: &Host, header: &Header) {
+    let root = StateRoot(header.app_hash.clone());
+    let is_wrong = host.with_machine(|machine| machine.oracle.is_wrong_root(&root));
+    assert!(!is_wrong, "P17: header {} is committed with the wrong root {root}", header.height);
+}
+
 /// Adds the transactions of a newly committed block to `places`.
 fn record_places(places: &mut BTreeMap<Hash, Vec<Place>>, reader: &Reader, height: Height) {
     let block =
@@ -831,7 +839,11 @@ fn snapshots(host: &Host) {
     let Some(metrics) = host.metrics() else { return };
     let (own, others) = (metrics.engine.snapshots_wrong.get(), metrics.syncer.snapshot.refused.get());
     let node = host.index();
-    assert_eq!(own, 0, "C8: a snapshot of n{node} is not the state that the chain commits to");
+    // The snapshot of a wrong execution must be found wrong.
+    assert!(
+        own <= host.script().wrong_executions(),
+        "C8: a snapshot of n{node} is not the state that the chain commits to"
+    );
     assert_eq!(others, 0, "C8: n{node} refused the snapshot of another member");
 }
 

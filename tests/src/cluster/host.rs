@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use actix::Addr;
 use baton_actors::consensus::raft::Bootstrap;
+use baton_actors::leadership::supervisor::ByPart;
 use baton_messages::command::COMMAND_VERSION;
 use baton_messages::engine::EngineError;
+use baton_messages::reason::Kind;
 use baton_messages::types::{Member, MemberId, Tip};
 use baton_ports::signer::slot::Slots;
 use baton_ports::world::World;
@@ -273,6 +275,17 @@ impl Host {
 
     pub(crate) fn metrics(&self) -> Option<Rc<Metrics>> {
         self.metrics.borrow().clone()
+    }
+
+    /// Returns whether the node runs, and its supervisor reports this reason, which must not be a warning.
+    pub(crate) fn has_reason(&self, kind: Kind) -> bool {
+        self.metrics().is_some_and(|metrics| {
+            metrics
+                .supervisor
+                .ineligible
+                .get(&ByPart { part: kind.name() })
+                .is_some_and(|gauge| gauge.get() != 0)
+        })
     }
 
     pub(crate) const fn executions(&self) -> &Executions {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use baton_actors::execution::barrier;
 use baton_messages::reads::{ReadError, Stage};
+use baton_messages::reason::Kind;
 use baton_messages::types::{Height, LogIndex};
 
 use super::{Cluster, Host};
@@ -65,7 +66,17 @@ impl Readers {
     async fn read(&self, host: &Host, node: &Node, stage: Stage) -> Result<Height, ReadError> {
         self.show(host, node);
         let (power, floor) = (host.power(), self.shown.get());
+        let is_disputed = || {
+            host.script().has_wrong_state()
+                && (host.has_reason(Kind::WrongRoot) || host.has_reason(Kind::RootTie))
+        };
+        let disputed_at = is_disputed().then(|| host.executions().reached());
         node.ports().reads.wait(stage).await?;
+        assert!(
+            !host.script().has_wrong_state() || disputed_at != Some(host.executions().reached()),
+            "P17: n{} answered a read from a state that was disputed before the read began",
+            host.index()
+        );
         let height = match stage {
             Stage::Executed if !host.is_witness() => node.tip().height.min(host.executions().reached()),
             Stage::Executed | Stage::Applied => node.tip().height,

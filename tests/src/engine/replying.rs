@@ -82,7 +82,7 @@ impl FakeEngine {
         block: Arc<Block>,
     ) -> Result<Executed, EngineError> {
         let reply = match self.prepare_wanted_reply(&block).await {
-            Ok(()) => self.inner.execute_block(block).await,
+            Ok(()) => self.execute_in_app(block).await,
             Err(error) => Err(error),
         };
         match &reply {

@@ -137,6 +137,7 @@ impl Driver {
         self.rollout_trial(history);
         self.mistake_trial(history);
         self.repair_trial(history);
+        self.wrong_root_trial(history);
         self.wait("L1: not everybody has everything in the end", CATCH_UP_MS, |drive| drive.is_caught_up());
         self.wait_for_engines(self.cluster.reached_heights().0);
         self.check_full_recovers();

@@ -1,6 +1,6 @@
 //! The trial of self-repair: a voter is lost under load, further faults strike, and no operator acts.
 //!
-//! It is the last trial and has its own generator, so it changes nothing else about a seed.
+//! It has its own generator, so it changes nothing about the earlier trials.
 
 use super::draw::SeededRng;
 use super::drive::Driver;

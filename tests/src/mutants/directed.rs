@@ -133,6 +133,7 @@ pub(super) fn of(mutation: M) -> Directed {
         M::BarredRuns | M::NoticeUnchecked => Themed(Theme::Exploit, 0),
         #[cfg(not(feature = "evm"))]
         M::BarredRuns | M::NoticeUnchecked => Store(|| None),
+        M::UnconfirmedRoot => Themed(Theme::Roots, 90_000_000),
         M::PostSlowBlock => Themed(Theme::Overload, 90_000_001),
         M::ForgetSharedHeader => Themed(Theme::Da, 90_001_111),
         M::SickLeaderRepairsNothing => Themed(Theme::Spare, 90_000_006),

@@ -50,6 +50,7 @@ mod releases;
 mod removal;
 mod restore;
 mod resume;
+mod roots;
 mod roster;
 mod rounds;
 mod rule_heights;

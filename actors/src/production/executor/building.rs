@@ -95,7 +95,7 @@ impl BlockBuilder {
     /// Waits until other engines have confirmed `root` as the state before block `height`.
     async fn confirm(&self, height: Height, root: &StateRoot) -> Result<(), Error> {
         let Some(verifier) = &self.confirm_root else { return Ok(()) };
-        if !self.reader.has_other_engines() {
+        if !self.reader.has_other_engines() || planted(Mutation::UnconfirmedRoot) {
             return Ok(());
         }
         let request = verifier.send(ConfirmRoot { height: height.previous(), root: root.clone() });
