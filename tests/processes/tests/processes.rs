@@ -40,6 +40,7 @@ mod evm_long;
 mod evm_private_pool;
 mod evm_proofs;
 mod evm_reads;
+mod evm_root_tie;
 mod evm_tip_cap;
 mod evm_wrong_root;
 mod exploit;

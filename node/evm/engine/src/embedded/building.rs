@@ -161,11 +161,11 @@ impl Evm {
 }
 
 /// Flips a bit in the balance of each changed account, as bad memory might. Only test builds have the failpoint. Its
-/// argument names a file, which it removes, and without which it does nothing.
+/// argument names a file, which it removes, and without which it does nothing. Without an argument, the fault lasts.
 #[allow(unused_variables)] // Without failpoints, the body is empty.
 fn damage_at_failpoint(ran: &mut ExecutionOutput) {
     fail::fail_point!("engine.wrong_write", |trigger: Option<String>| {
-        if !ran.receipts.is_empty() && trigger.is_some_and(|file| std::fs::remove_file(file).is_ok()) {
+        if !ran.receipts.is_empty() && trigger.is_none_or(|file| std::fs::remove_file(file).is_ok()) {
             for account in ran.changes.values_mut().filter_map(|change| change.account.as_mut()) {
                 account.balance ^= alloy_primitives::U256::ONE << 40;
             }
