@@ -240,12 +240,13 @@ fn a_full_node_takes_only_snapshots_of_the_trusted_key() {
 #[test]
 fn a_full_node_that_has_passed_its_trusted_key_trusts_the_successor() {
     cluster_run(45, |seed| {
-        let keys = KeyPlan { rotations: vec![Rotation { from: 20, key: 1 }], ..KeyPlan::default() };
+        let keys = KeyPlan { rotations: vec![Rotation { from: 4, key: 1 }], ..KeyPlan::default() };
         let plan = ClusterPlan { p2p: Some(P2pNet::new(seed)), keys, keep_blocks: Some(60), ..plan() };
         let mut cluster = Cluster::start_with(3, seed, plan);
         cluster.add_trusting_full(Sources { peers: true, da: false }, Height(1));
         cluster.start_full();
-        cluster.until("the rotation", |cluster| cluster.full_is_level(Height(30)));
+        // With a longer history, the node would keep its blocks and wait for a source (P15).
+        cluster.until("the rotation", |cluster| cluster.full_is_level(Height(6)));
         let first_verified =
             |cluster: &Cluster| cluster.full_node().expect("it runs").reader().first_verified();
         assert_eq!(first_verified(&cluster), None);
