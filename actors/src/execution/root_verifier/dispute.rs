@@ -60,7 +60,8 @@ impl Dispute {
             (Repeat::Due(_) | Repeat::Running, _) => Kind::WrongRoot
                 .because(format!("the engines differ on the state root after block {height}: executing it again")),
             (Repeat::Ended(_), Some(_)) => Kind::WrongRoot.because(format!(
-                "this engine's state root after block {height} is not the cluster's: repair or replace this member"
+                "this engine's state root after block {height} is not the cluster's: if full nodes follow the chain, \
+                 repair or replace this member"
             )),
             (Repeat::Ended(_), None) => Kind::RootTie.because(format!(
                 "this member's root after block {height} is {own}, and no root has a majority: \
