@@ -26,7 +26,7 @@ await run(async (cluster) => {
     // Foundry's own EVM lacks Amsterdam's prices, so it must ask the node for estimates, and cannot replay.
     if (isAmsterdam) {
         await deploy(2, "--skip-simulation");
-        const box = await deploy(2, "--skip-simulation");
+        const box = await deploy(3, "--skip-simulation");
         assert.equal((await send(box, STORE, 100, 7)).status, "0x1");
         return;
     }

@@ -32,12 +32,12 @@ const BLOCKS: u64 = 120;
 /// own JSON-RPC against the responses recorded in `ANSWERS`.
 const REQUESTS_HEIGHT: u64 = 20;
 
-/// Recorded requests and geth's responses.
+/// Recorded requests and geth's responses. Validated simulations have the gas cap of geth 1.17.12.
 const ANSWERS: &str = include_str!("../../../../node/eth-rpc/src/tests/geth-1.17.11.json");
 
 /// The indices in `ANSWERS` of the responses that geth 1.17.12 has changed, and Baton has kept.
-/// `docs/ethereum/differences.md` lists them: an error code, the gas of validated simulations, and a step's refund.
-const CHANGED: [usize; 7] = [75, 96, 97, 98, 100, 101, 141];
+/// `docs/ethereum/differences.md` lists them: an error code, and a step's refund.
+const CHANGED: [usize; 2] = [75, 141];
 
 /// A geth process that builds blocks from given transactions.
 struct Geth {
