@@ -124,7 +124,7 @@ impl Theme {
             Self::Forgetful => 1_000,
             Self::Verdicts => 2_500,
             Self::Replies => 1_200,
-            Self::Roots => 1_000,
+            Self::Roots => 700,
             Self::Firewall => 600,
             #[cfg(feature = "evm")]
             Self::Exploit => 1_200,

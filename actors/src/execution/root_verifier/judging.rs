@@ -53,6 +53,11 @@ impl RootVerifier {
             Verdict::Unchecked(root) => (Ruling::Open, Some(root)),
             Verdict::Tie(roots) => (Ruling::Tie(roots), None),
         };
+        if let Some(root) = &decided {
+            for peer in self.peers.values_mut() {
+                peer.on_decision(height, root);
+            }
+        }
         self.on_ruling(height, &ruling);
         self.answer_executor(height, decided.as_ref());
         ruling

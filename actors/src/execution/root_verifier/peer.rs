@@ -5,7 +5,7 @@ use std::time::Duration;
 use baton_messages::cluster::Condition;
 use baton_messages::reason::Kind;
 use baton_messages::roots::RootReport;
-use baton_messages::types::Height;
+use baton_messages::types::{Height, StateRoot};
 use tokio::time::Instant;
 
 use super::tally::Ballot;
@@ -39,6 +39,8 @@ pub(super) struct Peer {
     /// The report that is not sent again before the next tick.
     pub(super) attempted: Option<RootReport>,
     pub(super) is_sending: bool,
+    /// The last block for which the member has reported the decided root.
+    right_at: Option<Height>,
     boot: u64,
     status: Option<Status>,
     /// Whether the member has ended, or was voted out as leader, since its last status report.
@@ -88,6 +90,12 @@ impl Peer {
         self.report = Some(report);
     }
 
+    pub(super) fn on_decision(&mut self, height: Height, root: &StateRoot) {
+        if self.report.as_ref().is_some_and(|report| report.height == height && report.root == *root) {
+            self.right_at = Some(height);
+        }
+    }
+
     pub(super) fn is_running(&self, now: Instant, silent_after: Duration) -> bool {
         self.status.is_some_and(|status| now.saturating_duration_since(status.at) <= silent_after)
     }
@@ -102,8 +110,9 @@ impl Peer {
             return Ballot::Cast(report);
         }
         let will_report = self.status.is_some_and(|status| match status.disputed {
-            // A failed rollback must not take one side out of a tie.
-            Some(disputed) => disputed >= height,
+            // A failed rollback must not take one side out of a tie. The right side may still be executing the
+            // previous block again, and must check this one.
+            Some(disputed) => disputed >= height || self.right_at == Some(height.previous()),
             None => status.can_execute,
         });
         if will_report && self.is_running(now, silent_after) && !self.is_late && !self.is_unsupported {
@@ -126,8 +135,6 @@ impl Peer {
 
 #[cfg(test)]
 mod tests {
-    use baton_messages::types::StateRoot;
-
     use super::*;
 
     const SILENCE: Duration = Duration::from_secs(1);
@@ -156,6 +163,17 @@ mod tests {
             assert_eq!(with_reasons(kinds, now).ballot(Height(height), now, SILENCE), ballot, "{kinds:?}");
         }
         assert_eq!(with_reasons(&[], now).ballot(Height(8), now + SILENCE * 2, SILENCE), Ballot::Absent);
+    }
+
+    #[test]
+    fn only_the_right_side_of_a_tie_is_awaited_for_the_next_block() {
+        let now = Instant::now();
+        for (root, ballot) in [("a", Ballot::Expected), ("b", Ballot::Absent)] {
+            let mut peer = with_reasons(&[Kind::WrongRoot], now);
+            peer.on_report(report(7, root), Height(7));
+            peer.on_decision(Height(7), &report(7, "a").root);
+            assert_eq!(peer.ballot(Height(8), now, SILENCE), ballot, "{root}");
+        }
     }
 
     #[test]

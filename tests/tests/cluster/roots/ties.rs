@@ -36,6 +36,18 @@ fn a_second_execution_ends_a_tie_beside_a_witness() {
 }
 
 #[test]
+fn the_right_side_of_a_tie_checks_the_next_block() {
+    cluster_run(10, |seed| {
+        let mut site = Site::start(seed, Voters::Witness, App::KeyValue);
+        // The second execution of `n1` is slow too, and outlasts the leader's next block.
+        site.delay_reports(&[1]);
+        site.strike(&[0], RootFault::WhileBuilding);
+        site.await_blocks(5);
+        site.finish();
+    });
+}
+
+#[test]
 fn a_lasting_tie_outlasts_crashes_until_one_side_is_trusted() {
     // The trusted member is the leader once, and the follower once.
     for (app, wrong, last_leader) in [(App::KeyValue, 0, 0), (App::KeyValue, 1, 0), (App::Ethereum, 0, 1)] {
