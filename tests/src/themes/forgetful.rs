@@ -29,7 +29,7 @@ enum Step {
 #[derive(Clone, Copy, Debug)]
 struct Rollback {
     outage_ticks: u64,
-    /// The time without transactions afterwards, in which only headers are posted.
+    /// The time without transactions afterwards, in which only headers are posted. DA then has its old height again.
     idle_ticks: u64,
     leader_restarts: bool,
 }
@@ -107,6 +107,12 @@ fn roll_back(cluster: &mut Cluster, Rollback { outage_ticks, idle_ticks, leader_
     let ledger = cluster.ledger();
     let last_kept = ledger.head();
     pass(cluster, 6, true);
+    let is_idle = idle_ticks > 0;
+    if is_idle {
+        // Data that still waits would land below the old height, and reveal the rollback to its lane.
+        pass(cluster, 4, false);
+    }
+    let old_head = ledger.head();
     let posted = Posted::on(&ledger);
     ledger.roll_back_to(last_kept);
     if leader_restarts {
@@ -116,6 +122,9 @@ fn roll_back(cluster: &mut Cluster, Rollback { outage_ticks, idle_ticks, leader_
     pass(cluster, outage_ticks, false);
     ledger.set_away(false);
     pass(cluster, idle_ticks, false);
+    while is_idle && ledger.head() < old_head {
+        ledger.make_block();
+    }
     posted.require_again(cluster);
 }
 
