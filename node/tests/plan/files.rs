@@ -7,13 +7,14 @@ use super::{BATON, HEAD, HOSTS, Site};
 #[test]
 fn ordinary_spellings_give_the_same_hosts() {
     let site = Site::planned(&format!(
-        "{HEAD}{HOSTS}  s: {{ address: s, spare: true, priority: 2, settings: {{ log.level: debug }} }}\nrepair_after: 5400s\n"
+        "{HEAD}{HOSTS}  s: {{ address: 10.0.0.4, spare: true, priority: 2, settings: {{ log.level: debug }} }}\nrepair_after: 5400s\n"
     ));
     let plain = site.files("out/hosts");
     let anchors =
         "x-a: &a { spare: yes, priority: 9 }\nx-b: &b { <<: *a, settings: { <<: [{ log.level: debug }] } }\n";
-    let plan =
-        format!("{anchors}{HEAD}{HOSTS}  s: {{ <<: *b, address: s, priority: \"2\" }}\nrepair_after: 1.5h\n");
+    let plan = format!(
+        "{anchors}{HEAD}{HOSTS}  s: {{ <<: *b, address: 10.0.0.4, priority: \"2\" }}\nrepair_after: 1.5h\n"
+    );
     site.plan(&plan).unwrap();
     assert!(site.files("out/hosts") == plain);
     site.refuses(&plan.replace("yes", "maybe"), &["hosts.s", "spare"]);
@@ -128,8 +129,9 @@ fn a_dry_run_names_the_hosts_that_it_did_not_compare() {
 
 #[test]
 fn the_sandbox_admits_an_archive_in_a_directory() {
-    let site =
-        Site::planned(&format!("{HEAD}{HOSTS}  f: {{ address: f, role: full }}\narchive.url: /mnt/my 5%\n"));
+    let site = Site::planned(&format!(
+        "{HEAD}{HOSTS}  f: {{ address: 10.0.0.9, role: full }}\narchive.url: /mnt/my 5%\n"
+    ));
     let unit =
         |host: &str| fs::read_to_string(site.path(&format!("out/hosts/{host}/baton.service"))).unwrap();
     assert!(unit("a").contains("\nBindPaths=\"-/mnt/my 5%%\"\n"));
@@ -139,7 +141,7 @@ fn the_sandbox_admits_an_archive_in_a_directory() {
 #[test]
 fn the_trusted_block_of_a_restore_reaches_every_home() {
     let site = Site::planned(&format!(
-        "{HEAD}{HOSTS}  f: {{ address: f, role: full }}\narchive.url: /mnt/archive\n"
+        "{HEAD}{HOSTS}  f: {{ address: 10.0.0.9, role: full }}\narchive.url: /mnt/archive\n"
     ));
     let status = r#"{"node":"a","version":1,"joint":false,"command_version":1,"paused":"a test","reasons":[],"members":[]}"#;
     fs::create_dir(site.path("fake")).unwrap();
