@@ -275,7 +275,9 @@ fn an_import_refuses_ether_under_public_keys() {
         let node = Node::new();
         let dump = node.write(
             "dump",
-            &format!(r#"{{"{public}": {{"balance": "0x5"}}, "{other}": {{"balance": "0x5"}}}}"#),
+            &format!(
+                r#"{{"{public}": {{"balance": "0x5"}}, "{other}": {{"balance": "0xde0b6b3a7640000"}}}}"#
+            ),
         );
         let mut init = baton(&["init", "--insecure-fast-kdf", "--engine.kind", "evm", "--fund", &fund]);
         init.current_dir(&node.dir).args(["--home", "home", "--signer.passphrase_file", "passphrase"]);

@@ -94,8 +94,13 @@ fn a_new_chain_needs_a_sender_and_names_an_admin_that_cannot_act() {
     let flags = ["--engine.kind=evm", &fund, "--sender-list=allow", &list_admin];
     let (code, _, message) = Node::new().init(&flags);
     assert!(code == 64 && message.contains("no account can both send and pay"), "{code} {message}");
-    let (code, _, message) = Node::new().init(&[&flags[..], &["--listed-senders", &rich]].concat());
-    assert!(code == 0 && message.contains(&format!("{admin}, cannot pay")), "{code} {message}");
+
+    let node = Node::new();
+    let mut init = baton(&[&["init", "--insecure-fast-kdf", "--listed-senders", &rich], &flags[..]].concat());
+    init.current_dir(&node.dir).args(["--home", "home", "--signer.passphrase_file", "passphrase"]);
+    let output = init.output().unwrap();
+    let shown = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && shown.contains(&format!("{admin}, cannot pay")), "{shown}");
 }
 
 /// Starts a server that replies as geth does at `now`, before the fork at `fork`. Only the exit contract can have code.
