@@ -24,3 +24,6 @@ pub(crate) mod send_window;
 pub(crate) mod snapshot_plan;
 pub mod tally;
 pub(crate) mod timer;
+
+/// The archive's name among a full node's peers.
+pub(crate) const ARCHIVE_PEER: &str = "archive";

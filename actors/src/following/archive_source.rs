@@ -23,9 +23,9 @@ use futures::FutureExt;
 use futures::future::select_ok;
 use tokio::time::timeout;
 
-pub(crate) use self::reading::PEER;
 use self::reading::Reading;
 use crate::retention::archive::{Archive, Run};
+use crate::support::ARCHIVE_PEER;
 
 /// Time after which the second source is asked too.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -180,7 +180,7 @@ impl Handler<ReportPeer> for ArchiveSource {
 
     fn handle(&mut self, report: ReportPeer, _: &mut Context<Self>) {
         match &self.peers {
-            _ if *report.peer.0 == *PEER => self.reading.suspect(&report.reason),
+            _ if *report.peer.0 == *ARCHIVE_PEER => self.reading.suspect(&report.reason),
             Some(peers) => peers.report.do_send(report),
             None => {}
         }

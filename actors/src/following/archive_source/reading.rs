@@ -18,10 +18,8 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use crate::retention::archive::{Archive, Error, Head, Run};
+use crate::support::ARCHIVE_PEER;
 use crate::support::log_throttle::LogThrottle;
-
-/// The archive's name among the peers.
-pub(crate) const PEER: &str = "archive";
 
 const HEAD_LIFETIME: Duration = Duration::from_millis(900);
 /// Time after an invalid block for which the peers are asked first.
@@ -46,7 +44,7 @@ pub(super) struct Reading {
 }
 
 fn from_archive<T>(item: T) -> FromPeer<T> {
-    FromPeer { peer: PEER.into(), item: Arc::new(item) }
+    FromPeer { peer: ARCHIVE_PEER.into(), item: Arc::new(item) }
 }
 
 impl Reading {

@@ -10,7 +10,7 @@ use baton_messages::types::Height;
 use tokio::time::Instant;
 
 use super::Following;
-use crate::following::archive_source;
+use crate::support::ARCHIVE_PEER;
 
 #[derive(Debug, Default)]
 pub(super) struct ChainEnd {
@@ -33,7 +33,7 @@ fn peer_height(candidate: &Candidate) -> Option<Height> {
     else {
         return None;
     };
-    (&**peer != archive_source::PEER).then_some(signed.header.height)
+    (&**peer != ARCHIVE_PEER).then_some(signed.header.height)
 }
 
 impl Following {

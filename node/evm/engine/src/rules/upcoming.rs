@@ -11,13 +11,8 @@ use alloy_evm::EvmEnv;
 use revm::primitives::hardfork::SpecId;
 
 use super::chain::Chain;
-use super::checks;
-use super::ev_tx::{Prices, SignedEvTx};
-use super::pending::PendingTx;
-use super::tx::{Refusal, Rules};
-
-/// The time by which the clock of the member that has admitted a transaction may be ahead of a block, in seconds.
-const MAX_CLOCK_LEAD_SECS: u64 = 60;
+use super::ev_tx::Prices;
+use super::tx::Rules;
 
 /// A source of the time in seconds since the Unix epoch. The default always returns zero.
 #[derive(Clone, Default)]
@@ -53,9 +48,9 @@ impl fmt::Debug for Clock {
 /// The block after `head`.
 #[derive(Debug)]
 pub struct Upcoming<'a> {
-    rules: Rules,
+    pub(super) rules: Rules,
     pub(super) chain: &'a Chain,
-    head: &'a Header,
+    pub(super) head: &'a Header,
     pub env: EvmEnv,
 }
 
@@ -96,31 +91,5 @@ impl<'a> Upcoming<'a> {
             Rules::Ethereum | Rules::Extended => self.chain.usable_gas(&self.env),
             Rules::EvReth => self.env.block_env.gas_limit,
         }
-    }
-
-    /// Runs the checks of a transaction that need no account.
-    ///
-    /// The fee is not compared with the base fee. The base fee can fall, so a fee that is too low now may be enough
-    /// later.
-    pub(crate) fn check(&self, tx: &PendingTx) -> Result<(), Refusal> {
-        match (&tx.decoded, self.rules) {
-            (Some(sent), _) => checks::check(self, sent),
-            (None, Rules::EvReth) => SignedEvTx::decode(&tx.raw.0)?.tx.check(self, Some(tx.sender)),
-            (None, Rules::Ethereum | Rules::Extended) => Err(Refusal::Type(tx.raw.0[0])),
-        }?;
-        let cap = self.usable_gas();
-        if tx.gas_limit > cap {
-            return Err(Refusal::GasCap { cap, gas: tx.gas_limit });
-        }
-        Ok(())
-    }
-
-    /// Like `check`, for a transaction that a member has acknowledged. Around a fork, that member's clock may have been
-    /// on the other side of it. The transaction is therefore refused only if it is invalid on both sides.
-    pub(crate) fn check_acknowledged(&self, tx: &PendingTx) -> Result<(), Refusal> {
-        let check_at = |time| Upcoming::at(self.rules, self.chain, self.head, time).check(tx);
-        let soon = self.env.block_env.timestamp.saturating_to::<u64>().saturating_add(MAX_CLOCK_LEAD_SECS);
-        self.check(tx)
-            .or_else(|refusal| check_at(self.head.timestamp).or_else(|_| check_at(soon)).map_err(|_| refusal))
     }
 }
