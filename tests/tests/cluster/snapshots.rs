@@ -256,7 +256,12 @@ fn a_full_node_that_has_passed_its_trusted_key_trusts_the_successor() {
         grow(&mut cluster, 200);
         cluster.until("pruning", |cluster| (0..3).all(|index| cluster.reader(index).pruned() > Height(100)));
         cluster.start_full();
-        follow_from_a_snapshot(&mut cluster);
+        cluster.until("the full node to continue from a snapshot", |cluster| taken_by_full(cluster).0 > 0);
+        // Without DA, the node's blocks do not become final.
+        let height = Height(highest_tip(&cluster).0 + 10);
+        cluster.until("the full node to follow", |cluster| {
+            cluster.full_node().is_some_and(|node| node.reader().tip().height > height)
+        });
         assert!(first_verified(&cluster) > Some(Height(100)));
     });
 }
