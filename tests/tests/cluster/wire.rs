@@ -88,7 +88,8 @@ fn over_tcp_the_same_seed_gives_the_same_chain() {
             let mut cluster = Cluster::start_with(3, seed, over_tcp());
             cluster.reach(5);
             let leader = cluster.wait_for_leader();
-            cluster.kill(leader);
+            // A crashed host would close its sockets in the order of tokio's task ids, which the whole process shares.
+            cluster.partition(&[leader]);
             cluster.reach(12);
             (cluster.elapsed(), cluster.heights(), cluster.leader())
         })
