@@ -91,7 +91,7 @@ impl FakeEngine {
             .is_some_and(|(fault, from)| height >= from && (is_built || fault != RootFault::WhileBuilding))
     }
 
-    /// Executes a block in the app, wrongly if the script says so.
+    /// Executes a block in the app. Adds the wrong write if the script has a fault for this block.
     pub(super) async fn execute_in_app(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {
         if !self.is_struck(block.height()) {
             return self.inner.execute_block(block).await;

@@ -16,7 +16,7 @@ pub(super) const MAX_LAG: u64 = 2;
 /// The reasons with which a member executes no block.
 const FAILURES: [Kind; 4] = [Kind::Raft, Kind::Engine, Kind::Storage, Kind::Rules];
 
-/// The parts of a status report that tell whether a root report will follow.
+/// The fields of a status report that determine whether a root report is expected.
 #[derive(Clone, Copy, Debug)]
 struct Status {
     at: Instant,

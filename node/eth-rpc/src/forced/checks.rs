@@ -1,7 +1,7 @@
 //! Refuses a transaction that the chain would skip. Its sender would pay nothing, but the port would pay for its blob.
 //!
-//! The port knows neither the chain's forks nor its extensions. The upstream judges by them, in a validated simulation
-//! of the next block.
+//! The port knows neither the chain's forks nor its extensions. It therefore has the upstream node simulate the
+//! transaction in the next block, with validation.
 
 use alloy_consensus::Transaction;
 use alloy_primitives::{B256, Bytes, U64, U128, U256};

@@ -204,7 +204,7 @@ impl Site {
     ///
     /// # Panics
     ///
-    /// Panics otherwise, or if the chain stands still.
+    /// Panics if the member produces or answers a read, or if no block is committed.
     pub fn require_outvoted(&mut self, index: usize) {
         let reads = [Stage::Executed, Stage::Applied].map(|stage| self.cluster.begin_read(index, stage));
         let tip = self.tip();

@@ -41,7 +41,7 @@ pub(super) struct Site {
     pub(super) members: Vec<usize>,
     /// The voter in trouble.
     pub(super) sick: Option<(usize, Trouble)>,
-    /// The time at which an operator who still waits for a verdict ends the trouble.
+    /// The time at which the fault ends, if the operator is still waiting for a verdict.
     cured_at: Duration,
     txs: u64,
 }

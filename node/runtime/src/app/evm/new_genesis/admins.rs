@@ -104,8 +104,8 @@ impl Safe {
 
 /// Makes the chain's owner the recipient and the admin of the default fee, unless the flags name others.
 ///
-/// The owner is the account that has one of these roles, or else the only one of the `holders` of ether. One of several
-/// holders may be a user, who must get neither.
+/// The owner is the account that has one of these roles, or else the only account in `holders`. Several holders may
+/// include users, so none of them is chosen.
 pub(super) fn name_owner(
     flags: &mut EthereumArgs,
     configured_recipient: Option<Address>,
