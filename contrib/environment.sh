@@ -17,7 +17,9 @@ unit_exports() (
 # of that script, so it has the script's streams and limits, and ends with its SSH session.
 with_environment() (
     environment_files=${environment_files-/etc/baton.env} exports=''
-    if [ -n "$environment_files" ] && [ -d /run/systemd/system ]; then exports=$(unit_exports) || exit; fi
+    for file in $environment_files; do
+        if [ -e "$file" ] && [ -d /run/systemd/system ]; then exports=$(unit_exports) || exit; break; fi
+    done
     program=$(command -v "$1") || { echo "$1 is not installed" >&2; exit 127; }
     shift
     set -- "$program" "$@"
