@@ -196,7 +196,9 @@ impl HandOffMachine {
             return abort(&Abort::NotLeading(self.term));
         }
         let target = match view.target {
-            Ok(target) => target,
+            Ok(target) => Some(target),
+            // A target that receives a backlog lags until it has executed it. Any other cause can choose another target.
+            Err(Unfit::CatchingUp(_)) if self.why == HandOffCause::Operator => None,
             Err(reason) => {
                 return abort(&Abort::Target { name: self.name.clone(), reason: reason.clone() });
             }
@@ -204,6 +206,7 @@ impl HandOffMachine {
         if view.now >= self.deadline {
             return abort(&Abort::TimedOut(self.waits_for()));
         }
+        let Some(target) = target else { return vec![] };
         match self.step {
             Step::CatchingUp | Step::Matching if !is_nearly_caught_up(&view.position, target) => vec![],
             // Stop the producers before the transfer. They can be running even in `Matching`, if they started
@@ -367,6 +370,18 @@ mod tests {
         closing.look(&view(0, &fit(2, 100)));
         assert_eq!(closing.look(&gone), aborted);
         assert_eq!(closed().look(&gone), aborted);
+    }
+
+    #[test]
+    fn an_operators_hand_off_waits_for_a_target_that_executes_its_backlog() {
+        let (lag, level) = (Unfit::CatchingUp("execution: executed 90 of 99".to_owned()), fit(2, 100));
+        let lagging = |now| View { target: Err(&lag), ..view(now, &level) };
+        let mut patient = hand_off(HandOffCause::Operator);
+        assert_eq!(patient.look(&lagging(20)), []);
+        assert_eq!(patient.clone().look(&view(40, &level)), [Action::Close]);
+        assert_eq!(patient.look(&lagging(5_000)), abort(&Abort::TimedOut(patient.waits_for())));
+        let aborted = abort(&Abort::Target { name: "two".to_owned(), reason: lag.clone() });
+        assert_eq!(hand_off(HandOffCause::Shutdown).look(&lagging(20)), aborted);
     }
 
     #[test]

@@ -97,6 +97,9 @@ pub enum Unfit {
     /// The member's DA layer is not ahead of this node's.
     #[error("its DA layer is not ahead of this node's")]
     SameDa,
+    /// The member is still fetching or executing blocks, and has no other obstacle.
+    #[error("{0}")]
+    CatchingUp(String),
     /// The first ineligibility reason in the member's status report.
     #[error("{0}")]
     Reported(String),
@@ -316,8 +319,12 @@ impl Peers {
             return Err(Unfit::Settings);
         }
         let refuses = |kind: Kind| kind.refuses_hand_off() && counts(kind, condition);
-        let refusal = condition.reasons.iter().find(|reason| refuses(reason.kind));
-        refusal.map_or(Ok(()), |reason| Err(Unfit::Reported(reason.to_string())))
+        let mut refusals = condition.reasons.iter().filter(|reason| refuses(reason.kind)).peekable();
+        let Some(first) = refusals.peek().map(ToString::to_string) else { return Ok(()) };
+        if refusals.all(|reason| matches!(reason.kind, Kind::Execution | Kind::Bodies)) {
+            return Err(Unfit::CatchingUp(first));
+        }
+        Err(Unfit::Reported(first))
     }
 
     /// Returns another voter's status report if that voter is eligible apart from its settings.
