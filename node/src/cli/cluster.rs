@@ -168,7 +168,13 @@ pub(crate) enum ClusterCommand {
         node: RunningNodeArgs,
     },
     /// End a tie of state roots: the chain continues with the root of this member. That cannot be undone.
+    ///
+    /// The right member is the one whose root a full node on other hardware has for the same block. `baton cluster status`
+    /// lists each member's root (docs/operate/wrong-root.md).
     TrustRoot {
+        /// Confirm the choice. Without it, the command only shows this member's root.
+        #[arg(long)]
+        yes: bool,
         /// The member whose root is right.
         #[command(flatten)]
         node: RunningNodeArgs,
@@ -205,7 +211,7 @@ impl ClusterCommand {
             Self::Roster(args) => &mut args.home,
             Self::Status { node, .. }
             | Self::AdoptSettings { node, .. }
-            | Self::TrustRoot { node }
+            | Self::TrustRoot { node, .. }
             | Self::Timing(TimingArgs { node, .. })
             | Self::Wait(WaitArgs { node, .. }) => &mut node.home,
             Self::Add { how, .. }
@@ -354,7 +360,7 @@ pub(crate) fn run(command: ClusterCommand) -> Result<(), ExitError> {
         ClusterCommand::AdoptSettings { name, force, node } => {
             return run_client(adopt_settings(&node, name, force));
         }
-        ClusterCommand::TrustRoot { node } => return run_client(trust_root::run(node)),
+        ClusterCommand::TrustRoot { yes, node } => return run_client(trust_root::run(node, yes)),
         ClusterCommand::Add { member, how } => (parse_add(&member)?, how),
         ClusterCommand::Promote { names, how } => (Change::Promote { names }, how),
         ClusterCommand::Demote { name, how } => (Change::Demote { name }, how),

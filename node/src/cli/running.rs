@@ -40,7 +40,7 @@ pub(crate) struct RunningNodeArgs {
     #[arg(long, value_name = "KEY", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub idempotency_key: Option<String>,
 
-    /// The reason for a change, shown in the audit events. --force with --remote requires it.
+    /// The reason for a change, shown in the audit events. With --remote, --force and trust-root require it.
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     pub reason: String,
 }

@@ -2,8 +2,8 @@
 
 use baton_base::exit::ExitError;
 use baton_base::logging::print;
-use baton_messages::reason;
-use baton_web::admin::protocol::{Answer, Command, Kind, Refusal};
+use baton_messages::reason::Kind;
+use baton_web::admin::protocol::{Answer, Command};
 
 use crate::cli::running::{RunningNodeArgs, refused, reply, unexpected_reply};
 
@@ -11,29 +11,37 @@ use crate::cli::running::{RunningNodeArgs, refused, reply, unexpected_reply};
 ///
 /// # Errors
 ///
-/// Returns an error if the member is unreachable, or in no tie.
-pub(super) async fn run(node: RunningNodeArgs) -> Result<(), ExitError> {
+/// Returns an error if the member is unreachable or in no tie, or if the choice is not confirmed.
+pub(super) async fn run(node: RunningNodeArgs, is_confirmed: bool) -> Result<(), ExitError> {
+    if !is_confirmed {
+        return Err(ExitError::usage(describe_choice(&node).await?));
+    }
     match reply(&node, Command::TrustRoot).await? {
         Answer::RootTrusted { height, root } => print(&format!(
             "the state root after block {height} is {root}; keep this member running until the next block\n"
         )),
-        Answer::Refused(refusal) if refusal.kind == Kind::BadRequest => Err(explain(&node, &refusal).await),
         Answer::Refused(refusal) => Err(refused(&refusal)),
         other => Err(unexpected_reply(&other)),
     }
 }
 
-/// Explains a bad request. A member of 0.6.0 cannot parse the command, and only lists those that it knows.
-async fn explain(node: &RunningNodeArgs, refusal: &Refusal) -> ExitError {
-    let Ok(Answer::Status(status)) = reply(node, Command::Status).await else { return refused(refusal) };
-    let mut notes =
-        status.members.iter().filter(|line| line.name == status.node).flat_map(|line| &line.notes);
-    if notes.any(|note| note.kind == reason::Kind::RootTie) {
-        return refused(refusal);
-    }
-    ExitError::usage(format!(
-        "{} is in no tie of state roots (a member of 0.6.0 never is, and lacks this command): run it on a member \
-         for which `baton cluster status` lists `root_tie`",
-        status.node
-    ))
+/// Returns what a confirmation would choose.
+async fn describe_choice(node: &RunningNodeArgs) -> Result<String, ExitError> {
+    let status = match reply(node, Command::Status).await? {
+        Answer::Status(status) => status,
+        Answer::Refused(refusal) => return Err(refused(&refusal)),
+        other => return Err(unexpected_reply(&other)),
+    };
+    let name = &status.node;
+    let mut notes = status.members.iter().filter(|line| line.name == *name).flat_map(|line| &line.notes);
+    Ok(match notes.find(|note| note.kind == Kind::RootTie) {
+        Some(tie) => format!(
+            "nothing was changed. {name}: {}. If a full node has the same root for that block, run the command again \
+             with --yes. That cannot be undone",
+            tie.text
+        ),
+        None => format!(
+            "{name} is in no tie of state roots: choose a member for which `baton cluster status` lists `root_tie`"
+        ),
+    })
 }

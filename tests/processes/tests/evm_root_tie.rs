@@ -47,7 +47,10 @@ async fn an_operator_ends_a_tie_and_gets_the_evidence() {
     let wrong_side = status_line(members, [members.name(WRONG), "root_tie"]).await;
     let height = members.height().await;
 
-    let (code, trusted) = members.command(RIGHT, &["cluster", "trust-root"]).await;
+    let (code, shown) = members.command(RIGHT, &["cluster", "trust-root"]).await;
+    assert!(code == Some(64) && shown.contains("--yes"), "{shown}");
+    status_line(members, [members.name(RIGHT), "root_tie"]).await;
+    let (code, trusted) = members.command(RIGHT, &["cluster", "trust-root", "--yes"]).await;
     assert_eq!(code, Some(0), "{trusted}");
     members.reach(height + 3).await;
     status_line(members, [members.name(WRONG), "wrong_root"]).await;
@@ -56,6 +59,7 @@ async fn an_operator_ends_a_tie_and_gets_the_evidence() {
     let block = cluster.eth[RIGHT].get("eth_getBlockByNumber", json!([receipt["blockNumber"], false])).await;
     let root = block["stateRoot"].as_str().expect("a block has a root").trim_start_matches("0x");
     assert!(trusted.contains(&format!("block {height} is {root}")), "{trusted}");
+    assert!(shown.contains(root), "{shown}");
     assert!(right_side.contains(root) && !wrong_side.contains(root), "{right_side}\n{wrong_side}");
 
     let has_event = || async {

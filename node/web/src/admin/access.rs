@@ -14,7 +14,7 @@ pub(crate) const fn required_role(command: &Command, options: &Options) -> Acces
 ///
 /// # Errors
 ///
-/// Returns a refusal if the role is too low, or if a remote caller forces a command without a reason.
+/// Returns a refusal if the role is too low, or if a remote caller uses break-glass without a reason.
 pub(crate) fn authorise(principal: &Principal, command: &Command, options: &Options) -> Result<(), Refusal> {
     let (has, needs) = (principal.role(), required_role(command, options));
     if has < needs {
@@ -25,7 +25,7 @@ pub(crate) fn authorise(principal: &Principal, command: &Command, options: &Opti
     if needs == AccessRole::BreakGlass && principal.is_remote() && options.reason.trim().is_empty() {
         return Err(Refusal::new(
             Kind::BadRequest,
-            "force requires a reason: add --reason, or the field `reason`",
+            "this use of the role break-glass requires a reason: add --reason, or the field `reason`",
         ));
     }
     Ok(())

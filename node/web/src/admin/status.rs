@@ -500,7 +500,9 @@ fn line(view: &MemberView, leader: Option<MemberId>, paused: bool) -> Line {
         // The last report of a dead leader still claims it.
         producing: !paused
             && leader.is_none_or(|leader| leader == view.id)
-            && condition.is_some_and(|it| it.producing && !it.kinds().any(|kind| kind == Kind::HeldBack)),
+            && condition.is_some_and(|it| {
+                it.producing && !it.kinds().any(|kind| matches!(kind, Kind::HeldBack | Kind::RootTie))
+            }),
         eligible: condition.map(|condition| reasons(condition).is_empty() && !condition.witness),
         reasons: condition.map(reasons).unwrap_or_default(),
         notes: condition.map(|condition| split(&condition.reasons).1).unwrap_or_default(),
@@ -632,6 +634,10 @@ pub(crate) mod tests {
         assert_eq!((status.members[1].producing, status.members[1].eligible), (false, Some(true)));
         let page = crate::admin::show::bare_page(&status);
         assert!(page.contains("n2 produces no blocks: forced inclusion: unread"), "{page}");
+
+        let leader = node.cluster.as_mut().unwrap().members[1].condition.as_mut().unwrap();
+        leader.reasons = vec![Kind::RootTie.because("no root has a majority")];
+        assert!(!super::status("n1", &node).members[1].producing);
     }
 
     #[test]
