@@ -77,6 +77,22 @@ pub enum Unconfirmed {
     NoQuorum,
 }
 
+/// Wait until the root after a block is decided, and reply whether it is this one.
+///
+/// Sent by the Ethereum pool to the root verifier, before it drops what that state rules out. A later request replaces
+/// an earlier one, whose reply is then `false`. A follower knows the root only from the next header.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "bool")]
+pub struct AwaitRoot {
+    pub height: Height,
+    pub root: StateRoot,
+}
+
+/// The root verifier has started. Sent by a member's wiring to the Ethereum pool, before the sequencer starts.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub struct RootVerifierConnected(pub Recipient<AwaitRoot>);
+
 /// A committed header contradicts this node's root. Sent by the syncer to the root verifier, again with each retry.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
@@ -151,7 +167,7 @@ pub enum TrustError {
     NoTie,
     #[error("this member is still executing block {0} again, which may end the tie: try again later")]
     Repeating(Height),
-    #[error("the state root after block {0} is decided against this member: repair or replace it")]
+    #[error("the state root after block {0} is decided against this member (docs/operate/wrong-root.md)")]
     Outvoted(Height),
 }
 

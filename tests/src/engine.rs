@@ -97,7 +97,7 @@ impl Script {
     }
 
     /// Sets a block whose execution takes long. The engine reports its work meanwhile, as an external one does.
-    pub(crate) fn slow_block(&self, block: Option<(Height, Duration)>) {
+    pub fn slow_block(&self, block: Option<(Height, Duration)>) {
         self.state().slow_block = block;
     }
 

@@ -6,13 +6,14 @@
 //! ```
 //!
 //! `reporting` sends the reports, `judging` counts them by the rules of `tally`, and `dispute` handles a difference.
-//! Nothing is stored: after a restart or a failover, the voters report again.
+//! `vouching` answers the pool. Nothing is stored: after a restart or a failover, the voters report again.
 
 mod dispute;
 mod judging;
 mod peer;
 mod reporting;
 mod tally;
+mod vouching;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,6 +36,7 @@ use tokio::time::Instant;
 use self::dispute::Dispute;
 use self::judging::Waiter;
 use self::peer::Peer;
+use self::vouching::Inquiry;
 
 /// Interval at which open reports are repeated, and timeouts are checked.
 const TICK: Duration = Duration::from_millis(100);
@@ -105,7 +107,10 @@ pub struct RootVerifier {
     /// The block whose reports are being counted, and the start of the wait for them.
     counted_height: Height,
     counting_since: Instant,
+    /// The block and the root of this node's last count as leader, if that was decisive.
+    decided: Option<(Height, StateRoot)>,
     waiter: Option<Waiter>,
+    inquiry: Option<Inquiry>,
     is_unchecked: bool,
 }
 
@@ -131,7 +136,9 @@ impl RootVerifier {
             published: None,
             counted_height: Height(0),
             counting_since: Instant::now(),
+            decided: None,
             waiter: None,
+            inquiry: None,
             is_unchecked: false,
         }
     }
@@ -151,6 +158,7 @@ impl RootVerifier {
         // The other voters must have a disputed root before one of them takes over.
         self.begin_reports(ctx);
         self.review_dispute(ctx);
+        self.answer_pool();
         ruling
     }
 

@@ -8,7 +8,7 @@ mod ties;
 use std::time::Duration;
 
 use baton_messages::reason::Kind;
-use baton_messages::types::Height;
+use baton_messages::types::{Height, Tx};
 use sim::themes::firewall::Voters;
 use sim::themes::roots::{App, Site};
 use sim::{CALLS, RootFault, cluster_run, name};
@@ -26,6 +26,13 @@ fn on_both_engines(voters: Voters, scenario: impl Fn(Site) + Copy + Send + 'stat
 fn is_unchecked(site: &mut Site, index: usize) -> bool {
     let own = site.cluster.view(index).members.into_iter().find(|line| line.member.name == name(index));
     own.and_then(|line| line.condition).expect("it reports").kinds().any(|kind| kind == Kind::Unchecked)
+}
+
+fn is_mined(site: &mut Site, tx: &Tx, from: Height) -> bool {
+    let reader = site.cluster.reader(0);
+    let mut blocks =
+        (from.0..=reader.tip().height.0).filter_map(|height| reader.block(Height(height)).ok()?);
+    blocks.any(|block| block.txs().contains(tx))
 }
 
 fn assert_gap_below(site: &mut Site, limit: Duration) {
@@ -149,10 +156,27 @@ fn a_transaction_that_a_wrong_state_rejects_is_not_dropped() {
         let tx = site.post(0);
         site.await_health();
         assert!(site.cluster.script(0).wrong_rejections() > 0, "the leader has built on its wrong state");
-        let reader = site.cluster.reader(0);
-        let mut blocks =
-            (first.0..=reader.tip().height.0).filter_map(|height| reader.block(Height(height)).ok()?);
-        assert!(blocks.any(|block| block.txs().contains(&tx)));
+        assert!(is_mined(&mut site, &tx, first));
+        site.finish();
+    });
+}
+
+#[cfg(feature = "evm")]
+#[test]
+fn a_transaction_whose_nonce_only_a_wrong_state_has_used_is_not_dropped() {
+    cluster_run(2, |seed| {
+        let mut site = Site::start(seed, Voters::Three, App::Ethereum);
+        let wrong = site.next_height();
+        site.delay_reports(&[1, 2]);
+        site.cluster.script(0).slow_block(Some((wrong, BLOCK_TIME)));
+        site.cluster.script(0).miscalculate(Some((RootFault::Once, wrong)));
+        site.until("the block that the leader executes wrongly", |site| site.tip() >= wrong);
+        // The wrong execution uses this sender's first nonce.
+        let tx = site.cluster.machine(0).app.tx(sim::Sender::Refused, 0, "right=1".to_owned());
+        site.cluster.submit_tx(0, tx.clone());
+        site.await_health();
+        assert_eq!(site.cluster.script(0).wrong_executions(), 1);
+        assert!(is_mined(&mut site, &tx, wrong));
         site.finish();
     });
 }

@@ -60,6 +60,7 @@ impl RootVerifier {
         }
         self.on_ruling(height, &ruling);
         self.answer_executor(height, decided.as_ref());
+        self.decided = decided.map(|root| (height, root));
         ruling
     }
 

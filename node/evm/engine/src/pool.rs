@@ -10,7 +10,6 @@
 
 mod admit;
 mod backlog;
-mod barred;
 mod encoding;
 mod entry;
 mod fate;
@@ -21,6 +20,7 @@ mod ledger;
 mod market;
 mod mempool;
 mod metrics;
+mod purge;
 mod ranking;
 mod relayed;
 mod run;

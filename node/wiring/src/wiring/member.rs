@@ -231,7 +231,8 @@ impl Wiring {
         let timekeeper = context::<Timekeeper>().run(timekeeper);
         let p2p = self.start_p2p(builder, &raft);
         let inbox = if reads_da { self.start_inbox(&da) } else { None };
-        let root_verifier = self.start_root_verifier(reasons, barrier.as_ref(), &engine, &raft);
+        let root_verifier =
+            self.start_root_verifier(reasons, barrier.as_ref(), pool.as_ref(), &engine, &raft);
         Actors {
             raft_ports: self.raft.take().unwrap_or_else(|| RaftPorts::at(&raft)),
             raft,

@@ -78,6 +78,7 @@ impl Pool {
                 da_limit: Some(actor.clone().recipient()),
                 held_bytes: Some(actor.clone().recipient()),
                 proposed: Some(actor.clone().recipient()),
+                root_verifier: Some(actor.clone().recipient()),
                 ..PoolPorts::of(&actor)
             }
         }))

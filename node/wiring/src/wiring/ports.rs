@@ -27,6 +27,7 @@ use baton_messages::raft::{
     TermApplied,
 };
 use baton_messages::relay::AdmitPosts;
+use baton_messages::roots::RootVerifierConnected;
 use baton_messages::sequencer::{
     AwaitTx, AwaitTxs, CheckBacklog, CheckQueued, CountAccepted, DropTxs, FindTxs, GetQueueView, HoldTxs,
     NextBatch, PostEach, PostTxs, QueueChanged, SubmitTxs, TxsProposed,
@@ -139,6 +140,8 @@ ports! {
         da_limit: Option<Recipient<DaLimitChanged>>,
         /// Reports the bytes that no block can take yet, if the pool can tell.
         held_bytes: Option<Recipient<GetHeldBytes>>,
+        /// Makes the pool confirm a state before it drops what that state rules out, if it can.
+        root_verifier: Option<Recipient<RootVerifierConnected>>,
     }
 }
 

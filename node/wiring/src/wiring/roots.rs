@@ -5,9 +5,11 @@ use baton_actors::execution::barrier::Barrier;
 use baton_actors::execution::root_recorder::{self, RootRecorder};
 use baton_actors::execution::root_verifier::{self, RootVerifier};
 use baton_messages::reason::ReasonsFound;
+use baton_messages::roots::RootVerifierConnected;
 use baton_ports::health::silent_after;
 
 use super::addresses::RaftAddress;
+use super::ports::PoolPorts;
 use super::start::{StartedEngine, context};
 use super::{Wiring, port};
 
@@ -16,6 +18,7 @@ impl Wiring {
         &self,
         reasons: Recipient<ReasonsFound>,
         barrier: Option<&Addr<Barrier>>,
+        pool: Option<&PoolPorts>,
         engine: &StartedEngine,
         raft: &RaftAddress,
     ) -> Addr<RootVerifier> {
@@ -30,6 +33,12 @@ impl Wiring {
         });
         let links =
             root_verifier::Links { reasons, reads: barrier.map(port), evidence: recorder.as_ref().map(port) };
-        context().run(RootVerifier::new(config, links, self.metrics.roots.clone(), self.parts.store.reader()))
+        let verifier =
+            RootVerifier::new(config, links, self.metrics.roots.clone(), self.parts.store.reader());
+        let verifier = context().run(verifier);
+        if let Some(pool) = pool.and_then(|pool| pool.root_verifier.as_ref()) {
+            pool.do_send(RootVerifierConnected(port(&verifier)));
+        }
+        verifier
     }
 }

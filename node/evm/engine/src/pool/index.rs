@@ -81,6 +81,8 @@ pub(super) struct Index {
     pub(super) is_loading: bool,
     /// Senders with a used nonce. The sequencer has yet to report whether their pending transaction used it.
     unsettled: BTreeSet<Address>,
+    /// Queued transactions that this node's state rules out. They stay until a purge has confirmed that state.
+    pub(super) suspects: BTreeSet<Hash>,
     /// The order of eviction. Built when the pool is full, and discarded at the next tick once it is outdated.
     pub(super) ranking: Option<Ranking>,
     pub(super) fates: Fates,
@@ -112,6 +114,7 @@ impl Index {
             accounts_at: 0,
             is_loading: false,
             unsettled: BTreeSet::new(),
+            suspects: BTreeSet::new(),
             ranking: None,
             fates: Fates::new(),
             departures: Vec::new(),
@@ -190,6 +193,7 @@ impl Index {
         let entry = self.change(sender, |sender| sender.remove(nonce, id))?;
         self.ids.remove(&entry.tx.hash);
         self.proposed.remove(id);
+        self.suspects.remove(id);
         self.decoded.entries().remove(id);
         self.pledges.remove(&entry);
         match entry.stage {
@@ -333,7 +337,7 @@ impl Index {
         }
     }
 
-    /// Removes a sender's transactions whose nonce is used.
+    /// Removes a sender's mined transactions, and suspects the others whose nonce is used.
     fn settle(&mut self, address: Address) {
         let Some(sender) = self.senders.get(&address) else { return };
         let Some(account) = sender.account().copied() else { return };
@@ -342,9 +346,7 @@ impl Index {
             match (stage, self.scanned) {
                 (Stage::Storing, _) => {}
                 (Stage::Committed(..), _) | (Stage::Stored, None) => self.remove(&id, stage, None),
-                (Stage::Stored, Some(scanned)) if scanned >= account.block => {
-                    self.remove(&id, stage, Some(Fate::NonceUsed));
-                }
+                (Stage::Stored, Some(scanned)) if scanned >= account.block => drop(self.suspects.insert(id)),
                 (Stage::Stored, Some(_)) => drop(self.unsettled.insert(address)),
             }
         }

@@ -15,6 +15,7 @@ use alloy_primitives::{Address, B256};
 use baton_messages::cluster::ForwardedTxs;
 use baton_messages::engine::BlockExecuted;
 use baton_messages::relay::{RelayBySender, RelayPosts};
+use baton_messages::roots::AwaitRoot;
 use baton_messages::sequencer::{
     Batch, DropTxs, FindTxs, HoldTxs, NextBatch, PostEach, QueueChanged, TxsProposed,
 };
@@ -35,7 +36,7 @@ use crate::rules::tx::Refusal;
 const TICK: Duration = Duration::from_secs(1);
 
 /// Maximum number of accounts per read of the ledger.
-const READ_ACCOUNTS: usize = 1_024;
+pub(super) const READ_ACCOUNTS: usize = 1_024;
 
 /// Number of senders whose accounts are reread per tick, in turn, even if no change is known.
 const REREAD_ACCOUNTS: usize = 256;
@@ -70,6 +71,9 @@ pub struct Mempool {
     pub(super) queue: Option<Queue>,
     /// The port that replaces `Queue::relay`, if the relay can order posts by sender.
     pub(super) relay_by_sender: Option<Recipient<RelayBySender>>,
+    /// Confirms a state before it drops a transaction. Connected on a member.
+    pub(super) root_verifier: Option<Recipient<AwaitRoot>>,
+    pub(super) is_purging: bool,
     /// Whether the sequencer refused the last write, because it was not ready.
     pub(super) is_queue_down: Rc<Cell<bool>>,
     /// Whether this node is the leader.
@@ -116,6 +120,8 @@ impl Mempool {
             ledger: Rc::new(ledger),
             queue,
             relay_by_sender: None,
+            root_verifier: None,
+            is_purging: false,
             is_queue_down: Rc::default(),
             leads: false,
             expiring: BTreeSet::new(),
@@ -258,6 +264,7 @@ impl Mempool {
             match reading {
                 Ok(reading) => {
                     this.learn(&reading, known);
+                    this.begin_purge(ctx);
                     if is_outdated || !this.stale.is_empty() {
                         this.begin_refresh(ctx);
                     }
@@ -286,7 +293,7 @@ impl Mempool {
             index.learn(reading);
             index.learn_sponsors(reading);
         });
-        self.drop_barred_senders(reading.accounts.keys(), number);
+        self.suspect_barred_senders(reading.accounts.keys());
         let index = self.pool.index();
         let changed = changed.unwrap_or_else(|| index.senders.keys().copied().collect());
         let is_stale = |address: &Address| {
@@ -321,6 +328,7 @@ impl Mempool {
     fn tick(&mut self, ctx: &mut Context<Self>) {
         self.update(|index| index.ranking.take_if(|ranking| ranking.is_outdated));
         self.expire();
+        self.begin_purge(ctx);
         self.waiters.retain(|_, waiters| {
             waiters.retain(|waiter| !waiter.is_closed());
             !waiters.is_empty()
@@ -402,6 +410,7 @@ impl Handler<QueueChanged> for Mempool {
             })),
             QueueChanged::Leads(leads) => self.leads = leads,
         }
+        self.begin_purge(ctx);
         if !self.stale.is_empty() {
             self.begin_refresh(ctx);
         }
@@ -467,7 +476,8 @@ impl Handler<HoldTxs> for Mempool {
 
     fn handle(&mut self, HoldTxs(ids): HoldTxs, ctx: &mut Context<Self>) {
         self.held_candidates = ids.len();
-        self.drop_barred_candidates(&ids);
+        self.suspect_barred_candidates(&ids);
+        self.begin_purge(ctx);
         let index = self.pool.index();
         self.stale.extend(ids.iter().filter_map(|id| Some(index.entry(id)?.tx.sender)));
         drop(index);
