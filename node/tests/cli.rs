@@ -758,6 +758,10 @@ fn tls_commands_create_certificates_and_print_the_next_step() {
     }
     let mode = fs::metadata(Path::new(&node).join("node.key")).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
+    assert_eq!(run(&["tls", "client", "alice", "--ca", &ca, "--out", &path("alice")]).0, 0);
+    for directory in ["ca", "n1", "alice"] {
+        assert_eq!(fs::read_to_string(path(&format!("{directory}/.gitignore"))).unwrap(), "*.key\n");
+    }
     let (code, _, message) = run(&["tls", "node", "n1", "--ca", &ca, "--out", &node]);
     let exists = TlsToolError::Exists(Path::new(&node).join("node.pem")).to_string();
     assert_eq!((code, message.contains(&exists)), (64, true), "{message}");

@@ -17,6 +17,8 @@ use baton_transport::cluster::issuing::{Pair, Validity, make_authority, make_cli
 use clap::Subcommand;
 use zeroize::Zeroizing;
 
+use crate::git;
+
 /// Subcommands of `tls`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum TlsCommand {
@@ -75,6 +77,9 @@ fn client_name(name: &str) -> Result<String, &'static str> {
 /// Maximum size of an input file, in bytes.
 const LIMIT: u64 = 1 << 20;
 
+/// The pattern for the `.gitignore` of `--out`. That directory may have other files, which must stay visible.
+const KEY_FILES: &str = "*.key";
+
 /// The reason why no certificate was created. No file was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsToolError {
@@ -132,6 +137,7 @@ pub fn run(command: &TlsCommand) -> Result<(), ExitError> {
 fn authority(out: &Path, validity: Validity) -> Result<(), ExitError> {
     let (cert, key) = (out.join("ca.pem"), out.join("ca.key"));
     write(&make_authority(validity).map_err(TlsToolError::from)?, &cert, &key, &[])?;
+    git::ignore(out, KEY_FILES)?;
     let (cert, key, out) = (cert.display(), key.display(), out.display());
     note(&format!("the key {key} signs node certificates: do not copy it to any node"));
     print(&format!(
@@ -158,6 +164,7 @@ fn node(
     let (cert, key, root) = (out.join("node.pem"), out.join("node.key"), out.join("ca.pem"));
     let made = make_node(&authority, name, addresses, validity).map_err(TlsToolError::from)?;
     write(&made, &cert, &key, &[(&root, &authority.cert)])?;
+    git::ignore(out, KEY_FILES)?;
     let mut text = String::new();
     let days = validity.to.saturating_sub(now) / (24 * 3600);
     let _ = writeln!(
@@ -186,6 +193,7 @@ fn client(name: &str, ca: &Path, out: &Path, validity: Validity, now: u64) -> Re
         &out.join("client.key"),
         &[(&out.join("ca.pem"), &authority.cert)],
     )?;
+    git::ignore(out, KEY_FILES)?;
     let (out, days, fingerprint) =
         (out.display(), validity.to.saturating_sub(now) / (24 * 3600), Hash::of(&der));
     print(&format!(
