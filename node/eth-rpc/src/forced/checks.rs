@@ -4,18 +4,21 @@
 //! transaction in the next block, with validation.
 
 use alloy_consensus::Transaction;
-use alloy_primitives::{B256, Bytes, U64, U128, U256};
+use alloy_primitives::{Address, B256, Bytes, U64, U128, U256};
 use baton_evm_engine::rules::envelope::Sent;
 use baton_evm_engine::rules::pending::PendingTx;
 use baton_evm_engine::rules::senders::Senders;
 use baton_evm_engine::rules::tx::Refusal;
 use baton_evm_engine::rules::{admission, sender_list};
 use baton_messages::types::Tx;
-use serde::de::IgnoredAny;
+use serde::Deserialize;
 use serde_json::json;
 
 use super::upstream::{Head, Upstream};
 use crate::error::RpcError;
+
+/// The gas that one call can burn under every fork.
+const MAX_CALL_GAS: u64 = 1 << 24;
 
 /// The rules of a chain that never change.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +33,13 @@ pub(super) struct Chain {
 pub(super) struct Account {
     pub(super) nonce: u64,
     pub(super) balance: U256,
+}
+
+/// The field of a simulated block that the port needs.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Simulated {
+    base_fee_per_gas: U256,
 }
 
 /// Decodes a transaction, and runs the checks that need no request.
@@ -76,7 +86,9 @@ pub(super) async fn check_on_chain(
         return Err(Refusal::Funds { balance, cost: tx.cost, over: tx.cost - balance }.into());
     }
     check_signers(upstream, head, sent).await?;
-    simulate(upstream, head, time, sent).await?;
+    if simulate(upstream, head, time, sent).await?.base_fee_per_gas.is_zero() {
+        check_stays_free(upstream, head, time, tx).await?;
+    }
     Ok(account)
 }
 
@@ -97,7 +109,7 @@ async fn check_signers(upstream: &Upstream, head: &Head, tx: &Sent) -> Result<()
 
 /// Runs a transaction with its sender's next nonce. An invalid one fails the request. One that reverts is only a
 /// result: it pays its fee, and may succeed after an earlier one.
-async fn simulate(upstream: &Upstream, head: &Head, time: u64, tx: &Sent) -> Result<(), RpcError> {
+async fn simulate(upstream: &Upstream, head: &Head, time: u64, tx: &Sent) -> Result<Simulated, RpcError> {
     let call = json!({
         "from": tx.signer(),
         "to": tx.to(),
@@ -111,5 +123,32 @@ async fn simulate(upstream: &Upstream, head: &Head, time: u64, tx: &Sent) -> Res
     });
     let block = json!({ "blockOverrides": { "time": U64::from(time) }, "calls": [call] });
     let request = json!({ "blockStateCalls": [block], "validation": true });
-    upstream.read::<[IgnoredAny; 1]>("eth_simulateV1", (request, head.number)).await.map(drop)
+    let [block] = upstream.read::<[Simulated; 1]>("eth_simulateV1", (request, head.number)).await?;
+    Ok(block)
+}
+
+/// Refuses a transaction that would raise a base fee of zero if it used its whole gas limit. That fee never falls back.
+async fn check_stays_free(
+    upstream: &Upstream,
+    head: &Head,
+    time: u64,
+    tx: &PendingTx,
+) -> Result<(), RpcError> {
+    let (burner, count) = (Address::repeat_byte(0xfe), tx.gas_limit.div_ceil(MAX_CALL_GAS));
+    let burn =
+        |index| json!({ "from": tx.sender, "to": burner, "gas": U64::from((tx.gas_limit + index) / count) });
+    let block = json!({
+        "blockOverrides": { "time": U64::from(time) },
+        "stateOverrides": { burner.to_string(): { "code": "0xfe" } },
+        "calls": (0..count).map(burn).collect::<Vec<_>>(),
+    });
+    let request = json!({ "blockStateCalls": [block, {}], "validation": true });
+    match upstream.try_read::<[Simulated; 2]>("eth_simulateV1", (request, head.number)).await? {
+        Ok([_, next]) if !next.base_fee_per_gas.is_zero() => Err(RpcError::server(format!(
+            "gas limit too high: {} is above the block's gas target, and could end this chain's base fee of zero",
+            tx.gas_limit
+        ))),
+        // The transaction has run with this gas, so a refusal means that it is too little for a call.
+        Ok(_) | Err(_) => Ok(()),
+    }
 }

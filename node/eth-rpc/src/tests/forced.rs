@@ -226,6 +226,29 @@ async fn the_port_and_the_pool_accept_what_the_next_block_runs() {
 }
 
 #[actix::test]
+async fn the_port_posts_no_tx_that_could_end_a_free_chain() {
+    for (has_rule, has_fork, target) in
+        [(false, false, 100_000), (false, true, 30_000_000), (true, true, 30_000_000)]
+    {
+        let stage = Stage::of(node_with(|file| {
+            file["baseFeePerGas"] = json!("0x0");
+            file["gasLimit"] = json!(2 * target);
+            file["config"]["evolve"] = json!({ "freeGas": has_rule });
+            if has_fork {
+                genesis::add_amsterdam(file, 0);
+            }
+        }))
+        .await;
+        for (sender, gas_limit, is_posted) in [(0, target, true), (1, target + 1, has_rule)] {
+            let raw = Key::of(sender).raw(TxEip1559 { gas_limit, max_fee_per_gas: 0, ..terms(0) });
+            let (answer, expected) =
+                (stage.send(&raw).await, if is_posted { hash(&raw) } else { "gas target".into() });
+            assert!(answer.contains(&expected), "{gas_limit}, rule: {has_rule}: {answer}");
+        }
+    }
+}
+
+#[actix::test]
 async fn the_budget_outlasts_a_restart() {
     let options = || Options { budget_utia: Pricing::default().fee([200]), ..options() };
     let (first, second) = (Key::of(0).raw(terms(0)), Key::of(1).raw(terms(0)));

@@ -37,7 +37,7 @@ const BLOB_OVERHEAD_BYTES: u64 = 1 << 10;
 /// Minimum time for which a posted transaction is remembered. Very short epochs exist only in development.
 const MIN_INCLUSION_TIME: Duration = Duration::from_secs(60);
 
-/// Maximum size of the file of payments. The port's rate allows 15 MB in a day.
+/// Maximum size of the file of payments. The port's rate allows 15 MB in a day, which take 0.1 s to rewrite.
 const MAX_PAYMENTS_BYTES: u64 = 32 << 20;
 
 /// The flags of the port.
