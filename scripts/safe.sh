@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the code of docs/ethereum/safe.md on a chain with a private pool: two of three owners change a fee, the list of
-# senders and the sequencer key. Also checks the contracts of `--preinstall`. Uses the loopback ports from $BASE_PORT
-# (default 28950) to $BASE_PORT + 3. $BATON_BIN selects the binary (default: the release build). With --fetch, only
+# senders and the sequencer key. Also checks the contracts of `--preinstall`, and the Safe's creation under other rules.
+# Uses the loopback ports from $BASE_PORT (default 28950) to $BASE_PORT + 3. $BATON_BIN selects the binary (default: the release build). With --fetch, only
 # installs the packages. Reports a skip if Node.js 26 or the packages are unavailable.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -59,24 +59,42 @@ END
 run da baton da --listen "127.0.0.1:$port" --home da
 until_true "the DA layer" answers "127.0.0.1:$port"
 baton cluster plan cluster.yaml --insecure-fast-kdf >plan.log 2>&1
-init() { # flags
+init_with() { # flags
     baton init --engine.kind evm --chain_id safe-trial --eth-chain-id 726001 --fund "$ALICE=10" --fund "$MALLORY=10" \
-        --min-base-fee 4.5gwei --fee-recipient safe --preinstall safe-global-safe-contracts-1.4.1.tgz \
-        --safe-owners "$ALICE,$BOB,$CAROL" --safe-threshold 2 --sender-list deny --insecure-fast-kdf \
+        --preinstall safe-global-safe-contracts-1.4.1.tgz --safe-threshold 2 --insecure-fast-kdf \
         --da.address "http://127.0.0.1:$port" --eth.address "${RPC_URL#http://}" --rpc.address "127.0.0.1:$((port + 2))" \
         --p2p.listen_address "/ip4/127.0.0.1/tcp/$((port + 3))" --node.block_time 200ms --eth.private_pool "$@" >>init.log 2>&1
 }
+init() { init_with --min-base-fee 4.5gwei --fee-recipient safe --safe-owners "$ALICE,$BOB,$CAROL" --sender-list deny "$@"; }
 init --home same
 cmp {same,cluster/chain}/config/eth-genesis.json
+
+shows() { baton "${@:2}" 2>&1 | grep -E "$1" >/dev/null; } # pattern, command...
+check_creation() { # the number of owners
+    until_true "the first block" shows '^next block +([2-9]|[0-9]{2})' chain show
+    SAFE=$(baton chain show | awk '$1 == "admin" { print $2 }')
+    node preinstalled.mjs created "$SAFE" "$1"
+}
+launch() { # name, the number of owners, flags
+    say "== block 1 creates the Safe: $1"
+    local BATON_HOME=$work/$1
+    init_with --da.namespace "$1" --safe-owners "$ALICE$(printf ',0x%040d' $(seq 1002 $((1000 + $2))))" "${@:3}"
+    run "$1" baton start
+    check_creation "$2"
+    kill "${running[$1]}"
+    gone "$1"
+}
+launch free 2 --initial-base-fee 0 --sender-list allow --deploy-allowlist "$ALICE" --amsterdam
+launch dear 100 --gas-per-byte 1000 --gas-limit 5000000 --eth.min_tip 900000000000
+launch large 100 --amsterdam --gas-per-byte 1000
+if grep 'cannot act' init.log; then die "the Safe counts as an account with a key"; fi
 
 entry_points=()
 for package in account-abstraction-*.tgz; do entry_points+=(--preinstall "$package"); done
 init "${entry_points[@]}"
 new_key=$(baton keys add --generate --insecure-fast-kdf 2>>init.log)
 run node baton start
-shows() { baton "${@:2}" 2>&1 | grep -E "$1" >/dev/null; } # pattern, command...
-until_true "the first block" shows '^next block +([2-9]|[0-9]{2})' chain show
-SAFE=$(baton chain show | awk '$1 == "admin" { print $2 }')
+check_creation 3
 grep "the Safe is $SAFE" plan.log
 step "the contracts, and the address that the SDK predicts" node preinstalled.mjs check "$SAFE" "$root/docs/ethereum/safe.md"
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import Safe from '@safe-global/protocol-kit'
-import { createPublicClient, domainSeparator, getContractAddress, http, keccak256, parseAbi } from 'viem'
+import { createPublicClient, domainSeparator, getContractAddress, http, keccak256, parseAbi, parseEventLogs } from 'viem'
 import { entryPoint06Address, entryPoint07Address, entryPoint08Address } from 'viem/account-abstraction'
 import { generatePrivateKey, privateKeyToAccount } from 'viem/accounts'
 
@@ -41,6 +41,20 @@ const commands = {
         const key = generatePrivateKey()
         writeFileSync(file, key)
         console.log(privateKeyToAccount(key).address)
+    },
+
+    // Safe's Transaction Service finds a Safe by these two events.
+    async created(address, ownerCount) {
+        const abi = parseAbi([
+            'event SafeSetup(address indexed initiator, address[] owners, uint256 threshold, address initializer, address fallbackHandler)',
+            'event ProxyCreation(address indexed proxy, address singleton)',
+        ])
+        const [setup, creation, ...others] = parseEventLogs({ abi, logs: await client.getLogs({ fromBlock: 0n }) })
+        assert.deepEqual([setup.address, creation.args.proxy, others], [address.toLowerCase(), address, []])
+        assert.deepEqual([setup.blockNumber, setup.args.owners.length], [1n, Number(ownerCount)])
+        const { gasUsed } = await client.getTransactionReceipt({ hash: setup.transactionHash })
+        const { gas } = await client.getTransaction({ hash: setup.transactionHash })
+        console.log(`the creation has used ${gasUsed} of ${gas} gas`)
     },
 
     async check(address, guide) {

@@ -22,7 +22,7 @@ pub struct EthereumArgs {
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     pub preinstall: Vec<PathBuf>,
 
-    /// The owners of a Safe in block 0. It is the default admin, and other flags take `safe` for its address.
+    /// The owners of a Safe that block 1 creates. It is the default admin, and other flags take `safe` for its address.
     #[arg(long, value_name = "ADDRESS", help_heading = HEADING, value_delimiter = ',')]
     pub safe_owners: Vec<String>,
 

@@ -36,6 +36,9 @@ const MAX_INLINE_TXS: usize = 4;
 /// Maximum number of batches that are decoded at a time.
 const CONCURRENT_DECODES: usize = 2;
 
+/// The last block for which the creation of a Safe is a candidate. Only forced transactions can keep it out of block 1.
+const LAST_CREATION_BLOCK: u64 = 1_000;
+
 /// An account after a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AccountState {
@@ -116,6 +119,12 @@ pub trait Ledger: 'static {
     fn lowest_base_fee(&self, head: &Header) -> u64 {
         let _ = head;
         last_base_fee(BaseFeeParams::ethereum())
+    }
+
+    /// Returns the transaction that creates the chain's Safe, if block `number` should run it. It is in no queue.
+    fn safe_creation(&self, number: u64) -> Option<Tx> {
+        let _ = number;
+        None
     }
 
     /// Returns whether an external client executes the blocks. Blocks are then filled by declared gas, and clients'
@@ -383,6 +392,16 @@ impl Ledger for StoreLedger {
             return minimum;
         }
         last_base_fee(self.chain.base_fee_params(number)).max(minimum)
+    }
+
+    /// If the nonce cannot be read, the execution decides.
+    fn safe_creation(&self, number: u64) -> Option<Tx> {
+        if number > LAST_CREATION_BLOCK {
+            return None;
+        }
+        let tx = self.chain.safe_creation()?.read().ok()?;
+        let sender = state::account(self.backend.as_ref(), tx.sender).ok().flatten();
+        sender.is_none_or(|sender| sender.nonce == tx.nonce).then_some(tx.raw)
     }
 
     fn is_external(&self) -> bool {

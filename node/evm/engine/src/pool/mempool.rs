@@ -360,6 +360,7 @@ impl Mempool {
         let limit = self.max_candidates + std::mem::take(&mut self.held_candidates).min(self.max_candidates);
         txs.extend(index.substitutes(&txs, limit - txs.len(), max_bytes, is_external));
         let mut txs: Vec<Tx> = txs.iter().map(|tx| tx.raw.clone()).collect();
+        txs.splice(..0, self.ledger.safe_creation(request.height.0));
         self.confirmations.add_to(&mut txs, request.height.0);
         // The executor may have stopped.
         let _ = reply.send(Batch { txs, current: true });

@@ -8,5 +8,6 @@ mod fees;
 mod market;
 mod rig;
 mod rules;
+mod safe;
 mod seeded;
 mod sender_list;

@@ -15,6 +15,7 @@ mod lockouts;
 mod public_keys;
 mod reading;
 mod rules;
+pub(crate) mod safe;
 mod summary;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,7 @@
 //! Generates the Ethereum genesis file for a new chain.
 
 pub mod preinstalled;
+pub mod safe;
 pub mod standard;
 
 use std::str::FromStr;

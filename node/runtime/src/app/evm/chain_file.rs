@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use baton_base::home::Home;
 use baton_evm_engine::Chain;
-use baton_evm_engine::rules::chain::Reading;
+use baton_evm_engine::rules::chain::{Lockout, Reading};
 use baton_messages::text::{decode, decode_lossy};
 use baton_ports::world::Clock;
 
@@ -46,6 +46,9 @@ impl ChainFile for EthereumGenesis {
     fn check_new_chain(&self, bytes: &[u8]) -> Result<(), String> {
         let text = decode(bytes).map_err(|error| error.to_string())?;
         let chain = Chain::read(&text).map_err(|error| error.to_string())?;
+        if let [lockout @ Lockout::Safe(_)] = &chain.lockouts()[..] {
+            return Err(lockout.to_string());
+        }
         super::protections::check(&text, &chain)
     }
 

@@ -190,8 +190,8 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
     let text = new_genesis::text(settings, args, id)?;
     let reading = Reading::for_empty_store(&text).map_err(ExitError::usage)?;
     check_keys(&reading.chain).map_err(ExitError::usage)?;
-    if is_new_chain && reading.chain.lockouts().contains(&Lockout::Everyone) {
-        return Err(ExitError::usage(Lockout::Everyone));
+    if is_new_chain && let Some(lockout) = reading.chain.lockouts().into_iter().find(Lockout::is_lasting) {
+        return Err(ExitError::usage(lockout));
     }
     write(text.as_bytes())?;
     note(&format!("created {} with Ethereum chain id {}", path.display(), reading.chain.id()));

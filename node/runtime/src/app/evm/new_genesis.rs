@@ -59,7 +59,8 @@ pub(super) fn text(settings: &Settings, args: &InitArgs, id: u64) -> Result<Stri
         }
     }
     let safe = admins::preinstall(&mut file["alloc"], id, args)?;
-    let mut flags = safe.as_ref().map_or_else(|| args.ethereum.clone(), |safe| safe.named_in(&args.ethereum));
+    let mut flags =
+        safe.as_ref().map_or_else(|| args.ethereum.clone(), |safe| admins::with_safe(&args.ethereum, safe));
     let configured = configured_recipient(settings).map_err(ExitError::config)?;
     let sender_list = admins::sender_list(&args.ethereum, safe.as_ref())?;
     let min_base_fee = min_base_fee(args)?;
@@ -68,6 +69,10 @@ pub(super) fn text(settings: &Settings, args: &InitArgs, id: u64) -> Result<Stri
         admins::name_owner(&mut flags, configured, &holders)?;
     }
     add_rules(&mut file, &flags, min_base_fee, configured, sender_list)?;
+    if let Some(safe) = safe {
+        let initial = fee("--initial-base-fee", flags.initial_base_fee.as_deref())?.unwrap_or(GWEI);
+        safe.add_to(&mut file, id, initial.max(min_base_fee.unwrap_or(0)));
+    }
     // The precompile keeps its values in this account, so an import could bring another chain's admin.
     let parameters = &file["alloc"][PRECOMPILE.to_string()];
     if flags.parameter_admin.is_some() && !(parameters["code"].is_null() && parameters["storage"].is_null()) {
@@ -181,9 +186,6 @@ pub(super) fn refuse_repeated_funds(funds: &[String]) -> Result<(), ExitError> {
 /// Returns whether the flags that give `text` gave `existing`, in this release or in one with other defaults.
 pub(super) fn describes(text: &str, existing: &str) -> bool {
     let mut implied: Value = serde_json::from_str(text).unwrap_or_default();
-    if !existing.contains("freeGas") {
-        remove_free_gas(&mut implied);
-    }
     if let Some(Value::Object(evolve)) = implied.pointer_mut("/config/evolve") {
         evolve.retain(|key, value| key != "batchTransactions" || *value == false);
     }
@@ -205,17 +207,6 @@ pub(super) fn describes(text: &str, existing: &str) -> bool {
     text == existing
         || serde_json::from_str(existing)
             .is_ok_and(|existing: Value| [implied, proven, unproven, earlier].contains(&existing))
-}
-
-/// Removes the rule that earlier releases did not write, and `config.evolve` if only that rule needed it.
-fn remove_free_gas(file: &mut Value) {
-    let Some(Value::Object(config)) = file.get_mut("config") else { return };
-    let Some(Value::Object(evolve)) = config.get_mut("evolve") else { return };
-    if evolve.remove("freeGas").is_some()
-        && json!(evolve) == json!({ "strictPrecompiles": true, "batchTransactions": false })
-    {
-        config.remove("evolve");
-    }
 }
 
 /// Adds the accounts in these files to `alloc`. Returns those that have a balance.
@@ -383,13 +374,9 @@ mod tests {
     #[test]
     fn a_chain_that_begins_free_has_the_rule_to_stay_so() {
         let text = created(&format!("--fund {ONE} --initial-base-fee 0")).unwrap();
-        let mut file: Value = serde_json::from_str(&text).unwrap();
-        let evolve = file["config"].as_object_mut().unwrap().remove("evolve");
-        assert_eq!(
-            evolve,
-            Some(json!({ "freeGas": true, "strictPrecompiles": true, "batchTransactions": false }))
-        );
-        assert!(describes(&text, &file.to_string()), "an earlier release wrote no rule");
+        let file: Value = serde_json::from_str(&text).unwrap();
+        let evolve = json!({ "freeGas": true, "strictPrecompiles": true, "batchTransactions": false });
+        assert_eq!(file["config"]["evolve"], evolve);
     }
 
     #[test]

@@ -10,6 +10,7 @@ use alloy_genesis::{ChainConfig, Genesis, GenesisAccount};
 use alloy_primitives::{Address, B256, U256};
 
 use super::json::{self, Field, Object};
+use super::safe::{self, SafeCreation};
 use super::{GenesisError, INITIAL_BASE_FEE, extensions};
 
 /// The field of `config` that selects the legacy reader.
@@ -130,6 +131,12 @@ fn chain_config(
     if let Some(field) = fields.remove("evolve")? {
         extensions::parse::read(&field)?;
         config.extra_fields.insert("evolve".to_owned(), field.value()?);
+    }
+    if let Some(field) = fields.remove(safe::FIELD)? {
+        let value = field.value()?;
+        serde_json::from_value::<SafeCreation>(value.clone())
+            .map_err(|error| field.invalid(error.to_string()))?;
+        config.extra_fields.insert(safe::FIELD.to_owned(), value);
     }
     for name in WITHOUT_EFFECT {
         fields.any_case(name, |_| Ok(()))?;

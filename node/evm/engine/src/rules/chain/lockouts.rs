@@ -7,6 +7,7 @@ use alloy_primitives::{Address, B256, U256};
 
 use super::Chain;
 use super::checks::TRANSFER_GAS;
+use crate::rules::tx::Refusal;
 
 /// A reason why a new chain cannot be used or governed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -16,10 +17,23 @@ pub enum Lockout {
          senders allows"
     )]
     Everyone,
+    #[error(
+        "block 1 cannot run the transaction that creates the Safe: {0}. Create the genesis again, with a gas limit \
+         that fits it, and do not edit its chain id or its fees"
+    )]
+    Safe(Refusal),
     #[error("{role}, {admin}, is barred by the list of senders, and cannot act until that changes")]
     BarredAdmin { role: &'static str, admin: Address },
     #[error("{role}, {admin}, cannot pay for a transaction, and cannot act until it is funded")]
     UnfundedAdmin { role: &'static str, admin: Address },
+}
+
+impl Lockout {
+    /// Returns whether no later transaction can end it.
+    #[must_use]
+    pub const fn is_lasting(&self) -> bool {
+        matches!(self, Self::Everyone | Self::Safe(_))
+    }
 }
 
 impl Chain {
@@ -35,7 +49,17 @@ impl Chain {
             list.as_ref()
                 .is_none_or(|list| list.may_send(*address, |_| Ok::<_, Infallible>(U256::ZERO)) == Ok(true))
         };
+        let keyless = match self.safe_creation() {
+            Some(safe) => match self.check_creation(&safe) {
+                Ok(sender) => vec![safe.address, sender],
+                Err(refusal) => return vec![Lockout::Safe(refusal)],
+            },
+            None => vec![],
+        };
         let has_key = |address: &Address| {
+            if keyless.contains(address) {
+                return false;
+            }
             let code = alloc.get(address).and_then(|account| account.non_empty_code());
             code.is_none_or(|code| code.starts_with(&EIP7702_DELEGATION_DESIGNATOR))
         };
@@ -80,6 +104,7 @@ mod tests {
     use super::Lockout::{BarredAdmin, Everyone, UnfundedAdmin};
     use super::*;
     use crate::rules::genesis;
+    use crate::rules::genesis::safe::NewSafe;
 
     const RICH: Address = Address::repeat_byte(0x11);
     const POOR: Address = Address::repeat_byte(0x22);
@@ -112,6 +137,34 @@ mod tests {
             ("0x0", list("allow", CONTRACT, &[]), vec![Everyone]),
         ] {
             assert_eq!(lockouts(base_fee, &evolve), expected, "{base_fee} {evolve}");
+        }
+    }
+
+    #[test]
+    fn a_safe_can_act_if_block_1_can_create_it() {
+        let address = Address::repeat_byte(0x44);
+        let safe = NewSafe { address, owners: vec![RICH], factory: CONTRACT, input: vec![1].into() };
+        let mut file: Value = serde_json::from_str(&genesis::new(7, &[])).unwrap();
+        file["alloc"][RICH.to_string()] = json!({ "balance": "0xffffffffff" });
+        file["baseFeePerGas"] = json!("0x7");
+        file["config"]["evolve"] = json!({ "senderListMode": "allow", "senderListAdmin": address, "senderList": [RICH], "minBaseFee": 7 });
+        safe.add_to(&mut file, 7, 7);
+        let edited = |pointer: &str, value: Value| {
+            let mut file = file.clone();
+            *file.pointer_mut(pointer).unwrap() = value;
+            Chain::read(&file.to_string()).unwrap().lockouts()
+        };
+        assert_eq!(edited("/config/chainId", json!(7)), []);
+        // The creation's sender is listed and funded, but has no key.
+        assert_eq!(edited("/config/evolve/senderList/0", json!(POOR)), [Everyone]);
+        for (pointer, value) in [
+            ("/config/chainId", json!(8)),
+            ("/config/evolve/minBaseFee", json!(15)),
+            ("/config/evolve/senderList", json!([RICH])),
+            ("/gasLimit", json!(1_000_000)),
+            ("/alloc", json!({})),
+        ] {
+            assert!(matches!(edited(pointer, value)[..], [Lockout::Safe(_)]), "{pointer}");
         }
     }
 }

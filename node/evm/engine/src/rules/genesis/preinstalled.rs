@@ -15,6 +15,7 @@ use revm::primitives::hardfork::SpecId;
 use revm::state::{AccountInfo, Bytecode};
 use revm::{Context, MainBuilder, MainContext, SystemCallCommitEvm};
 
+use super::safe::NewSafe;
 use super::standard::{Contract, SAFE_FACTORY};
 use super::{CREATE2_PROXY, FACTORY};
 
@@ -119,7 +120,7 @@ pub enum Error {
 }
 
 /// A scratch chain on which the contracts are created.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Preinstalled {
     chain_id: u64,
     state: InMemoryDB,
@@ -164,12 +165,12 @@ impl Preinstalled {
         Ok(())
     }
 
-    /// Creates a Safe at the address that Safe's SDK predicts with its defaults, and returns that address.
+    /// Returns the Safe that Safe's SDK would create with its defaults. The creation runs on a copy of this chain.
     ///
     /// # Errors
     ///
     /// Returns an error if Safe's contracts have not been added, or if Safe refuses the owners or the threshold.
-    pub fn add_safe(&mut self, owners: &[Address], threshold: usize) -> Result<Address, Error> {
+    pub fn try_safe(&self, owners: &[Address], threshold: usize) -> Result<NewSafe, Error> {
         const NAME: &str = "the Safe";
         if owners.len() > MAX_OWNERS {
             return Err(Error::TooManyOwners);
@@ -198,8 +199,11 @@ impl Preinstalled {
             initializer: setup.abi_encode().into(),
             saltNonce: keccak256(format!("{SDK_SALT}{}", self.chain_id)).into(),
         };
-        let output = self.call(NAME, PROXY_FACTORY, create.abi_encode())?;
-        createProxyWithNonceCall::abi_decode_returns(&output).map_err(|_| Error::Failed(NAME))
+        let input = create.abi_encode();
+        let output = self.clone().call(NAME, PROXY_FACTORY, input.clone())?;
+        let address =
+            createProxyWithNonceCall::abi_decode_returns(&output).map_err(|_| Error::Failed(NAME))?;
+        Ok(NewSafe { address, owners: owners.to_vec(), factory: PROXY_FACTORY, input: input.into() })
     }
 
     /// Makes a call, and records the contracts that it creates under `name`.
@@ -281,7 +285,7 @@ mod tests {
     fn a_safe_needs_distinct_owners_a_threshold_and_its_code() {
         let [one, two] = [2, 3].map(Address::repeat_byte);
         let refusal =
-            |owners: &[Address], threshold| Preinstalled::new(7).add_safe(owners, threshold).unwrap_err();
+            |owners: &[Address], threshold| Preinstalled::new(7).try_safe(owners, threshold).unwrap_err();
         assert_eq!(refusal(&[one, two, one], 2), Error::RepeatedOwner(one));
         assert_eq!(refusal(&[one, two], 0), Error::Threshold(2));
         assert_eq!(refusal(&[one, two], 3), Error::Threshold(2));

@@ -7,6 +7,7 @@ use baton_base::exit::ExitError;
 use baton_base::logging::note;
 use baton_evm_engine::rules::genesis::has_public_key;
 use baton_evm_engine::rules::genesis::preinstalled::{Error, Preinstalled};
+use baton_evm_engine::rules::genesis::safe::NewSafe;
 use serde_json::{Value, json};
 
 use super::{account, install, invalid, read_package};
@@ -17,18 +18,12 @@ use crate::init::ethereum::EthereumArgs;
 /// The word that stands for the Safe's address in other flags.
 const SAFE: &str = "safe";
 
-/// The Safe of block 0.
-pub(super) struct Safe {
-    address: Address,
-    owners: Vec<Address>,
-}
-
-/// Adds the contracts of `--preinstall` and the Safe to `alloc`.
+/// Adds the contracts of `--preinstall` to `alloc`, and returns the Safe that they will create.
 pub(super) fn preinstall(
     alloc: &mut Value,
     chain_id: u64,
     args: &InitArgs,
-) -> Result<Option<Safe>, ExitError> {
+) -> Result<Option<NewSafe>, ExitError> {
     let mut preinstalled = Preinstalled::new(chain_id);
     for path in &args.ethereum.preinstall {
         let refuse = |why: String| ExitError::usage(format!("--preinstall {}: {why}", path.display()));
@@ -37,27 +32,35 @@ pub(super) fn preinstall(
             names.map_err(|error| refuse(format!("{error}; see docs/ethereum/genesis.md for a source")))?;
         note(&format!("read {} from {}", names.join(", "), path.display()));
     }
-    let safe = add_safe(&mut preinstalled, &args.ethereum, args.fund_dev_accounts)?;
+    let safe = try_safe(&preinstalled, &args.ethereum, args.fund_dev_accounts)?;
+    let taken = |address: Address, name: &str| {
+        invalid("--import-accounts")(format!("account {address} belongs to {name}: remove it from the file"))
+    };
     for contract in preinstalled.contracts() {
-        // An imported Safe may have other owners, and other code may give it any.
-        let is_safe = safe.as_ref().is_some_and(|safe| safe.address == contract.address);
+        // Other code may give the Safe any owners.
         let imported = alloc[contract.address.to_string()].get("code").filter(|code| *code != "0x");
-        if imported.is_some_and(|code| is_safe || *code != json!(contract.account.code)) {
-            return Err(invalid("--import-accounts")(format!(
-                "account {} belongs to {}: remove it from the file",
-                contract.address, contract.name
-            )));
+        if imported.is_some_and(|code| *code != json!(contract.account.code)) {
+            return Err(taken(contract.address, contract.name));
         }
         install(alloc, &contract);
+    }
+    if let Some(safe) = &safe
+        && let Some(account) = alloc.get(safe.address.to_string())
+    {
+        // Code or a nonce at its address would make the creation fail.
+        let has = |field, empty| account.get(field).is_some_and(|value| value != empty);
+        if has("code", "0x") || has("nonce", "0x0") {
+            return Err(taken(safe.address, "the Safe"));
+        }
     }
     Ok(safe)
 }
 
-fn add_safe(
-    preinstalled: &mut Preinstalled,
+fn try_safe(
+    preinstalled: &Preinstalled,
     args: &EthereumArgs,
     allows_public_keys: bool,
-) -> Result<Option<Safe>, ExitError> {
+) -> Result<Option<NewSafe>, ExitError> {
     let threshold = match (args.safe_owners.is_empty(), args.safe_threshold) {
         (true, None) => return Ok(None),
         (false, Some(threshold)) => threshold,
@@ -68,38 +71,33 @@ fn add_safe(
     if !allows_public_keys && let Some(owner) = owners.iter().find(|owner| has_public_key(**owner)) {
         return Err(ExitError::usage(public_keys::refusal(*owner, "an owner of the Safe")));
     }
-    let address = preinstalled.add_safe(&owners, threshold).map_err(|error| match error {
+    let safe = preinstalled.try_safe(&owners, threshold).map_err(|error| match error {
         Error::NoSafe => ExitError::usage(format!(
             "{error}: name the file of `npm pack @safe-global/safe-contracts@1.4.1` in --preinstall"
         )),
         Error::Threshold(_) => invalid("--safe-threshold")(error.to_string()),
         _ => invalid("--safe-owners")(error.to_string()),
     })?;
-    note(&format!("the Safe is {address}, and needs {threshold} of its {} owners", owners.len()));
-    Ok(Some(Safe { address, owners }))
+    note(&format!("the Safe is {}, and needs {threshold} of its {} owners", safe.address, owners.len()));
+    Ok(Some(safe))
 }
 
-impl Safe {
-    /// Returns the flags with this Safe in place of the word `safe`, and as the admin of fees and keys by default.
-    pub(super) fn named_in(&self, args: &EthereumArgs) -> EthereumArgs {
-        let resolved = |value: &Option<String>| value.as_ref().map(|text| self.resolve(text));
-        EthereumArgs {
-            parameter_admin: Some(self.admin(args.parameter_admin.as_deref())),
-            proposer_admin: Some(self.admin(args.proposer_admin.as_deref())),
-            mint_admin: resolved(&args.mint_admin),
-            fee_recipient: resolved(&args.fee_recipient),
-            base_fee_sink: resolved(&args.base_fee_sink),
-            ..args.clone()
-        }
+/// Returns the flags with the Safe in place of the word `safe`, and as the admin of fees and keys by default.
+pub(super) fn with_safe(args: &EthereumArgs, safe: &NewSafe) -> EthereumArgs {
+    let resolved = |value: &Option<String>| value.as_ref().map(|text| resolve(text, safe));
+    let admin = |given: &Option<String>| Some(resolve(given.as_deref().unwrap_or(SAFE), safe));
+    EthereumArgs {
+        parameter_admin: admin(&args.parameter_admin),
+        proposer_admin: admin(&args.proposer_admin),
+        mint_admin: resolved(&args.mint_admin),
+        fee_recipient: resolved(&args.fee_recipient),
+        base_fee_sink: resolved(&args.base_fee_sink),
+        ..args.clone()
     }
+}
 
-    fn admin(&self, given: Option<&str>) -> String {
-        self.resolve(given.unwrap_or(SAFE))
-    }
-
-    fn resolve(&self, text: &str) -> String {
-        if text.eq_ignore_ascii_case(SAFE) { self.address.to_string() } else { text.to_owned() }
-    }
+fn resolve(text: &str, safe: &NewSafe) -> String {
+    if text.eq_ignore_ascii_case(SAFE) { safe.address.to_string() } else { text.to_owned() }
 }
 
 /// Makes the chain's owner the recipient and the admin of the default fee, unless the flags name others.
@@ -130,7 +128,7 @@ pub(super) fn name_owner(
 /// Returns the keys of `config.evolve` for the list of senders.
 pub(super) fn sender_list(
     args: &EthereumArgs,
-    safe: Option<&Safe>,
+    safe: Option<&NewSafe>,
 ) -> Result<Vec<(&'static str, Value)>, ExitError> {
     let mode = match args.sender_list.as_deref() {
         Some(mode @ ("allow" | "deny")) => mode,
@@ -139,7 +137,7 @@ pub(super) fn sender_list(
         None => return Err(invalid("--sender-list")("it is missing: choose allow or deny".to_owned())),
     };
     let admin = match (safe, args.sender_list_admin.as_deref()) {
-        (Some(safe), given) => safe.admin(given),
+        (Some(safe), given) => resolve(given.unwrap_or(SAFE), safe),
         (None, Some(given)) => given.to_owned(),
         (None, None) => return Err(ExitError::usage("a list of senders needs --sender-list-admin")),
     };
