@@ -423,6 +423,11 @@ pub enum ChangeError {
     /// Raft failed or has no quorum. The change may have taken effect, so check the status.
     #[error("the change was not confirmed: {0}")]
     Unconfirmed(String),
+    /// The change needs log entries that the previous release cannot read.
+    #[error(
+        "the cluster still uses the formats of the previous release: upgrade all members, and run `baton cluster finalize`"
+    )]
+    NotFinalized,
 }
 
 fn describe_leader(leader: Option<&LeaderHint>) -> String {

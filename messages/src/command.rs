@@ -159,7 +159,7 @@ pub struct QueueEntry {
 ///
 /// A new kind of entry, or a new meaning for an existing kind, gets the next number. Such entries are
 /// proposed only after [`Command::Activate`] with that number has been applied (hazard A25).
-pub const COMMAND_VERSION: u8 = 5;
+pub const COMMAND_VERSION: u8 = TYPED_VERSION;
 
 /// The command version with which every chain starts.
 pub const FIRST_COMMAND_VERSION: u8 = 1;
@@ -174,6 +174,10 @@ pub const SHARED_VERSION: u8 = 4;
 
 /// The first command version with a roster.
 pub const ROSTER_VERSION: u8 = 5;
+
+/// The first command version with a typed entry for each record of the cluster. Its activation finalizes the upgrade
+/// from 0.6.0.
+pub const TYPED_VERSION: u8 = 6;
 
 /// Maximum length of the reason in [`Command::Pause`], in bytes.
 pub const MAX_PAUSE_REASON: usize = 256;

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use baton_messages::chain::{Block, Header, SignedHeader, Signer};
-use baton_messages::command::{DaProgress, ForcedPosition, Lane};
+use baton_messages::command::{DaProgress, ForcedPosition, Lane, TYPED_VERSION};
 use baton_messages::control::KeyTable;
 use baton_messages::genesis::Genesis;
 use baton_messages::pause::Pause;
@@ -194,6 +194,12 @@ impl Reader {
     #[must_use]
     pub fn command_version(&self) -> u8 {
         self.chain().command_version
+    }
+
+    /// Returns whether the log has left the formats of the previous release (ADR 113).
+    #[must_use]
+    pub fn is_finalized(&self) -> bool {
+        self.command_version() >= TYPED_VERSION
     }
 
     /// Returns the pause of production in the cluster, or `None` if it is not paused.

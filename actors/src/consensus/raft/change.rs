@@ -327,9 +327,10 @@ fn change_error(
 pub(crate) fn join_refusal(error: ChangeError) -> JoinRefusal {
     match error {
         ChangeError::NotLeader(hint) => JoinRefusal::NotLeader(hint),
-        ChangeError::InProgress | ChangeError::Unconfirmed(_) | ChangeError::Version { .. } => {
-            JoinRefusal::Later(error.to_string())
-        }
+        ChangeError::InProgress
+        | ChangeError::Unconfirmed(_)
+        | ChangeError::Version { .. }
+        | ChangeError::NotFinalized => JoinRefusal::Later(error.to_string()),
         ChangeError::Refused(reason) => JoinRefusal::Refused(reason),
     }
 }

@@ -421,7 +421,7 @@ impl From<ChangeError> for Refusal {
             ChangeError::NotLeader(_) => Kind::NotLeader,
             ChangeError::Version { .. } => Kind::Version,
             ChangeError::InProgress => Kind::InProgress,
-            ChangeError::Refused(_) => Kind::Refused,
+            ChangeError::Refused(_) | ChangeError::NotFinalized => Kind::Refused,
             ChangeError::Unconfirmed(_) => Kind::Unconfirmed,
         };
         let message = match &error {
