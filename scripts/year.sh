@@ -60,7 +60,7 @@ case $mode in
     known) words=$(sed 's/[#|].*//' tests/processes/tests/year/known.txt) ;;
     endurance) words= ;;
 esac
-if [[ $words == *upgrade* ]]; then
+if [[ $words == *upgrade* || $words == *finalize* ]]; then
     BATON_OLD=${BATON_OLD:-$(scripts/upgrade.sh "$last_release" --build-only)}
     export BATON_OLD
 fi

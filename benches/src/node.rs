@@ -292,6 +292,7 @@ fn settings(store: &Store, signer: &Signer, pace: Pace) -> Settings {
             snapshot_after: 500,
             keep_entries: 200,
             keep_bytes: 64 << 20,
+            finalize_after: Duration::ZERO,
             bootstrap: raft::Bootstrap::Sole,
             fresh_cluster: Uuid::from_u128(2),
             question_within: Duration::from_secs(5),

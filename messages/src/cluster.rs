@@ -603,6 +603,18 @@ pub struct ClusterView {
     /// Whether this node leads and commits with the vote record, because the other machine is silent or behind.
     #[serde(default)]
     pub record_asked: bool,
+    /// The upgrade that is not finalized yet.
+    #[serde(default)]
+    pub upgrade: Option<Upgrade>,
+}
+
+/// An upgrade that can be undone, because the log still has the formats of the previous release (ADR 113).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Upgrade {
+    /// The members that prevent the finalization: those with the previous release, and voters that are down.
+    pub waits_for: Vec<String>,
+    /// The time until the leader finalizes it. `None` until every voter is upgraded, and on a learner.
+    pub seconds_left: Option<u64>,
 }
 
 impl ClusterView {

@@ -11,27 +11,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::chain::Block;
 use crate::control::KeyEntry;
+use crate::facts::Fact;
+pub use crate::lane::Lane;
 use crate::settings::SettingsEntry;
 use crate::types::{DaHeight, Hash, Height, Term, Tip, Tx};
-
-/// The kind of a DA blob. Headers and data are posted independently, each in its own lane.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Lane {
-    /// Header envelopes.
-    Header,
-    /// Signed data.
-    Data,
-}
-
-impl fmt::Display for Lane {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Header => "header",
-            Self::Data => "data",
-        })
-    }
-}
 
 /// The proposer's signature over a committed header.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,8 +55,7 @@ pub struct BlockEntry {
 
 /// A contiguous range of blocks whose blobs the DA layer has accepted.
 ///
-/// This entry has a second use. If an earlier entry has already recorded the same heights, the later entry
-/// carries a `DaNote` instead of a new range. The note is encoded in `da_height`.
+/// If an earlier entry has recorded the same heights, the blocks were posted again, and have a new DA height.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Submitted {
     pub lane: Lane,
@@ -85,12 +67,17 @@ pub struct Submitted {
     pub da_height: DaHeight,
 }
 
-/// Extra information about DA posting. A note is logged as a `Submitted` entry that repeats heights which the
-/// log has already recorded.
-///
-/// Notes affect neither verdicts nor the applied state. Every version of Baton accepts a repeated range, so
-/// notes need no new command version. Versions that predate notes ignore them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A note on blocks that the log has recorded as submitted. No verdict depends on a note.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NoteEntry {
+    pub lane: Lane,
+    /// The first and the last height.
+    pub blocks: (Height, Height),
+    pub note: DaNote,
+}
+
+/// The content of a [`NoteEntry`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DaNote {
     /// The leader is starting to submit the blocks above the entry's range. The value is the current DA
     /// height.
@@ -103,40 +90,6 @@ pub enum DaNote {
     SubmittingAgain(DaHeight),
     /// The DA layer accepted the range but does not hold it. The range must be posted again.
     Lost,
-    /// The range was posted again and is now at this DA height.
-    Moved(DaHeight),
-}
-
-impl Submitted {
-    /// The bit in `da_height` that marks a note. Real DA heights never reach it.
-    const NOTE_BIT: u64 = 1 << 63;
-    /// The bit in `da_height` that, together with `NOTE_BIT`, marks a resubmission.
-    const RESUBMIT_BIT: u64 = 1 << 62;
-
-    /// Creates an entry that carries `note`. The log must already have recorded the heights `from..=to`.
-    #[must_use]
-    pub const fn noting(lane: Lane, (from, to): (Height, Height), note: DaNote) -> Self {
-        let da_height = match note {
-            DaNote::Submitting(at) => DaHeight(at.0 | Self::NOTE_BIT),
-            DaNote::SubmittingAgain(at) => DaHeight(at.0 | Self::NOTE_BIT | Self::RESUBMIT_BIT),
-            DaNote::Lost => DaHeight(u64::MAX),
-            DaNote::Moved(at) => at,
-        };
-        Self { lane, from, to, da_height }
-    }
-
-    /// Decodes the note. The result is meaningful only if the range's heights are already recorded.
-    #[must_use]
-    pub const fn note(&self) -> DaNote {
-        match self.da_height.0 {
-            u64::MAX => DaNote::Lost,
-            marked if marked >= Self::NOTE_BIT | Self::RESUBMIT_BIT => {
-                DaNote::SubmittingAgain(DaHeight(marked & !(Self::NOTE_BIT | Self::RESUBMIT_BIT)))
-            }
-            marked if marked >= Self::NOTE_BIT => DaNote::Submitting(DaHeight(marked & !Self::NOTE_BIT)),
-            _ => DaNote::Moved(self.da_height),
-        }
-    }
 }
 
 /// A change of the shared queue: first the drops, then the additions.
@@ -175,9 +128,11 @@ pub const SHARED_VERSION: u8 = 4;
 /// The first command version with a roster.
 pub const ROSTER_VERSION: u8 = 5;
 
-/// The first command version with a typed entry for each record of the cluster. Its activation finalizes the upgrade
-/// from 0.6.0.
+/// The first command version with [`Command::Fact`] and [`Command::Note`].
 pub const TYPED_VERSION: u8 = 6;
+
+/// The newest command version that the last release can apply. Activating a newer one finalizes the upgrade (ADR 113).
+pub const PREVIOUS_VERSION: u8 = ROSTER_VERSION;
 
 /// Maximum length of the reason in [`Command::Pause`], in bytes.
 pub const MAX_PAUSE_REASON: usize = 256;
@@ -197,10 +152,7 @@ pub enum Command {
     ///
     /// A node that does not support the version stops at this entry and reports the version it needs.
     Activate(u8),
-    /// Pauses block production, regardless of which member leads. Contains the operator's reason. `None`
-    /// resumes production.
-    ///
-    /// Requires command version 2.
+    /// The form of [`Fact::Pause`] in the command versions 2 to 5.
     Pause(Option<String>),
     /// Changes the shared queue. Requires command version 4.
     Queue(QueueEntry),
@@ -208,6 +160,10 @@ pub enum Command {
     Settings(SettingsEntry),
     /// Changes the idempotency keys of operators' commands. Requires command version 4.
     Key(KeyEntry),
+    /// Replaces one of the cluster's facts. Requires command version 6.
+    Fact(Fact),
+    /// Notes an open submission to DA, or lost blocks. Requires command version 6.
+    Note(NoteEntry),
 }
 
 impl fmt::Display for Command {
@@ -215,14 +171,9 @@ impl fmt::Display for Command {
         match self {
             Self::Block(entry) => write!(f, "block {} of term {}", entry.block.height(), entry.term),
             Self::Signature(signature) => write!(f, "signature of {}", signature.height),
-            Self::Submitted(range @ Submitted { lane, from, to, .. }) => match range.note() {
-                DaNote::Submitting(at) => write!(f, "submitting {lane} after {to}, DA is at {at}"),
-                DaNote::SubmittingAgain(at) => {
-                    write!(f, "submitting {lane} {from}..={to} again, DA is at {at}")
-                }
-                DaNote::Lost => write!(f, "{lane} {from}..={to} is not on DA"),
-                DaNote::Moved(at) => write!(f, "{lane} {from}..={to} on DA at {at}"),
-            },
+            Self::Submitted(Submitted { lane, from, to, da_height }) => {
+                write!(f, "{lane} {from}..={to} on DA at {da_height}")
+            }
             Self::Included(height) => write!(f, "included {height}"),
             Self::Activate(version) => write!(f, "entries of version {version} from here on"),
             Self::Pause(Some(reason)) => write!(f, "pause: {reason}"),
@@ -232,6 +183,14 @@ impl fmt::Display for Command {
             }
             Self::Settings(entry) => write!(f, "revision {} of the settings", entry.record.revision),
             Self::Key(_) => f.write_str("idempotency key"),
+            Self::Fact(fact) => fact.fmt(f),
+            Self::Note(NoteEntry { lane, blocks: (from, to), note }) => match note {
+                DaNote::Submitting(at) => write!(f, "submitting {lane} after {to}, DA is at {at}"),
+                DaNote::SubmittingAgain(at) => {
+                    write!(f, "submitting {lane} {from}..={to} again, DA is at {at}")
+                }
+                DaNote::Lost => write!(f, "{lane} {from}..={to} is not on DA"),
+            },
         }
     }
 }
@@ -251,8 +210,8 @@ pub enum Refusal {
     Chain,
     /// The block's data does not match its header.
     Data,
-    /// A signature, DA range, included height, forced-inclusion position, queue change, settings record or key does not follow the
-    /// recorded one.
+    /// A signature, DA range, included height, forced-inclusion position, queue change, settings record, key or fact does not
+    /// follow the recorded one, or the entry needs a newer command version.
     OutOfOrder,
 }
 
@@ -291,22 +250,4 @@ pub struct DaProgress {
     pub included: Height,
     /// The highest DA height of any recorded range.
     pub da_height: DaHeight,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn da_notes_survive_a_round_trip() {
-        for note in [
-            DaNote::Submitting(DaHeight(0)),
-            DaNote::Submitting(DaHeight(7)),
-            DaNote::SubmittingAgain(DaHeight(7)),
-            DaNote::Lost,
-            DaNote::Moved(DaHeight(7)),
-        ] {
-            assert_eq!(Submitted::noting(Lane::Data, (Height(1), Height(2)), note).note(), note);
-        }
-    }
 }

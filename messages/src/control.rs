@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::app_calls::AppHandler;
 use crate::cluster::{ChangeError, HandOff, HandOffError, HandedOff};
-use crate::roster::{ROSTER_KEY, Roster};
+use crate::roster::Roster;
 use crate::types::{Hash, LogIndex, MemberId, Term};
 
 /// Number of idempotency keys that the cluster remembers.
@@ -136,8 +136,6 @@ impl Options {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyEntry {
     /// Adds a key before its command runs. Refused if the table has the key.
-    ///
-    /// With [`ROSTER_KEY`], replaces the roster by its next revision. That requires command version 5.
     Claim(Hash, Bytes),
     /// Replaces the value of a key with the command's result.
     Settle(Hash, Bytes),
@@ -146,34 +144,23 @@ pub enum KeyEntry {
 }
 
 impl KeyEntry {
-    /// Creates the entry that stores `roster` as the revision after its own.
+    /// Returns the key that the entry changes.
     #[must_use]
-    pub fn next_roster(mut roster: Roster) -> Self {
-        roster.revision = roster.revision.saturating_add(1);
-        Self::Claim(ROSTER_KEY, crate::codec::encode(&roster).into())
+    pub const fn key(&self) -> Hash {
+        let (Self::Claim(key, _) | Self::Settle(key, _) | Self::Release(key)) = self;
+        *key
     }
 }
 
-/// The roster, if there is one, and then the last [`MAX_KEYS`] idempotency keys with their values, oldest first.
+/// The last [`MAX_KEYS`] idempotency keys with their values, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyTable(VecDeque<(Hash, Bytes)>);
+pub struct KeyTable(pub(crate) VecDeque<(Hash, Bytes)>);
 
 impl KeyTable {
     /// Returns the value of a key.
     #[must_use]
     pub fn get(&self, key: &Hash) -> Option<&Bytes> {
         self.0.iter().find(|(known, _)| known == key).map(|(_, value)| value)
-    }
-
-    /// Returns the roster.
-    #[must_use]
-    pub fn roster(&self) -> Option<Roster> {
-        Roster::decode(&self.0.front().filter(|(key, _)| *key == ROSTER_KEY)?.1)
-    }
-
-    /// Returns the position of the oldest idempotency key.
-    fn oldest(&self) -> usize {
-        usize::from(self.roster().is_some())
     }
 
     /// Returns whether the table has no keys.
@@ -185,27 +172,15 @@ impl KeyTable {
     /// Returns whether the table is within [`MAX_KEYS`] and `MAX_KEY_VALUE_BYTES`.
     #[must_use]
     pub fn is_bounded(&self) -> bool {
-        let mut keys = self.0.range(self.oldest()..);
-        keys.len() <= MAX_KEYS && keys.all(|(_, value)| value.len() <= MAX_KEY_VALUE_BYTES)
+        self.0.len() <= MAX_KEYS && self.0.iter().all(|(_, value)| value.len() <= MAX_KEY_VALUE_BYTES)
     }
 
     /// Applies an entry, and returns whether the table changed.
     pub fn apply(&mut self, entry: &KeyEntry) -> bool {
-        let (KeyEntry::Claim(key, _) | KeyEntry::Settle(key, _) | KeyEntry::Release(key)) = entry;
-        match (entry, self.0.iter().position(|(known, _)| known == key)) {
-            (KeyEntry::Claim(ROSTER_KEY, value), _) => {
-                let next = self.roster().map_or(1, |roster| roster.revision.saturating_add(1));
-                if Roster::decode(value).is_none_or(|roster| roster.revision != next) {
-                    return false;
-                }
-                self.0.retain(|(known, _)| known != key);
-                self.0.push_front((*key, value.clone()));
-            }
-            _ if *key == ROSTER_KEY => return false,
-            (KeyEntry::Claim(_, value), None) if value.len() <= MAX_KEY_VALUE_BYTES => {
-                let oldest = self.oldest();
-                if self.0.len() >= oldest + MAX_KEYS {
-                    self.0.remove(oldest);
+        match (entry, self.0.iter().position(|(known, _)| *known == entry.key())) {
+            (KeyEntry::Claim(key, value), None) if value.len() <= MAX_KEY_VALUE_BYTES => {
+                if self.0.len() >= MAX_KEYS {
+                    self.0.pop_front();
                 }
                 self.0.push_back((*key, value.clone()));
             }
@@ -219,13 +194,17 @@ impl KeyTable {
     }
 }
 
-/// Append a change of the idempotency keys. Only the leader accepts this request.
+/// Append a change of the idempotency keys, or of the roster. Only the leader accepts this request.
 ///
-/// Sent by the admin service to Raft. The reply to a claim of an existing key is that key's value. It reflects
-/// every earlier entry, including those of earlier leaders.
+/// Sent by the admin service to Raft. The reply reflects every earlier entry, including those of earlier leaders.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<Option<Bytes>, ChangeError>")]
-pub struct WriteKey(pub KeyEntry);
+pub enum WriteKey {
+    /// The reply to a claim of an existing key is that key's value.
+    Key(KeyEntry),
+    /// Stores an edited roster as the revision after its own. The reply is `InProgress` if the log has another one.
+    Roster(Roster),
+}
 
 /// Pause or resume production, but only as the leader of `term`. The reply is `NotLeader` otherwise.
 ///

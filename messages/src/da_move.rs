@@ -5,16 +5,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
-use crate::command::{Command, Lane};
-use crate::control::{KeyEntry, KeyTable};
+use crate::lane::Lane;
 use crate::types::{DaHeight, Hash, Height};
 
-/// The idempotency key whose value is the [`DaMove`]. To the log it is a key like any other, so earlier releases apply
-/// it, and the leader writes it again when newer keys displace it.
-pub const DA_MOVE_KEY: Hash = Hash(*b"baton: the last move of a chain.");
-
-/// Maximum number of ranges in one list. The record has six lists, and must fit into the value of a key.
+/// Maximum number of ranges in one list. The record has six lists, and must fit into a fact.
 const MAX_RANGES: usize = 24;
 /// Number of blocks before a move that are posted again first, because a running full node may still lack them.
 const RECENT_BLOCKS: u64 = 1_000;
@@ -41,6 +35,13 @@ impl<T> PerLane<T> {
         match lane {
             Lane::Header => &self.header,
             Lane::Data => &self.data,
+        }
+    }
+
+    pub(crate) const fn get_mut(&mut self, lane: Lane) -> &mut T {
+        match lane {
+            Lane::Header => &mut self.header,
+            Lane::Data => &mut self.data,
         }
     }
 }
@@ -196,19 +197,6 @@ impl Situation {
 }
 
 impl DaMove {
-    /// Returns the record in a table of keys.
-    #[must_use]
-    pub fn of(keys: &KeyTable) -> Option<Self> {
-        codec::decode(keys.get(&DA_MOVE_KEY)?).ok()
-    }
-
-    /// Returns the entry that makes this the record.
-    #[must_use]
-    pub fn command(&self, keys: &KeyTable) -> Command {
-        let entry = if keys.get(&DA_MOVE_KEY).is_some() { KeyEntry::Settle } else { KeyEntry::Claim };
-        Command::Key(entry(DA_MOVE_KEY, codec::encode(self).into()))
-    }
-
     /// Returns the first of the blocks that are posted again before the older ones.
     #[must_use]
     pub const fn first_recent(&self) -> Height {
@@ -261,6 +249,7 @@ fn bounded(ranges: impl Iterator<Item = BlockRange>) -> Vec<BlockRange> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::codec;
     use crate::control::MAX_KEY_VALUE_BYTES;
     use crate::da_network::MAX_NETWORK_ID_BYTES;
 
@@ -303,7 +292,6 @@ mod tests {
         assert_eq!(hex::encode(codec::encode(&record)), "010201016e000701060901010901010901010301010300");
         let former = Former { namespaces: PerLane::from_fn(|_| Hash([7; 32])), lacks: both(&[(4, 5)]) };
         assert_eq!(hex::encode(codec::encode(&former)), format!("01{}010405010405", "07".repeat(64)));
-        assert_eq!(&DA_MOVE_KEY.0, b"baton: the last move of a chain.");
     }
 
     #[test]

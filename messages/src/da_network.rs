@@ -2,11 +2,7 @@
 
 use actix::Message;
 
-use crate::types::{DaHeight, Hash};
-
-/// The idempotency key whose value is the network's id. To the log it is a key like any other, so every release
-/// applies it, and the leader writes it again when newer keys displace it.
-pub const DA_NETWORK_KEY: Hash = Hash(*b"baton: the DA network of a chain");
+use crate::types::DaHeight;
 
 /// Maximum length of a network's id, in bytes.
 pub const MAX_NETWORK_ID_BYTES: usize = 128;

@@ -6,16 +6,9 @@ use actix::Message;
 use serde::{Deserialize, Serialize};
 
 use crate::chain::Header;
-use crate::command::Lane;
 use crate::engine::EngineError;
-use crate::types::{Hash, Height, MemberId};
-
-/// The idempotency key whose value is the [`Floor`]. To the log it is a key like any other, so earlier releases apply
-/// it, and the leader writes it again when newer keys displace it.
-pub const FLOOR_KEY: Hash = Hash(*b"baton: the floor of kept blocks.");
-
-/// The idempotency key whose value, a `bool`, states whether the chain has an archive. It is stored like [`FLOOR_KEY`].
-pub const ARCHIVE_KEY: Hash = Hash(*b"baton: the chain has an archive.");
+use crate::lane::Lane;
+use crate::types::{Height, MemberId};
 
 /// The log's record of the floor.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,12 +64,5 @@ mod tests {
     fn the_encoding_of_the_floor_is_stable() {
         let floor = Floor { height: Height(9), first_header: Height(7), windows: [(MemberId(3), 20)].into() };
         assert_eq!(encode(&floor), [1, 9, 7, 1, 3, 20]);
-        assert_eq!(&FLOOR_KEY.0, b"baton: the floor of kept blocks.");
-    }
-
-    #[test]
-    fn the_record_of_the_archive_is_stable() {
-        assert_eq!([encode(&true), encode(&false)], [[1, 1], [1, 0]]);
-        assert_eq!(&ARCHIVE_KEY.0, b"baton: the chain has an archive.");
     }
 }

@@ -114,8 +114,22 @@ mutations! {
         "A leader stays healthy although its guard refuses to sign.";
     StrangerForEver: "stranger for ever", "B15, L1", "actors/src/production/sequencer/handlers.rs",
         "A node whose membership was once denied rejects transactions even after the denial ends.";
-    ActivateEarly: "activate too early", "A25", "actors/src/consensus/raft/maintenance.rs",
-        "A new log entry version is activated as soon as one voter supports it.";
+    ActivateEarly: "activate too early", "A25", "actors/src/consensus/raft/finalization.rs",
+        "A new log entry version is activated although a voter does not support it.";
+    DayOutlastsReturn: "day outlasts a return", "A25", "actors/src/consensus/raft/finalization.rs",
+        "The time until an upgrade is finalized keeps running while a voter restarts, perhaps with the previous release.";
+    TypedTooEarly: "typed entries too early", "A25", "storage/src/reader.rs",
+        "A leader writes typed entries while the cluster can still return to the previous release.";
+    ConvertFromMemory: "convert from memory", "P5", "storage/src/writer/facts.rs",
+        "The conversion adds a displaced fact that only some members remember.";
+    ConvertBeforeBatch: "convert before the batch", "P5", "storage/src/writer/facts.rs",
+        "The conversion misses the entries that precede it in the same batch.";
+    ConvertWithoutPause: "convert without the pause", "A25", "storage/src/writer/facts.rs",
+        "The conversion ends a pause, on every member alike.";
+    LateKeyStaysKey: "late key stays a key", "A25", "storage/src/writer/facts.rs",
+        "A fact in the earlier form is ignored if the activation precedes it in the log.";
+    FactsLeftBehind: "snapshot without the facts", "P5", "storage/src/writer.rs",
+        "A member keeps its own facts when it installs a snapshot of a finalized cluster.";
     LocalForcedPosition: "local forced cursor", "E7, B8, B9, I8", "actors/src/production/inbox.rs",
         "The forced-inclusion position is local to the node, and advances before the commit.";
     UnsignedHeaders: "headers unchecked", "C18, P1", "actors/src/following/header_verifier.rs",

@@ -1,14 +1,14 @@
 //! A pause of block production in the whole cluster.
 //!
-//! The log and the admin protocol hold a pause as one string, whose first words are a tag for its kind. The tags are
-//! part of the log's format, and never change.
+//! The admin protocol, and the log before command version 6, hold a pause as one string, whose first words are a tag
+//! for its kind. The tags never change.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 /// The cause of a pause.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PauseKind {
     /// An operator or a recovery has paused the chain. `baton resume` ends the pause.
     Ordinary,

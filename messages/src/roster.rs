@@ -1,7 +1,6 @@
 //! The roster: an operator's standing orders on who may join, vote, lead and connect.
 //!
-//! Statements edit a roster. The log stores the result under [`ROSTER_KEY`] in the table of idempotency keys, so
-//! Raft's snapshots and backups carry it.
+//! Statements edit a roster, and the log stores the result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,33 +9,39 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
-use crate::types::Hash;
-
-/// The roster's key. Every other key is the result of a hash function.
-pub const ROSTER_KEY: Hash = Hash(*b"baton: the roster of the cluster");
 
 /// Maximum size of an encoded roster, in bytes. It fits about 2,000 fingerprints.
 pub(crate) const MAX_ROSTER_BYTES: usize = 128 << 10;
 
 const MAX_NAME_BYTES: usize = 253;
 
-/// The entry of [`Roster::members`] that stands for `admission auto`. It is no valid name, and earlier versions read such
-/// a roster as open.
+/// The entry of [`Published::members`] that stands for `admission auto`. It is no valid name.
 const AUTO: &str = "*";
 
 /// The statements, for help texts and errors.
 pub const STATEMENTS: &str = "admit NODE[=PRIORITY]…, forget NODE…, members NODE[=PRIORITY]…, admission named|open|auto, \
     repair-after TIME|off, prefer-after TIME, maintenance on|off, revoke NAME|FINGERPRINT…, reinstate NAME|FINGERPRINT…";
 
+/// The nodes that may join at their own request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Admission {
+    /// Any node that is not revoked.
+    Open,
+    /// Like `Open`, until a statement names a member.
+    Auto,
+    /// Only named members.
+    Named,
+}
+
 /// The named members, the rules for self-repair, and the revoked certificates. Names are in lower case.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Published", into = "Published")]
 pub struct Roster {
     /// Increases by one with every change. Zero if the roster is not in the log.
     pub revision: u64,
-    /// The named members, each with its priority as leader. With `admission auto`, there is also an entry `*`.
+    /// The named members, each with its priority as leader.
     pub members: BTreeMap<String, u8>,
-    /// Whether only named members may join.
-    pub is_closed: bool,
+    pub admission: Admission,
     /// Time after which a silent member is replaced; `None`: never.
     pub repair_after: Option<Duration>,
     /// Time for which a voter with a higher priority must be eligible before it gets the leadership.
@@ -52,7 +57,7 @@ impl Default for Roster {
         Self {
             revision: 0,
             members: BTreeMap::new(),
-            is_closed: false,
+            admission: Admission::Open,
             repair_after: None,
             prefer_after: Duration::from_secs(60),
             in_maintenance: false,
@@ -61,34 +66,74 @@ impl Default for Roster {
     }
 }
 
+/// The roster as the admin protocol and a restored backup have it, and the log before command version 6.
+#[derive(Serialize, Deserialize)]
+struct Published {
+    revision: u64,
+    members: BTreeMap<String, u8>,
+    is_closed: bool,
+    repair_after: Option<Duration>,
+    prefer_after: Duration,
+    in_maintenance: bool,
+    revoked: BTreeSet<String>,
+}
+
+impl From<Roster> for Published {
+    fn from(roster: Roster) -> Self {
+        let Roster { revision, mut members, admission, repair_after, prefer_after, in_maintenance, revoked } =
+            roster;
+        if admission == Admission::Auto {
+            members.insert(AUTO.to_owned(), 0);
+        }
+        let is_closed = admission == Admission::Named;
+        Self { revision, members, is_closed, repair_after, prefer_after, in_maintenance, revoked }
+    }
+}
+
+impl From<Published> for Roster {
+    fn from(roster: Published) -> Self {
+        let Published {
+            revision,
+            mut members,
+            is_closed,
+            repair_after,
+            prefer_after,
+            in_maintenance,
+            revoked,
+        } = roster;
+        let admission = match (is_closed, members.remove(AUTO)) {
+            (true, _) => Admission::Named,
+            (false, Some(_)) => Admission::Auto,
+            (false, None) => Admission::Open,
+        };
+        Self { revision, members, admission, repair_after, prefer_after, in_maintenance, revoked }
+    }
+}
+
+/// The roster as the log has it from command version 6 on.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Roster")]
+pub(crate) struct Logged {
+    revision: u64,
+    members: BTreeMap<String, u8>,
+    admission: Admission,
+    repair_after: Option<Duration>,
+    prefer_after: Duration,
+    in_maintenance: bool,
+    revoked: BTreeSet<String>,
+}
+
 impl Roster {
-    /// Decodes a roster. Returns `None` if it is malformed or too large.
-    #[must_use]
-    pub fn decode(bytes: &[u8]) -> Option<Self> {
-        (bytes.len() <= MAX_ROSTER_BYTES).then(|| codec::decode(bytes).ok())?
-    }
-
-    /// Returns whether admission is open until a statement names a member.
-    #[must_use]
-    pub fn is_auto(&self) -> bool {
-        !self.is_closed && self.members.contains_key(AUTO)
-    }
-
-    /// Returns the named members with their priorities.
-    pub fn named(&self) -> impl Iterator<Item = (&String, &u8)> {
-        self.members.iter().filter(|(name, _)| name.as_str() != AUTO)
-    }
-
     /// Returns whether an operator has named this member.
     #[must_use]
     pub fn names(&self, name: &str) -> bool {
-        name != AUTO && self.members.contains_key(&name.to_lowercase()) && !self.revokes(name)
+        self.members.contains_key(&name.to_lowercase()) && !self.revokes(name)
     }
 
     /// Returns whether a node may join at its own request.
     #[must_use]
     pub fn admits(&self, name: &str) -> bool {
-        if self.is_closed { self.names(name) } else { !self.revokes(name) }
+        if self.admission == Admission::Named { self.names(name) } else { !self.revokes(name) }
     }
 
     /// Returns a member's priority as leader. The highest is preferred.
@@ -124,8 +169,8 @@ impl Roster {
     /// Open admission ends, because it would admit the same machine. The `remaining` members get names in that case.
     #[must_use]
     pub fn without(mut self, leaver: &str, remaining: &[&str]) -> Self {
-        if !self.is_closed {
-            self.set_admission("named");
+        if self.admission != Admission::Named {
+            self.admission = Admission::Named;
             for name in remaining {
                 self.members.entry(name.to_lowercase()).or_default();
             }
@@ -135,12 +180,14 @@ impl Roster {
     }
 
     fn edit(&mut self, words: &[&str]) -> Result<(), String> {
-        if self.is_auto() && matches!(*words, ["admit" | "members" | "forget", ..]) {
-            self.set_admission("named");
+        if self.admission == Admission::Auto && matches!(*words, ["admit" | "members" | "forget", ..]) {
+            self.admission = Admission::Named;
         }
         match *words {
             [] => {}
-            ["admission", mode @ ("named" | "open" | "auto")] => self.set_admission(mode),
+            ["admission", "named"] => self.admission = Admission::Named,
+            ["admission", "open"] => self.admission = Admission::Open,
+            ["admission", "auto"] => self.admission = Admission::Auto,
             ["maintenance", mode @ ("on" | "off")] => self.in_maintenance = mode == "on",
             ["repair-after", "off"] => self.repair_after = None,
             ["repair-after", text] => self.repair_after = Some(time(text)?),
@@ -164,12 +211,6 @@ impl Roster {
             _ => return Err(format!("`{:.80}` must be one of: {STATEMENTS}", words.join(" "))),
         }
         Ok(())
-    }
-
-    fn set_admission(&mut self, mode: &str) {
-        self.is_closed = mode == "named";
-        self.members.remove(AUTO);
-        self.members.extend((mode == "auto").then(|| (AUTO.to_owned(), 0_u8)));
     }
 
     fn admit(&mut self, word: &str) -> Result<(), String> {
@@ -213,12 +254,14 @@ fn time(text: &str) -> Result<Duration, String> {
 impl fmt::Display for Roster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "# revision {}", self.revision)?;
-        if !self.is_auto() {
-            writeln!(f, "admission {}", if self.is_closed { "named" } else { "open" })?;
+        match self.admission {
+            Admission::Named => writeln!(f, "admission named")?,
+            Admission::Open => writeln!(f, "admission open")?,
+            Admission::Auto => {}
         }
-        self.named().try_for_each(|(name, priority)| writeln!(f, "admit {name}={priority}"))?;
+        self.members.iter().try_for_each(|(name, priority)| writeln!(f, "admit {name}={priority}"))?;
         // It follows the names, because `admit` ends this mode.
-        if self.is_auto() {
+        if self.admission == Admission::Auto {
             writeln!(f, "admission auto")?;
         }
         match self.repair_after {

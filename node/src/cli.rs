@@ -7,6 +7,7 @@ mod bundle;
 mod cluster;
 mod da;
 mod da_account;
+mod finalize;
 mod force;
 mod help;
 mod members;

@@ -7,13 +7,16 @@ use std::sync::Arc;
 use baton_messages::chain::{Block, Data, Signer};
 use baton_messages::command::FIRST_COMMAND_VERSION;
 use baton_messages::control::KeyTable;
+use baton_messages::facts::Facts;
 use baton_messages::genesis::Genesis;
+use baton_messages::legacy::writing::Displaced;
 use baton_messages::settings::SettingsRecord;
 use baton_messages::types::{Hash, Height, Tip};
 
 use crate::backend::{Backend, Direction, Family, StoreError};
 use crate::base::Base;
 use crate::da_notes::DaNotes;
+use crate::facts;
 use crate::follow::{self, Evidence, FollowRecord, LeftOut};
 use crate::head::Head;
 use crate::raft_types::StoredMembership;
@@ -49,12 +52,12 @@ pub(crate) struct Chain {
     pub(crate) recent: Recent,
     /// The active command version.
     pub(crate) command_version: u8,
-    /// The operator's reason for pausing production; `None` if not paused.
-    pub(crate) pause: Option<Arc<str>>,
     /// The record of the cluster's settings, once the log has one.
     pub(crate) settings: Option<Arc<SettingsRecord>>,
     /// The idempotency keys of operators' commands.
     pub(crate) keys: Arc<KeyTable>,
+    pub(crate) facts: Arc<Facts>,
+    pub(crate) displaced: Displaced,
     /// The sync progress of a full or light node; `None` on a cluster member.
     pub(crate) follow: Option<FollowRecord>,
     /// Pairs of conflicting signed headers.
@@ -140,14 +143,12 @@ impl Chain {
                 return Err(StoreError::Corrupt(reason));
             }
         };
-        let pause = match backend.get(Family::Meta, meta::PAUSE)? {
-            Some(bytes) => decode::<Option<String>>("pause", &bytes)?.map(Arc::from),
-            None => None,
-        };
         let settings = backend.get(Family::Meta, meta::SETTINGS)?;
         let settings = settings.map(|bytes| decode("the cluster's settings", &bytes)).transpose()?;
         let keys = backend.get(Family::Meta, meta::KEYS)?;
-        let keys = keys.map(|bytes| decode("the idempotency keys", &bytes)).transpose()?.unwrap_or_default();
+        let keys: Arc<KeyTable> =
+            keys.map(|bytes| decode("the idempotency keys", &bytes)).transpose()?.unwrap_or_default();
+        let facts = Arc::new(facts::load(backend, command_version, &keys)?);
         let recent = Recent::default();
         let (follow, evidence) = (follow::load(backend)?, follow::load_evidence(backend)?);
         let left_out = follow::load_left_out(backend)?;
@@ -169,9 +170,10 @@ impl Chain {
             last_base: noted_height(backend, meta::LAST_BASE)?,
             recent,
             command_version,
-            pause,
             settings,
             keys,
+            facts,
+            displaced: Displaced::default(),
             follow,
             evidence,
             left_out,
@@ -207,6 +209,11 @@ impl Chain {
         } else {
             Ok(())
         }
+    }
+
+    pub(crate) fn replace_facts(&mut self, facts: Arc<Facts>) {
+        self.displaced.follow(&self.facts, &facts);
+        self.facts = facts;
     }
 
     pub(crate) fn tip(&self) -> Tip {

@@ -48,6 +48,7 @@ const CLUSTER_RECORDS: &[&[u8]] = &[
     meta::SHARED_QUEUE,
     meta::SETTINGS,
     meta::KEYS,
+    meta::FACTS,
 ];
 
 /// Number of DA blocks that a converted store reads again. Submissions run concurrently, so the blobs of a later block

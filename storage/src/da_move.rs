@@ -17,7 +17,8 @@ impl Reader {
     /// Returns the log's record of the last move.
     #[must_use]
     pub fn da_move(&self) -> Option<DaMove> {
-        DaMove::of(&self.idempotency_keys())
+        let chain = self.chain();
+        chain.facts.da_move.clone().or_else(|| chain.displaced.da_move.clone())
     }
 
     /// Returns this node's namespaces, in the form of the record.

@@ -5,7 +5,7 @@ use std::path::Path;
 use baton_messages::codec::encode;
 use baton_messages::command::{ForcedPosition, Lane};
 use baton_messages::da_move::without;
-use baton_messages::da_network::{DA_NETWORK_KEY, is_far_below};
+use baton_messages::da_network::is_far_below;
 use baton_messages::epoch::Epochs;
 use baton_messages::forced_network::ForcedNetwork;
 use baton_messages::types::{DaHeight, Height};
@@ -22,7 +22,7 @@ impl Reader {
     /// Returns the network that the log records.
     #[must_use]
     pub fn logged_da_network(&self) -> Option<String> {
-        self.idempotency_keys().get(&DA_NETWORK_KEY).map(|id| String::from_utf8_lossy(id).into_owned())
+        self.facts().da_network.clone()
     }
 
     /// Returns the log's network, or else this node's copy, which full nodes and restored backups have too.
@@ -248,7 +248,6 @@ mod tests {
     #[test]
     fn the_encoding_of_the_da_network_is_stable() {
         assert_eq!(encode(&"mocha-4"), b"\x01\x07mocha-4");
-        assert_eq!(&DA_NETWORK_KEY.0, b"baton: the DA network of a chain");
         assert_eq!(
             [meta::DA_NETWORK, meta::DA_DESTINATION],
             ["da_network", "da_destination"].map(str::as_bytes)

@@ -1,14 +1,12 @@
 //! DA notes: records of pending DA submissions and of heights that must be reposted (ADR 79).
 //!
-//! Headers and data are posted in separate *lanes*, each with its own notes. Notes have no log entry type of
-//! their own, so they reuse `Submitted`. A `Submitted` entry normally records a newly posted range of blocks.
-//! If the entry names a range that is already recorded, the entry is read as a note instead.
+//! Headers and data are posted in separate *lanes*, each with its own notes.
 //!
 //! Notes are not included in Raft snapshots. After installing one, a member takes the lost blocks from the record of
 //! the last move (ADR 92). It cannot know whether a submission is pending, so it waits instead of risking a duplicate
 //! post.
 
-use baton_messages::command::{DaNote, Lane, Submitted};
+use baton_messages::command::{DaNote, Lane, NoteEntry};
 use baton_messages::da_move::{DaMove, without};
 use baton_messages::types::{DaHeight, Height};
 use serde::{Deserialize, Serialize};
@@ -85,31 +83,29 @@ impl DaNotes {
         }
     }
 
-    /// Applies the note in a `Submitted` entry. The entry's range must already be recorded.
-    pub(crate) fn note(&mut self, range: &Submitted) {
-        let notes = self.lane_mut(range.lane);
-        match range.note() {
+    /// Applies a note. Its blocks must be recorded as submitted.
+    pub(crate) fn note(&mut self, entry: &NoteEntry) {
+        let notes = self.lane_mut(entry.lane);
+        match entry.note {
             DaNote::Submitting(at) => notes.submitting = Submitting::Since(at),
             DaNote::SubmittingAgain(at) => notes.submitting = Submitting::AgainSince(at),
             DaNote::Lost => {
-                notes.remove_lost(range.from, range.to);
-                notes.lost.push((range.from, range.to));
+                notes.lost = without(&notes.lost, &[entry.blocks]);
+                notes.lost.push(entry.blocks);
                 notes.lost.sort_unstable();
-            }
-            DaNote::Moved(_) => {
-                notes.remove_lost(range.from, range.to);
-                if let Submitting::AgainSince(_) = notes.submitting {
-                    notes.submitting = Submitting::No;
-                }
             }
         }
     }
-}
 
-impl LaneNotes {
-    /// Removes the heights `from..=to` from the lost ranges.
-    fn remove_lost(&mut self, from: Height, to: Height) {
-        self.lost = without(&self.lost, &[(from, to)]);
+    /// Records that DA has these blocks again. Returns whether that ends an announced repost.
+    pub(crate) fn reposted(&mut self, lane: Lane, blocks: (Height, Height)) -> bool {
+        let notes = self.lane_mut(lane);
+        notes.lost = without(&notes.lost, &[blocks]);
+        let was_announced = matches!(notes.submitting, Submitting::AgainSince(_));
+        if was_announced {
+            notes.submitting = Submitting::No;
+        }
+        was_announced
     }
 }
 
@@ -120,7 +116,16 @@ mod tests {
     const LANE: Lane = Lane::Header;
 
     fn note(notes: &mut DaNotes, from: u64, to: u64, note: DaNote) -> Vec<(u64, u64)> {
-        notes.note(&Submitted::noting(LANE, (Height(from), Height(to)), note));
+        notes.note(&NoteEntry { lane: LANE, blocks: (Height(from), Height(to)), note });
+        lost(notes)
+    }
+
+    fn repost(notes: &mut DaNotes, from: u64, to: u64) -> Vec<(u64, u64)> {
+        notes.reposted(LANE, (Height(from), Height(to)));
+        lost(notes)
+    }
+
+    fn lost(notes: &DaNotes) -> Vec<(u64, u64)> {
         notes.lane(LANE).lost.iter().map(|(from, to)| (from.0, to.0)).collect()
     }
 
@@ -128,10 +133,10 @@ mod tests {
     fn lost_heights_stay_recorded_until_they_are_reposted() {
         let mut notes = DaNotes::default();
         assert_eq!(note(&mut notes, 1, 10, DaNote::Lost), [(1, 10)]);
-        assert_eq!(note(&mut notes, 1, 3, DaNote::Moved(DaHeight(7))), [(4, 10)]);
-        assert_eq!(note(&mut notes, 6, 6, DaNote::Moved(DaHeight(8))), [(4, 5), (7, 10)]);
+        assert_eq!(repost(&mut notes, 1, 3), [(4, 10)]);
+        assert_eq!(repost(&mut notes, 6, 6), [(4, 5), (7, 10)]);
         assert_eq!(note(&mut notes, 5, 8, DaNote::Lost), [(4, 4), (5, 8), (9, 10)]);
-        assert_eq!(note(&mut notes, 2, 20, DaNote::Moved(DaHeight(9))), []);
+        assert_eq!(repost(&mut notes, 2, 20), []);
     }
 
     #[test]
@@ -143,7 +148,7 @@ mod tests {
         notes.follow_move(None, &moved);
         assert_eq!(note(&mut notes, 20, 21, DaNote::Lost), [(3, 10), (20, 21)]);
         notes.follow_move(Some(&moved), &DaMove { pending: pending(7), ..moved.clone() });
-        assert_eq!(note(&mut notes, 20, 20, DaNote::Moved(DaHeight(9))), [(7, 10), (21, 21)]);
+        assert_eq!(repost(&mut notes, 20, 20), [(7, 10), (21, 21)]);
     }
 
     #[test]
@@ -158,7 +163,7 @@ mod tests {
         assert_eq!(notes.lane(LANE).submitting, Submitting::No);
         note(&mut notes, 1, 3, DaNote::SubmittingAgain(DaHeight(8)));
         assert_eq!(notes.lane(LANE).submitting, Submitting::AgainSince(DaHeight(8)));
-        note(&mut notes, 1, 3, DaNote::Moved(DaHeight(9)));
+        repost(&mut notes, 1, 3);
         assert_eq!(notes.lane(LANE).submitting, Submitting::No);
     }
 

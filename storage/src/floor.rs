@@ -2,9 +2,8 @@
 
 use std::ops::Bound;
 
-use baton_messages::codec;
 use baton_messages::command::Lane;
-use baton_messages::floor::{ARCHIVE_KEY, FLOOR_KEY, Floor, LostRange};
+use baton_messages::floor::{Floor, LostRange};
 use baton_messages::types::Height;
 
 use crate::backend::{Batch, Direction, Family, StoreError};
@@ -26,16 +25,16 @@ impl Reader {
     /// Returns the log's record of the floor. Without a record, its heights are that of the chain's first block.
     #[must_use]
     pub fn floor_record(&self) -> Floor {
-        let keys = self.idempotency_keys();
         let first = self.initial_height();
-        let recorded = keys.get(&FLOOR_KEY).and_then(|value| codec::decode(value).ok());
+        let recorded = self.facts().floor.clone();
         recorded.unwrap_or_else(|| Floor { height: first, first_header: first, ..Floor::default() })
     }
 
-    /// Returns whether the chain has an archive, or `None` if the log has no record of one.
+    /// Returns whether the log records that the chain has an archive.
     #[must_use]
-    pub fn has_archive(&self) -> Option<bool> {
-        self.idempotency_keys().get(&ARCHIVE_KEY).and_then(|value| codec::decode(value).ok())
+    pub fn has_archive(&self) -> bool {
+        let chain = self.chain();
+        chain.facts.has_archive.or(chain.displaced.has_archive) == Some(true)
     }
 
     /// Returns the height from which the cluster has every block. Outside a cluster, that is the initial height.

@@ -7,10 +7,13 @@ use std::sync::Arc;
 
 use baton_messages::chain::Header;
 use baton_messages::codec::{self, CodecError};
-use baton_messages::command::{DaProgress, FIRST_COMMAND_VERSION, ForcedPosition};
+use baton_messages::command::{DaProgress, FIRST_COMMAND_VERSION, ForcedPosition, TYPED_VERSION};
 use baton_messages::control::KeyTable;
+use baton_messages::facts::Facts;
 use baton_messages::genesis::Genesis;
+use baton_messages::legacy;
 use baton_messages::mutation::{Mutation, planted};
+use baton_messages::pause::Pause;
 use baton_messages::settings::SettingsRecord;
 use baton_messages::types::{Hash, Height, Tip};
 use serde::{Deserialize, Serialize};
@@ -44,9 +47,6 @@ pub struct Head {
     /// The active command version.
     #[serde(skip, default = "first_command_version")]
     pub(crate) command_version: u8,
-    /// The operator's reason for pausing production; `None` if not paused.
-    #[serde(skip)]
-    pub(crate) pause: Option<String>,
     /// The shared queue. Present only in a snapshot that is sent to another member.
     #[serde(skip)]
     pub(crate) shared_queue: Option<Contents>,
@@ -56,6 +56,9 @@ pub struct Head {
     /// The idempotency keys of operators' commands.
     #[serde(skip)]
     pub(crate) keys: Arc<KeyTable>,
+    /// Encoded only from command version 6 on. Before that, the keys and the encoded pause imply them.
+    #[serde(skip)]
+    pub(crate) facts: Arc<Facts>,
 }
 
 const fn first_command_version() -> u8 {
@@ -67,8 +70,8 @@ const fn first_command_version() -> u8 {
 /// While the first command version is active, the head is encoded without a tag.
 const WITH_COMMAND_VERSION: u8 = 2;
 
-/// Tag byte of an encoded head that includes both the version and a pause reason. Pauses require command
-/// version 2.
+/// Tag byte of an encoded head that includes both the version and a pause reason. Only the command versions
+/// 2 to 5 have it.
 const WITH_PAUSE: u8 = 3;
 
 /// An error from installing a head. The store is unchanged.
@@ -103,13 +106,20 @@ impl Head {
         sections.extend(self.settings.as_ref().map(|record| (Section::Settings, codec::encode(record))));
         sections.extend(self.shared_queue.as_ref().map(|contents| (Section::Queue, contents.encode())));
         sections.extend((!self.keys.is_empty()).then(|| (Section::Keys, codec::encode(&self.keys))));
+        sections.extend(self.is_typed().then(|| (Section::Facts, codec::encode(&self.facts))));
         sections
     }
 
+    const fn is_typed(&self) -> bool {
+        self.command_version >= TYPED_VERSION
+    }
+
     fn encode_base(&self) -> Vec<u8> {
-        if let Some(pause) = &self.pause {
+        if !self.is_typed()
+            && let Some(pause) = &self.facts.pause
+        {
             let mut bytes = vec![WITH_PAUSE, self.command_version];
-            bytes.extend(codec::encode(&(pause, self)));
+            bytes.extend(codec::encode(&(Pause::from(pause), self)));
             return bytes;
         }
         if self.command_version == FIRST_COMMAND_VERSION {
@@ -127,27 +137,39 @@ impl Head {
     /// Returns an error if the bytes are not a valid head.
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         let (sections, base) = sections::read(bytes)?;
-        let mut head = Self::decode_base(base)?;
+        let (mut head, pause) = Self::decode_base(base)?;
+        let mut facts = None;
         for (kind, content) in sections {
             match kind {
                 Section::Queue => head.shared_queue = Some(Contents::decode(content)?),
                 Section::Settings => head.settings = Some(codec::decode(content)?),
                 Section::Keys => head.keys = codec::decode(content)?,
+                Section::Facts => facts = Some(codec::decode(content)?),
             }
         }
+        head.facts = match (head.is_typed(), facts) {
+            (true, Some(facts)) => facts,
+            (false, None) => Arc::new(legacy::facts_in(&head.keys, legacy::paused(pause))),
+            _ => {
+                return Err(CodecError::Malformed(
+                    "the snapshot's facts do not match its version".to_owned(),
+                ));
+            }
+        };
         Ok(head)
     }
 
-    fn decode_base(bytes: &[u8]) -> Result<Self, CodecError> {
+    /// Decodes a head without sections, and the reason of its pause.
+    fn decode_base(bytes: &[u8]) -> Result<(Self, Option<String>), CodecError> {
         match bytes {
             [WITH_COMMAND_VERSION, version, head @ ..] => {
-                Ok(Self { command_version: *version, ..codec::decode(head)? })
+                Ok((Self { command_version: *version, ..codec::decode(head)? }, None))
             }
             [WITH_PAUSE, version, head @ ..] => {
                 let (pause, head): (String, Self) = codec::decode(head)?;
-                Ok(Self { command_version: *version, pause: Some(pause), ..head })
+                Ok((Self { command_version: *version, ..head }, Some(pause)))
             }
-            _ => codec::decode(bytes),
+            _ => Ok((codec::decode(bytes)?, None)),
         }
     }
 
@@ -215,8 +237,13 @@ impl Head {
         if self.settings.as_ref().is_some_and(|record| !record.settings.is_bounded()) {
             return wrong("its record of the cluster's settings is too large".into());
         }
-        if !self.keys.is_bounded() {
+        let has_few_keys =
+            if self.is_typed() { self.keys.is_bounded() } else { legacy::is_bounded(&self.keys) };
+        if !has_few_keys {
             return wrong("it has too many idempotency keys".into());
+        }
+        if !self.facts.is_bounded() {
+            return wrong("its facts are too large".into());
         }
         if self.tip.height < here.height || (self.tip.height == here.height && self.tip.hash != here.hash) {
             return wrong(format!("its tip is {}, but {here} is committed here", self.tip));

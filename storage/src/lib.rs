@@ -18,6 +18,7 @@ mod da_move;
 mod da_network;
 mod da_notes;
 mod da_searched;
+mod facts;
 mod filler;
 mod floor;
 pub mod follow;

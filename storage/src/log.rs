@@ -242,6 +242,8 @@ impl Log {
             Content::Queue(entry) => EntryPayload::Normal(Command::Queue(*entry)),
             Content::Settings(entry) => EntryPayload::Normal(Command::Settings(entry)),
             Content::Key(entry) => EntryPayload::Normal(Command::Key(entry)),
+            Content::Fact(fact) => EntryPayload::Normal(Command::Fact(fact)),
+            Content::Note(entry) => EntryPayload::Normal(Command::Note(entry)),
             Content::Block(record) => {
                 let height = record.header.height;
                 let Some(data) = chain::body(backend, height, record.hash)? else {
@@ -476,6 +478,8 @@ pub(crate) fn record_of(entry: &Entry) -> LogRecord {
         EntryPayload::Normal(Command::Queue(entry)) => Content::Queue(Box::new(entry.clone())),
         EntryPayload::Normal(Command::Settings(entry)) => Content::Settings(entry.clone()),
         EntryPayload::Normal(Command::Key(entry)) => Content::Key(entry.clone()),
+        EntryPayload::Normal(Command::Fact(fact)) => Content::Fact(fact.clone()),
+        EntryPayload::Normal(Command::Note(entry)) => Content::Note(*entry),
         EntryPayload::Normal(Command::Block(entry)) => Content::Block(Box::new(BlockRecord {
             term: entry.term,
             hash: entry.block.hash(),

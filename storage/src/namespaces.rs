@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use baton_messages::codec::encode;
-use baton_messages::command::{DaNote, Lane, Submitted};
+use baton_messages::command::{DaNote, Lane, NoteEntry};
 use baton_messages::da_move::PerLane;
 use baton_messages::types::{Hash, Height};
 use serde::{Deserialize, Serialize};
@@ -98,7 +98,7 @@ impl Store {
                 notes.adopt(lane, recorded);
                 batch.delete(Family::Meta, meta::LEFT_NAMESPACES);
             } else if done >= first {
-                notes.note(&Submitted::noting(lane, (first, done), DaNote::Lost));
+                notes.note(&NoteEntry { lane, blocks: (first, done), note: DaNote::Lost });
                 if reader.left_namespaces()?.is_none() {
                     batch.put(Family::Meta, meta::LEFT_NAMESPACES, encode(&before));
                 }
@@ -125,7 +125,7 @@ impl Store {
         let inner = &*self.inner;
         let mut notes = inner.chain.read().da_notes.clone();
         for lane in [Lane::Header, Lane::Data] {
-            notes.note(&Submitted::noting(lane, blocks, DaNote::Lost));
+            notes.note(&NoteEntry { lane, blocks, note: DaNote::Lost });
         }
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::DA_NOTES, encode(&notes));

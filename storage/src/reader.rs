@@ -4,9 +4,13 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use baton_messages::chain::{Block, Header, SignedHeader, Signer};
-use baton_messages::command::{DaProgress, ForcedPosition, Lane, TYPED_VERSION};
+use baton_messages::command::{Command, DaProgress, ForcedPosition, Lane, TYPED_VERSION};
 use baton_messages::control::KeyTable;
+use baton_messages::da_move::PerLane;
+use baton_messages::facts::Facts;
 use baton_messages::genesis::Genesis;
+use baton_messages::legacy::writing;
+use baton_messages::mutation::{Mutation, planted};
 use baton_messages::pause::Pause;
 use baton_messages::settings::SettingsRecord;
 use baton_messages::sync::RwLockReadGuard;
@@ -202,10 +206,33 @@ impl Reader {
         self.command_version() >= TYPED_VERSION
     }
 
+    /// Returns `command` in the form that the log takes now. That form stays valid if an activation precedes it.
+    #[must_use]
+    pub fn in_active_version(&self, command: Command) -> Command {
+        if self.is_finalized() || planted(Mutation::TypedTooEarly) {
+            command
+        } else {
+            writing::downgraded(command, &self.idempotency_keys())
+        }
+    }
+
+    /// Returns the entry that restores a fact which idempotency keys have displaced, if there is one.
+    #[must_use]
+    pub fn displaced_fact(&self) -> Option<Command> {
+        let chain = self.chain();
+        chain.displaced.entry(PerLane::from_fn(|lane| chain.da_notes.lane(lane).lost.clone()))
+    }
+
+    /// Returns the cluster's facts, in whichever form the log has them.
+    #[must_use]
+    pub fn facts(&self) -> Arc<Facts> {
+        self.chain().facts.clone()
+    }
+
     /// Returns the pause of production in the cluster, or `None` if it is not paused.
     #[must_use]
     pub fn pause(&self) -> Option<Pause> {
-        self.chain().pause.as_deref().map(|stored| Pause::from(stored.to_owned()))
+        self.chain().facts.pause.as_ref().map(Pause::from)
     }
 
     /// Returns the record of the cluster's settings, or `None` if the applied log has none.

@@ -8,8 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use baton_messages::chain::Header;
 use baton_messages::codec::{self, CodecError};
-use baton_messages::command::{DaProgress, ForcedPosition, HeaderSignature, Lane, QueueEntry, Submitted};
+use baton_messages::command::{
+    DaProgress, ForcedPosition, HeaderSignature, Lane, NoteEntry, QueueEntry, Submitted,
+};
 use baton_messages::control::KeyEntry;
+use baton_messages::facts::Fact;
 use baton_messages::genesis::Genesis;
 use baton_messages::settings::SettingsEntry;
 use baton_messages::types::{DaHeight, Hash, Height, Member, MemberId, Term, Tip};
@@ -55,11 +58,14 @@ pub(crate) mod meta {
     pub(crate) const MADE_CLUSTER: &[u8] = b"made_cluster";
     /// The active command version, as one byte. Absent while the first version is active.
     pub(crate) const COMMAND_VERSION: &[u8] = b"command_version";
+    /// The reason of a pause. Ignored from command version 6 on.
     pub(crate) const PAUSE: &[u8] = b"pause";
     /// The record of the cluster's settings. Absent until the log has one.
     pub(crate) const SETTINGS: &[u8] = b"cluster_settings";
     /// The idempotency keys of operators' commands. Absent until the log has one.
     pub(crate) const KEYS: &[u8] = b"idempotency_keys";
+    /// The cluster's `Facts`. Present from command version 6 on.
+    pub(crate) const FACTS: &[u8] = b"facts";
     /// A height, as a big-endian `u64`. No block up to this height contains a queued transaction.
     pub(crate) const QUEUE_CHECKED: &[u8] = b"queue_checked";
     /// A `WindowBegin`: the start of the replay window when it was last full.
@@ -295,6 +301,8 @@ pub(crate) enum Content {
     Queue(Box<QueueEntry>),
     Settings(SettingsEntry),
     Key(KeyEntry),
+    Fact(Fact),
+    Note(NoteEntry),
 }
 
 /// A block entry. The body is stored separately in `Family::Bodies`, keyed by height and hash.
@@ -356,7 +364,7 @@ pub(crate) struct RangeRecord {
 mod tests {
     use std::fmt::Debug;
 
-    use baton_messages::command::Command;
+    use baton_messages::command::{Command, DaNote};
     use baton_messages::types::Timestamp;
     use openraft::EntryPayload;
 
@@ -424,6 +432,9 @@ mod tests {
         );
         let key = Command::Key(KeyEntry::Release(Hash([0; 32])));
         assert_golden(&entry(EntryPayload::Normal(key)), &format!("01020a02{}", "00".repeat(32)));
+        assert_golden(&entry(EntryPayload::Normal(Command::Fact(Fact::Archive(true)))), "01020b0501");
+        let lost = NoteEntry { lane: Lane::Data, blocks: (Height(1), Height(2)), note: DaNote::Lost };
+        assert_golden(&entry(EntryPayload::Normal(Command::Note(lost))), "01020c01010202");
         let paused = Command::Pause(Some("da".to_owned()));
         assert_golden(&entry(EntryPayload::Normal(paused)), "01020701026461");
         let block = BlockRecord {

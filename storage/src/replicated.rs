@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use baton_messages::command::{DaProgress, ForcedPosition};
 use baton_messages::control::KeyTable;
+use baton_messages::facts::Facts;
 use baton_messages::settings::SettingsRecord;
 use baton_messages::types::{LogIndex, Term, Tip};
 
@@ -28,14 +29,14 @@ pub struct Replicated {
     pub forced: ForcedPosition,
     /// The active command version.
     pub command_version: u8,
-    /// The operator's reason for pausing production; `None` if not paused.
-    pub pause: Option<Arc<str>>,
     /// The number of transactions in the shared queue, and a checksum of their hashes and order.
     pub shared_queue: (usize, u64),
     /// The record of the cluster's settings.
     pub settings: Option<Arc<SettingsRecord>>,
     /// The idempotency keys of operators' commands.
     pub keys: Arc<KeyTable>,
+    /// The pause, the roster and the other facts.
+    pub facts: Arc<Facts>,
     /// The applied membership.
     pub membership: StoredMembership,
 }
@@ -48,15 +49,16 @@ impl Replicated {
             applied: Applied { log, tip, da, forced },
             membership,
             command_version,
-            pause,
             shared_queue,
             settings,
             keys,
+            facts,
             // Local state: the signing history, public keys, missing bodies and the block cache.
             others_sign: _,
             signers: _,
             missing: _,
             recent: _,
+            displaced: _,
             // Used only by full and light nodes, which have no Raft log.
             follow: _,
             bases: _,
@@ -76,10 +78,10 @@ impl Replicated {
             da: *da,
             forced: *forced,
             command_version: *command_version,
-            pause: pause.clone(),
             shared_queue: shared_queue.summary(),
             settings: settings.clone(),
             keys: keys.clone(),
+            facts: facts.clone(),
             membership: membership.clone(),
         }
     }
@@ -97,10 +99,10 @@ impl Replicated {
         differ(&mut text, "DA progress", &self.da, &other.da);
         differ(&mut text, "forced position", &self.forced, &other.forced);
         differ(&mut text, "entry version", &self.command_version, &other.command_version);
-        differ(&mut text, "pause", &self.pause, &other.pause);
         differ(&mut text, "shared queue", &self.shared_queue, &other.shared_queue);
         differ(&mut text, "settings", &self.settings, &other.settings);
         differ(&mut text, "idempotency keys", &self.keys, &other.keys);
+        differ(&mut text, "facts", &self.facts, &other.facts);
         differ(&mut text, "membership", &self.membership, &other.membership);
         Some(text)
     }

@@ -13,7 +13,12 @@ impl Reader {
     /// Returns the roster in force on this member. Its revision is zero if it is not in the log.
     #[must_use]
     pub fn roster(&self) -> Option<Roster> {
-        self.idempotency_keys().roster().or_else(|| self.inner.first_roster.get().cloned())
+        let facts = self.facts();
+        if facts.roster.revision > 0 {
+            Some(facts.roster.clone())
+        } else {
+            self.inner.first_roster.get().cloned()
+        }
     }
 }
 

@@ -5,22 +5,26 @@
 //! backfill the bodies as usual.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use baton_messages::codec::encode;
 use baton_messages::command::{FORCED_VERSION, ForcedPosition};
+use baton_messages::facts::Facts;
+use baton_messages::legacy;
 use baton_messages::types::{Hash, Height, Member, MemberId, Term};
 use uuid::Uuid;
 
 use crate::accepted::Accepted;
 use crate::backend::{Batch, Family, StoreError};
 use crate::chain;
+use crate::facts;
 use crate::head::Head;
 use crate::jobs::Kind;
 use crate::raft_types::{Membership, StoredMembership, log_id};
 use crate::reader::Reader;
 use crate::records::{LogIdRecord, MembershipRecord, VoteRecord, meta, number_key};
-use crate::writer::{Writer, put_command_version, put_pause};
+use crate::writer::{Writer, put_command_version};
 
 /// An error from a takeover. The store is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -178,18 +182,16 @@ impl Writer {
             forced: applied.forced,
             replay_horizon: gap.map_or(inner.genesis.initial_height, |(_, last)| last.next()),
             command_version,
-            pause,
             shared_queue: None,
             settings: None,
             keys: Default::default(),
+            facts: Arc::new(Facts { pause: legacy::paused(pause), ..Facts::default() }),
         };
         let mut batch = Batch::default();
         if command_version != here.command_version {
             put_command_version(&mut batch, command_version);
         }
-        if head.pause.is_some() {
-            put_pause(&mut batch, head.pause.as_deref());
-        }
+        facts::put(&mut batch, command_version, &head.facts);
         if let Some((first, last)) = gap {
             batch.put(Family::Meta, meta::MISSING, encode(&vec![(first, last)]));
             batch.put(Family::Meta, meta::PRUNED_BODIES, number_key(first.previous().0));

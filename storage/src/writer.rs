@@ -6,6 +6,8 @@
 //!   bodies.
 //! * `backfill` stores the bodies that a snapshot skipped, and `prune` removes old bodies.
 
+mod facts;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,11 +15,12 @@ use std::sync::atomic::Ordering;
 use baton_messages::chain::Block;
 use baton_messages::codec::encode;
 use baton_messages::command::{
-    BlockEntry, Command, DaNote, FIRST_COMMAND_VERSION, FORCED_VERSION, HeaderSignature, Lane, Refusal,
-    Submitted, Verdict,
+    BlockEntry, Command, FIRST_COMMAND_VERSION, FORCED_VERSION, HeaderSignature, Lane, Refusal, Submitted,
+    TYPED_VERSION, Verdict,
 };
-use baton_messages::control::{KeyEntry, KeyTable};
-use baton_messages::da_move::{DA_MOVE_KEY, DaMove};
+use baton_messages::control::KeyTable;
+use baton_messages::facts::Facts;
+use baton_messages::legacy;
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::settings::{SettingsEntry, SettingsRecord};
 use baton_messages::sync::RwLockWriteGuard;
@@ -28,7 +31,7 @@ use openraft::EntryPayload;
 
 use crate::backend::{Batch, Family, StoreError};
 use crate::chain::{self, Chain};
-use crate::da_notes::{DaNotes, Submitting};
+use crate::da_notes::DaNotes;
 use crate::follow::{self, FollowRecord};
 use crate::head::{Head, HeadError};
 use crate::jobs::Kind;
@@ -124,8 +127,6 @@ struct Draft<'a> {
     headers: BTreeMap<Height, Hash>,
     with_bodies: bool,
     command_version: u8,
-    /// The new pause state, if an entry in the batch changed it.
-    pause: Option<Option<Arc<str>>>,
     /// Whether a block may have the same timestamp as its parent.
     equal_times: bool,
     /// The new DA notes, if an entry in the batch changed them. The notes record pending DA submissions and
@@ -136,6 +137,8 @@ struct Draft<'a> {
     settings: Option<Arc<SettingsRecord>>,
     /// The new idempotency keys, if an entry in the batch changed them.
     keys: Option<Arc<KeyTable>>,
+    /// The new facts, if an entry in the batch changed them or their stored form.
+    facts: Option<Arc<Facts>>,
 }
 
 impl Writer {
@@ -223,15 +226,15 @@ impl Writer {
             headers: BTreeMap::new(),
             with_bodies,
             command_version,
-            pause: None,
             equal_times: false,
             da_notes: None,
             shared_queue: SharedDraft::default(),
             settings: None,
             keys: None,
+            facts: None,
         };
         let verdicts = entries.iter().map(|entry| draft.entry(entry)).collect::<Result<Vec<_>, _>>()?;
-        let Draft { applied, membership, mut batch, blocks, command_version, pause, da_notes, .. } = draft;
+        let Draft { applied, membership, mut batch, blocks, command_version, da_notes, .. } = draft;
         let others_now = draft.others_sign;
         batch.put(Family::Meta, meta::APPLIED, encode(&applied));
         if let Some(membership) = &membership {
@@ -240,8 +243,11 @@ impl Writer {
         if others_now != others_sign {
             batch.put(Family::Meta, meta::OTHERS_SIGN, encode(&others_now));
         }
-        if let Some(pause) = &pause {
-            put_pause(&mut batch, pause.as_deref());
+        if let Some(keys) = &draft.keys {
+            put_keys(&mut batch, keys);
+        }
+        if let Some(facts) = &draft.facts {
+            crate::facts::put(&mut batch, command_version, facts);
         }
         if let Some(da_notes) = &da_notes {
             batch.put(Family::Meta, meta::DA_NOTES, encode(da_notes));
@@ -256,9 +262,6 @@ impl Writer {
             chain.membership = membership;
         }
         chain.others_sign = others_now;
-        if let Some(pause) = pause {
-            chain.pause = pause;
-        }
         if let Some(da_notes) = da_notes {
             chain.da_notes = da_notes;
         }
@@ -268,6 +271,9 @@ impl Writer {
         }
         if let Some(keys) = draft.keys {
             chain.keys = keys;
+        }
+        if let Some(facts) = draft.facts {
+            chain.replace_facts(facts);
         }
         for block in blocks {
             chain.recent.insert(block);
@@ -325,13 +331,12 @@ impl Writer {
             headers: BTreeMap::new(),
             with_bodies: true,
             command_version,
-            // A full node produces no blocks, so it is never paused.
-            pause: None,
             equal_times: true,
             da_notes: None,
             shared_queue: SharedDraft::default(),
             settings: None,
             keys: None,
+            facts: None,
         };
         let apply = |command: &Command| draft.command(Term(0), command);
         let verdicts = commands.iter().map(apply).collect::<Result<Vec<_>, _>>()?;
@@ -393,7 +398,7 @@ impl Writer {
         let (applied, command_version) = (chain.applied, chain.command_version);
         let membership = MembershipRecord::from(&chain.membership);
         let horizon = chain.missing.last().map_or(inner.genesis.initial_height, |(_, last)| last.next());
-        let pause = chain.pause.as_deref().map(str::to_owned);
+        let facts = chain.facts.clone();
         let (settings, keys) = (chain.settings.clone(), chain.keys.clone());
         drop(chain);
         let head = Head {
@@ -407,10 +412,10 @@ impl Writer {
             forced: applied.forced,
             replay_horizon: horizon,
             command_version,
-            pause,
             shared_queue: None,
             settings,
             keys,
+            facts,
         };
         let mut batch = Batch::default();
         batch.put(Family::Meta, meta::SNAPSHOT, head.encode());
@@ -493,9 +498,9 @@ impl Writer {
         let shared_queue = shared_queue.map(SharedQueue::from).unwrap_or_default();
         // Snapshots carry no DA notes, and the stored notes may be outdated.
         let mut da_notes = DaNotes::default();
-        if let Some(record) = DaMove::of(&head.keys) {
-            da_notes.adopt(Lane::Header, &record);
-            da_notes.adopt(Lane::Data, &record);
+        if let Some(record) = &head.facts.da_move {
+            da_notes.adopt(Lane::Header, record);
+            da_notes.adopt(Lane::Data, record);
             batch.put(Family::Meta, meta::DA_NOTES, encode(&da_notes));
             batch.delete(Family::Meta, meta::LEFT_NAMESPACES);
         } else {
@@ -504,15 +509,12 @@ impl Writer {
         if head.command_version != FIRST_COMMAND_VERSION {
             put_command_version(&mut batch, head.command_version);
         }
-        let paused_before = self.inner.chain.read().pause.is_some();
-        if head.pause.is_some() || paused_before {
-            put_pause(&mut batch, head.pause.as_deref());
-        }
         match &head.settings {
             Some(record) => batch.put(Family::Meta, meta::SETTINGS, encode(record)),
             None => batch.delete(Family::Meta, meta::SETTINGS),
         }
         put_keys(&mut batch, &head.keys);
+        crate::facts::put(&mut batch, head.command_version, &head.facts);
         inner.backend.write(batch).inspect_err(|error| inner.jobs.report(error))?;
         let mut chain = self.chain();
         chain.applied = applied;
@@ -520,11 +522,15 @@ impl Writer {
         chain.others_sign = others_sign;
         chain.missing = missing;
         chain.command_version = head.command_version;
-        if head.pause.is_some() || !planted(Mutation::PauseOutlivesSnapshot) {
-            chain.pause = head.pause.as_deref().map(Arc::from);
-        }
         chain.settings.clone_from(&head.settings);
         chain.keys.clone_from(&head.keys);
+        let mut facts = head.facts.clone();
+        if facts.pause.is_none() && planted(Mutation::PauseOutlivesSnapshot) {
+            Arc::make_mut(&mut facts).pause.clone_from(&chain.facts.pause);
+        }
+        if !(head.command_version >= TYPED_VERSION && planted(Mutation::FactsLeftBehind)) {
+            chain.replace_facts(facts);
+        }
         chain.da_notes = da_notes;
         chain.shared_queue = shared_queue;
         Ok(())
@@ -721,10 +727,6 @@ pub(crate) fn put_command_version(batch: &mut Batch, version: u8) {
     batch.put(Family::Meta, meta::COMMAND_VERSION, Bytes::copy_from_slice(&[version]));
 }
 
-pub(crate) fn put_pause(batch: &mut Batch, pause: Option<&str>) {
-    batch.put(Family::Meta, meta::PAUSE, encode(&pause));
-}
-
 fn put_keys(batch: &mut Batch, keys: &KeyTable) {
     if keys.is_empty() {
         batch.delete(Family::Meta, meta::KEYS)
@@ -781,7 +783,10 @@ impl Draft<'_> {
                         put_range(&mut self.batch, range);
                         self.change_notes(|notes| notes.submitted(range.lane));
                     }
-                    None if verdict == Verdict::Recorded => self.note_da(range),
+                    None if verdict == Verdict::Recorded => match legacy::note_in(range) {
+                        Some(entry) => self.change_notes(|notes| notes.note(&entry)),
+                        None => self.repost(range),
+                    },
                     None => {}
                 }
                 Ok(verdict)
@@ -792,10 +797,7 @@ impl Draft<'_> {
                 Ok(verdict)
             }
             Command::Activate(version) => self.activate(*version),
-            Command::Pause(reason) => {
-                self.pause = Some(reason.as_deref().map(Arc::from));
-                Ok(Verdict::Recorded)
-            }
+            Command::Pause(reason) => Ok(self.pause(reason.clone())),
             Command::Queue(entry) => {
                 let (chain, tip) = (self.inner.chain.read(), self.applied.tip);
                 let follows =
@@ -804,25 +806,9 @@ impl Draft<'_> {
             }
             Command::Settings(entry) => Ok(self.replace_settings(entry)),
             Command::Key(entry) => Ok(self.change_keys(entry)),
+            Command::Fact(fact) => Ok(self.change_fact(fact)),
+            Command::Note(entry) => Ok(self.note(entry)),
         }
-    }
-
-    fn change_keys(&mut self, entry: &KeyEntry) -> Verdict {
-        let stored = || self.inner.chain.read().keys.clone();
-        let mut keys = self.keys.clone().unwrap_or_else(stored);
-        let is_move =
-            matches!(entry, KeyEntry::Claim(key, _) | KeyEntry::Settle(key, _) if *key == DA_MOVE_KEY);
-        let old_move = if is_move { DaMove::of(&keys) } else { None };
-        if !Arc::make_mut(&mut keys).apply(entry) {
-            return Verdict::Refused(Refusal::OutOfOrder, self.applied.tip);
-        }
-        if is_move && let Some(new_move) = DaMove::of(&keys) {
-            self.change_notes(|notes| notes.follow_move(old_move.as_ref(), &new_move));
-            self.batch.delete(Family::Meta, meta::LEFT_NAMESPACES);
-        }
-        put_keys(&mut self.batch, &keys);
-        self.keys = Some(keys);
-        Verdict::Recorded
     }
 
     /// Replaces the record of the cluster's settings, as a compare-and-set on its revision.
@@ -846,28 +832,21 @@ impl Draft<'_> {
         self.da_notes = Some(notes);
     }
 
-    /// Applies the DA note that `range` carries (see `DaNote`).
-    ///
-    /// A `Moved` note replaces the stored DA heights of the blocks in `range`. The note's range must start at
-    /// the same height as a recorded range.
+    /// Replaces the stored DA heights of blocks that were posted again. The range must start at the same height as a
+    /// recorded range.
     ///
     /// This function deliberately does not read the stored ranges, because they lack the changes of the
     /// current batch. Its result must not depend on how the log is split into batches.
-    fn note_da(&mut self, range: &Submitted) {
-        let mut was_reposting = false;
-        self.change_notes(|notes| {
-            was_reposting = matches!(notes.lane(range.lane).submitting, Submitting::AgainSince(_));
-            notes.note(range);
-        });
-        if let DaNote::Moved(_) = range.note() {
-            if was_reposting {
-                // A leader of an earlier release moves the chain without a record. This member must not begin anew.
-                self.batch.delete(Family::Meta, meta::LEFT_NAMESPACES);
-            }
-            let (first, last) = (range_key(range.lane, range.from), range_key(range.lane, range.to));
-            self.batch.delete_range(Family::DaHeights, first, last);
-            put_range(&mut self.batch, range);
+    fn repost(&mut self, range: &Submitted) {
+        let mut was_announced = false;
+        self.change_notes(|notes| was_announced = notes.reposted(range.lane, (range.from, range.to)));
+        if was_announced {
+            // A leader of an earlier release moves the chain without a record. This member must not begin anew.
+            self.batch.delete(Family::Meta, meta::LEFT_NAMESPACES);
         }
+        let (first, last) = (range_key(range.lane, range.from), range_key(range.lane, range.to));
+        self.batch.delete_range(Family::DaHeights, first, last);
+        put_range(&mut self.batch, range);
     }
 
     /// Activates a command version.
@@ -878,6 +857,9 @@ impl Draft<'_> {
         let known = self.inner.known.load(Ordering::Relaxed);
         if version > known {
             return Err(StoreError::newer(version, known));
+        }
+        if version >= TYPED_VERSION && !self.is_typed() {
+            self.convert();
         }
         if version > self.command_version {
             self.command_version = version;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use baton_messages::command::{
-    BlockEntry, COMMAND_VERSION, Command, ForcedPosition, Lane, Submitted, Verdict,
+    BlockEntry, COMMAND_VERSION, Command, ForcedPosition, Lane, PREVIOUS_VERSION, Submitted, Verdict,
 };
 use baton_messages::control::KeyEntry;
 use baton_messages::settings::{ClusterSettings, SettingsEntry};
@@ -122,10 +122,16 @@ async fn a_snapshot_with_an_unknown_command_version_is_refused() {
 
 #[tokio::test]
 async fn a_pause_survives_restarts_and_snapshots_until_it_is_lifted() {
+    for version in [PREVIOUS_VERSION, COMMAND_VERSION] {
+        pause_and_resume(version).await;
+    }
+}
+
+async fn pause_and_resume(version: u8) {
     let paused = |reason: &str| Command::Pause(Some(reason.to_owned()));
     let disk = Disk::new();
     let store = create(&disk);
-    let entries = [normal(1, 1, Command::Activate(COMMAND_VERSION)), normal(1, 2, paused("da"))];
+    let entries = [normal(1, 1, Command::Activate(version)), normal(1, 2, paused("da"))];
     assert_eq!(store.writer(no_notify()).commit(&entries), Ok(vec![Verdict::Recorded; 2]));
     assert_eq!(store.reader().pause().map(String::from).as_deref(), Some("da"));
     let head = store.writer(no_notify()).build_head().unwrap();
@@ -195,15 +201,15 @@ fn expect_nothing_empty(state: &Replicated) {
         da,
         forced,
         command_version,
-        pause,
         settings,
         keys,
+        facts,
         membership,
         shared_queue: _,
     } = state;
     assert!(*settings != empty.settings && *keys != empty.keys);
     assert!(*log != empty.log && *tip != empty.tip && *membership != empty.membership);
-    assert!(*forced != empty.forced && *command_version != empty.command_version && *pause != empty.pause);
+    assert!(*forced != empty.forced && *command_version != empty.command_version && *facts != empty.facts);
     assert!(da.headers != empty.da.headers && da.data != empty.da.data);
     assert!(da.included != empty.da.included && da.da_height != empty.da.da_height);
 }

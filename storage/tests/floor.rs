@@ -4,8 +4,9 @@
 use std::sync::Arc;
 
 use baton_messages::chain::{Block, Header};
-use baton_messages::command::{Command, DaNote, Lane, Submitted};
+use baton_messages::command::{Command, DaNote, Lane, NoteEntry, Submitted, TYPED_VERSION, Verdict};
 use baton_messages::da_move::{DaMove, PerLane};
+use baton_messages::facts::Fact;
 use baton_messages::types::{DaHeight, Height, Tip};
 use baton_storage::memory::{Disk, Keep};
 use baton_storage::raft_types::Entry;
@@ -33,8 +34,22 @@ fn store_of(disk: &Disk, chain: &[Arc<Block>]) -> Store {
 }
 
 fn lose(store: &Store, lane: Lane, to: u64) {
-    let note = Submitted::noting(lane, (Height(1), Height(to)), DaNote::Lost);
-    store.writer(no_notify()).commit(&[normal(1, 9_000, Command::Submitted(note))]).unwrap();
+    let note = Command::Note(NoteEntry { lane, blocks: (Height(1), Height(to)), note: DaNote::Lost });
+    store.writer(no_notify()).commit(&[normal(1, 9_000, store.reader().in_active_version(note))]).unwrap();
+}
+
+#[test]
+fn a_typed_note_needs_its_version_and_submitted_blocks() {
+    let store = store_of(&Disk::new(), &blocks(25));
+    let note =
+        |to| Command::Note(NoteEntry { lane: Lane::Data, blocks: (Height(1), to), note: DaNote::Lost });
+    let posted = store.reader().da_progress().data;
+    let commands = [note(posted), Command::Activate(TYPED_VERSION), note(posted.next()), note(Height(10))];
+    let entries: Vec<_> = (9_000..).zip(commands).map(|(index, command)| normal(1, index, command)).collect();
+    let verdicts = store.writer(no_notify()).commit(&entries).unwrap();
+    let recorded: Vec<_> = verdicts.iter().map(|verdict| *verdict == Verdict::Recorded).collect();
+    assert_eq!(recorded, [false, true, false, true]);
+    assert_eq!(store.reader().da_notes(Lane::Data).lost, [(Height(1), Height(10))]);
 }
 
 fn signed(block: &Arc<Block>) -> Backfill {
@@ -141,7 +156,13 @@ async fn a_snapshot_carries_the_move_and_recent_blocks_go_first() {
     };
     let reader = store.reader();
     let writer = store.writer(no_notify());
-    writer.commit(&[normal(1, 9_000, record.command(&reader.idempotency_keys()))]).unwrap();
+    writer
+        .commit(&[normal(
+            1,
+            9_000,
+            reader.in_active_version(Command::Fact(Fact::DaMove(Box::new(record.clone())))),
+        )])
+        .unwrap();
     // The last 1 000 blocks begin in the recorded range from block 91.
     let recent = (Height(91), Height(1_100));
     assert_eq!(reader.next_repost(Lane::Data, &[]), Ok(Some(recent)));

@@ -141,6 +141,8 @@ pub struct ClusterPlan {
     /// The newest command version that each node supports, by node index. This simulates other releases of
     /// Baton.
     pub command_versions: BTreeMap<usize, u8>,
+    /// Time after which an upgrade is finalized. It is short, so that faults meet the activation.
+    pub finalize_after: Duration,
     /// Number of DA blocks per forced inclusion epoch. `None` disables forced inclusion.
     pub forced_epoch: Option<u64>,
     /// Number of blocks in the replay window.
@@ -186,6 +188,7 @@ impl Default for ClusterPlan {
             witness: None,
             observed: false,
             command_versions: BTreeMap::new(),
+            finalize_after: Duration::from_secs(1),
             forced_epoch: None,
             replay_window: REPLAY_WINDOW,
             queue_txs: QUEUE_TXS,

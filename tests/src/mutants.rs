@@ -3,6 +3,7 @@
 //! A *mutation* is one planted bug. Each mutation has a short history that finds it (`directed`). A *hunt* runs the
 //! histories of a range of seeds instead, until one breaks a promise.
 
+pub mod conversion;
 mod directed;
 pub mod forks;
 mod queue;

@@ -60,7 +60,10 @@ impl Stage {
         // An installed snapshot skips indexes.
         let index = self.index.get().max(self.reader().applied().map_or(0, |(index, _)| index.0 + 1));
         self.index.set(index + 1);
-        let entry = Entry { log_id: log_id(GRANT.term.0, index), payload: Payload::Normal(command) };
+        let entry = Entry {
+            log_id: log_id(GRANT.term.0, index),
+            payload: Payload::Normal(self.reader().in_active_version(command)),
+        };
         self.writer.import(&[entry]).expect("the memory takes it")[0]
     }
 

@@ -17,6 +17,7 @@ mod posting;
 mod replies;
 pub mod roots;
 pub mod sick;
+mod upgrade;
 mod verdicts;
 
 use std::collections::BTreeSet;
@@ -81,6 +82,8 @@ pub enum Theme {
     Verdicts,
     /// Engines and the DA layer give each reply that their interfaces allow.
     Replies,
+    /// Members upgrade and go back, and the upgrade is finalized amid crashes, a recovery or a restore.
+    Upgrade,
 }
 
 impl Theme {
@@ -108,6 +111,7 @@ impl Theme {
         Self::Exploit,
         Self::Verdicts,
         Self::Replies,
+        Self::Upgrade,
     ];
 
     /// Returns the CPU time of one history in the test build, in milliseconds, as `sim run --kind` prints it. A table
@@ -124,6 +128,7 @@ impl Theme {
             Self::Forgetful => 1_000,
             Self::Verdicts => 2_500,
             Self::Replies => 1_200,
+            Self::Upgrade => 1_200,
             Self::Roots => 700,
             Self::Firewall => 600,
             #[cfg(feature = "evm")]
@@ -187,6 +192,7 @@ impl Theme {
             Self::Forgetful => forgetful::play(seed, faults),
             Self::Verdicts => verdicts::play(seed, faults),
             Self::Replies => replies::play(seed, faults),
+            Self::Upgrade => upgrade::play(seed, faults),
             Self::Roots => roots::play(seed, faults),
             #[cfg(feature = "evm")]
             Self::Exploit => exploit::play(seed, faults),

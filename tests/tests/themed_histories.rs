@@ -120,6 +120,11 @@ fn the_chain_survives_every_reply_of_engines_and_da() {
 }
 
 #[test]
+fn an_upgrade_keeps_its_way_back_and_its_facts() {
+    run(Theme::Upgrade);
+}
+
+#[test]
 fn a_seed_repeats_its_run() {
     for theme in [Theme::Da, Theme::Lasting] {
         for seed in 0..3 {

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use baton_messages::chain::Block;
 use baton_messages::command::Lane;
-use baton_messages::da_deadline::DaDeadline;
 use baton_messages::types::{DaHeight, Height, Tx};
 use baton_ports::da_cost::{Pricing, UTIA_PER_TIA};
 use baton_storage::{Reader, StoreError};
@@ -153,9 +152,9 @@ impl Meter {
 
     /// Returns the price of a lane's last logged fee, unless the submission was made after the last record.
     fn logged_gas_price(&self, lane: Lane, submission: DaHeight) -> Option<f64> {
-        let keys = self.reader.idempotency_keys();
+        let facts = self.reader.facts();
         let price = |lane| {
-            let fee = DaDeadline::newest(&keys, lane).filter(|record| submission <= record.until)?.last_fee?;
+            let fee = facts.deadlines.get(lane).filter(|record| submission <= record.until)?.last_fee?;
             Some(fee.utia as f64 / fee.gas.max(1) as f64)
         };
         // The first data of a chain has no earlier fee in its own lane.

@@ -14,6 +14,7 @@ mod change;
 mod coalescing;
 mod delegating;
 mod election_backoff;
+mod finalization;
 mod handlers;
 mod held_records;
 mod joining;
@@ -112,6 +113,8 @@ pub struct Config {
     pub keep_entries: u64,
     /// Maximum size of the retained log records, in bytes. Block bodies do not count and are not purged.
     pub keep_bytes: u64,
+    /// Time after which the leader finalizes an upgrade, if no voter restarts meanwhile.
+    pub finalize_after: Duration,
     /// How this node forms or joins a cluster if it has no membership.
     pub bootstrap: Bootstrap,
     /// Random cluster id, used only if this node forms a new cluster.
@@ -218,6 +221,7 @@ pub struct Raft {
     /// The term that this node leads, and the time when it first observed its leadership.
     leads_since: Option<(Term, tokio::time::Instant)>,
     maintenance: maintenance::Maintenance,
+    finalization: finalization::Finalization,
     probing: probing::Probing,
     release_checks: release_check::ReleaseChecks,
     /// Members that have not yet replied to this node's last status report.
@@ -289,6 +293,8 @@ impl Raft {
         let backoff =
             election_backoff::ElectionBackoff::new(config.election_timeout_min, config.election_timeout_max);
         let silence = silence::SilenceWatch::new(&config);
+        let finalization =
+            finalization::Finalization::new(store.reader().command_version(), config.finalize_after);
         metrics.patience.set(1);
         Self {
             config,
@@ -317,6 +323,7 @@ impl Raft {
             silence,
             leads_since: None,
             maintenance: maintenance::Maintenance::default(),
+            finalization,
             probing: probing::Probing::default(),
             release_checks: release_check::ReleaseChecks::default(),
             reports_in_flight: BTreeSet::new(),

@@ -247,9 +247,14 @@ async fn serve(
         keys: has_engine.then(|| admin_data::keys(&store, &node)),
         checkpoints: has_engine.then(|| admin_data::checkpoints(&config, &store)),
         control: Some(Arc::new(
-            Control::new(node.control.clone(), store.reader(), admin_metrics.forced)
-                .proving_keys(node.prove_key.clone())
-                .with_retention(retention),
+            Control::new(
+                node.control.clone(),
+                node.raft.record.clone(),
+                store.reader(),
+                admin_metrics.forced,
+            )
+            .proving_keys(node.prove_key.clone())
+            .with_retention(retention),
         )),
         ..admin_links(&node, board, journal, stop_requested.clone())
     };

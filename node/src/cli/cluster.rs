@@ -28,7 +28,7 @@ use crate::cli::roster::{self, RosterArgs};
 use crate::cli::running::{RunningNodeArgs, ask, refused, reply, unexpected_reply};
 use crate::cli::timing::{self, TimingArgs};
 use crate::cli::wait::{WaitArgs, wait};
-use crate::cli::{members, run_client, trust_root};
+use crate::cli::{finalize, members, run_client, trust_root};
 
 /// Arguments of `handoff`.
 #[derive(Clone, Debug, Args)]
@@ -167,6 +167,12 @@ pub(crate) enum ClusterCommand {
         #[command(flatten)]
         node: RunningNodeArgs,
     },
+    /// Finalize an upgrade now, instead of after a day. The cluster can then not return to the previous release.
+    Finalize {
+        /// The running node.
+        #[command(flatten)]
+        node: RunningNodeArgs,
+    },
     /// End a tie of state roots: the chain continues with the root of this member. That cannot be undone.
     ///
     /// The right member is the one whose root a full node on other hardware has for the same block. `baton cluster status`
@@ -211,6 +217,7 @@ impl ClusterCommand {
             Self::Roster(args) => &mut args.home,
             Self::Status { node, .. }
             | Self::AdoptSettings { node, .. }
+            | Self::Finalize { node }
             | Self::TrustRoot { node, .. }
             | Self::Timing(TimingArgs { node, .. })
             | Self::Wait(WaitArgs { node, .. }) => &mut node.home,
@@ -360,6 +367,7 @@ pub(crate) fn run(command: ClusterCommand) -> Result<(), ExitError> {
         ClusterCommand::AdoptSettings { name, force, node } => {
             return run_client(adopt_settings(&node, name, force));
         }
+        ClusterCommand::Finalize { node } => return run_client(finalize::run(node)),
         ClusterCommand::TrustRoot { yes, node } => return run_client(trust_root::run(node, yes)),
         ClusterCommand::Add { member, how } => (parse_add(&member)?, how),
         ClusterCommand::Promote { names, how } => (Change::Promote { names }, how),

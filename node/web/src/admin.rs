@@ -14,6 +14,7 @@ pub mod client;
 mod commands;
 pub mod diagnostics;
 mod fenced;
+mod finalize;
 pub mod history;
 mod idempotency;
 pub mod key_proof;

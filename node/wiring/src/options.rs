@@ -99,6 +99,7 @@ impl Options {
                 snapshot_after: self.snapshot_threshold,
                 keep_entries: self.trailing_logs,
                 keep_bytes: LOG_BYTES,
+                finalize_after: Duration::from_hours(24),
                 bootstrap,
                 fresh_cluster,
                 question_within: Duration::from_secs(5),

@@ -1,9 +1,11 @@
-//! Slow tests with real processes: catching up on a long chain, and a rolling upgrade and downgrade.
+//! Slow tests with real processes: catching up on a long chain, and a rolling upgrade, its undoing and its finalization.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use baton_messages::command::COMMAND_VERSION;
 use sim::process::{CALM_FLAGS, Load, Members, TIMES, Wish};
+use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 
 use crate::former_defaults;
@@ -103,28 +105,91 @@ async fn former_defaults_upgrade_and_return_under_load() {
     roll_through_and_back(&mut members, &old).await;
 }
 
-/// Upgrades two of three members that run the `old` binary, downgrades these two again, upgrades all three, and
-/// downgrades all three.
+/// Upgrades two of three members that run the `old` binary, and downgrades them. Then upgrades all three, downgrades
+/// them, upgrades them again, and finalizes.
 async fn roll_through_and_back(members: &mut Members, old: &Path) {
     let load = Load::over(&members.kv_urls(), &members.oracle, 3, Duration::from_millis(20));
-    let program = |new: bool| if new { None } else { Some(old) };
-    for (new, changed) in [(true, 0..2), (false, 0..2), (true, 0..3), (false, 0..3)] {
-        for number in changed {
-            members.terminate(number).await;
-            members.set_program(number, program(new));
-            members.start(number, &[]);
-            members
-                .until("the member to catch up", || async {
-                    members.is_caught_up(number).await && members.granted().await.is_some()
-                })
-                .await;
+    let mut revoked = vec![];
+    for (program, changed) in [(None, 0..2), (Some(old), 0..2), (None, 0..3), (Some(old), 0..3), (None, 0..3)]
+    {
+        for number in changed.clone() {
+            restart(members, number, program).await;
         }
-        let height = members.height().await;
-        members.reach(height + 5).await;
+        revoked.push(format!("label{}", revoked.len()));
+        succeed(members, 0, &["cluster", "roster", "revoke", &revoked[revoked.len() - 1]]).await;
+        succeed(members, 0, &["pause", "--reason", "an upgrade"]).await;
+        // A backup of either release stays readable by the old one.
+        verify_backup(members, old, revoked.len()).await;
+        restart(members, 0, program).await;
+        shows(members, 0, &["cluster", "status"], "production is paused: an upgrade").await;
+        succeed(members, 0, &["resume"]).await;
+        members.reach(members.height().await + 5).await;
+        if program.is_none() && changed.end < 3 {
+            shows(members, 0, &["cluster", "status"], "is not finalized before this release runs on n2")
+                .await;
+            let (code, output) = members.command(0, &["cluster", "finalize"]).await;
+            assert!(code == Some(64) && output.contains("upgrade n2 first"), "{output}");
+        } else if program.is_none() {
+            shows(members, 1, &["cluster", "status"], "can be undone for 23 h 5").await;
+        }
     }
+
+    let follower = (members.leader().await + 1) % 3;
+    succeed(members, follower, &["pause", "--reason", "a finalization"]).await;
+    succeed(members, follower, &["cluster", "finalize"]).await;
+    for number in 0..3 {
+        let version = || async {
+            members.get(number, "/raft/node").await.unwrap_or_default()["command_version"].as_u64()
+        };
+        members.until("the activation", || async { version().await == Some(COMMAND_VERSION.into()) }).await;
+        restart(members, number, None).await;
+        let (_, status) = members.command(number, &["cluster", "status"]).await;
+        assert!(
+            status.contains("production is paused: a finalization") && !status.contains("upgrade  "),
+            "{status}"
+        );
+        let (_, roster) = members.command(number, &["cluster", "roster"]).await;
+        assert!(revoked.iter().all(|label| roster.contains(&format!("revoke {label}"))), "{roster}");
+    }
+    succeed(members, follower, &["resume"]).await;
+    members.reach(members.height().await + 5).await;
+
+    // The old release now names the remedy, and leaves the store intact.
+    members.terminate(follower).await;
+    members.set_program(follower, Some(old));
+    members.start(follower, &[]);
+    assert_eq!(members.ended(follower, Duration::from_secs(60)).await, Some(70));
+    assert!(members.tail(follower).contains("install the newer version on this node"));
+    members.set_program(follower, None);
+    members.start(follower, &[]);
+    members.reach_everywhere(members.height().await + 5).await;
     load.stop().await;
     let found = members.verify().await;
     assert!(found.acknowledged > 20, "{found:?}");
+}
+
+async fn restart(members: &mut Members, number: usize, program: Option<&Path>) {
+    members.terminate(number).await;
+    members.set_program(number, program);
+    members.start(number, &[]);
+    succeed(members, number, &["cluster", "wait", "--caught-up", "--timeout=10s"]).await;
+}
+
+/// Repeats a command, which an election may interrupt, until it succeeds.
+async fn succeed(members: &Members, number: usize, words: &[&str]) {
+    members.until(&words.join(" "), || async { members.command(number, words).await.0 == Some(0) }).await;
+}
+
+async fn shows(members: &Members, number: usize, words: &[&str], text: &str) {
+    members.until(text, || async { members.command(number, words).await.1.contains(text) }).await;
+}
+
+/// Takes a backup of the first member, and verifies it with the `old` binary.
+async fn verify_backup(members: &Members, old: &Path, number: usize) {
+    let path = members.log(0).with_file_name(format!("backup{number}"));
+    succeed(members, 0, &["backup", "create", path.to_str().expect("a plain path")]).await;
+    let output = Command::new(old).args(["backup", "verify"]).arg(&path).output().await.expect("it runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 /// Members 0 and 1 run the release that `BATON_OLD` names.
@@ -147,10 +212,8 @@ async fn two_releases_hand_over_in_both_directions() {
         members.until("a hand-off", is_done).await;
         members.reach_everywhere(members.height().await + 2).await;
     };
-    let shows = async |members: &Members, number: usize, text: &str| {
-        members
-            .until(text, || async { members.command(number, &["cluster", "status"]).await.1.contains(text) })
-            .await;
+    let shows = async |members: &Members, number, text: &str| {
+        shows(members, number, &["cluster", "status"], text).await
     };
     for to in [0, 2, 1, 2] {
         hand_off(&members, to).await;

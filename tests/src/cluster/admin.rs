@@ -15,7 +15,12 @@ use crate::node::Node;
 fn service(index: usize, node: &Node) -> AdminService {
     let ports = node.ports();
     let board = balancer::board(node);
-    let control = Control::new(ports.control.clone(), node.reader().clone(), Default::default());
+    let control = Control::new(
+        ports.control.clone(),
+        ports.raft.record.clone(),
+        node.reader().clone(),
+        Default::default(),
+    );
     let links = Links {
         node_status: board.clone().recipient(),
         changed: board.recipient(),

@@ -440,6 +440,7 @@ impl Host {
             wiring.third_vote = store.access(self.index, self.machine.borrow().disk.clone());
         }
         wiring.settings.reads = Some(readers::BARRIER);
+        wiring.settings.raft.finalize_after = self.plan.finalize_after;
         match &self.plan.adjust {
             Some(adjust) if self.plan.observed => adjust_history(wiring, |wiring| adjust(self.index, wiring)),
             Some(adjust) => adjust(self.index, wiring),

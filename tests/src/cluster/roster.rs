@@ -1,7 +1,9 @@
-//! Edits the roster of a simulated cluster.
+//! Edits the roster and the idempotency keys of a simulated cluster.
 
 use baton_messages::cluster::ChangeError;
-use baton_messages::control::{KeyEntry, WriteKey};
+use baton_messages::control::{KeyEntry, MAX_KEYS, WriteKey};
+use baton_messages::types::Hash;
+use futures::future::join_all;
 
 use super::Cluster;
 use crate::node::Machine;
@@ -20,12 +22,28 @@ impl Cluster {
         let leader = self.wait_for_leader();
         let roster =
             self.reader(leader).roster().unwrap_or_default().edited(statements).expect("valid statements");
-        let write = WriteKey(KeyEntry::next_roster(roster));
+        let write = WriteKey::Roster(roster);
         match self.ask(leader, |node| async move { node.ports().control.write_key.send(write).await }) {
             Some(Ok(Ok(None))) => Ok(()),
             Some(Ok(Err(error))) => Err(error),
             other => Err(ChangeError::Unconfirmed(format!("{other:?}"))),
         }
+    }
+
+    /// Fills the table of idempotency keys, which displaces the facts of a cluster that is not finalized.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the leader does not confirm a key.
+    pub fn displace_keys(&mut self) {
+        let (leader, now) = (self.wait_for_leader(), self.elapsed());
+        let claims = (0..MAX_KEYS).map(move |number| {
+            WriteKey::Key(KeyEntry::Claim(Hash::of(format!("{now:?} {number}").as_bytes()), "done".into()))
+        });
+        let replies = self.ask(leader, |node| async move {
+            join_all(claims.map(|claim| node.ports().control.write_key.send(claim))).await
+        });
+        assert!(replies.is_some_and(|replies| replies.iter().all(|reply| matches!(reply, Ok(Ok(None))))));
     }
 
     /// Gives a stopped node the disks that it had before [`Cluster::wipe`].

@@ -61,6 +61,7 @@ impl Verdict {
             | Answer::SnapshotBegun { .. }
             | Answer::Queue(_)
             | Answer::SettingsAdopted { .. }
+            | Answer::Finalized
             | Answer::RootTrusted { .. }
             | Answer::Roster(_)
             | Answer::Retention(_)

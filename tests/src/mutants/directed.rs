@@ -73,6 +73,12 @@ pub(super) fn of(mutation: M) -> Directed {
         M::OldKeyAfterRotation => Common(include_str!("rotation.json")),
         M::RetryWithSibling => Common(include_str!("proposal-in-doubt.json")),
         M::ActivateEarly => Common(include_str!("older-voter.json")),
+        M::DayOutlastsReturn | M::TypedTooEarly => Themed(Theme::Upgrade, 0),
+        M::ConvertFromMemory
+        | M::ConvertBeforeBatch
+        | M::ConvertWithoutPause
+        | M::LateKeyStaysKey
+        | M::FactsLeftBehind => Store(super::conversion::first_broken),
         M::UnsignedHeaders => Common(include_str!("forging-peer.json")),
         M::CursorAhead => Common(include_str!("full-node-crashes.json")),
         M::QueueLeftBehind => Common(include_str!("catch-up-by-snapshot.json")),

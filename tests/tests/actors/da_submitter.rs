@@ -3,11 +3,12 @@
 use actix::{Addr, Handler, ResponseFuture};
 use baton_actors::availability::da_submitter::batching::{Batching, Strategy};
 use baton_actors::availability::da_submitter::{self, DaSubmitter};
-use baton_messages::command::{DaNote, SHARED_VERSION};
+use baton_messages::command::{DaNote, NoteEntry, SHARED_VERSION};
 use baton_messages::da::{
     Blob, DaError, DaHead, DaStateChanged, GetBlobs, GetDaHead, Namespace, SubmitBlobs,
 };
 use baton_messages::da_deadline::DaDeadline;
+use baton_messages::facts::Fact;
 use baton_messages::raft::Applied;
 use baton_messages::signer::{SignData, SignEnvelope, SignError};
 
@@ -801,14 +802,14 @@ fn a_successor_finds_a_repost_that_it_would_not_choose() {
         // The last leader lacked the first five blocks, and DA has included its repost of the others.
         let since = DaHeight(rig.on_da.borrow().len() as u64);
         for (from, note) in [(1, DaNote::Lost), (6, DaNote::SubmittingAgain(since))] {
-            rig.stage.apply(Command::Submitted(Submitted::noting(
-                Lane::Header,
-                (Height(from), Height(10)),
+            rig.stage.apply(Command::Note(NoteEntry {
+                lane: Lane::Header,
+                blocks: (Height(from), Height(10)),
                 note,
-            )));
+            }));
         }
         let deadline = DaDeadline { after: Height(5), since, until: DaHeight(since.0 + 10), last_fee: None };
-        rig.stage.apply(deadline.command(&rig.stage.reader().idempotency_keys(), Lane::Header));
+        rig.stage.apply(Command::Fact(Fact::Deadline(Lane::Header, Some(deadline))));
         let mut blobs = rig.on_da.borrow().concat();
         blobs.retain(|blob| blob.namespace == headers());
         rig.on_da.borrow_mut().iter_mut().for_each(Vec::clear);

@@ -6,10 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use baton_messages::chain::DaHeaderEnvelope;
-use baton_messages::command::Command;
-use baton_messages::control::KeyEntry;
 use baton_messages::da::Namespace;
-use baton_messages::da_move::DA_MOVE_KEY;
 use baton_messages::types::Height;
 use baton_storage::Namespaces;
 use futures::executor::block_on;
@@ -27,7 +24,7 @@ struct Moving {
 
 impl Moving {
     /// Starts a chain that `n2` leads, and moves the other members.
-    fn start(seed: u64) -> Self {
+    fn start(seed: u64, plan: ClusterPlan) -> Self {
         let is_moved: Rc<[Cell<bool>; 3]> = Rc::default();
         let shared = is_moved.clone();
         let adjust = move |index: usize, wiring: &mut sim::prelude::Wiring| {
@@ -36,7 +33,7 @@ impl Moving {
                 wiring.settings.da_submitter.header_namespace = Namespace::of("second");
             }
         };
-        let plan = ClusterPlan { adjust: Some(Rc::new(adjust)), ..ClusterPlan::default() };
+        let plan = ClusterPlan { adjust: Some(Rc::new(adjust)), ..plan };
         let mut moving = Self { cluster: Cluster::start_with(3, seed, plan), is_moved };
         moving.cluster.reach_everywhere(60);
         moving.lead(2);
@@ -79,7 +76,7 @@ impl Moving {
 #[test]
 fn a_move_posts_new_blocks_first_and_each_old_one_once() {
     cluster_run(1, |seed| {
-        let mut moving = Moving::start(seed);
+        let mut moving = Moving::start(seed, ClusterPlan::default());
         moving.cluster.machine(0).ledger.set_late(SECOND / 20);
         moving.lead(0);
         let last = moving.cluster.reader(0).da_move().expect("the move is recorded").last_moved;
@@ -98,13 +95,13 @@ fn a_move_posts_new_blocks_first_and_each_old_one_once() {
 #[test]
 fn the_record_of_a_move_outlasts_displacement() {
     cluster_run(2, |seed| {
-        let mut moving = Moving::start(seed);
+        let mut moving = Moving::start(seed, super::unfinalized(ClusterPlan::default()));
         moving.lead(0);
         moving.cluster.pass(SECOND);
         let record = moving.cluster.reader(0).da_move();
-        moving.cluster.record(0, Command::Key(KeyEntry::Release(DA_MOVE_KEY))).expect("it leads");
+        moving.cluster.displace_keys();
         moving.cluster.pass(SECOND * 2);
-        assert!(record.is_some() && moving.cluster.reader(1).da_move() == record);
+        assert!(record.is_some() && moving.cluster.reader(1).facts().da_move == record);
         let posted = moving.posted();
         assert_eq!(posted.iter().collect::<BTreeSet<_>>().len(), posted.len(), "each once");
     });

@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use baton_messages::command::{Command, Lane};
-use baton_messages::control::KeyEntry;
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
-use baton_messages::da_network::DA_NETWORK_KEY;
 use baton_messages::types::{DaHeight, Hash, Height};
 use baton_ports::da::{DaLayer, Proof};
 use baton_storage::Reader;
@@ -285,10 +283,9 @@ fn another_network_confirms_no_tip() {
 fn the_record_outlasts_displacement_and_reaches_a_newcomer() {
     cluster_run(1, |_| {
         let plan = ClusterPlan { snapshot_after: 20, keep_entries: 5, ..ClusterPlan::default() };
-        let (mut cluster, networks) = start(2, Some(PUBLIC), plan);
+        let (mut cluster, networks) = start(2, Some(PUBLIC), super::unfinalized(plan));
         finalize_on(&mut cluster, PUBLIC[0]);
-        let leader = cluster.wait_for_leader();
-        cluster.record(leader, Command::Key(KeyEntry::Release(DA_NETWORK_KEY))).unwrap();
+        cluster.displace_keys();
         cluster.reach(40);
         networks.on_second[2].set(true);
         cluster.join();

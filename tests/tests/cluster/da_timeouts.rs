@@ -4,9 +4,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use baton_actors::availability::da_cost::Meter;
-use baton_messages::command::{Command, DaNote, Lane, Submitted};
-use baton_messages::control::KeyEntry;
-use baton_messages::da_deadline::{DaDeadline, TIMEOUT_BLOCKS};
+use baton_messages::command::{Command, DaNote, Lane, NoteEntry};
+use baton_messages::da_deadline::TIMEOUT_BLOCKS;
+use baton_messages::facts::Fact;
 use baton_messages::types::{DaHeight, Height};
 use baton_ports::da_cost::Pricing;
 use baton_storage::Submitting;
@@ -33,8 +33,7 @@ fn the_log_has_the_timeout_before_the_transaction_leaves() {
         let reader = sim.cluster.reader(0);
         let head = sim.head();
         assert_eq!(reader.da_notes(Lane::Header).submitting, Submitting::Since(head));
-        let until =
-            DaDeadline::of(&reader.idempotency_keys(), Lane::Header, reader.da_progress().headers, head);
+        let until = reader.facts().deadline(Lane::Header, reader.da_progress().headers, head);
         assert_eq!(until, Some(DaHeight(head.0 + TIMEOUT_BLOCKS)));
     });
 }
@@ -63,8 +62,7 @@ fn the_log_has_the_longer_timeout_of_a_retry() {
         sim.strike(Mishap::Delay);
         let reader = sim.cluster.reader(0);
         let Submitting::Since(since) = reader.da_notes(Lane::Header).submitting else { panic!("no note") };
-        let until =
-            DaDeadline::of(&reader.idempotency_keys(), Lane::Header, reader.da_progress().headers, since);
+        let until = reader.facts().deadline(Lane::Header, reader.da_progress().headers, since);
         assert_eq!(until, Some(DaHeight(since.0 + 2 * TIMEOUT_BLOCKS)));
         sim.cluster.kill(0);
         let took = sim.blocks_until_included();
@@ -103,8 +101,8 @@ fn a_repost_between_new_blocks_ends_under_each_hardship() {
             sim.impose(hardship);
             let reader = sim.cluster.reader(0);
             let posted = reader.da_progress().data;
-            let lost = Submitted::noting(Lane::Data, (Height(1), posted), DaNote::Lost);
-            sim.cluster.record(0, Command::Submitted(lost)).expect("it leads");
+            let lost = NoteEntry { lane: Lane::Data, blocks: (Height(1), posted), note: DaNote::Lost };
+            sim.cluster.record(0, Command::Note(lost)).expect("it leads");
             let has_ended = (0..200).any(|number| {
                 sim.cluster.submit(0, &format!("new{number}=1"));
                 sim.pass(1);
@@ -159,7 +157,7 @@ fn without_the_record_a_successor_waits_for_the_mempool() {
     cluster_run(4, |seed| {
         let mut sim = started([true; 3], seed);
         sim.strike(Mishap::LostRequest);
-        sim.cluster.record(0, Command::Key(KeyEntry::Release(DaDeadline::key(Lane::Header)))).unwrap();
+        sim.cluster.record(0, Command::Fact(Fact::Deadline(Lane::Header, None))).unwrap();
         sim.cluster.kill(0);
         assert!(sim.blocks_until_included() > 36);
     });

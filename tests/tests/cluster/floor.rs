@@ -7,9 +7,6 @@ use std::time::Duration;
 
 use baton_actors::consensus::raft::Bootstrap;
 use baton_messages::cluster::MemberChange;
-use baton_messages::command::Command;
-use baton_messages::control::KeyEntry;
-use baton_messages::floor::FLOOR_KEY;
 use baton_messages::types::Height;
 use baton_storage::memory::Keep;
 use baton_storage::{Namespaces, Reader, Snapshots};
@@ -69,9 +66,15 @@ fn a_raised_retention_strands_no_new_member() {
         let new = replace_and_lead(&mut cluster);
         until_all(&mut cluster, "the end of the backfill", |reader| reader.gaps().is_empty());
         assert_eq!(cluster.reader(new).first_height_with_body(), cluster.reader(0).floor());
+    });
+}
 
-        // Newer idempotency keys may displace the record.
-        cluster.record(new, Command::Key(KeyEntry::Release(FLOOR_KEY))).expect("it leads");
+#[test]
+fn a_displaced_floor_is_recorded_again() {
+    cluster_run(1, |seed| {
+        let mut cluster = Cluster::start_with(3, seed, super::unfinalized(plan()));
+        until_all(&mut cluster, "a floor", |reader| reader.floor() > Height(30));
+        cluster.displace_keys();
         until_all(&mut cluster, "a new record", |reader| reader.floor() > Height(30));
     });
 }

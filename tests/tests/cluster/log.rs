@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use baton_messages::command::{BlockEntry, COMMAND_VERSION, Command};
+use baton_messages::cluster::MemberChange;
+use baton_messages::command::{BlockEntry, COMMAND_VERSION, Command, PREVIOUS_VERSION};
 use baton_messages::types::Height;
 use baton_storage::StoreError;
-use sim::{Cluster, ClusterPlan, cluster_run};
+use sim::{Cluster, ClusterPlan, cluster_run, name};
 
 use super::{highest_tip, running_cluster};
-
-const PREVIOUS_VERSION: u8 = COMMAND_VERSION - 1;
 
 /// Hazard E19: committing a block takes one quorum round trip and at most one fsync per node.
 #[test]
@@ -64,6 +63,44 @@ fn a_new_entry_version_is_activated_once_every_voter_knows_it() {
         let height = highest_tip(&cluster);
         cluster.reach_everywhere(height.0 + 10);
     });
+}
+
+#[test]
+fn a_new_cluster_begins_finalized() {
+    for count in [1, 3] {
+        cluster_run(34, move |seed| {
+            let plan = ClusterPlan { finalize_after: Duration::from_hours(24), ..ClusterPlan::default() };
+            let mut cluster = Cluster::start_with(count, seed, plan);
+            cluster.reach_everywhere(10);
+            for index in 0..count {
+                assert!(cluster.reader(index).is_finalized() && cluster.view(index).upgrade.is_none());
+            }
+        });
+    }
+}
+
+#[test]
+fn a_new_member_does_not_finalize_an_upgrade_early() {
+    cluster_run(35, |seed| {
+        let plan = ClusterPlan { finalize_after: Duration::from_hours(24), ..ClusterPlan::default() };
+        let mut cluster = Cluster::of(1, seed, plan);
+        cluster.restart_knowing(0, PREVIOUS_VERSION);
+        cluster.reach(3);
+        cluster.kill(0);
+        cluster.restart_knowing(0, COMMAND_VERSION);
+        let learners = vec![name(cluster.join()), name(cluster.join())];
+        cluster.reach_everywhere(20);
+        cluster.change_at_leader(&MemberChange::Promote(learners));
+        cluster.elect(1);
+        cluster.pass(Duration::from_secs(2));
+        let upgrade = cluster.view(1).upgrade.expect("it is not finalized");
+        assert!(upgrade.waits_for.is_empty() && upgrade.seconds_left > Some(86_000), "{upgrade:?}");
+    });
+}
+
+#[test]
+fn every_member_converts_the_same_facts() {
+    assert_eq!(sim::mutants::conversion::first_broken(), None);
 }
 
 /// A node that cannot decode an entry must stop and name the required upgrade.

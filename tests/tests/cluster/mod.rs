@@ -70,14 +70,20 @@ mod transfers;
 mod upstream_bugs;
 mod wire;
 
+use baton_messages::command::PREVIOUS_VERSION;
 use baton_messages::types::Height;
-use sim::Cluster;
+use sim::{Cluster, ClusterPlan};
 
 /// Starts three members, and waits until each has five blocks.
 fn running_cluster(seed: u64) -> Cluster {
     let mut cluster = Cluster::start(3, seed);
     cluster.reach_everywhere(5);
     cluster
+}
+
+/// Returns a plan whose members all write the formats of the previous release.
+fn unfinalized(plan: ClusterPlan) -> ClusterPlan {
+    ClusterPlan { command_versions: (0..8).map(|index| (index, PREVIOUS_VERSION)).collect(), ..plan }
 }
 
 /// Returns the highest tip of any member.

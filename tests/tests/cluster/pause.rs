@@ -178,7 +178,7 @@ fn a_new_leader_takes_a_command_at_once() {
             cluster.kill(old);
             let reply = cluster.ask((old + 1) % 3, async |node| {
                 for _ in 0..3_000 {
-                    let release = WriteKey(KeyEntry::Release(Hash::of(b"a key")));
+                    let release = WriteKey::Key(KeyEntry::Release(Hash::of(b"a key")));
                     match node.ports().control.write_key.send(release).await.expect("raft answers") {
                         Err(ChangeError::NotLeader(_)) => tokio::time::sleep(Duration::from_millis(1)).await,
                         reply => return Some(reply),

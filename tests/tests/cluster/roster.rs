@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use baton_messages::cluster::{HandOff, MemberChange, Resume};
-use baton_messages::control::{KeyEntry, KeyTable, MAX_KEYS};
-use baton_messages::roster::{ROSTER_KEY, Roster};
-use baton_messages::types::Hash;
+use baton_messages::roster::Roster;
 use sim::{Cluster, ClusterPlan, address, cluster_run, name};
 
 use super::{highest_tip, running_cluster};
@@ -206,18 +204,6 @@ fn no_revocation_cuts_off_the_leader_or_the_quorum() {
         cluster.edit_roster(&["revoke n1"]).unwrap();
         assert!(cluster.edit_roster(&["revoke n2"]).is_err());
     });
-}
-
-#[test]
-fn the_roster_has_a_stable_encoding_and_outlasts_all_keys() {
-    let roster = Roster::default().edited(&["admit a=2", "repair-after 1m", "revoke b"]).unwrap();
-    let (mut table, entry) = (KeyTable::default(), KeyEntry::next_roster(roster));
-    assert!(table.apply(&entry) && !table.apply(&entry) && !table.apply(&KeyEntry::Release(ROSTER_KEY)));
-    for number in 0..=MAX_KEYS {
-        assert!(table.apply(&KeyEntry::Claim(Hash::of(&number.to_be_bytes()), "x".into())));
-    }
-    assert!(table.is_bounded());
-    assert_eq!(table.get(&ROSTER_KEY).unwrap()[..], [1, 1, 1, 1, b'a', 2, 0, 1, 60, 0, 60, 0, 0, 1, 1, b'b']);
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! selects the blocks. An unconfirmed submission has priority in both, so that its blobs are not posted twice.
 
 use baton_messages::command::Lane;
-use baton_messages::da_deadline::{DaDeadline, Fee};
+use baton_messages::da_deadline::Fee;
 use baton_messages::da_move::{BlockRange, without};
 use baton_messages::types::{DaHeight, Height};
 use baton_storage::{Reader, Submitting};
@@ -85,7 +85,7 @@ impl LaneState {
         // post records it, even if there are no new blocks.
         let progress = reader.da_progress();
         let inclusion_unrecorded = progress.headers.min(progress.data) > progress.included;
-        let logged = DaDeadline::newest(&reader.idempotency_keys(), lane);
+        let logged = *reader.facts().deadlines.get(lane);
         // If the last leader's submission expires, the next one gets a longer timeout.
         let attempt = logged.zip(unconfirmed.as_ref()).map(|(record, unconfirmed)| Attempt {
             series: Series::of(lane, unconfirmed.target),
@@ -158,8 +158,8 @@ fn restore_unconfirmed(reader: &Reader, lane: Lane, pool_blocks: u64) -> Option<
     if reader.tip().height < reader.initial_height() {
         return None;
     }
-    let keys = reader.idempotency_keys();
-    let logged = DaDeadline::newest(&keys, lane);
+    let facts = reader.facts();
+    let logged = *facts.deadlines.get(lane);
     let (target, began, after) = match notes.submitting {
         Submitting::No => return None,
         Submitting::Unknown => {
@@ -180,7 +180,7 @@ fn restore_unconfirmed(reader: &Reader, lane: Lane, pool_blocks: u64) -> Option<
         }
     };
     let unconfirmed = Unconfirmed::new(target, Some(began), pool_blocks);
-    Some(match DaDeadline::of(&keys, lane, after, began) {
+    Some(match facts.deadline(lane, after, began) {
         Some(until) => unconfirmed.with_deadline(until),
         None => unconfirmed,
     })

@@ -3,9 +3,10 @@
 //! The header lane writes the record, as one of its steps. Neither lane posts to a destination that the log lacks.
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
-use baton_messages::command::{Lane, SHARED_VERSION};
+use baton_messages::command::{Command, Lane, SHARED_VERSION};
 use baton_messages::da::GetDaHead;
 use baton_messages::da_move::{BlockRange, Blocks, DaMove, Destination, PerLane, Situation};
+use baton_messages::facts::Fact;
 use baton_messages::raft::Record;
 use baton_messages::types::{Grant, Hash};
 use baton_storage::{Reader, StoreError};
@@ -51,8 +52,6 @@ impl Reposts {
 pub(super) struct MoveState {
     /// This member's namespaces, which change only while it is stopped. `None` until they are read.
     own: Option<OwnNamespaces>,
-    /// The last record that the log had. It is written again if newer keys displace it.
-    known: Option<DaMove>,
     /// Whether the entries of a new record are being written.
     is_beginning: bool,
 }
@@ -110,7 +109,6 @@ impl DaSubmitter {
             reader: self.reader.clone(),
             grant: self.grant,
             own: self.moving.own,
-            known: self.moving.known.clone(),
         };
         let recorded = async move {
             match change {
@@ -140,17 +138,14 @@ impl DaSubmitter {
             self.moving.own = Some(OwnNamespaces { present, left: self.reader.left_namespaces()? });
         }
         let logged = self.reader.da_move();
-        if logged.is_some() {
-            self.moving.known.clone_from(&logged);
-        }
         let mut now = situation(&self.reader, self.moving.own);
-        if now.needs_record(self.moving.known.as_ref()) {
+        if now.needs_record(logged.as_ref()) {
             return Ok(Some(Change::Begin));
         }
-        let Some(known) = self.moving.known.clone() else { return Ok(None) };
+        let Some(logged) = logged else { return Ok(None) };
         now.unsigned = PerLane::from_fn(|lane| self.lanes[&lane].reposts.unsigned.clone());
-        let revised = now.revise(known);
-        Ok((logged.as_ref() != Some(&revised)).then(|| Change::Revise(Box::new(revised))))
+        let revised = now.revise(logged.clone());
+        Ok((logged != revised).then(|| Change::Revise(Box::new(revised))))
     }
 }
 
@@ -172,7 +167,6 @@ struct Recorder {
     reader: Reader,
     grant: Grant,
     own: Option<OwnNamespaces>,
-    known: Option<DaMove>,
 }
 
 impl Recorder {
@@ -183,7 +177,8 @@ impl Recorder {
         // An earlier record or the store may show that the chain has posted on this network already.
         let arrival = self.reader.da_arrival()?.map_or(head, |arrival| arrival.min(head));
         let network_arrival = self.reader.moved_after()?.map(|_| arrival);
-        let record = situation(&self.reader, self.own).begin(self.known.as_ref(), head, network_arrival);
+        let record =
+            situation(&self.reader, self.own).begin(self.reader.da_move().as_ref(), head, network_arrival);
         self.write(&record).await?;
         info!(
             da_height = head.0,
@@ -194,7 +189,7 @@ impl Recorder {
     }
 
     async fn write(&self, record: &DaMove) -> Result<(), Error> {
-        let command = record.command(&self.reader.idempotency_keys());
+        let command = Command::Fact(Fact::DaMove(Box::new(record.clone())));
         let record = Record { grant: self.grant, command };
         let recorded = self.links.record.send(record).timeout(self.config.reply_within).await;
         Ok(recorded.map_err(|source| Error::NoReply { callee: "raft", source })??)

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use baton_messages::chain::{Header, SignedData};
-use baton_messages::command::{Command, DaNote, Lane, Submitted};
+use baton_messages::command::{Command, DaNote, Lane, NoteEntry, Submitted};
 use baton_messages::da::DaError;
 use baton_messages::types::{DaHeight, Height};
 use bytes::Bytes;
@@ -131,7 +131,8 @@ impl Posting {
         match self.find_lost(check).await {
             Ok(None) => Ok(Posted::Verified { lost: None }),
             Ok(Some(lost)) => {
-                self.record(Command::Submitted(Submitted::noting(self.lane, lost, DaNote::Lost))).await?;
+                self.record(Command::Note(NoteEntry { lane: self.lane, blocks: lost, note: DaNote::Lost }))
+                    .await?;
                 Ok(Posted::Verified { lost: Some(lost) })
             }
             Err(error @ (Error::Da(_) | Error::NoReply { .. })) => Ok(Posted::Unverified(error)),

@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use actix::MailboxError;
-use baton_messages::command::{Command, DaNote, SHARED_VERSION, Submitted};
-use baton_messages::control::KeyEntry;
+use baton_messages::command::{Command, DaNote, NoteEntry, SHARED_VERSION};
 use baton_messages::da::{Blob, DaError, DaReceipt, GetTxId, SubmitBlobs, SubmitFailure, SubmitUntil};
 use baton_messages::da_deadline::{DaDeadline, Fee, blocks_in, time_of};
+use baton_messages::facts::Fact;
 use baton_messages::types::{DaHeight, Height};
 use baton_storage::Submitting;
 use futures::future::{FutureExt, LocalBoxFuture, TryFutureExt};
@@ -167,9 +167,9 @@ impl Posting {
         }
         self.record_start(since).await?;
         // An earlier attempt may have begun at the same DA height.
-        let stale = DaDeadline::of(&self.reader.idempotency_keys(), self.lane, self.block_before(), since);
+        let stale = self.reader.facts().deadline(self.lane, self.block_before(), since);
         if stale.is_some() {
-            self.record(Command::Key(KeyEntry::Release(DaDeadline::key(self.lane)))).await?;
+            self.record(Command::Fact(Fact::Deadline(self.lane, None))).await?;
         }
         Ok(())
     }
@@ -203,11 +203,11 @@ impl Posting {
             return Ok(());
         }
         let posted_to = self.posted_height();
-        let (heights, note) = match self.target {
+        let (blocks, note) = match self.target {
             Target::Next => ((posted_to, posted_to), DaNote::Submitting(since)),
             Target::Lost(from, to) => ((from, to), DaNote::SubmittingAgain(since)),
         };
-        self.record(Command::Submitted(Submitted::noting(self.lane, heights, note))).await
+        self.record(Command::Note(NoteEntry { lane: self.lane, blocks, note })).await
     }
 
     /// Records that no DA block above `until` can include the submission that began at `since`.
@@ -216,7 +216,6 @@ impl Posting {
             return Ok(());
         }
         let deadline = DaDeadline { after: self.block_before(), since, until, last_fee: self.last_fee };
-        let command = deadline.command(&self.reader.idempotency_keys(), self.lane);
-        self.record(command).await
+        self.record(Command::Fact(Fact::Deadline(self.lane, Some(deadline)))).await
     }
 }

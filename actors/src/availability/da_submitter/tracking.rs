@@ -8,6 +8,7 @@ use actix::Recipient;
 use baton_messages::command::{Command, Submitted};
 use baton_messages::da::{GetTxHeight, GetTxId};
 use baton_messages::da_deadline::DaTransaction;
+use baton_messages::facts::Fact;
 use baton_messages::types::{DaHeight, Hash, Height};
 use tracing::debug;
 
@@ -67,9 +68,8 @@ impl Posting {
         let Tracked { since, from, to, .. } = *tracked;
         let after = self.block_before();
         let transaction = DaTransaction { after, since, from, to, id, namespace: self.namespace_hash() };
-        let keys = self.reader.idempotency_keys();
-        if DaTransaction::of(&keys, self.lane, after, since) != Some(transaction)
-            && let Err(error) = self.record(transaction.command(&keys, self.lane)).await
+        if self.reader.facts().transaction(self.lane, after, since) != Some(transaction)
+            && let Err(error) = self.record(Command::Fact(Fact::Transaction(self.lane, transaction))).await
         {
             debug!(%error, "the transaction of a submission is not recorded: only a search can find it");
         }
@@ -80,8 +80,7 @@ impl Posting {
     /// the number of its blocks.
     pub(super) async fn find_transaction(&self, since: DaHeight) -> Result<Option<u64>, Error> {
         let Some(tracking) = &self.tracking else { return Ok(None) };
-        let logged =
-            DaTransaction::of(&self.reader.idempotency_keys(), self.lane, self.block_before(), since);
+        let logged = self.reader.facts().transaction(self.lane, self.block_before(), since);
         let Some(DaTransaction { from, to, id, namespace, .. }) = logged else { return Ok(None) };
         if namespace != self.namespace_hash() {
             return Ok(None);

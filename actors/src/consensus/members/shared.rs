@@ -7,7 +7,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_messages::cluster::{ClusterView, Condition, DiskSpace, LeaderHint, MemberView};
+use baton_messages::cluster::{ClusterView, Condition, DiskSpace, LeaderHint, MemberView, Upgrade};
+use baton_messages::command::PREVIOUS_VERSION;
 use baton_messages::settings::ClusterSettings;
 use baton_messages::sync::{Mutex, MutexGuard};
 use baton_messages::tips::CheckResume;
@@ -119,6 +120,7 @@ struct State {
     handed_over: Option<(Term, MemberId)>,
     /// The Raft snapshot that is arriving in parts.
     head: Assembly,
+    upgrade: Option<Upgrade>,
 }
 
 /// New addresses that members have announced, but that are not in the membership yet.
@@ -248,6 +250,10 @@ impl ClusterState {
         let mut state = self.state();
         state.last_leader = last_leader;
         state.raft = None;
+    }
+
+    pub(crate) fn set_upgrade(&self, upgrade: Option<Upgrade>) {
+        self.state().upgrade = upgrade;
     }
 
     pub(crate) fn set_waiting(&self, waiting: Option<String>) {
@@ -565,8 +571,11 @@ impl ClusterState {
             let refusal = self.record.refusal(last)?;
             if self.live_leader(&view).is_none() { Some(refusal) } else { None }
         };
+        // The last review may precede the activation.
+        let upgrade = self.state().upgrade.clone().filter(|_| command_version <= PREVIOUS_VERSION);
         ClusterView {
             cluster,
+            upgrade,
             version: version(&view),
             joint: membership.get_joint_config().len() > 1,
             leader: self.acknowledged_leader(&view).and_then(|id| self.hint().filter(|hint| hint.id == id)),

@@ -24,7 +24,9 @@ fn class(entry: &Entry) -> usize {
     match &entry.payload {
         // The next block waits for the members' state roots, and clients of any member may wait for receipts.
         Payload::Normal(Command::Block(_)) => 0,
-        Payload::Normal(Command::Queue(_) | Command::Submitted(_) | Command::Included(_)) => 2,
+        Payload::Normal(
+            Command::Queue(_) | Command::Submitted(_) | Command::Note(_) | Command::Included(_),
+        ) => 2,
         // At high block rates, the next entry would otherwise wait behind the notice.
         _ => 1,
     }

@@ -67,7 +67,7 @@ delegate! { async:
     FinishResume => |shared, _| pausing::finish_resume(&shared);
     Repost => |shared, message| reposting::note(&shared, message);
     SendToLeader => |services, message| relaying::send(&services, message.0);
-    WriteKey => |shared, message| control::write_key(&shared, message.0);
+    WriteKey => |shared, message| control::write(&shared, message);
 
     // Other parts' traffic.
     CallApp => |shared, message| app_calls::call_app(&shared, message);

@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use actix::dev::{MessageResponse, OneshotSender};
 use actix::{Context, ResponseFuture};
-use baton_messages::command::{Command, DaNote, Lane};
-use baton_messages::control::KeyEntry;
-use baton_messages::da_deadline::DaDeadline;
+use baton_messages::command::{Command, DaNote, Lane, NoteEntry};
+use baton_messages::facts::Fact;
 use baton_messages::raft::{ProposeError, Record};
 use baton_storage::Submitting;
 use tokio::sync::oneshot;
@@ -74,18 +73,11 @@ impl HeldRecords {
 /// Returns whether the command is a note that may be held. `submitting` returns the state of a lane in the log.
 pub(super) fn can_wait(command: &Command, submitting: impl Fn(Lane) -> Submitting) -> bool {
     match command {
-        Command::Submitted(range) => match range.note() {
-            // A range with a real DA height decodes as this note.
-            DaNote::Moved(_) => true,
-            // A second announcement can withdraw a refused submission, which the next leader would wait for.
-            DaNote::Submitting(_) => submitting(range.lane) == Submitting::No,
-            DaNote::SubmittingAgain(_) | DaNote::Lost => false,
-        },
-        // A deadline shares the round of its announcement.
-        Command::Key(KeyEntry::Claim(key, _) | KeyEntry::Settle(key, _)) => [Lane::Header, Lane::Data]
-            .into_iter()
-            .any(|lane| *key == DaDeadline::key(lane) && submitting(lane) == Submitting::No),
-        Command::Included(_) => true,
+        Command::Submitted(_) | Command::Included(_) => true,
+        // A second announcement can withdraw a refused submission, which the next leader would wait for. A deadline
+        // shares the round of its announcement.
+        Command::Note(NoteEntry { lane, note: DaNote::Submitting(_), .. })
+        | Command::Fact(Fact::Deadline(lane, Some(_))) => submitting(*lane) == Submitting::No,
         _ => false,
     }
 }
@@ -126,7 +118,7 @@ mod tests {
         let lane = Lane::Data;
         let at = Height(3);
         let da_height = DaHeight(7);
-        let noting = |note| Command::Submitted(Submitted::noting(lane, (at, at), note));
+        let noting = |note| Command::Note(NoteEntry { lane, blocks: (at, at), note });
         let idle = Submitting::No;
         let open = Submitting::Since(da_height);
         for (command, submitting, expected) in [
@@ -136,7 +128,7 @@ mod tests {
             (noting(DaNote::Submitting(da_height)), open, false),
             (noting(DaNote::SubmittingAgain(da_height)), idle, false),
             (noting(DaNote::Lost), idle, false),
-            (Command::Pause(None), idle, false),
+            (Command::Fact(Fact::Pause(None)), idle, false),
         ] {
             assert_eq!(can_wait(&command, |_| submitting), expected, "{command}");
         }

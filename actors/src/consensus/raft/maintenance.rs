@@ -4,7 +4,8 @@
 //!
 //! - Update the metrics.
 //! - Purge the log.
-//! - Activate a newer command version once all voters support it.
+//! - Activate a newer command version once all voters support it, and an upgrade is due to be finalized.
+//! - Write a displaced fact again.
 //! - Keep the record of the cluster's settings current.
 //! - Read the vote record, or add it to the membership.
 //! - Complete interrupted membership changes.
@@ -19,8 +20,7 @@ use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::{Condition, MembershipDenialChanged};
-use baton_messages::command::{Command, SHARED_VERSION};
-use baton_messages::mutation::{Mutation, planted};
+use baton_messages::command::{Command, PREVIOUS_VERSION, SHARED_VERSION};
 use baton_messages::pace::Step;
 use baton_messages::types::{MemberId, Term};
 use baton_ports::health::NOT_A_VOTER;
@@ -31,6 +31,7 @@ use openraft::errors::Fatal;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
+use super::finalization::Observed;
 use super::report_pace::{ReportPace, SentReport};
 use super::retention::{self, Holder, Limits, Situation};
 use super::round_trips::RoundTrips;
@@ -54,6 +55,8 @@ pub(crate) struct Maintenance {
     pace: ReportPace,
     round_trips: RoundTrips,
     activating: bool,
+    /// Whether a displaced fact is being written.
+    restoring: bool,
     /// Whether an address update to the leader is in flight.
     announcing: bool,
     /// Whether any member has accepted a status report from this node since it started.
@@ -91,6 +94,9 @@ impl Raft {
             .filter(|term| is_active && view.state == ServerState::Leader && term.0 == view.current_term);
         self.review_settings(&view, led, ctx);
         self.begin_activation(&view, ctx);
+        if let Some(term) = led {
+            self.begin_restoring(term, ctx);
+        }
         self.maintain_record(&view, led, ctx);
         self.maintenance.beats = self.maintenance.beats.wrapping_add(1);
         if self.maintenance.beats.is_multiple_of(MAINTENANCE_INTERVAL_BEATS) {
@@ -170,29 +176,54 @@ impl Raft {
         }
     }
 
-    /// On the leader, activates a newer command version once every voter can apply it (hazard A25).
+    /// Returns the members according to their status reports. The vote record applies no entries.
+    fn observed_members(&self, view: &View) -> Vec<Observed> {
+        let conditions = self.shared.conditions();
+        let fresh = self.config.heartbeat_interval * REPORT_MAX_AGE_BEATS;
+        let membership = view.membership_config.membership();
+        let machines = membership.nodes().filter(|(_, member)| !member.is_record());
+        let observed = machines.map(|(id, member)| {
+            let (version, boot, is_running) = match conditions.get(id) {
+                _ if *id == self.shared.id() => (Some(self.store.known_command_version()), 0, true),
+                Some((report, age)) => (
+                    Some(report.command_version),
+                    report.boot,
+                    *age < fresh && !report.closing && !report.has_ended,
+                ),
+                None => (None, 0, false),
+            };
+            let is_voter = membership.voter_ids().any(|voter| voter == *id);
+            Observed { id: *id, name: member.name.clone(), is_voter, version, boot, is_running }
+        });
+        observed.collect()
+    }
+
+    /// Reviews an upgrade and, on the leader, activates the newest command version that is safe (hazard A25).
     fn begin_activation(&mut self, view: &View, ctx: &mut Context<Self>) {
-        let known = self.store.known_command_version();
+        let (active, known) = (self.shared.reader().command_version(), self.store.known_command_version());
+        if active >= known {
+            return self.shared.set_upgrade(None);
+        }
+        let members = self.observed_members(view);
+        let is_founding = view.membership_config.log_id().is_some_and(|id| id.index == 0);
+        self.finalization.review(self.shared.id(), &members, is_founding, Instant::now());
+        self.shared.set_upgrade(Some(self.finalization.upgrade()));
         let term = Term(view.current_term);
         if view.state != ServerState::Leader
             || self.notified_term != Some(term)
             || self.maintenance.activating
-            || self.shared.reader().command_version() >= known
         {
             return;
         }
-        let conditions = self.shared.conditions();
-        let own = self.shared.id();
-        let fresh = self.config.heartbeat_interval * REPORT_MAX_AGE_BEATS;
-        // The vote record applies no entries.
-        let record = super::third_vote::record_of(view).map(|record| MemberId::of(record.storage));
-        let voters = view.membership_config.membership().voter_ids().map(|id| match conditions.get(&id) {
-            _ if id == own || Some(id) == record => known,
-            Some((condition, age)) if *age < fresh => condition.command_version,
-            Some(_) | None => SHARED_VERSION,
-        });
-        let Some(version) = common_version(voters) else { return };
-        if version <= self.shared.reader().command_version() {
+        let version = if self.finalization.is_due() {
+            known
+        } else {
+            let voters = members.iter().filter(|member| member.is_voter);
+            let versions =
+                voters.map(|voter| voter.version.filter(|_| voter.is_running).unwrap_or(SHARED_VERSION));
+            versions.fold(PREVIOUS_VERSION, u8::min)
+        };
+        if version <= active {
             return;
         }
         debug!(version, "every voter knows log entries of this version: activating it");
@@ -206,6 +237,18 @@ impl Raft {
                 Err(error) => debug!(version, %error, "cannot activate this version of log entries yet"),
             }
         }));
+    }
+
+    /// Writes a fact again that idempotency keys have displaced, which ends with command version 6.
+    fn begin_restoring(&mut self, term: Term, ctx: &mut Context<Self>) {
+        if self.maintenance.restoring {
+            return;
+        }
+        let Some(command) = self.shared.reader().displaced_fact() else { return };
+        self.maintenance.restoring = true;
+        // After a failure, the next heartbeat finds the fact again.
+        let written = self.write(term, command);
+        ctx.spawn(written.into_actor(self).map(|_, this, _| this.maintenance.restoring = false));
     }
 
     /// Asks the leader to update this node's address if it differs from the one in the membership (hazard
@@ -385,8 +428,3 @@ impl Raft {
 /// Time for which a rejection because of a rolled-back disk stays in effect, in maximum election timeouts.
 /// While the rejecting member runs, it repeats the rejection every heartbeat interval.
 const ROLLBACK_REPORT_TIMEOUTS: u32 = 10;
-
-/// Returns the newest version that all voters support.
-fn common_version(voters: impl Iterator<Item = u8>) -> Option<u8> {
-    if planted(Mutation::ActivateEarly) { voters.max() } else { voters.min() }
-}

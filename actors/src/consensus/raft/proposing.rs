@@ -82,7 +82,8 @@ async fn write_in_time(
     let began = tokio::time::Instant::now();
     let written = async {
         loop {
-            match write(raft.clone(), term, command.clone()).await {
+            let command = shared.reader().in_active_version(command.clone());
+            match write(raft.clone(), term, command).await {
                 // A new leader appends nothing until a quorum has acknowledged it.
                 Err(ProposeError::NoQuorum) if began.elapsed() < shared.times.election_max => {}
                 written => return written,
@@ -181,7 +182,7 @@ impl Handler<Record> for Raft {
         let submitting = |lane| self.shared.reader().da_notes(lane).submitting;
         let can_wait = held_records::can_wait(&message.command, submitting);
         let turn = self.held_records.turn(can_wait, ctx);
-        let written = self.write(message.grant.term, message.command);
+        let written = self.write(message.grant.term, self.shared.reader().in_active_version(message.command));
         let write = Box::pin(async move {
             match written.await? {
                 (_, Verdict::Refused(refusal, tip)) => Err(ProposeError::Refused { refusal, tip }),

@@ -4,8 +4,7 @@
 use std::collections::BTreeSet;
 
 use baton_messages::cluster::ChangeError;
-use baton_messages::control::KeyEntry;
-use baton_messages::roster::Roster;
+use baton_messages::roster::{Admission, Roster};
 use baton_messages::types::MemberId;
 use baton_ports::transport::Caller;
 use baton_storage::raft_types::Membership;
@@ -13,16 +12,19 @@ use tracing::info;
 
 use super::change::reachable;
 use super::membership::Change;
-use super::requests::control::write_key;
+use super::requests::control::write_roster;
 use crate::consensus::members::admit::MemberStatus;
 use crate::consensus::members::shared::{ClusterState, View};
 use crate::consensus::members::wire::Request;
 
 /// Refuses revocations that would cut off the leader or the quorum, because no later entry could undo them.
-pub(super) fn check_revocations(shared: &ClusterState, view: &View, value: &[u8]) -> Result<(), ChangeError> {
+pub(super) fn check_revocations(
+    shared: &ClusterState,
+    view: &View,
+    roster: &Roster,
+) -> Result<(), ChangeError> {
     let refuse = |reason: &str| Err(ChangeError::Refused(reason.to_owned()));
-    let Some(roster) = Roster::decode(value) else { return refuse("the roster is malformed") };
-    if roster.revoked.is_subset(&shared.reader().idempotency_keys().roster().unwrap_or_default().revoked) {
+    if roster.revoked.is_subset(&shared.reader().facts().roster.revoked) {
         return Ok(());
     }
     let names =
@@ -71,9 +73,7 @@ pub(super) async fn withdraw(
     if after == before {
         return Ok(());
     }
-    if write_key(shared, KeyEntry::next_roster(after)).await?.is_some() {
-        return Err(ChangeError::InProgress);
-    }
+    write_roster(shared, after).await?;
     info!(name = leaver, "withdrew a name from the roster: only named nodes can join");
     Ok(())
 }
@@ -99,7 +99,7 @@ pub(super) fn refusal(
         }
         (Request::Control(_) | Request::Pause { .. }, MemberStatus::Learner) => {
             let roster = shared.reader().roster()?;
-            if roster.is_auto() { roster.admits(name) } else { roster.names(name) }
+            if roster.admission == Admission::Auto { roster.admits(name) } else { roster.names(name) }
         }
         // A member without a leader may have missed the entries that named and added the caller.
         (Request::Raft(_), MemberStatus::Stranger) => {

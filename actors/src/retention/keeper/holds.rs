@@ -18,8 +18,6 @@ pub(super) struct State {
     is_asking: bool,
     /// The highest block that the archive lets pruning remove.
     pub(super) archived: Option<Height>,
-    /// Whether the log has recorded an archive. It bridges the time for which newer keys displace that record.
-    chain_has_archive: bool,
     /// The last reply to `GetDurableHeight`, or zero if there was none.
     durable: Option<Height>,
     /// The last result of `executed_after_any_loss`, or zero.
@@ -31,7 +29,6 @@ impl State {
         Self {
             is_asking: false,
             archived: has_archive.then_some(Height(0)),
-            chain_has_archive: false,
             durable: Some(Height(0)),
             voter_executed: Height(0),
         }
@@ -60,14 +57,11 @@ impl Keeper {
     fn lacks_archive(&self) -> bool {
         matches!(self.setup.role, Role::Member | Role::External)
             && !self.setup.parts.has_archive
-            && self.setup.reader.has_archive().unwrap_or(self.holds.chain_has_archive)
+            && self.setup.reader.has_archive()
     }
 
     /// Renews the facts that come from other actors. A missing reply holds every block.
     pub(super) fn begin_asking_holders(&mut self, ctx: &mut Context<Self>) {
-        if let Some(has_archive) = self.setup.reader.has_archive() {
-            self.holds.chain_has_archive = has_archive;
-        }
         if self.holds.is_asking || self.setup.pruning.is_none() {
             return;
         }

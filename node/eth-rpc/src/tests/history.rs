@@ -8,10 +8,9 @@ use alloy_primitives::{Address, B256, U64, U256, keccak256};
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::dev::blocks::CHAIN_ID;
 use baton_evm_engine::state::tables::Key as StoreKey;
-use baton_messages::codec;
 use baton_messages::command::Command;
-use baton_messages::control::KeyEntry;
-use baton_messages::floor::{FLOOR_KEY, Floor};
+use baton_messages::facts::Fact;
+use baton_messages::floor::Floor;
 use baton_messages::follow::{FollowView, SyncView};
 use baton_messages::status::{GetNodeStatus, NodeStatus};
 use baton_messages::sync::Mutex;
@@ -433,7 +432,7 @@ async fn history_that_is_still_fetched_gets_code_4444() {
 
     // The backfill also ends at the cluster's floor, whatever the retention.
     let floor = Floor { height: Height(3), ..Floor::default() };
-    let command = Command::Key(KeyEntry::Claim(FLOOR_KEY, codec::encode(&floor).into()));
+    let command = node.store.reader().in_active_version(Command::Fact(Fact::Floor(floor)));
     let entry = Entry { log_id: log_id(1, 5), payload: Payload::Normal(command) };
     node.store.writer(Box::new(|_| {})).import(&[entry]).unwrap();
     assert_eq!(code(&api, "eth_getTransactionReceipt", json!([B256::ZERO])).await, Some(4444));

@@ -1,7 +1,7 @@
 //! Recommends named admission. Open admission is a valid choice, so the finding does not fail `--strict`.
 
 use baton_messages::control::Options;
-use baton_messages::roster::Roster;
+use baton_messages::roster::{Admission, Roster};
 use baton_runtime::config::Config;
 use baton_runtime::config::cluster::first_roster;
 use baton_web::admin::client;
@@ -15,10 +15,15 @@ const ADVICE: &str = "recommended: run `baton cluster roster admission named`, a
 
 pub(super) async fn check(config: &Config) -> Option<Finding> {
     config.raft.cluster.as_ref()?;
-    let begins_closed = first_roster(&config.settings).ok().flatten().is_some_and(|first| first.is_closed);
+    let begins_closed = first_roster(&config.settings)
+        .ok()
+        .flatten()
+        .is_some_and(|first| first.admission == Admission::Named);
     let advised = |finding: Finding| Finding { remedy: Some(ADVICE.to_owned()), ..finding };
     Some(match in_force(config).await {
-        Some(roster) if roster.is_closed => Finding::ok(CHECK, "only named members can join"),
+        Some(roster) if roster.admission == Admission::Named => {
+            Finding::ok(CHECK, "only named members can join")
+        }
         Some(_) => advised(Finding::ok(CHECK, "any node with a valid certificate can join as a learner")),
         None if begins_closed => {
             Finding::skipped(CHECK, "needs a running member; raft.roster has named admission")

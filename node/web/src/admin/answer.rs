@@ -170,6 +170,7 @@ impl AdminService {
                 let revision = ask("raft", &self.links.adopt, AdoptSettings { name, force }, long).await??;
                 Ok(Answer::SettingsAdopted { revision })
             }
+            Command::Finalize => self.finalize().await,
             Command::TrustRoot => {
                 let trusted = ask("the root verifier", &self.links.trust_root, TrustRoot, look).await??;
                 Ok(Answer::RootTrusted { height: trusted.height.0, root: trusted.root.to_string() })

@@ -92,6 +92,7 @@ commands! {
     QueueDrop { ids, reason }            => Admin,      Leader,        Mutation,   [reason], ("queue drop {}{}", in_hex(ids), suffix(reason));
     AdoptSettings { name, force: false } => Admin,      Leader,        Mutation,   [name],   ("adopt the settings of {name}");
     AdoptSettings { name, force: true }  => BreakGlass, Leader,        Mutation,   [name],   ("adopt the settings of {name} by force");
+    Finalize                             => Admin,      CheckedLeader, Mutation,   [],       ("finalize");
     // The root enters a signed header although no majority has computed it.
     TrustRoot                            => BreakGlass, Local,         Mutation,   [],       ("trust root");
     Retention                            => Viewer,     Local,         Query,      [],       ("retention");

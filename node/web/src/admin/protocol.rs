@@ -143,6 +143,8 @@ pub enum Command {
         #[serde(default)]
         force: bool,
     },
+    /// End the time in which an upgrade can be undone.
+    Finalize,
     /// Name this member's state root as the right one in a tie.
     TrustRoot,
     /// Edit the roster. Without statements, return this member's roster.
@@ -273,6 +275,8 @@ pub enum Answer {
         /// The record's revision.
         revision: u64,
     },
+    /// The log has the formats of this release.
+    Finalized,
     /// The member's state root ends the tie.
     RootTrusted {
         /// The block after which the state has this root.
@@ -324,6 +328,7 @@ impl Answer {
             Self::Outcomes(outcomes) => Outcome::tally(outcomes),
             Self::Changed { version } => format!("changed: version {version}"),
             Self::SettingsAdopted { revision } => format!("recorded: revision {revision}"),
+            Self::Finalized => "finalized".to_owned(),
             Self::RootTrusted { height, root } => format!("trusted: root {root} after block {height}"),
             Self::Refused(refusal) => format!("refused: {}", refusal.message),
         }
@@ -513,6 +518,7 @@ mod tests {
             r#"{"v":1,"command":{"repost":{"from":3,"to":9}}}"#
         );
         assert_eq!(command(Command::TakeSnapshot), r#"{"v":1,"command":"take_snapshot"}"#);
+        assert_eq!(command(Command::Finalize), r#"{"v":1,"command":"finalize"}"#);
         assert_eq!(command(Command::TrustRoot), r#"{"v":1,"command":"trust_root"}"#);
         let answer = Answer::Refused(Refusal::new(Kind::NotLeader, "ask n2"));
         assert_eq!(

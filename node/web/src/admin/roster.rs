@@ -1,8 +1,8 @@
 //! Shows and edits the roster: forward to the leader, compare-and-set. A repeat changes nothing, so a request needs no
 //! idempotency key.
 
-use baton_messages::control::{KeyEntry, Options, Principal};
-use baton_messages::roster::Roster;
+use baton_messages::control::{Options, Principal, WriteKey};
+use baton_messages::roster::{Admission, Roster};
 use serde::{Deserialize, Serialize};
 
 use crate::admin::answer::AdminService;
@@ -94,7 +94,7 @@ impl AdminService {
             self.check_revocation(&edit.principal)?;
             let mut roster = self.roster().or_else(|| edit.first.clone()).unwrap_or_default();
             // Voters that have joined without a name must have one when admission closes.
-            if roster.revision == 0 || roster.is_auto() {
+            if roster.revision == 0 || roster.admission == Admission::Auto {
                 let cluster = self.node_status().await?.cluster;
                 let members =
                     cluster.ok_or_else(|| Refusal::new(Kind::Unavailable, "no reply from raft"))?.members;
@@ -106,18 +106,20 @@ impl AdminService {
             }
             let mut roster =
                 roster.edited(&edit.request.roster).map_err(|it| Refusal::new(Kind::BadRequest, it))?;
-            if self.write_key_here(KeyEntry::next_roster(roster.clone())).await?.is_none() {
-                roster.revision += 1;
-                let outcome = format!("recorded: revision {}", roster.revision);
-                let call = Call {
-                    command: edit.request.clone().into(),
-                    options: Options::default(),
-                    principal: edit.principal.clone(),
-                    via: Some(edit.via.clone()),
-                };
-                self.audit(call.event(&outcome)).await;
-                return Ok(roster);
+            match self.write_here(WriteKey::Roster(roster.clone())).await {
+                Ok(_) => roster.revision += 1,
+                Err(Refusal { kind: Kind::InProgress, .. }) => continue,
+                Err(refusal) => return Err(refusal),
             }
+            let outcome = format!("recorded: revision {}", roster.revision);
+            let call = Call {
+                command: edit.request.clone().into(),
+                options: Options::default(),
+                principal: edit.principal.clone(),
+                via: Some(edit.via.clone()),
+            };
+            self.audit(call.event(&outcome)).await;
+            return Ok(roster);
         }
         Err(Refusal::new(Kind::InProgress, "other commands are changing the roster: try again"))
     }

@@ -14,6 +14,7 @@ use baton_messages::control::{
     CallControl, ControlCallError, ControlPorts, KeyEntry, Principal, ServeControl, WriteKey,
 };
 use baton_messages::key_proof::ProveKey;
+use baton_messages::raft::Record;
 use baton_messages::status::{GetNodeStatus, NodeChanged, NodeStatus};
 use baton_messages::sync::Mutex;
 use baton_messages::types::{Hash, MemberId, Role, Term};
@@ -45,6 +46,8 @@ const MAX_FORWARDS: usize = 4;
 #[derive(Debug)]
 pub struct Control {
     pub(super) ports: ControlPorts,
+    /// Appends the entry that finalizes an upgrade.
+    pub(super) record: Recipient<Record>,
     pub(super) reader: Reader,
     /// The number of forced commands.
     pub(super) forced: Counter,
@@ -59,10 +62,11 @@ pub struct Control {
 impl Control {
     /// Creates the state without tickets or running commands.
     #[must_use]
-    pub fn new(ports: ControlPorts, reader: Reader, forced: Counter) -> Self {
+    pub fn new(ports: ControlPorts, record: Recipient<Record>, reader: Reader, forced: Counter) -> Self {
         let (tickets, running) = Default::default();
         Self {
             ports,
+            record,
             reader,
             forced,
             tickets,
@@ -127,7 +131,7 @@ impl AdminService {
                 Answer::Refused(refusal) => Err(refusal),
                 answer => Ok(answer),
             }),
-            Forwarded::Key(entry) => serde_json::to_vec(&self.write_key_here(entry).await),
+            Forwarded::Key(entry) => serde_json::to_vec(&self.write_here(WriteKey::Key(entry)).await),
             Forwarded::Roster(edit) => serde_json::to_vec(&self.edit_here(&edit).await),
             Forwarded::ForcedStop { command, principal, member } => {
                 let (outcome, requester) = (format!("{member} is stopping"), String::new());
@@ -179,7 +183,7 @@ impl AdminService {
                 Leadership { leads: false, leader: Some(leader), .. } => {
                     self.ask_leader(&leader, &Forwarded::Key(entry.clone()), self.patience.change).await
                 }
-                _ => self.write_key_here(entry.clone()).await,
+                _ => self.write_here(WriteKey::Key(entry.clone())).await,
             }
         })
         .await
@@ -198,8 +202,8 @@ impl AdminService {
         .await
     }
 
-    pub(super) async fn write_key_here(&self, entry: KeyEntry) -> Result<Option<Bytes>, Refusal> {
-        Ok(ask("raft", &self.control()?.ports.write_key, WriteKey(entry), self.patience.change).await??)
+    pub(super) async fn write_here(&self, request: WriteKey) -> Result<Option<Bytes>, Refusal> {
+        Ok(ask("raft", &self.control()?.ports.write_key, request, self.patience.change).await??)
     }
 
     /// Notifies the other members that this one stops by force. Unreachable members are skipped.

@@ -56,6 +56,7 @@ pub(super) fn of_note(note: &Note) -> Option<&'static str> {
         Note::Paused(_) => "docs/operate/failures.md#the-chain-is-paused",
         Note::ResumeHeld(_) => "docs/operate/recovery.md#resuming-a-paused-chain",
         Note::Maintenance => "docs/operate/failures.md#maintenance-is-still-on",
+        Note::Outdated(_) => "docs/operate/upgrade.md#finalize-an-upgrade",
         Note::Idle { .. } => "docs/operate/failures.md#the-chain-makes-no-blocks",
         Note::Alone { .. } => "docs/operate/failures.md#a-node-is-not-ready",
         Note::NoQuorum(_) => "docs/operate/failures.md#a-majority-fails",
@@ -103,6 +104,7 @@ pub(super) fn remedy(runbook: &str) -> Option<&'static str> {
         "deadlines" => {
             "Renew, refill or deploy it in time. `baton doctor` on that machine says what is needed."
         }
+        "finalize-an-upgrade" => "Install this release there, and run `systemctl restart baton`.",
         "if-pruning-or-snapshots-stand-still" => {
             "Run `baton status` on that node, and repair what holds its blocks."
         }

@@ -8,7 +8,7 @@ use baton_messages::reason::{Kind, Reason};
 use baton_messages::types::Role;
 
 use crate::admin::status::{Da, Difference, Line, SILENT_MS, Status};
-use crate::admin::{history, problems};
+use crate::admin::{finalize, history, problems};
 use crate::pool::PoolStatus;
 use crate::versions::{self, Versions};
 
@@ -32,6 +32,9 @@ pub fn page(status: &Status, versions: &Versions, retention: Option<&RetentionVi
     let mut page = head(status, retention);
     if !versions.is_empty() {
         let _ = writeln!(page, "version  {}", describe_versions(status, versions));
+    }
+    if let Some(upgrade) = &status.upgrade {
+        let _ = writeln!(page, "upgrade  {}", finalize::describe(upgrade));
     }
     if !status.members.is_empty() {
         page.push('\n');
@@ -161,6 +164,8 @@ pub(super) enum Note {
     ResumeHeld(String),
     #[error("in maintenance: no lost voter is replaced until `baton cluster roster maintenance off`")]
     Maintenance,
+    #[error("{0} cannot read the log, because the upgrade is finalized: upgrade it")]
+    Outdated(String),
     #[error("{node} produces no blocks: {reason}")]
     Idle { node: String, reason: String },
     /// The sentence for one of a member's reasons.
@@ -231,6 +236,8 @@ pub(super) fn cluster_notes(status: &Status) -> Vec<Note> {
         Some(_) | None => {}
     }
     notes.extend(status.maintenance.then_some(Note::Maintenance));
+    let is_outdated = |line: &&Line| line.command_version.is_some_and(|known| known < status.command_version);
+    notes.extend(status.members.iter().filter(is_outdated).map(|line| Note::Outdated(line.name.clone())));
     // A needed key is already among the member's reasons.
     notes.extend(status.failing_keys.iter().filter(|key| !key.needed).filter_map(|key| {
         Some(Note::SpareKey {

@@ -5,7 +5,7 @@ use std::fmt;
 
 use baton_messages::archive::ArchiveView;
 use baton_messages::cluster::{
-    ClusterView, Condition, LeaderHint, MAX_VOTER_LAG_ENTRIES, MemberSettings, MemberView,
+    ClusterView, Condition, LeaderHint, MAX_VOTER_LAG_ENTRIES, MemberSettings, MemberView, Upgrade,
 };
 use baton_messages::history::HistoryView;
 use baton_messages::mutation::{Mutation, planted};
@@ -63,6 +63,9 @@ pub struct Status {
     pub leader: Option<Leader>,
     /// The active command version.
     pub command_version: u8,
+    /// The upgrade that is not finalized yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<Upgrade>,
     /// The guarantee of this node's reads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads: Option<ReadMode>,
@@ -249,6 +252,7 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
         version: view.version.0,
         joint: view.joint,
         command_version: view.command_version,
+        upgrade: view.upgrade.clone(),
         reads: status.reads.as_ref().map(|reads| reads.mode),
         acknowledge: status.queue.map(|_| Acknowledge::Quorum),
         waits_for: view.waits_for.clone(),

@@ -66,6 +66,7 @@ methods! {
     DropTransactions(request: DropTransactionsRequest) =>
         Command::QueueDrop { ids: hex_list(request.ids), reason: request.reason };
     AdoptSettings(request: AdoptSettingsRequest) => Command::AdoptSettings { name: request.name, force: request.force };
+    Finalize(request: Request) => Command::Finalize;
     TrustRoot(request: Request) => Command::TrustRoot;
     Add(request: AddRequest) => change!(request, Change::Add { name: request.name, address: request.address });
     Promote(request: PromoteRequest) => change!(request, Change::Promote { names: request.names });
@@ -99,9 +100,12 @@ async fn respond(exchange: &Exchange, command: Command, options: Options) -> Rep
         Answer::Settings(settings) => document(json(&settings)?),
         Answer::History(histories) => document(json(&histories)?),
         Answer::Keys(keys) => document(json(&keys)?),
-        Answer::CanStop | Answer::Stopping | Answer::Paused | Answer::Resumed | Answer::Checkpoint { .. } => {
-            exchange.reply(&Nothing {})
-        }
+        Answer::CanStop
+        | Answer::Stopping
+        | Answer::Paused
+        | Answer::Resumed
+        | Answer::Finalized
+        | Answer::Checkpoint { .. } => exchange.reply(&Nothing {}),
         Answer::LogLevel { now } => exchange.reply(&wire::LogLevelResponse { now }),
         Answer::HandedOff { to, term } => exchange.reply(&wire::HandOffResponse { to, term }),
         Answer::Reposting { from, to } => exchange.reply(&wire::RepostResponse { from, to }),

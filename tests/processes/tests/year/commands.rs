@@ -26,6 +26,7 @@ const COMMANDS: &[(Coverage, &str)] = &[
     (Harness, "init, start, handoff, force, chain set, cluster plan, da account create, backup drill"),
     (Harness, "tls ca, tls node, tls client"),
     (Step("pause"), "pause, resume"),
+    (Step("finalize"), "cluster finalize"),
     (Step("replace-machine"), "cluster replace, cluster roster"),
     (Step("self-repair"), "cluster remove"),
     (Step("recover"), "recover, cluster promote"),

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 
 use crate::script::{Script, Slip};
-use crate::steps::{self, Kind, UPGRADE};
+use crate::steps::{self, FINALIZE, Kind, UPGRADE};
 
 /// The deployment of the sequences.
 pub const DEPLOYMENT: &str = "three file pruning headers archive accounts forced";
@@ -42,9 +42,15 @@ impl Pair {
         }
     }
 
-    /// Returns whether `next` can follow. The steps before an upgrade run on the last release, so it comes early.
+    /// Returns whether `next` can follow.
     fn leads_to(self, next: Self) -> bool {
-        next.first == self.second && next.second != UPGRADE && !(self.is_lasting && next.is_lasting)
+        next.first == self.second && !next.must_begin() && !(self.is_lasting && next.is_lasting)
+    }
+
+    /// Returns whether the pair begins its sequence. An upgrade and a finalization have an effect only once, and the
+    /// steps before them use the last release or its formats.
+    fn must_begin(self) -> bool {
+        [UPGRADE, FINALIZE].contains(&self.second)
     }
 }
 
@@ -61,7 +67,7 @@ pub fn all() -> BTreeSet<Pair> {
     for first in paired() {
         for second in paired() {
             let pair = Pair { first: first.name, is_lasting: false, second: second.name };
-            if first.name != UPGRADE || second.name != UPGRADE {
+            if second.name != UPGRADE || ![UPGRADE, FINALIZE].contains(&first.name) {
                 pairs.insert(pair);
             }
             if first.kind == Kind::Outage && first.name != second.name {
@@ -75,7 +81,7 @@ pub fn all() -> BTreeSet<Pair> {
 /// Takes the pairs of one sequence out of `open`. Where none continues it, one of `bridges` leads to further ones.
 pub fn take_sequence(open: &mut BTreeSet<Pair>, bridges: &BTreeSet<Pair>, max_pairs: usize) -> Vec<Pair> {
     let mut sequence = vec![];
-    let mut next = open.iter().copied().max_by_key(|pair| (pair.second == UPGRADE, exits(open, pair.first)));
+    let mut next = open.iter().copied().max_by_key(|pair| (pair.must_begin(), exits(open, pair.first)));
     while let Some(last) = next {
         open.remove(&last);
         sequence.push(last);
@@ -93,7 +99,7 @@ pub fn take_sequence(open: &mut BTreeSet<Pair>, bridges: &BTreeSet<Pair>, max_pa
 
 /// Returns the number of open pairs that can continue a sequence after `step`.
 fn exits(open: &BTreeSet<Pair>, step: &str) -> usize {
-    open.iter().filter(|pair| pair.first == step && pair.second != UPGRADE).count()
+    open.iter().filter(|pair| pair.first == step && !pair.must_begin()).count()
 }
 
 pub fn script(seed: u64, deployment: &str, sequence: &[Pair]) -> Script {
@@ -109,7 +115,10 @@ fn short_sequences_have_every_pair_in_few_steps() {
     while !open.is_empty() {
         let script = script(1, DEPLOYMENT, &take_sequence(&mut open, &all, PAIRS_PER_SEQUENCE));
         assert!(script.steps.len() <= PAIRS_PER_SEQUENCE + 1, "{script}");
-        assert!(script.steps.iter().skip(2).all(|(step, _)| step.name != UPGRADE), "{script}");
+        assert!(
+            script.steps.iter().skip(2).all(|(step, _)| ![UPGRADE, FINALIZE].contains(&step.name)),
+            "{script}"
+        );
         covered.extend((0..script.steps.len()).filter_map(|index| Pair::at(&script, index)));
         steps += script.steps.len();
     }

@@ -29,11 +29,14 @@ pub use self::keys::Rotation;
 pub use self::machines::substitute;
 pub use self::old_disks::OldDisk;
 pub use self::restore::from_backup as restore;
+pub use self::upgrade::from_last_release as upgrade;
 use crate::script::{Feature, SHAPES, Shape};
 use crate::year::Year;
 
 /// A year with this step begins on the last release.
 pub const UPGRADE: &str = "upgrade";
+/// So does a year with this step. Without the step `upgrade`, it upgrades before its first step.
+pub const FINALIZE: &str = "finalize";
 /// A year with this step needs Vault.
 pub const ROTATE_TO_VAULT: &str = "rotate-to-vault";
 
@@ -54,6 +57,7 @@ pub const ALL: &[Step] = &[
     procedure("change-retention", SHAPES, |year| Box::pin(retention::change(year))).paired().needing(PRUNING),
     procedure("pause", SHAPES, |year| Box::pin(pause::pause_and_resume(year))).paired(),
     procedure(UPGRADE, SHAPES, |year| Box::pin(upgrade::from_last_release(year))).paired(),
+    procedure(FINALIZE, SHAPES, |year| Box::pin(upgrade::finalize(year))).paired(),
     procedure("rotate-key", SHAPES, |year| Box::pin(keys::rotate(year))).paired(),
     procedure("move-namespace", SHAPES, |year| Box::pin(moves::to_namespace(year))).paired(),
     procedure("move-network", CLUSTERS, |year| Box::pin(moves::to_network(year))).paired(),

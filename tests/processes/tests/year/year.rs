@@ -133,7 +133,8 @@ impl Year {
     /// Starts the services around the chain.
     async fn new(script: &Script, root: &Path) -> Self {
         let (sh, network) = (Shell::new(root), Network::new());
-        let program = if script.has_step(steps::UPGRADE) { required("BATON_OLD") } else { baton() };
+        let begins_old = script.has_step(steps::UPGRADE) || script.has_step(steps::FINALIZE);
+        let program = if begins_old { required("BATON_OLD") } else { baton() };
         install_program(&sh, &program).await;
         let da = Da::start(&sh, &network, 0, script.has(Feature::Accounts)).await;
         let needs_vault = script.has(Feature::Vault) || script.has_step(steps::ROTATE_TO_VAULT);
@@ -198,6 +199,10 @@ impl Year {
         let (course, mut reached) = (self.script.steps.clone(), self.script.deployment());
         self.install_new_chain().await;
         self.until_healthy().await;
+        if self.script.has_step(steps::FINALIZE) && !self.script.has_step(steps::UPGRADE) {
+            steps::upgrade(self).await;
+            self.until_healthy().await;
+        }
         self.check_blocks(self.check().await).await;
         self.until_transfers_end().await;
         let mut endurance =

@@ -5,6 +5,8 @@
 use std::collections::BTreeSet;
 
 use baton_messages::command::{Command, FORCED_VERSION, HeaderSignature};
+use baton_messages::facts::Facts;
+use baton_messages::roster::Roster;
 use baton_messages::types::{Hash, Height, Member, Term};
 use baton_storage::memory::{Disk, Keep};
 use baton_storage::raft_types::Payload;
@@ -130,7 +132,12 @@ impl Rehearsal<'_> {
 
         let (point, mut continuation) =
             (store.restore_point().expect("it is readable"), Continuation::default());
-        assert_eq!(point.pause_at(height.next()).as_deref(), state.pause.as_deref(), "P13: a pause is lost");
+        let reason = state.facts.pause.as_ref().map(|pause| pause.reason.clone());
+        assert_eq!(point.pause_at(height.next()), reason, "P13: a pause is lost");
+        store.begin_roster(None).expect("it is readable");
+        let roster = Roster { revision: 0, ..state.facts.roster.clone() };
+        assert_eq!(reader.roster().unwrap_or_default(), roster, "P13: a restore loses the roster");
+        assert_eq!(*reader.facts(), Facts::default(), "P13: a restored store keeps facts of its old cluster");
         assert_eq!(point.pause_at(height.next().next()), None, "P13: a restore pauses a resumed chain");
         (continuation.forced, continuation.pause) = (Some(point.forced), point.pause_at(height));
         continuation.clears_queue = true;
@@ -144,8 +151,8 @@ impl Rehearsal<'_> {
         let store = self.reopen();
         let new = store.reader().replicated();
         assert_eq!(
-            (new.tip, new.da, new.forced, new.pause),
-            (state.tip, da, state.forced, state.pause),
+            (new.tip, new.da, new.forced, &new.facts.pause),
+            (state.tip, da, state.forced, &state.facts.pause),
             "P13: a takeover continues from another state"
         );
         let is_ready = store.reader().is_only_member()

@@ -6,6 +6,7 @@ use baton_actors::consensus::members::wire::{self, Answer, Append, Content};
 use baton_messages::chain::Block;
 use baton_messages::cluster::FetchedBlock;
 use baton_messages::command::Command;
+use baton_messages::facts::Fact;
 use baton_messages::types::Tx;
 use bytes::Bytes;
 
@@ -18,7 +19,7 @@ pub(super) fn of_append(append: &Append) -> Option<Moment> {
         Content::Command(Command::Queue(_)) => Some(Moment::DropStored),
         Content::Command(Command::Activate(_)) => Some(Moment::ActivationStored),
         Content::Command(Command::Settings(_)) => Some(Moment::SettingsStored),
-        Content::Command(Command::Pause(_)) => Some(Moment::PauseStored),
+        Content::Command(Command::Pause(_) | Command::Fact(Fact::Pause(_))) => Some(Moment::PauseStored),
         Content::Membership(_) => Some(Moment::MembershipStored),
         Content::Command(_) | Content::Blank => None,
     })

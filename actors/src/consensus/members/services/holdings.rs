@@ -24,8 +24,8 @@ pub(crate) struct State {
     pub(crate) claim: Option<Claim>,
     /// Limits the leader's reports of members that hold the floor.
     pub(crate) throttle: LogThrottle,
-    /// The last value of the log's record of the archive.
-    pub(crate) chain_has_archive: bool,
+    /// Whether the chain had an archive at the last review.
+    pub(crate) had_archive: bool,
     rotations_due: Option<Instant>,
 }
 

@@ -3,10 +3,8 @@
 //! A leader with an archive records it. Only a leader without one, and with `archive.ended`, records its end.
 
 use baton_messages::cluster::ChangeError;
-use baton_messages::codec;
 use baton_messages::command::Command;
-use baton_messages::control::KeyEntry;
-use baton_messages::floor::ARCHIVE_KEY;
+use baton_messages::facts::Fact;
 use baton_messages::reason::Kind;
 use baton_messages::types::Term;
 use tracing::{info, warn};
@@ -28,18 +26,14 @@ pub(super) async fn review(services: &Services) -> Result<(), ChangeError> {
     let shared = &services.cluster;
     let has_own = services.registered.archive.is_some();
     let recorded = shared.reader().has_archive();
-    // Newer keys can displace the record.
-    let before = holdings::state(services).chain_has_archive;
-    let known = recorded.unwrap_or(before);
-    holdings::state(services).chain_has_archive = known;
-    if known != before && !has_own && !shared.own.witness {
-        report(services, known);
+    let before = std::mem::replace(&mut holdings::state(services).had_archive, recorded);
+    if recorded != before && !has_own && !shared.own.witness {
+        report(services, recorded);
     }
 
     let is_ended = services.registered.ends_archive;
-    let has_archive = has_own || (known && !is_ended);
-    let is_current = recorded.map_or(!has_archive && !known, |recorded| recorded == has_archive);
-    if is_current {
+    let has_archive = has_own || (recorded && !is_ended);
+    if has_archive == recorded {
         return Ok(());
     }
     let Ok((raft, view)) = change::leading(shared) else { return Ok(()) };
@@ -48,9 +42,7 @@ pub(super) async fn review(services: &Services) -> Result<(), ChangeError> {
     if shared.reader().applied().is_none_or(|(_, applied)| applied != term) {
         return Ok(());
     }
-    let entry = if recorded.is_some() { KeyEntry::Settle } else { KeyEntry::Claim };
-    let command = Command::Key(entry(ARCHIVE_KEY, codec::encode(&has_archive).into()));
-    confirmed(shared, &raft, term, command).await.map(drop)
+    confirmed(shared, &raft, term, Command::Fact(Fact::Archive(has_archive))).await.map(drop)
 }
 
 fn report(services: &Services, has_archive: bool) {

@@ -2,8 +2,9 @@
 
 use baton_messages::cluster::ChangeError;
 use baton_messages::command::{Command, ROSTER_VERSION, Verdict};
-use baton_messages::control::KeyEntry;
-use baton_messages::roster::ROSTER_KEY;
+use baton_messages::control::{KeyEntry, WriteKey};
+use baton_messages::facts::Fact;
+use baton_messages::roster::Roster;
 use baton_messages::types::Term;
 use bytes::Bytes;
 
@@ -11,26 +12,36 @@ use crate::consensus::members::shared::ClusterState;
 use crate::consensus::raft::proposing::confirmed;
 use crate::consensus::raft::{change, roster};
 
-pub(crate) async fn write_key(shared: &ClusterState, entry: KeyEntry) -> Result<Option<Bytes>, ChangeError> {
+pub(crate) async fn write(shared: &ClusterState, request: WriteKey) -> Result<Option<Bytes>, ChangeError> {
+    match request {
+        WriteKey::Key(entry) => write_key(shared, entry).await,
+        WriteKey::Roster(edited) => write_roster(shared, edited).await.map(|()| None),
+    }
+}
+
+async fn write_key(shared: &ClusterState, entry: KeyEntry) -> Result<Option<Bytes>, ChangeError> {
     let (raft, view) = change::leading(shared)?;
-    let term = Term(view.current_term);
-    let mut commands = vec![Command::Key(entry.clone())];
-    if let KeyEntry::Claim(ROSTER_KEY, value) = &entry {
-        roster::check_revocations(shared, &view, value)?;
-        if shared.reader().command_version() < ROSTER_VERSION {
-            commands.insert(0, Command::Activate(ROSTER_VERSION));
-        }
-    }
-    let mut verdict = Verdict::Recorded;
-    for command in commands {
-        let (_, outcome) = confirmed(shared, &raft, term, command).await?;
-        verdict = outcome;
-    }
+    let (_, verdict) = confirmed(shared, &raft, Term(view.current_term), Command::Key(entry.clone())).await?;
     match (verdict, entry) {
         // The key is missing only if a concurrent command has released it since.
         (Verdict::Refused(..), KeyEntry::Claim(key, _)) => {
             shared.reader().idempotency_keys().get(&key).cloned().map(Some).ok_or(ChangeError::InProgress)
         }
         _ => Ok(None),
+    }
+}
+
+/// Stores an edited roster as the revision after its own. Fails with `InProgress` if the log has another one.
+pub(crate) async fn write_roster(shared: &ClusterState, mut edited: Roster) -> Result<(), ChangeError> {
+    let (raft, view) = change::leading(shared)?;
+    let term = Term(view.current_term);
+    roster::check_revocations(shared, &view, &edited)?;
+    if shared.reader().command_version() < ROSTER_VERSION {
+        confirmed(shared, &raft, term, Command::Activate(ROSTER_VERSION)).await?;
+    }
+    edited.revision = edited.revision.saturating_add(1);
+    match confirmed(shared, &raft, term, Command::Fact(Fact::Roster(edited))).await? {
+        (_, Verdict::Refused(..)) => Err(ChangeError::InProgress),
+        _ => Ok(()),
     }
 }

@@ -3,9 +3,9 @@
 use std::error::Error;
 use std::time::Duration;
 
-use baton_messages::command::{Command, DaNote, Lane, Submitted};
-use baton_messages::control::KeyEntry;
-use baton_messages::da_network::{DA_NETWORK_KEY, DaNetworkSeen, Standing};
+use baton_messages::command::{Command, DaNote, Lane, NoteEntry};
+use baton_messages::da_network::{DaNetworkSeen, Standing};
+use baton_messages::facts::Fact;
 use baton_messages::types::Term;
 use tracing::{debug, warn};
 
@@ -51,12 +51,11 @@ async fn record(services: &Services, seen: &DaNetworkSeen) -> Result<(), Box<dyn
         let first = reader.initial_height();
         let progress = reader.da_progress();
         for (lane, done) in [(Lane::Header, progress.headers), (Lane::Data, progress.data)] {
-            let lost = Submitted::noting(lane, (first, done), DaNote::Lost);
-            commands.extend((done >= first).then_some(Command::Submitted(lost)));
+            let lost = NoteEntry { lane, blocks: (first, done), note: DaNote::Lost };
+            commands.extend((done >= first).then_some(Command::Note(lost)));
         }
     }
-    let entry = if logged.is_some() { KeyEntry::Settle } else { KeyEntry::Claim };
-    commands.push(Command::Key(entry(DA_NETWORK_KEY, id.clone().into())));
+    commands.push(Command::Fact(Fact::DaNetwork(id.clone())));
     for command in commands {
         confirmed(shared, &raft, term, command).await?;
     }

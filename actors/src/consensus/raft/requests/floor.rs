@@ -2,10 +2,9 @@
 
 use baton_messages::archive::GetArchiveView;
 use baton_messages::cluster::{ChangeError, ChangeMembers, PlannedChange};
-use baton_messages::codec;
 use baton_messages::command::{Command, Verdict};
-use baton_messages::control::KeyEntry;
-use baton_messages::floor::{Claim, FLOOR_KEY, Floor, LostRange};
+use baton_messages::facts::Fact;
+use baton_messages::floor::{Claim, Floor, LostRange};
 use baton_messages::holds::{self, Holder};
 use baton_messages::repair::{Repair, RepairMembers};
 use baton_messages::types::{LogIndex, MemberId, Term};
@@ -54,9 +53,7 @@ async fn record(services: &Services, claim: Claim) -> Result<(), ChangeError> {
     if new == old {
         return Ok(());
     }
-    let is_recorded = reader.idempotency_keys().get(&FLOOR_KEY).is_some();
-    let entry = if is_recorded { KeyEntry::Settle } else { KeyEntry::Claim };
-    let command = Command::Key(entry(FLOOR_KEY, codec::encode(&new).into()));
+    let command = Command::Fact(Fact::Floor(new.clone()));
     let (_, verdict) = confirmed(shared, &raft, term, command).await?;
     if verdict == Verdict::Recorded && new.height > old.height {
         info!(floor = new.height.0, "raised the floor");

@@ -6,6 +6,7 @@
 
 use baton_messages::cluster::ChangeError;
 use baton_messages::command::{Command, MAX_PAUSE_REASON, Verdict};
+use baton_messages::facts::{Fact, Paused};
 use baton_messages::pause::{Pause, PauseKind};
 use baton_messages::tips::CheckResume;
 use baton_messages::types::{LogIndex, Term};
@@ -41,7 +42,7 @@ pub(crate) async fn send(shared: &ClusterState, reason: Option<String>) -> Resul
 pub(crate) async fn record(
     shared: &ClusterState,
     expected: Option<Term>,
-    mut reason: Option<String>,
+    reason: Option<String>,
 ) -> Result<LogIndex, ChangeError> {
     let (raft, view) = change::leading(shared)?;
     if expected.is_some_and(|term| term.0 != view.current_term) {
@@ -51,32 +52,32 @@ pub(crate) async fn record(
         return Err(ChangeError::Refused(format!("the reason is longer than {MAX_PAUSE_REASON} bytes")));
     }
     let term = Term(view.current_term);
-    reason = reason.map(|text| shortened(Pause::new(PauseKind::Ordinary, &text).into()));
-    let resumes = reason.is_none() && shared.reader().pause().is_some();
+    let mut pause = reason.map(|text| paused(PauseKind::Ordinary, &text));
+    let resumes = pause.is_none() && shared.reader().pause().is_some();
     if resumes {
         settings_record::check_resume(shared, &view).await?;
         match check_tip(shared).await {
             Ok(()) => {}
-            Err(ChangeError::Unconfirmed(cause)) => reason = Some(waiting_reason(&cause)),
+            Err(ChangeError::Unconfirmed(cause)) => pause = Some(paused(PauseKind::AwaitsDa, &cause)),
             Err(error) => return Err(error),
         }
     }
     let _turn = shared.pausing.lock().await;
-    append(shared, &raft, term, reason).await
+    append(shared, &raft, term, pause).await
 }
 
 /// Ends a pause that waits for DA if the tip is now confirmed, and makes it an ordinary pause if the tip is refuted.
 pub(crate) async fn finish_resume(shared: &ClusterState) -> Result<(), ChangeError> {
     let (raft, view) = change::leading(shared)?;
     let term = Term(view.current_term);
-    let reason = match check_tip(shared).await {
+    let pause = match check_tip(shared).await {
         Ok(()) => None,
         Err(ChangeError::Refused(refusal)) => {
             warn!("{refusal}");
-            Some(shortened(Pause::new(PauseKind::Refuted, &refusal).into()))
+            Some(paused(PauseKind::Refuted, &refusal))
         }
         // The cause changes, and each leader has its own code.
-        Err(ChangeError::Unconfirmed(cause)) => Some(waiting_reason(&cause)),
+        Err(ChangeError::Unconfirmed(cause)) => Some(paused(PauseKind::AwaitsDa, &cause)),
         Err(error) => return Err(error),
     };
     // An operator may have paused the chain again: during the check, or in an entry that is not applied yet.
@@ -86,22 +87,17 @@ pub(crate) async fn finish_resume(shared: &ClusterState) -> Result<(), ChangeErr
     if !has_applied_term || !reader.pause().is_some_and(|pause| pause.kind() == PauseKind::AwaitsDa) {
         return Ok(());
     }
-    if reader.pause().map(String::from) == reason {
+    if reader.facts().pause == pause {
         return Ok(());
     }
-    append(shared, &raft, term, reason).await.map(drop)
+    append(shared, &raft, term, pause).await.map(drop)
 }
 
-fn waiting_reason(cause: &str) -> String {
-    shortened(Pause::new(PauseKind::AwaitsDa, cause).into())
-}
-
-/// Cuts a reason to the length that the log takes. The tip verifier's reasons quote the DA node.
-fn shortened(mut reason: String) -> String {
-    while reason.len() > MAX_PAUSE_REASON {
-        reason.pop();
-    }
-    reason
+/// Returns a pause whose reason is cut to the length that the log takes. The tip verifier's reasons quote the DA node.
+fn paused(kind: PauseKind, text: &str) -> Paused {
+    let mut paused = Paused::from(Pause::new(kind, text));
+    paused.reason.truncate(paused.reason.floor_char_boundary(MAX_PAUSE_REASON));
+    paused
 }
 
 /// Returns the tip verifier's reply to [`CheckResume`].
@@ -120,9 +116,9 @@ async fn append(
     shared: &ClusterState,
     raft: &Openraft,
     term: Term,
-    reason: Option<String>,
+    pause: Option<Paused>,
 ) -> Result<LogIndex, ChangeError> {
-    match confirmed(shared, raft, term, Command::Pause(reason)).await? {
+    match confirmed(shared, raft, term, Command::Fact(Fact::Pause(pause))).await? {
         (index, Verdict::Recorded) => Ok(index),
         (index, verdict) => {
             Err(ChangeError::Unconfirmed(format!("unexpected result of entry {index}: {verdict}")))

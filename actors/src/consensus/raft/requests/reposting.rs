@@ -2,7 +2,7 @@
 //! those blocks again.
 
 use baton_messages::cluster::{ChangeError, Repost};
-use baton_messages::command::{Command, DaNote, Lane, Submitted, Verdict};
+use baton_messages::command::{Command, DaNote, Lane, NoteEntry, Verdict};
 use baton_messages::types::{Height, Term};
 use tokio::time::timeout;
 
@@ -25,8 +25,8 @@ pub(crate) async fn note(
         // the middle of such a range, mark the blocks as lost from the start of that range.
         let begins = reader.range_begins(lane, range.0);
         let from = begins.map_err(|error| ChangeError::Refused(error.to_string()))?.unwrap_or(range.0);
-        let command = Command::Submitted(Submitted::noting(lane, (from, range.1), DaNote::Lost));
-        let written = write(raft.clone(), Term(view.current_term), command);
+        let command = Command::Note(NoteEntry { lane, blocks: (from, range.1), note: DaNote::Lost });
+        let written = write(raft.clone(), Term(view.current_term), reader.in_active_version(command));
         match timeout(shared.times.request_timeout, written).await {
             Ok(Ok((_, Verdict::Recorded))) => {}
             Ok(Ok((index, verdict))) => {

@@ -48,7 +48,7 @@ fn lacks_spare(roster: &Roster, view: &ClusterView) -> bool {
     let mut healthy =
         running.filter(|line| !line.condition.as_ref().is_some_and(is_sick)).map(|line| &line.member.name);
     roster.repair_after.is_some()
-        && roster.named().any(|(name, _)| !votes(view, name))
+        && roster.members.keys().any(|name| !votes(view, name))
         && !healthy.any(|name| roster.names(name) && !votes(view, name))
 }
 
