@@ -20,6 +20,7 @@ usage: sh host.sh HOST VERB
   restore-backup DIR [NAME=VALUE…]   the same from a backup on this machine
   try-restore URL [NAME=VALUE…]      the same into a scratch home, which is removed at once
   drill SCRATCH [FLAG…]              execute the archive with the plan's files, and compare it with the node
+  amend                              on a full node: accept the plan's amendments
   restart                            enable the unit, and start or restart it
   unbalance NAME…                    on a balancer: take these servers out of HAProxy
 END
@@ -152,6 +153,7 @@ case $verb in
             if [ "${1:-}" = doctor ]; then set -- "$@" --signer.passphrase_file -; fi
             node BATON_SIGNER_PASSPHRASE_FILE=- "$baton" "$@" </etc/baton.passphrase' "$@" </dev/null
         ;;
+    amend) remote "$node_functions"' node "$baton" chain accept -' <"$out/chain/config/amendments.json" ;;
     run) [ $# -ge 1 ] || usage; remote "$*" ;;
     state)
         remote 'case $(systemctl is-active baton) in

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::amendment::AmendEntry;
 use crate::chain::Block;
 use crate::control::KeyEntry;
 use crate::facts::Fact;
@@ -164,6 +165,8 @@ pub enum Command {
     Fact(Fact),
     /// Notes an open submission to DA, or lost blocks. Requires command version 6.
     Note(NoteEntry),
+    /// Edits the amendments. Requires command version 6.
+    Amend(AmendEntry),
 }
 
 impl fmt::Display for Command {
@@ -191,6 +194,7 @@ impl fmt::Display for Command {
                 }
                 DaNote::Lost => write!(f, "{lane} {from}..={to} is not on DA"),
             },
+            Self::Amend(entry) => write!(f, "edit of revision {} of the amendments", entry.after),
         }
     }
 }
@@ -212,6 +216,7 @@ pub enum Refusal {
     Data,
     /// A signature, DA range, included height, forced-inclusion position, queue change, settings record, key or fact does not
     /// follow the recorded one, or the entry needs a newer command version.
+    /// Also an edit of the amendments, or a block that was built before one.
     OutOfOrder,
 }
 

@@ -8,6 +8,7 @@ use actix::{Message, Recipient};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::amendment::AmendEntry;
 use crate::app_calls::AppHandler;
 use crate::cluster::{ChangeError, HandOff, HandOffError, HandedOff};
 use crate::roster::Roster;
@@ -19,7 +20,7 @@ pub const MAX_KEYS: usize = 512;
 /// Maximum size of the value of an idempotency key, in bytes.
 pub(crate) const MAX_KEY_VALUE_BYTES: usize = 4 << 10;
 
-/// A caller's permissions. Each role includes the ones before it.
+/// A caller's permissions. Each role includes the ones before it, but none includes `Amender`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AccessRole {
@@ -27,6 +28,8 @@ pub enum AccessRole {
     Viewer,
     /// Runs routine commands, such as a hand-off.
     Operator,
+    /// Changes the chain's rules and state, and so can take anyone's coins.
+    Amender,
     /// Changes the membership, the queue and the cluster's settings, and stops nodes.
     Admin,
     /// Overrides safety checks with `force`.
@@ -35,7 +38,7 @@ pub enum AccessRole {
 
 impl AccessRole {
     /// All roles, in ascending order.
-    pub const ALL: [Self; 4] = [Self::Viewer, Self::Operator, Self::Admin, Self::BreakGlass];
+    pub const ALL: [Self; 5] = [Self::Viewer, Self::Operator, Self::Amender, Self::Admin, Self::BreakGlass];
 
     /// Returns the name used in the access file and the audit log.
     #[must_use]
@@ -43,6 +46,7 @@ impl AccessRole {
         match self {
             Self::Viewer => "viewer",
             Self::Operator => "operator",
+            Self::Amender => "amender",
             Self::Admin => "admin",
             Self::BreakGlass => "break-glass",
         }
@@ -74,6 +78,16 @@ impl Principal {
         match self {
             Self::Local { .. } => AccessRole::BreakGlass,
             Self::Remote { role, .. } => *role,
+        }
+    }
+
+    /// Returns whether the caller may run the commands of a role.
+    #[must_use]
+    pub fn has(&self, needed: AccessRole) -> bool {
+        match self {
+            Self::Local { .. } => true,
+            Self::Remote { role, .. } if needed == AccessRole::Amender => *role == needed,
+            Self::Remote { role, .. } => *role >= needed,
         }
     }
 
@@ -194,7 +208,7 @@ impl KeyTable {
     }
 }
 
-/// Append a change of the idempotency keys, or of the roster. Only the leader accepts this request.
+/// Append a change of the idempotency keys, the roster or the amendments. Only the leader accepts this request.
 ///
 /// Sent by the admin service to Raft. The reply reflects every earlier entry, including those of earlier leaders.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
@@ -204,6 +218,8 @@ pub enum WriteKey {
     Key(KeyEntry),
     /// Stores an edited roster as the revision after its own. The reply is `InProgress` if the log has another one.
     Roster(Roster),
+    /// The reply is `InProgress` if the amendments have changed meanwhile, or the chain has reached the edit.
+    Amend(AmendEntry),
 }
 
 /// Pause or resume production, but only as the leader of `term`. The reply is `NotLeader` otherwise.

@@ -6,6 +6,7 @@
 
 #![warn(unreachable_pub)]
 
+pub mod amendment;
 pub mod app_calls;
 pub mod archive;
 pub mod chain;
@@ -36,6 +37,7 @@ pub mod key_proof;
 mod lane;
 pub mod legacy;
 pub mod mutation;
+mod notices;
 pub mod p2p;
 pub mod pace;
 pub mod pause;

@@ -154,6 +154,8 @@ mutations! {
         "Execution ignores the list of senders, so only the pool enforces it.";
     NoticeUnchecked: "notice unchecked", "P5", "node/evm/engine/src/embedded/agreement.rs",
         "A full node executes a block although it lacks the state change that the header announces.";
+    AmendmentNeedsRestart: "amendment needs a restart", "L1", "node/evm/engine/src/embedded/amending.rs",
+        "An engine keeps the rules of its start, whatever amendments its node gets.";
     PositionLater: "replay on top", "P4, P5", "node/evm/engine/src/embedded.rs",
         "The EVM's position is written with the next block, so a block runs twice after a crash.";
     ReceiptStays: "rollback keeps a receipt", "P5", "node/evm/engine/src/embedded.rs",

@@ -164,17 +164,17 @@ fn run(cli: Cli) -> Result<(), ExitError> {
         }
         Command::Chain(mut args) => {
             args.home = args.home.or(before);
-            if let ChainCommand::Accept(accept) = &args.command
-                && accept.plan.is_none()
-            {
-                owner::switch_with_file(args.home.as_deref(), Some(("--stdin", &accept.file)))?;
+            let home = args.home.as_deref();
+            if args.command.amend_args().is_some_and(|amend| amend.plan.is_none() && !amend.is_remote(home)) {
+                let input = match &args.command {
+                    ChainCommand::Accept(accept) if !accept.reads_stdin() => {
+                        Some(("--stdin", accept.file.as_path()))
+                    }
+                    _ => None,
+                };
+                owner::switch_with_file(home, input)?;
             }
-            if let ChainCommand::Protect(protect) = &args.command
-                && protect.plan.is_none()
-            {
-                owner::switch_with_file(args.home.as_deref(), None)?;
-            }
-            chain_tool::run(&args)
+            chain_tool::run(&args, running::ask_leader)
         }
         Command::Cluster(args) => cluster::run(args.command.with_home(before)),
         Command::Da(DaArgs { command: Some(DaCommand::Repost { blocks, mut node }), .. }) => {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 
+use baton_messages::amendment::Amendments;
 use baton_messages::chain::{Block, Data, Signer};
 use baton_messages::command::FIRST_COMMAND_VERSION;
 use baton_messages::control::KeyTable;
@@ -54,6 +55,7 @@ pub(crate) struct Chain {
     pub(crate) command_version: u8,
     /// The record of the cluster's settings, once the log has one.
     pub(crate) settings: Option<Arc<SettingsRecord>>,
+    pub(crate) amendments: Arc<Amendments>,
     /// The idempotency keys of operators' commands.
     pub(crate) keys: Arc<KeyTable>,
     pub(crate) facts: Arc<Facts>,
@@ -149,6 +151,8 @@ impl Chain {
         let keys: Arc<KeyTable> =
             keys.map(|bytes| decode("the idempotency keys", &bytes)).transpose()?.unwrap_or_default();
         let facts = Arc::new(facts::load(backend, command_version, &keys)?);
+        let amendments = backend.get(Family::Meta, meta::AMENDMENTS)?;
+        let amendments = amendments.map(|bytes| decode("the amendments", &bytes)).transpose()?;
         let recent = Recent::default();
         let (follow, evidence) = (follow::load(backend)?, follow::load_evidence(backend)?);
         let left_out = follow::load_left_out(backend)?;
@@ -171,6 +175,7 @@ impl Chain {
             recent,
             command_version,
             settings,
+            amendments: amendments.unwrap_or_default(),
             keys,
             facts,
             displaced: Displaced::default(),

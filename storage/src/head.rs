@@ -5,6 +5,7 @@ mod sections;
 
 use std::sync::Arc;
 
+use baton_messages::amendment::Amendments;
 use baton_messages::chain::Header;
 use baton_messages::codec::{self, CodecError};
 use baton_messages::command::{DaProgress, FIRST_COMMAND_VERSION, ForcedPosition, TYPED_VERSION};
@@ -53,6 +54,9 @@ pub struct Head {
     /// The record of the cluster's settings, once the log has one.
     #[serde(skip)]
     pub(crate) settings: Option<Arc<SettingsRecord>>,
+    /// The chain's amendments, if it has had any. Present only in a snapshot that is sent to another member.
+    #[serde(skip)]
+    pub(crate) amendments: Option<Arc<Amendments>>,
     /// The idempotency keys of operators' commands.
     #[serde(skip)]
     pub(crate) keys: Arc<KeyTable>,
@@ -106,6 +110,7 @@ impl Head {
         sections.extend(self.settings.as_ref().map(|record| (Section::Settings, codec::encode(record))));
         sections.extend(self.shared_queue.as_ref().map(|contents| (Section::Queue, contents.encode())));
         sections.extend((!self.keys.is_empty()).then(|| (Section::Keys, codec::encode(&self.keys))));
+        sections.extend(self.amendments.as_ref().map(|all| (Section::Amendments, codec::encode(all))));
         sections.extend(self.is_typed().then(|| (Section::Facts, codec::encode(&self.facts))));
         sections
     }
@@ -144,6 +149,7 @@ impl Head {
                 Section::Queue => head.shared_queue = Some(Contents::decode(content)?),
                 Section::Settings => head.settings = Some(codec::decode(content)?),
                 Section::Keys => head.keys = codec::decode(content)?,
+                Section::Amendments => head.amendments = Some(codec::decode(content)?),
                 Section::Facts => facts = Some(codec::decode(content)?),
             }
         }
@@ -236,6 +242,9 @@ impl Head {
         }
         if self.settings.as_ref().is_some_and(|record| !record.settings.is_bounded()) {
             return wrong("its record of the cluster's settings is too large".into());
+        }
+        if self.amendments.as_ref().is_some_and(|amendments| !amendments.is_bounded()) {
+            return wrong("its amendments are too large".into());
         }
         let has_few_keys =
             if self.is_typed() { self.keys.is_bounded() } else { legacy::is_bounded(&self.keys) };

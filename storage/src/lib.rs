@@ -9,6 +9,7 @@
 #![warn(unreachable_pub)]
 
 mod accepted;
+mod amendments;
 pub mod backend;
 mod base;
 mod budget;

@@ -244,6 +244,7 @@ impl Log {
             Content::Key(entry) => EntryPayload::Normal(Command::Key(entry)),
             Content::Fact(fact) => EntryPayload::Normal(Command::Fact(fact)),
             Content::Note(entry) => EntryPayload::Normal(Command::Note(entry)),
+            Content::Amend(entry) => EntryPayload::Normal(Command::Amend(entry)),
             Content::Block(record) => {
                 let height = record.header.height;
                 let Some(data) = chain::body(backend, height, record.hash)? else {
@@ -480,6 +481,7 @@ pub(crate) fn record_of(entry: &Entry) -> LogRecord {
         EntryPayload::Normal(Command::Key(entry)) => Content::Key(entry.clone()),
         EntryPayload::Normal(Command::Fact(fact)) => Content::Fact(fact.clone()),
         EntryPayload::Normal(Command::Note(entry)) => Content::Note(*entry),
+        EntryPayload::Normal(Command::Amend(entry)) => Content::Amend(entry.clone()),
         EntryPayload::Normal(Command::Block(entry)) => Content::Block(Box::new(BlockRecord {
             term: entry.term,
             hash: entry.block.hash(),

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use baton_messages::amendment::AmendEntry;
 use baton_messages::chain::Header;
 use baton_messages::codec::{self, CodecError};
 use baton_messages::command::{
@@ -62,6 +63,8 @@ pub(crate) mod meta {
     pub(crate) const PAUSE: &[u8] = b"pause";
     /// The record of the cluster's settings. Absent until the log has one.
     pub(crate) const SETTINGS: &[u8] = b"cluster_settings";
+    /// The chain's amendments. Absent until there is one.
+    pub(crate) const AMENDMENTS: &[u8] = b"amendments";
     /// The idempotency keys of operators' commands. Absent until the log has one.
     pub(crate) const KEYS: &[u8] = b"idempotency_keys";
     /// The cluster's `Facts`. Present from command version 6 on.
@@ -303,6 +306,7 @@ pub(crate) enum Content {
     Key(KeyEntry),
     Fact(Fact),
     Note(NoteEntry),
+    Amend(AmendEntry),
 }
 
 /// A block entry. The body is stored separately in `Family::Bodies`, keyed by height and hash.
@@ -435,6 +439,8 @@ mod tests {
         assert_golden(&entry(EntryPayload::Normal(Command::Fact(Fact::Archive(true)))), "01020b0501");
         let lost = NoteEntry { lane: Lane::Data, blocks: (Height(1), Height(2)), note: DaNote::Lost };
         assert_golden(&entry(EntryPayload::Normal(Command::Note(lost))), "01020c01010202");
+        let amend = Command::Amend(AmendEntry { after: 3, edit: Default::default(), proposal: None });
+        assert_golden(&entry(EntryPayload::Normal(amend)), "01020d03000000");
         let paused = Command::Pause(Some("da".to_owned()));
         assert_golden(&entry(EntryPayload::Normal(paused)), "01020701026461");
         let block = BlockRecord {

@@ -3,6 +3,7 @@
 use std::fmt::{Debug, Write};
 use std::sync::Arc;
 
+use baton_messages::amendment::Amendments;
 use baton_messages::command::{DaProgress, ForcedPosition};
 use baton_messages::control::KeyTable;
 use baton_messages::facts::Facts;
@@ -33,6 +34,8 @@ pub struct Replicated {
     pub shared_queue: (usize, u64),
     /// The record of the cluster's settings.
     pub settings: Option<Arc<SettingsRecord>>,
+    /// The chain's amendments.
+    pub amendments: Arc<Amendments>,
     /// The idempotency keys of operators' commands.
     pub keys: Arc<KeyTable>,
     /// The pause, the roster and the other facts.
@@ -51,6 +54,7 @@ impl Replicated {
             command_version,
             shared_queue,
             settings,
+            amendments,
             keys,
             facts,
             // Local state: the signing history, public keys, missing bodies and the block cache.
@@ -80,6 +84,7 @@ impl Replicated {
             command_version: *command_version,
             shared_queue: shared_queue.summary(),
             settings: settings.clone(),
+            amendments: amendments.clone(),
             keys: keys.clone(),
             facts: facts.clone(),
             membership: membership.clone(),
@@ -101,6 +106,7 @@ impl Replicated {
         differ(&mut text, "entry version", &self.command_version, &other.command_version);
         differ(&mut text, "shared queue", &self.shared_queue, &other.shared_queue);
         differ(&mut text, "settings", &self.settings, &other.settings);
+        differ(&mut text, "amendments", &self.amendments, &other.amendments);
         differ(&mut text, "idempotency keys", &self.keys, &other.keys);
         differ(&mut text, "facts", &self.facts, &other.facts);
         differ(&mut text, "membership", &self.membership, &other.membership);

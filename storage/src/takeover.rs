@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use baton_messages::codec::encode;
-use baton_messages::command::{FORCED_VERSION, ForcedPosition};
+use baton_messages::command::{FORCED_VERSION, ForcedPosition, TYPED_VERSION};
 use baton_messages::facts::Facts;
 use baton_messages::legacy;
 use baton_messages::types::{Hash, Height, Member, MemberId, Term};
@@ -164,7 +164,10 @@ impl Writer {
         applied.da.da_height = last_da_height;
         // Forced transactions may be overdue, so the first block cannot wait for an activation. This version also
         // allows a pause.
-        let command_version = if forced.is_some() || pause.is_some() {
+        let command_version = if here.amendments.revision > 0 {
+            // A member of an earlier release would ignore them.
+            TYPED_VERSION
+        } else if forced.is_some() || pause.is_some() {
             here.command_version.max(FORCED_VERSION)
         } else {
             here.command_version
@@ -184,6 +187,7 @@ impl Writer {
             command_version,
             shared_queue: None,
             settings: None,
+            amendments: None,
             keys: Default::default(),
             facts: Arc::new(Facts { pause: legacy::paused(pause), ..Facts::default() }),
         };

@@ -12,7 +12,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use baton_messages::amendment::{AmendEntry, Amendments};
 use baton_messages::chain::Block;
+use baton_messages::chain::Header;
 use baton_messages::codec::encode;
 use baton_messages::command::{
     BlockEntry, Command, FIRST_COMMAND_VERSION, FORCED_VERSION, HeaderSignature, Lane, Refusal, Submitted,
@@ -135,6 +137,8 @@ struct Draft<'a> {
     shared_queue: SharedDraft,
     /// The new record of the cluster's settings, if an entry in the batch replaced it.
     settings: Option<Arc<SettingsRecord>>,
+    /// The new amendments, if an entry in the batch edited them.
+    amendments: Option<Arc<Amendments>>,
     /// The new idempotency keys, if an entry in the batch changed them.
     keys: Option<Arc<KeyTable>>,
     /// The new facts, if an entry in the batch changed them or their stored form.
@@ -230,6 +234,7 @@ impl Writer {
             da_notes: None,
             shared_queue: SharedDraft::default(),
             settings: None,
+            amendments: None,
             keys: None,
             facts: None,
         };
@@ -268,6 +273,9 @@ impl Writer {
         chain.shared_queue.apply(draft.shared_queue);
         if draft.settings.is_some() {
             chain.settings = draft.settings;
+        }
+        if let Some(amendments) = draft.amendments {
+            chain.amendments = amendments;
         }
         if let Some(keys) = draft.keys {
             chain.keys = keys;
@@ -335,6 +343,7 @@ impl Writer {
             da_notes: None,
             shared_queue: SharedDraft::default(),
             settings: None,
+            amendments: None,
             keys: None,
             facts: None,
         };
@@ -374,8 +383,8 @@ impl Writer {
 
     /// Returns the snapshot to send to another member, or `None` if none was built or installed yet.
     ///
-    /// A stored snapshot omits the shared queue, which would otherwise be copied every few hundred entries. If the
-    /// cluster has a shared queue, a new snapshot is therefore built.
+    /// A stored snapshot omits the shared queue and the amendments, which would otherwise be copied every few hundred
+    /// entries. If the cluster has either, a new snapshot is therefore built.
     ///
     /// # Errors
     ///
@@ -384,11 +393,12 @@ impl Writer {
         let _lock = self.inner.chain_lock.lock();
         let Some(stored) = self.current_head()? else { return Ok(None) };
         let shared_queue = self.inner.chain.read().shared_queue.contents();
-        if shared_queue.is_none() {
+        let amendments = Some(self.inner.chain.read().amendments.clone()).filter(|all| all.revision > 0);
+        if shared_queue.is_none() && amendments.is_none() {
             return Ok(Some(stored));
         }
         let head = self.make_head().inspect_err(|error| self.inner.jobs.report(error))?;
-        Ok(Some(Head { shared_queue, ..head }))
+        Ok(Some(Head { shared_queue, amendments, ..head }))
     }
 
     /// The caller must hold the chain lock.
@@ -414,6 +424,7 @@ impl Writer {
             command_version,
             shared_queue: None,
             settings,
+            amendments: None,
             keys,
             facts,
         };
@@ -452,11 +463,17 @@ impl Writer {
         if planted(Mutation::QueueLeftBehind) {
             shared_queue = None;
         }
-        self.write_head(&head, shared_queue.as_ref())?;
+        let amendments = head.amendments.take().unwrap_or_default();
+        self.write_head(&head, shared_queue.as_ref(), amendments)?;
         Ok(inner.make_head_durable().await?)
     }
 
-    fn write_head(&self, head: &Head, shared_queue: Option<&Contents>) -> Result<(), HeadError> {
+    fn write_head(
+        &self,
+        head: &Head,
+        shared_queue: Option<&Contents>,
+        amendments: Arc<Amendments>,
+    ) -> Result<(), HeadError> {
         let inner = &*self.inner;
         let _lock = inner.chain_lock.lock();
         let (tip, mut missing) = {
@@ -513,6 +530,7 @@ impl Writer {
             Some(record) => batch.put(Family::Meta, meta::SETTINGS, encode(record)),
             None => batch.delete(Family::Meta, meta::SETTINGS),
         }
+        put_amendments(&mut batch, &amendments);
         put_keys(&mut batch, &head.keys);
         crate::facts::put(&mut batch, head.command_version, &head.facts);
         inner.backend.write(batch).inspect_err(|error| inner.jobs.report(error))?;
@@ -523,6 +541,7 @@ impl Writer {
         chain.missing = missing;
         chain.command_version = head.command_version;
         chain.settings.clone_from(&head.settings);
+        chain.amendments = amendments;
         chain.keys.clone_from(&head.keys);
         let mut facts = head.facts.clone();
         if facts.pause.is_none() && planted(Mutation::PauseOutlivesSnapshot) {
@@ -735,6 +754,14 @@ fn put_keys(batch: &mut Batch, keys: &KeyTable) {
     }
 }
 
+pub(crate) fn put_amendments(batch: &mut Batch, amendments: &Amendments) {
+    if amendments.revision == 0 {
+        batch.delete(Family::Meta, meta::AMENDMENTS);
+    } else {
+        batch.put(Family::Meta, meta::AMENDMENTS, encode(amendments));
+    }
+}
+
 pub(crate) fn put_range(batch: &mut Batch, range: &Submitted) {
     let record = RangeRecord { from: range.from, da_height: range.da_height };
     batch.put(Family::DaHeights, range_key(range.lane, range.to), encode(&record));
@@ -805,6 +832,7 @@ impl Draft<'_> {
                 Ok(if follows { Verdict::Recorded } else { Verdict::Refused(Refusal::OutOfOrder, tip) })
             }
             Command::Settings(entry) => Ok(self.replace_settings(entry)),
+            Command::Amend(entry) => Ok(self.amend(entry)),
             Command::Key(entry) => Ok(self.change_keys(entry)),
             Command::Fact(fact) => Ok(self.change_fact(fact)),
             Command::Note(entry) => Ok(self.note(entry)),
@@ -823,6 +851,29 @@ impl Draft<'_> {
         self.batch.put(Family::Meta, meta::SETTINGS, encode(&entry.record));
         self.settings = Some(entry.record.clone());
         Verdict::Recorded
+    }
+
+    fn amendments(&self) -> Arc<Amendments> {
+        self.amendments.clone().unwrap_or_else(|| self.inner.chain.read().amendments.clone())
+    }
+
+    fn amend(&mut self, entry: &AmendEntry) -> Verdict {
+        match self.amendments().apply(entry, &self.applied.tip) {
+            Some(amendments) if self.command_version >= TYPED_VERSION => {
+                put_amendments(&mut self.batch, &amendments);
+                self.amendments = Some(Arc::new(amendments));
+                Verdict::Recorded
+            }
+            Some(_) | None => Verdict::Refused(Refusal::OutOfOrder, self.applied.tip),
+        }
+    }
+
+    /// Returns whether a header announces the amendments of its block. A node without a log leaves that to its engine,
+    /// because its operator may be late.
+    fn is_amended(&self, header: &Header) -> bool {
+        let record = self.settings.clone().or_else(|| self.inner.chain.read().settings.clone());
+        let recorded = record.as_ref().map(|record| &record.settings.rules);
+        self.applied.log.is_none() || self.amendments().admit(header, recorded)
     }
 
     fn change_notes(&mut self, change: impl FnOnce(&mut DaNotes)) {
@@ -878,6 +929,12 @@ impl Draft<'_> {
             verdict::forced(decision, self.applied.forced, entry.forced)
         } else {
             decision
+        };
+        let decision = match decision {
+            Decision::Commit(_) if !self.is_amended(entry.block.header()) => {
+                Decision::Refuse(Refusal::OutOfOrder)
+            }
+            decision => decision,
         };
         if let Decision::Commit(tip) = decision {
             let header = HeaderRecord { hash: tip.hash, header: entry.block.header().clone() };

@@ -2,6 +2,7 @@
 //!
 //! All tests share one binary, because each test binary has to link RocksDB.
 
+mod amendments;
 mod chain;
 mod checkpoint;
 mod cluster;

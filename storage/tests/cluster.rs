@@ -206,6 +206,7 @@ fn expect_nothing_empty(state: &Replicated) {
         facts,
         membership,
         shared_queue: _,
+        amendments: _,
     } = state;
     assert!(*settings != empty.settings && *keys != empty.keys);
     assert!(*log != empty.log && *tip != empty.tip && *membership != empty.membership);

@@ -64,7 +64,7 @@ impl Bucket {
             check_interval: Duration::from_secs(3_600),
             check_rate: 4 << 20,
             retention,
-            profile: Arc::new(|| Ok(("{}".to_owned(), None))),
+            profile: Arc::new(|| Ok(("{}".to_owned(), vec![]))),
             moved: Arc::new(Vec::new),
             metrics: Metrics::default(),
         }

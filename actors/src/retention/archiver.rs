@@ -63,7 +63,7 @@ const SWEEP_AFTER_ROUNDS: u32 = 10;
 const SPOT_CHECK_ROUNDS: u32 = 30;
 
 /// Returns the chain's profile and the engine's file, or the reason why this member has none to publish.
-pub(crate) type Profile = Arc<dyn Fn() -> Result<(String, Option<Bytes>), String> + Send + Sync>;
+pub(crate) type Profile = Arc<dyn Fn() -> Result<(String, Vec<Bytes>), String> + Send + Sync>;
 
 /// The settings and external dependencies of an archiver.
 #[derive(Clone)]

@@ -10,6 +10,7 @@ use baton_storage::{Completion, OpenOptions};
 /// ```text
 /// config/evnode.yaml     the operator's settings
 /// config/genesis.json    the chain's genesis
+/// config/amendments.json a full node's amendments of the chain's rules
 /// config/node_key.json   the peer-to-peer identity key
 /// config/signer.json     the sequencer's key, encrypted
 /// config/signer.pub      the public key, if the key is external or retired
@@ -93,6 +94,12 @@ impl Home {
     #[must_use]
     pub fn genesis(&self) -> PathBuf {
         self.root.join("config/genesis.json")
+    }
+
+    /// `config/amendments.json`.
+    #[must_use]
+    pub fn amendments(&self) -> PathBuf {
+        self.root.join("config/amendments.json")
     }
 
     /// `config/node_key.json`.

@@ -57,7 +57,7 @@ impl Api {
 
     /// Handles `evolve_getNextProposer`. As in ev-reth, it also answers for blocks before the activation.
     pub(super) fn next_proposer(&self, id: Option<BlockId>) -> Result<B256, RpcError> {
-        let control = self.shared.chain.extensions().and_then(|all| all.proposer_control);
+        let control = self.shared.chain().extensions().and_then(|all| all.proposer_control);
         let control = control.ok_or_else(|| RpcError::no_method("evolve_getNextProposer"))?.value;
         Ok(control.value(self.state(id)?.storage_ref(proposer::PRECOMPILE, proposer::SLOT)?))
     }

@@ -59,7 +59,7 @@ impl Api {
 
     fn record_accesses(&self, block: &Replay, budget: &Rc<Budget>) -> Result<BlockAccessList, RpcError> {
         let header = &block.record.header;
-        let chain: &Chain = &self.shared.chain;
+        let chain: &Chain = &self.shared.chain();
         let parent = self.block_with_state(Some((header.number - 1).into()))?.header;
         let env = chain.with_byte_price(chain.env_of(header), &parent);
         let view = View::after(self, parent.number, budget);

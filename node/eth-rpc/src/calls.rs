@@ -21,7 +21,7 @@ impl Api {
     /// Creates a sandbox with the state after a block, by default the latest, and that block's environment.
     pub(super) fn sandbox(&self, id: Option<BlockId>, work: Work) -> Result<Sandbox<'_>, RpcError> {
         let (view, env) = self.view(id, &self.budget(work))?;
-        Ok(Sandbox::new(&self.shared.chain, view, env))
+        Ok(Sandbox::new(self.shared.chain(), view, env))
     }
 
     /// Handles `eth_call`.

@@ -48,7 +48,7 @@ impl Api {
         let mut sandbox = sandbox.overridden(state, overrides)?;
         let requested = request.gas.filter(|gas| *gas >= TRANSFER_GAS);
         let (mut cap, usable) =
-            (max_gas_limit(&sandbox.env.cfg_env), self.shared.chain.usable_gas(&sandbox.env));
+            (max_gas_limit(&sandbox.env.cfg_env), self.shared.chain().usable_gas(&sandbox.env));
         // The pool of a chain without a base fee refuses more.
         if !is_overridden && usable < sandbox.env.block_env.gas_limit {
             cap = cap.min(usable);
@@ -62,12 +62,12 @@ impl Api {
     /// Returns a sandbox with the latest state and the environment of the next block.
     fn empty_next_block(&self) -> Result<Sandbox<'_>, RpcError> {
         let (head, hash) = self.header_with_state(None)?;
-        let chain = &self.shared.chain;
+        let chain = &self.shared.chain();
         let mut env = Upcoming::expected(chain, &head, &self.shared.clock).env;
         // Clients derive their fees from either block.
         env.block_env.basefee = env.block_env.basefee.min(head.base_fee_per_gas.unwrap_or_default());
         let view = View::after(self, head.number, &self.budget(Work::Call));
-        let mut sandbox = Sandbox::new(chain, view, env);
+        let mut sandbox = Sandbox::new(chain.clone(), view, env);
         sandbox.begin_block(hash)?;
         Ok(sandbox)
     }

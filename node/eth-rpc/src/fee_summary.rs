@@ -144,7 +144,7 @@ impl Api {
     fn summarise(&self, number: u64, needs_tips: bool) -> Result<Arc<FeeSummary>, RpcError> {
         let block = self.stored_block(number)?;
         let tips = if needs_tips { Some(self.stored_tips(&block)?) } else { None };
-        let summary = Arc::new(FeeSummary::new(&self.shared.chain, &block, tips));
+        let summary = Arc::new(FeeSummary::new(&self.shared.chain(), &block, tips));
         self.fee_cache.insert(number, Arc::clone(&summary));
         Ok(summary)
     }

@@ -57,7 +57,7 @@ impl Api {
             let record = self.pending_record(&block)?;
             let txs = block.txs.iter().map(|tx| &**tx);
             let tips = Tips::of(&record.header, txs.zip(block.cumulative_gas()));
-            blocks.push(Arc::new(FeeSummary::new(&self.shared.chain, record, Some(tips))));
+            blocks.push(Arc::new(FeeSummary::new(&self.shared.chain(), record, Some(tips))));
         }
         let next_base_fee = blocks.last().map(|block| block.next_base_fee);
         let base_fees = blocks.iter().map(|block| block.base_fee).chain(next_base_fee);

@@ -47,7 +47,7 @@ impl Api {
             let unnumbered = TransactionRequest { nonce: None, chain_id: None, ..request.clone() };
             request.gas = Some(self.estimate_gas(unnumbered, None, None, None)?);
         }
-        let want = self.shared.chain.id();
+        let want = self.shared.chain().id();
         if let Some(have) = request.chain_id.filter(|have| *have != want) {
             return refuse(&format!("chainId does not match node's (have={have}, want={want})"));
         }
@@ -85,7 +85,7 @@ impl Api {
         let tip = tip.map_or_else(|| self.suggested_tip_for(input_bytes), Ok)?;
         let (head, _) = self.header_with_state(None)?;
         let base_fee =
-            head.base_fee_per_gas.unwrap_or_default().max(self.shared.chain.next_min_base_fee(&head));
+            head.base_fee_per_gas.unwrap_or_default().max(self.shared.chain().next_min_base_fee(&head));
         let most = most.unwrap_or(tip.saturating_add(2 * u128::from(base_fee)));
         if most < tip {
             return refuse(&format!("maxFeePerGas ({most:#x}) < maxPriorityFeePerGas ({tip:#x})"));

@@ -16,7 +16,7 @@ impl Api {
     /// Baton's genesis: equal on all nodes and after a restart, and different for a new chain. Other chains
     /// lack the method, because tools take it as the mark of a disposable chain.
     pub(super) fn hardhat_metadata(&self) -> Result<Value, RpcError> {
-        if self.shared.chain.id() != HARDHAT_CHAIN_ID {
+        if self.shared.chain().id() != HARDHAT_CHAIN_ID {
             return Err(RpcError::no_method("hardhat_metadata"));
         }
         let head = self.block_with_state(None)?;

@@ -37,7 +37,7 @@ use super::{Api, Server, addresses, blocks, otterscan, simulate};
 
 methods! {
     // eth: the chain and its fees
-    Memory eth_chainId() -> U64 = local(api) { U64::from(api.shared.chain.id()) }
+    Memory eth_chainId() -> U64 = local(api) { U64::from(api.shared.chain().id()) }
     Memory eth_blockNumber() -> U64 = local(api) { U64::from(api.head()) }
     Memory eth_syncing() -> SyncStatus = local(api) { api.syncing() }
     Memory eth_coinbase() -> Address = local(api) { api.shared.fee_recipient() }
@@ -46,7 +46,7 @@ methods! {
     Read eth_gasPrice() -> U256 = local(api) { U256::from(api.gas_price()?) }
     Read eth_maxPriorityFeePerGas() -> U256 = local(api) { U256::from(api.suggested_tip()?) }
     Read eth_baseFee() -> U64 = local(api) {
-        U64::from(api.shared.chain.next_base_fee(&api.header_with_state(None)?.0))
+        U64::from(api.shared.chain().next_base_fee(&api.header_with_state(None)?.0))
     }
     Memory eth_blobBaseFee() -> U64 = local(_) { U64::from(1) }
     Scan eth_feeHistory(count: Number, newest: BlockNumberOrTag, percentiles: Option<Vec<f64>>)
@@ -266,7 +266,7 @@ methods! {
     Read evolve_getNextProposer(block: Option<BlockId>) -> B256 = local(api) { api.next_proposer(block)? }
 
     // net
-    Memory net_version() -> String = local(api) { api.shared.chain.id().to_string() }
+    Memory net_version() -> String = local(api) { api.shared.chain().id().to_string() }
     Memory net_listening() -> bool = local(_) { true }
     Memory net_peerCount() -> U64 = local(_) { U64::ZERO }
 

@@ -129,7 +129,7 @@ impl Api {
         let sequence = latest.begun.fetch_add(1, Ordering::SeqCst) + 1;
         let pool_version = pool.version();
         // Twice a block's capacity, because the list can begin with transactions that were just executed.
-        let gas_limit = self.shared.chain.next_gas_limit(&head);
+        let gas_limit = self.shared.chain().next_gas_limit(&head);
         let most = usize::try_from(gas_limit / TRANSFER_GAS * 2).unwrap_or(usize::MAX).min(MAX_CANDIDATES);
         // Read the pool before the parent block. A transaction that has left the pool is then in the parent's state.
         let ready = self.listable_pool().map(|pool| pool.ready(most)).unwrap_or_default();
@@ -146,7 +146,7 @@ impl Api {
         ready: &[Arc<Sent>],
         previous: Option<Arc<NextBlock>>,
     ) -> Result<Arc<NextBlock>, RpcError> {
-        let (chain, time) = (&self.shared.chain, self.next_time(&parent.header));
+        let (chain, time) = (&self.shared.chain(), self.next_time(&parent.header));
         let previous = previous.filter(|block| {
             block.parent_hash == parent.hash && block.time() == time && block.is_prefix_of(ready)
         });
@@ -163,7 +163,7 @@ impl Api {
         };
         let budget = Budget::start(limits, Work::Call);
         let view = View::after(self, parent.header.number, &budget);
-        let mut sandbox = Sandbox::new(chain, view, chain.next(&parent.header, time));
+        let mut sandbox = Sandbox::new(chain.clone(), view, chain.next(&parent.header, time));
         let mut block = match previous {
             Some(previous) => {
                 let mut block = NextBlock { record: OnceLock::new(), ..Arc::unwrap_or_clone(previous) };

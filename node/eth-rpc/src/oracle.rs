@@ -84,7 +84,7 @@ impl Api {
         tips.sort_unstable();
         let usual = tips.get(tips.len().saturating_sub(1) * PERCENTILE / 100).copied().unwrap_or_default();
         // The users of a chain without a base fee may have no coins at all.
-        let is_free = self.shared.newest().is_some_and(|head| self.shared.chain.next_base_fee(&head) == 0);
+        let is_free = self.shared.newest().is_some_and(|head| self.shared.chain().next_base_fee(&head) == 0);
         let lowest = if is_free { 0 } else { DEFAULT_TIP };
         let tip = usual
             .max(latest)
@@ -127,7 +127,8 @@ impl Api {
     /// Handles `eth_gasPrice`. The price is valid in the latest block, where calls run, and in the next one.
     pub(super) fn gas_price(&self) -> Result<u128, RpcError> {
         let (head, _) = self.header_with_state(None)?;
-        let base_fee = head.base_fee_per_gas.unwrap_or_default().max(self.shared.chain.next_base_fee(&head));
+        let base_fee =
+            head.base_fee_per_gas.unwrap_or_default().max(self.shared.chain().next_base_fee(&head));
         let price = self.suggested_tip()?.saturating_add(base_fee.into());
         self.shared.pool.record_suggested_price(price);
         Ok(price)

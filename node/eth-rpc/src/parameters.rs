@@ -28,7 +28,7 @@ pub(super) struct ChainParameters {
 impl Api {
     /// Handles `baton_getChainParameters` for the block after `id`, by default after the latest.
     pub(super) fn chain_parameters(&self, id: Option<BlockId>) -> Result<ChainParameters, RpcError> {
-        let (chain, head) = (&self.shared.chain, self.block_with_state(id)?.header);
+        let (chain, head) = (&self.shared.chain(), self.block_with_state(id)?.header);
         let (number, env) = (head.number + 1, chain.next(&head, head.timestamp));
         let slot = |slot| match chain.changed_parameter_slot(number, slot) {
             Some(value) => Ok(value),

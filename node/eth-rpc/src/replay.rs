@@ -45,7 +45,7 @@ impl Api {
 
     /// Returns a sandbox with the state just before the transaction at `index`. Index 0 is valid in an empty block.
     pub(super) fn before(&self, block: &Replay, index: u64, work: Work) -> Result<Sandbox<'_>, RpcError> {
-        let (header, chain) = (&block.record.header, &self.shared.chain);
+        let (header, chain) = (&block.record.header, &self.shared.chain());
         let parent =
             header.number.checked_sub(1).ok_or_else(|| RpcError::server("genesis is not traceable"))?;
         let earlier = usize::try_from(index).unwrap_or(usize::MAX);
@@ -56,7 +56,7 @@ impl Api {
         let env =
             chain.with_byte_price(chain.env_of(header), &self.block_with_state(Some(parent.into()))?.header);
         let view = View::after(self, parent, &self.budget(work));
-        let mut sandbox = Sandbox::new(chain, view, env);
+        let mut sandbox = Sandbox::new(chain.clone(), view, env);
         sandbox.begin_block(header.parent_hash)?;
         for tx in &block.txs[..earlier] {
             let tx = Runnable::of(tx);

@@ -27,7 +27,7 @@ impl Api {
     ) -> Result<TxEnv, RpcError> {
         let most = self.config.call_gas;
         request.gas = Some(request.gas.unwrap_or(most).min(most));
-        let mut tx = runnable(request, self.shared.chain.id())?;
+        let mut tx = runnable(request, self.shared.chain().id())?;
         // revm refuses the highest nonce even without its check of nonces.
         tx.nonce = sandbox.db.basic_ref(tx.caller)?.unwrap_or_default().nonce.min(u64::MAX - 1);
         let (cfg, block) = (&mut sandbox.env.cfg_env, &mut sandbox.env.block_env);

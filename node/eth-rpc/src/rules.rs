@@ -42,7 +42,7 @@ impl Api {
         let genesis = self.stored_header(0)?;
         let head = self.block_with_state(None)?.header;
         let now = head.timestamp;
-        let chain = &self.shared.chain;
+        let chain = &self.shared.chain();
         let times = chain.fork_times();
         let config = |time: &u64| config(chain, genesis.hash(), *time, head.number);
         let current = times.iter().rfind(|time| **time <= now).map(config);

@@ -1,6 +1,7 @@
 //! Runs transactions in memory, within a request's budget.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use alloy_evm::block::SystemCaller;
 use alloy_evm::eth::EthEvmContext;
@@ -35,7 +36,7 @@ pub(super) type Outcome = Result<ResultAndState, EVMError<RpcError>>;
 
 /// The state, EVM environment and precompile overrides with which calls run.
 pub(super) struct Sandbox<'a> {
-    chain: &'a Chain,
+    chain: Arc<Chain>,
     pub(super) db: Scratch<'a>,
     pub(super) env: EvmEnv,
     /// Number of logs that the committed transactions emitted.
@@ -45,7 +46,7 @@ pub(super) struct Sandbox<'a> {
 
 impl<'a> Sandbox<'a> {
     /// Creates a sandbox without overrides.
-    pub(super) fn new(chain: &'a Chain, view: View<'a>, env: EvmEnv) -> Self {
+    pub(super) fn new(chain: Arc<Chain>, view: View<'a>, env: EvmEnv) -> Self {
         Self { chain, db: CacheDB::new(view), env, logs: 0, replaced: Replaced::default() }
     }
 
@@ -69,7 +70,7 @@ impl<'a> Sandbox<'a> {
             apply_block_overrides(block, &mut self.db, &mut self.env.block_env);
         }
         if let Some(state) = state {
-            self.replaced = Replaced::by(&state, self.chain, &self.env)?;
+            self.replaced = Replaced::by(&state, &self.chain, &self.env)?;
             let applied = apply_state_overrides(state, &mut self.db);
             self.budget().result()?;
             applied.map_err(|error| RpcError::params(error.to_string()))?;
@@ -80,16 +81,16 @@ impl<'a> Sandbox<'a> {
     /// Returns whether the chain's list of senders bars a signed transaction.
     pub(super) fn bars(&mut self, tx: &Sent) -> Result<bool, RpcError> {
         let number = self.env.block_env.number.saturating_to();
-        Ok(sender_list::refusal(self.chain, number, &mut self.db, tx)?.is_some())
+        Ok(sender_list::refusal(&self.chain, number, &mut self.db, tx)?.is_some())
     }
 
     /// Runs the state change and the system calls that precede the transactions of a block.
     pub(super) fn begin_block(&mut self, parent_hash: B256) -> Result<(), RpcError> {
-        state_change::apply(self.chain, self.env.block_env.number.saturating_to(), &mut self.db)?;
+        state_change::apply(&self.chain, self.env.block_env.number.saturating_to(), &mut self.db)?;
         let budget = Rc::clone(self.budget());
         let inspector = Metered::new(&budget, NoOpInspector);
-        let mut evm = Machine::inspected(self.chain, &mut self.db, self.env.clone(), inspector);
-        let mut system = SystemCaller::new(self.chain);
+        let mut evm = Machine::inspected(&self.chain, &mut self.db, self.env.clone(), inspector);
+        let mut system = SystemCaller::new(&*self.chain);
         let called = system
             .apply_blockhashes_contract_call(parent_hash, &mut evm)
             .and_then(|()| system.apply_beacon_root_contract_call(Some(B256::ZERO), &mut evm));
@@ -101,8 +102,8 @@ impl<'a> Sandbox<'a> {
     pub(super) fn end_block(&mut self) -> Result<(), RpcError> {
         let budget = Rc::clone(self.budget());
         let inspector = Metered::new(&budget, NoOpInspector);
-        let mut evm = Machine::inspected(self.chain, &mut self.db, self.env.clone(), inspector);
-        let called = SystemCaller::new(self.chain).apply_post_execution_changes(&mut evm);
+        let mut evm = Machine::inspected(&self.chain, &mut self.db, self.env.clone(), inspector);
+        let called = SystemCaller::new(&*self.chain).apply_post_execution_changes(&mut evm);
         budget.result()?;
         called.map(drop).map_err(|error| RpcError::internal(&error))
     }
@@ -159,7 +160,7 @@ impl<'a> Sandbox<'a> {
         let budget = Rc::clone(self.budget());
         budget.begin_transaction()?;
         let inspector = Metered::new(&budget, inspector);
-        let mut evm = Machine::inspected(self.chain, &mut self.db, self.env.clone(), inspector);
+        let mut evm = Machine::inspected(&self.chain, &mut self.db, self.env.clone(), inspector);
         self.replaced.apply(evm.precompiles_mut());
         let outcome = evm.transact_raw(tx);
         budget.result().map(|()| outcome)

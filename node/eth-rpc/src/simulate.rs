@@ -105,7 +105,7 @@ impl Api {
         state.override_block_hashes(BTreeMap::from([(base.header.number, base.hash)]));
         let mut json = Json::new(&budget);
         let mut simulation = Simulation {
-            chain: &self.shared.chain,
+            chain: &self.shared.chain(),
             budget,
             state,
             roots,

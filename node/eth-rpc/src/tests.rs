@@ -118,7 +118,7 @@ impl Node {
             time,
             last_header_hash: if tip == Tip::default() { bytes::Bytes::new() } else { tip.hash.to_bytes() },
             data_hash: data.commitment().to_bytes(),
-            validator_hash: self.shared.chain.rules().notice(height),
+            validator_hash: self.shared.chain().rules().notice(height),
             chain_id: "geth".to_owned(),
             ..Header::default()
         };

@@ -31,7 +31,7 @@ impl Server {
     /// Returns the ledger for [`suspects`], if this node has other members and consistent reads.
     pub(super) fn ledger_for_funds(&self) -> Option<StoreLedger> {
         let Self::Embedded(api) = self else { return None };
-        let (chain, senders) = (&api.shared.chain, &api.shared.senders);
+        let (chain, senders) = (&api.shared.chain(), &api.shared.senders);
         let ledger = || StoreLedger::new(Arc::clone(chain), senders.clone(), Arc::clone(&api.backend));
         self.config().reads.must_wait().then(ledger)
     }

@@ -144,7 +144,7 @@ impl Api {
             return Ok((View::pending(self, block, budget), env));
         }
         let (header, _) = self.header_with_state(id)?;
-        Ok((View::after(self, header.number, budget), self.shared.chain.env_of(&header)))
+        Ok((View::after(self, header.number, budget), self.shared.chain().env_of(&header)))
     }
 }
 

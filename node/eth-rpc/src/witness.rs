@@ -64,7 +64,7 @@ impl Api {
         if header.requests_hash.is_some() {
             sandbox.end_block()?;
         }
-        self.shared.chain.extra_data(header.number, |slot| sandbox.db.storage(fees::PRECOMPILE, slot))?;
+        self.shared.chain().extra_data(header.number, |slot| sandbox.db.storage(fees::PRECOMPILE, slot))?;
         // Other EVMs may load these two accounts for a system call.
         for address in [SYSTEM_ADDRESS, header.beneficiary] {
             sandbox.db.basic(address)?;

@@ -34,6 +34,7 @@ use baton_actors::execution::engine::kv::{self, Kv};
 use baton_base::engines::KV;
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
+use baton_messages::amendment::{self, Amender};
 use baton_messages::app_calls::AppCalls;
 use baton_messages::cluster::CompareSettings;
 use baton_messages::genesis::Genesis;
@@ -184,6 +185,9 @@ pub struct Site<'a> {
     /// The node's clock. [`World::now`] predicts the next block's time, even while other clocks overrule this
     /// machine's.
     pub world: World,
+    /// The chain's amendments, also in a command on a stopped node.
+    #[cfg_attr(not(feature = "evm"), allow(dead_code, reason = "only the EVM takes amendments"))]
+    pub(crate) amendments: amendment::Source,
     /// Lets the servers of the built-in apps take part in the node's stop.
     #[cfg_attr(not(feature = "evm"), allow(dead_code, reason = "only Ethereum's server has such steps"))]
     pub(crate) stop: ServerStop,
@@ -212,6 +216,8 @@ pub struct Opened {
     /// The settings that determine the results of execution. A member neither produces nor executes the blocks for
     /// which its rules differ from the cluster's. `agreement` must change whenever the rules do.
     pub rules: Rules,
+    /// Checks the requests of `baton chain accept`. With `None`, the app takes no amendments.
+    pub amender: Option<Arc<dyn Amender>>,
     /// The admission check for transactions sent to `POST /tx`. With `None`, all are accepted, and the engine
     /// filters them later.
     pub admit: Option<Admit>,
@@ -261,6 +267,7 @@ impl Opened {
             checks_origins: false,
             agreement: String::new(),
             rules: Rules::default(),
+            amender: None,
             admit: None,
             explorer: None,
             rising_seconds: false,
@@ -417,6 +424,18 @@ pub fn stopped_engine(
     genesis: &Genesis,
     store: &Store,
 ) -> Result<StoppedEngine, ExitError> {
+    let amendments = crate::amendments::of_stopped(files, &store.reader())?;
+    amended_engine(files, settings, genesis, store, Arc::new(move || amendments.clone()))
+}
+
+/// Like [`stopped_engine`], with the amendments of another store.
+pub(crate) fn amended_engine(
+    files: &Home,
+    settings: &Settings,
+    genesis: &Genesis,
+    store: &Store,
+    amendments: amendment::Source,
+) -> Result<StoppedEngine, ExitError> {
     let (kind, store) = (settings.value(table::ENGINE_KIND), store.backend());
     claim(store.as_ref(), &kind)?;
     match find(&kind) {
@@ -435,6 +454,7 @@ pub fn stopped_engine(
             store,
             queued: vec![],
             reader: None,
+            amendments,
             world: World::new(Arc::new(SystemClock(0)), 0),
             stop: ServerStop::default(),
         }),

@@ -2,6 +2,7 @@
 
 #![warn(unreachable_pub)]
 
+pub mod amendments;
 pub mod app;
 pub mod archive;
 pub mod backup;

@@ -43,6 +43,9 @@ pub struct Profile {
     pub settings: BTreeMap<String, String>,
     /// The engine's [`ChainFile`], if it has one.
     pub file: Option<FileDigest>,
+    /// The chain's amendments in the form of `config/amendments.json`, if it has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub amendments: Option<FileDigest>,
     /// [`Reply::proposer`] under the hash, so that a pin also names the key whose snapshots a new node trusts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proposer: Option<String>,
@@ -71,6 +74,8 @@ pub enum Request {
     Profile,
     /// Requests as much of the engine's file as fits into a reply.
     File { offset: u64 },
+    /// Requests as much of the amendments as fits into a reply.
+    Amendments { offset: u64 },
 }
 
 /// The reply to [`Request::Profile`], sent as JSON. The hash covers only `profile`.
@@ -146,6 +151,7 @@ mod tests {
             genesis: "g".to_owned(),
             settings: [("k".into(), "v".into())].into(),
             file,
+            amendments: None,
             proposer: None,
         };
         assert_eq!(

@@ -254,6 +254,7 @@ async fn serve(
                 admin_metrics.forced,
             )
             .proving_keys(node.prove_key.clone())
+            .with_amender(outside.app.as_ref().and_then(|app| app.amender.clone()))
             .with_retention(retention),
         )),
         ..admin_links(&node, board, journal, stop_requested.clone())

@@ -45,6 +45,9 @@ pub(crate) async fn run(args: &ProfileArgs) -> Result<(), ExitError> {
     if let Some(file) = profile.file {
         note(&format!("the engine's genesis: {} bytes, SHA-256 {}", file.bytes, file.sha256));
     }
+    if let Some(file) = profile.amendments {
+        note(&format!("the chain's amendments: {} bytes, SHA-256 {}", file.bytes, file.sha256));
+    }
     print(&format!("{}\n", Hash::of(text.as_bytes())))
 }
 

@@ -1,7 +1,4 @@
 //! `baton resume --change FILE`: keeps the chain paused unless its next block begins with that change of state.
-//!
-//! The leader itself refuses a resume while its rules for the next block differ from the cluster's. It cannot know of a
-//! change that it has not loaded, so this command checks that it has.
 
 use std::path::{Path, PathBuf};
 
@@ -38,7 +35,6 @@ pub(super) async fn run(args: ResumeArgs) -> Result<(), ExitError> {
 }
 
 async fn require_change(node: &RunningNodeArgs, file: &Path) -> Result<(), ExitError> {
-    let (height, hash) = identify(file)?;
     let status = match ask(node, Command::Status).await? {
         Answer::Status(status) => status,
         other => return Err(unexpected_reply(&other)),
@@ -51,9 +47,21 @@ async fn require_change(node: &RunningNodeArgs, file: &Path) -> Result<(), ExitE
     let Some(of_leader) = of_leader else {
         return Err(ExitError::retry_later("no leader replies: try again in a moment"));
     };
-    let is_loaded = of_leader.keys().any(|name| name.contains(&hash));
     let tip = status.members.iter().filter_map(|line| line.height).max().unwrap_or(0);
+    let (height, hash) = identify(file, tip.saturating_add(1))?;
+    let is_loaded = of_leader.keys().any(|name| name.contains(&hash)) || is_amended(node, &hash).await?;
     check(height, tip, is_loaded).map_err(|reason| ExitError::usage(format!("not resumed: {reason}")))
+}
+
+/// Returns whether an amendment has the change of state with this hash.
+async fn is_amended(node: &RunningNodeArgs, hash: &str) -> Result<bool, ExitError> {
+    let node = RunningNodeArgs { forward: true, ..node.clone() };
+    match ask(&node, Command::Amendments).await? {
+        Answer::Amendments(all) => {
+            Ok(all.list.iter().flat_map(|one| one.rules.keys()).any(|name| name.contains(hash)))
+        }
+        other => Err(unexpected_reply(&other)),
+    }
 }
 
 /// Checks that the change for block `height` is due, or has run already.
@@ -61,15 +69,11 @@ fn check(height: u64, tip: u64, is_loaded: bool) -> Result<(), String> {
     let next = tip.saturating_add(1);
     if height > next || (height < next && !is_loaded) {
         return Err(format!(
-            "the change is for block {height}, but the next block is {next}: correct its height, accept it with --replace, and restart the members"
+            "the change is for block {height}, but the next block is {next}: correct its height, and accept it with --replace"
         ));
     }
     if !is_loaded {
-        return Err(
-            "the leader runs without this change: accept the file and restart every member, with a plan by \
-                    upgrade.sh"
-                .to_owned(),
-        );
+        return Err("the cluster runs without this change: run `baton chain accept`".to_owned());
     }
     Ok(())
 }
@@ -82,7 +86,7 @@ mod tests {
     fn the_change_must_be_loaded_and_due() {
         assert_eq!(check(302, 301, true), Ok(()));
         assert_eq!(check(302, 310, true), Ok(()), "a repeated command");
-        assert!(check(302, 301, false).unwrap_err().contains("restart every member"));
+        assert!(check(302, 301, false).unwrap_err().contains("baton chain accept"));
         for (height, is_loaded) in [(3020, true), (3020, false), (301, false)] {
             assert!(check(height, 301, is_loaded).unwrap_err().contains("the next block is 302"));
         }

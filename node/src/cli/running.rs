@@ -1,12 +1,14 @@
 //! Sends commands to a running node over its admin socket or its control API, and maps failures to exit codes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use baton_base::exit::{ExitCode, ExitError};
 use baton_base::home::Home;
 use baton_messages::control::Options;
 use baton_runtime::place::home;
+use baton_runtime::this_thread;
+use baton_tools::chain_tool::AmendArgs;
 use baton_web::admin::protocol::{Answer, Command, Kind, Refusal};
 use baton_web::admin::{client, retention};
 use clap::Args;
@@ -92,6 +94,19 @@ pub(super) async fn ask(node: &RunningNodeArgs, command: Command) -> Result<Answ
     }
 }
 
+/// Like [`ask`], for the commands of `baton chain`, which the leader runs.
+pub(super) fn ask_leader(
+    home: Option<&Path>,
+    args: &AmendArgs,
+    command: Command,
+) -> Result<Answer, ExitError> {
+    let remote = RemoteArgs { remote: args.remote.clone(), remote_tls: args.remote_tls.clone() };
+    let reason = args.reason.clone().unwrap_or_default();
+    let node =
+        RunningNodeArgs { forward: true, reason, ..RunningNodeArgs::at(home.map(Path::to_owned), remote) };
+    this_thread()?.block_on(ask(&node, command))
+}
+
 /// Sends a command. Unlike `ask`, returns a refusal as an `Answer` instead of an error.
 pub(super) async fn reply(node: &RunningNodeArgs, command: Command) -> Result<Answer, ExitError> {
     Ok(match send(node, command).await? {
@@ -116,8 +131,9 @@ async fn send(node: &RunningNodeArgs, command: Command) -> Result<Answer, ExitEr
     }
     let root = home(node.home.as_deref())?;
     let socket = Home::new(&root).admin_socket();
-    // A repeated edit of the roster changes nothing.
-    let is_repeatable = !command.is_mutating() || matches!(command, Command::Roster { .. });
+    // A repeated edit of the roster or the amendments changes nothing.
+    let is_repeatable =
+        !command.is_mutating() || matches!(command, Command::Roster { .. } | Command::Amend { .. });
     match client::ask(&root, &socket, command, options).await {
         Ok(answer) => Ok(answer),
         Err(error) => {

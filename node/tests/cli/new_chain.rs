@@ -194,11 +194,9 @@ fn an_external_client_pays_no_development_account() {
 fn only_a_trial_gives_a_development_account_a_later_role() {
     let [real, trial] = ["", "--fund-dev-accounts"]
         .map(|flags| made(&format!("--fund {OWNER} --mint-admin {OWNER} --parameter-admin {OWNER} {flags}")));
-    let change = json!({ "height": 5, "admins": { "parameterAdmin": PUBLIC } });
     for command in [
         format!("chain set --calldata --fee-recipient {PUBLIC}"),
         format!("chain set --calldata --propose-admin {PUBLIC}"),
-        format!("chain accept {}", real.write("change.json", &change.to_string()).display()),
     ] {
         let words: Vec<&str> = command.split(' ').collect();
         let before = genesis_of(&real);

@@ -32,53 +32,15 @@ fn a_plan_begins_with_amsterdam_or_schedules_it() {
     assert_eq!(read(&site, OF_HOST), genesis);
 }
 
-/// Writes a change in UTF-16, as PowerShell does, and returns the output of `baton chain accept`.
-fn accept(site: &Site, height: u64, balance: u64, flags: &str) -> String {
-    let accounts = json!({ format!("0x{}", "34".repeat(20)): { "balance": balance } });
-    let text = format!("\u{feff}{}\r\n", json!({ "height": height, "accounts": accounts }));
-    fs::write(site.path("change.json"), text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>())
-        .unwrap();
-    fs::create_dir_all(site.path("fake")).unwrap();
-    fs::write(site.path("fake.sh"), FAKE_SH).unwrap();
-    let line = format!(
-        "install fake.sh fake/sh; PATH=$PWD/fake:$PATH baton chain accept change.json {flags} 2>&1; echo exit $?"
-    );
-    site.run("sh", &["-c", &line]).unwrap()
-}
-
 #[test]
-fn an_accepted_change_reaches_the_hosts_unless_it_is_late() {
-    let generated = Site::planned(&plan(FUND));
-    let own = Site::new();
-    fs::copy(generated.path(OF_HOST), own.path("own.json")).unwrap();
-    own.plan(&plan("eth_genesis: own.json")).unwrap();
-    fs::remove_file(own.path("out/chain/draft")).unwrap();
-    let status = baton_web::admin::status::Status {
-        leader: Some(Default::default()),
-        members: vec![baton_web::admin::status::Line { height: Some(8), ..Default::default() }],
-        ..Default::default()
-    };
-    for (site, keys) in [(generated, FUND), (own, "eth_genesis: own.json")] {
-        fs::create_dir(site.path("fake")).unwrap();
-        fs::write(site.path("fake/b.status"), serde_json::to_vec(&status).unwrap()).unwrap();
-        for (height, balance, flags, text, code) in [
-            (8, 1, "", "has made block 8 already", 64),
-            (9, 2, "--dry-run", "nothing was changed", 0),
-            (90, 1, "", "next: sh out/upgrade.sh out.yaml", 0),
-            (9, 1, "", "another change for block 90", 64),
-            (9, 1, "--replace", "next: sh out/upgrade.sh out.yaml", 0),
-            (9, 1, "", "already has this change", 0),
-            (9, 2, "", "add --replace", 64),
-            (9, 2, "--replace", "balance 2 wei", 0),
-        ] {
-            let shown = accept(&site, height, balance, &format!("--plan out.yaml {flags}"));
-            assert!(shown.contains(text) && shown.ends_with(&format!("exit {code}\n")), "{shown}");
-        }
-        site.plan(&plan(keys)).unwrap();
-        let accounts = json!({ format!("0x{}", "34".repeat(20)): { "balance": "2" } });
-        let changes = &read(&site, OF_HOST)["config"]["evolve"]["stateChanges"];
-        assert_eq!(changes, &json!([{ "height": 9, "accounts": accounts }]));
-    }
+fn a_plan_gives_its_hosts_the_stored_amendments() {
+    let site = Site::planned(&plan(FUND));
+    let start = json!({ "height": 9, "time": null });
+    let amendment = json!({ "hash": "a", "start": start, "rules": {}, "text": "{}" });
+    let list = json!({ "revision": 4, "amendments": [amendment], "proposal": null });
+    fs::write(site.path("out/chain/config/amendments.json"), list.to_string()).unwrap();
+    site.plan(&plan(FUND)).unwrap();
+    assert_eq!(read(&site, "out/hosts/b/home/config/amendments.json"), list);
 }
 
 #[test]
@@ -127,7 +89,7 @@ fn a_plan_gives_a_development_account_no_role_without_its_key() {
 }
 
 #[test]
-fn a_plan_needs_the_protective_rules_or_schedules_them() {
+fn a_plan_needs_the_protective_rules_stated() {
     let mut genesis = read(&Site::planned(&plan(FUND)), OF_HOST);
     let (site, own) = (Site::new(), plan("eth_genesis: own.json"));
     genesis["config"]["evolve"]["mintAdmin"] = json!(format!("0x{}", "12".repeat(20)));
@@ -138,14 +100,8 @@ fn a_plan_needs_the_protective_rules_or_schedules_them() {
     genesis["config"]["evolve"]["strictPrecompiles"] = json!(false);
     fs::write(site.path("own.json"), genesis.to_string()).unwrap();
     site.plan(&own).unwrap();
-    site.run(BATON, &["chain", "protect", "--height", "90", "--plan", "out.yaml"]).unwrap();
-    fs::remove_file(site.path("out/chain/draft")).unwrap();
-    site.plan(&own).unwrap();
-    let evolve = &read(&site, OF_HOST)["config"]["evolve"];
-    assert_eq!(
-        [&evolve["strictPrecompiles"], &evolve["strictPrecompilesActivationHeight"]],
-        [&json!(true), &json!(90)]
-    );
+    let refusal = site.run(BATON, &["chain", "protect", "--height", "90", "--plan", "out.yaml"]).unwrap_err();
+    assert!(format!("{refusal:?}").contains("has not been launched"), "{refusal:?}");
 }
 
 #[test]

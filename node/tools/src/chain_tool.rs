@@ -3,13 +3,11 @@
 #[cfg(feature = "evm")]
 mod accept;
 #[cfg(feature = "evm")]
-mod genesis_file;
+mod follower;
 #[cfg(feature = "evm")]
 mod multisig;
 #[cfg(feature = "evm")]
 pub mod proposer;
-#[cfg(feature = "evm")]
-mod protect;
 #[cfg(feature = "evm")]
 mod public_keys;
 #[cfg(feature = "evm")]
@@ -21,11 +19,12 @@ mod set;
 #[cfg(feature = "evm")]
 mod show;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use baton_base::exit::ExitError;
 use baton_runtime::config::value::parse_duration;
+use baton_web::admin::protocol::{Answer, Command};
 use clap::{ArgGroup, Args, Subcommand};
 
 #[cfg(feature = "evm")]
@@ -61,9 +60,11 @@ pub enum ChainCommand {
     /// Show or change the list of accounts that may, or may not, send transactions.
     #[command(subcommand)]
     Senders(SendersCommand),
-    /// Add a change of state at a height to the Ethereum genesis of a home or a plan. It can alter any account.
+    /// Amend the chain's state or rules, on a cluster or a full node. It can alter any account.
     Accept(AcceptArgs),
-    /// Schedule the protective rules that the Ethereum genesis of a home or a plan lacks.
+    /// Withdraw an amendment that has not run.
+    Withdraw(WithdrawArgs),
+    /// Schedule the protective rules that the chain lacks.
     Protect(ProtectArgs),
 }
 
@@ -150,14 +151,10 @@ pub struct EditArgs {
     pub timeout: Duration,
 }
 
-/// Arguments of `chain accept`.
+/// The arguments of every command that amends the chain.
 #[derive(Clone, Debug, Args)]
-pub struct AcceptArgs {
-    /// The change, in JSON.
-    #[arg(value_name = "FILE")]
-    pub file: PathBuf,
-
-    /// Change the genesis of this plan instead of a home's.
+pub struct AmendArgs {
+    /// Also update this plan and its full nodes.
     #[arg(long, value_name = "FILE")]
     pub plan: Option<PathBuf>,
 
@@ -165,13 +162,52 @@ pub struct AcceptArgs {
     #[arg(long, value_name = "DIR", requires = "plan")]
     pub out: Option<PathBuf>,
 
-    /// Withdraw any other change for this height or a later one.
+    /// Withdraw the waiting amendments with the same subject.
     #[arg(long)]
     pub replace: bool,
 
-    /// Check the change and print it, but write nothing.
+    /// Check and print the amendment, but change nothing.
     #[arg(long)]
     pub dry_run: bool,
+
+    /// The reason, shown in the audit events.
+    #[arg(long, value_name = "TEXT")]
+    pub reason: Option<String>,
+
+    /// Use the control API at these URLs instead of a home [env: BATON_REMOTE].
+    #[arg(long, value_name = "URL[,URL…]")]
+    pub remote: Option<String>,
+
+    /// The directory with ca.pem, client.pem and client.key, from `baton tls client` [env: BATON_REMOTE_TLS].
+    #[arg(long, value_name = "DIR")]
+    pub remote_tls: Option<PathBuf>,
+}
+
+impl AmendArgs {
+    /// Returns whether the command uses the control API. A `home` flag takes precedence over `BATON_REMOTE`.
+    #[must_use]
+    pub fn is_remote(&self, home: Option<&Path>) -> bool {
+        let is_set = std::env::var("BATON_REMOTE").is_ok_and(|urls| !urls.trim().is_empty());
+        self.remote.is_some() || (home.is_none() && is_set)
+    }
+}
+
+/// Sends a command to the leader, through the node of a home or through the control API.
+pub type Sender = fn(Option<&Path>, &AmendArgs, Command) -> Result<Answer, ExitError>;
+
+/// Arguments of `chain accept`.
+#[derive(Clone, Debug, Args)]
+pub struct AcceptArgs {
+    /// The amendment, in JSON; `-`: stdin.
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+
+    /// The block of a change of state whose file has none [default: the next block of the paused chain].
+    #[arg(long, value_name = "HEIGHT")]
+    pub height: Option<u64>,
+
+    #[command(flatten)]
+    pub amend: AmendArgs,
 
     /// Allow a role for a development account, as for a trial. Its key is public. Nothing is funded.
     #[arg(long)]
@@ -182,24 +218,48 @@ pub struct AcceptArgs {
     pub stdin: bool,
 }
 
+impl AcceptArgs {
+    /// Returns whether the amendment is on stdin.
+    #[must_use]
+    pub fn reads_stdin(&self) -> bool {
+        self.stdin || self.file.as_os_str() == "-"
+    }
+}
+
+/// Arguments of `chain withdraw`.
+#[derive(Clone, Debug, Args)]
+#[command(mut_arg("replace", |flag| flag.hide(true)))]
+pub struct WithdrawArgs {
+    /// The amendment's hash, as `baton cluster status` shows it.
+    #[arg(value_name = "HASH")]
+    pub hash: String,
+
+    #[command(flatten)]
+    pub amend: AmendArgs,
+}
+
 /// Arguments of `chain protect`.
 #[derive(Clone, Debug, Args)]
 pub struct ProtectArgs {
-    /// The first block with the rules. Give every node the same one, and restart all before it.
+    /// The first block with the rules. Every full node needs the same one before that block.
     #[arg(long, value_name = "HEIGHT")]
     pub height: u64,
 
-    /// Change the genesis of this plan instead of a home's.
-    #[arg(long, value_name = "FILE")]
-    pub plan: Option<PathBuf>,
+    #[command(flatten)]
+    pub amend: AmendArgs,
+}
 
-    /// The plan's directory [default: the plan's file without its extension].
-    #[arg(long, value_name = "DIR", requires = "plan")]
-    pub out: Option<PathBuf>,
-
-    /// Print the rules, but write nothing.
-    #[arg(long)]
-    pub dry_run: bool,
+impl ChainCommand {
+    /// Returns the shared arguments of a command that amends the chain.
+    #[must_use]
+    pub const fn amend_args(&self) -> Option<&AmendArgs> {
+        match self {
+            Self::Accept(AcceptArgs { amend, .. })
+            | Self::Withdraw(WithdrawArgs { amend, .. })
+            | Self::Protect(ProtectArgs { amend, .. }) => Some(amend),
+            Self::Show { .. } | Self::Set(_) | Self::Senders(_) => None,
+        }
+    }
 }
 
 /// Runs a subcommand.
@@ -208,15 +268,21 @@ pub struct ProtectArgs {
 ///
 /// Returns an error if an argument is invalid, the node does not reply, or the chain refuses a change.
 #[cfg(feature = "evm")]
-pub fn run(args: &ChainArgs) -> Result<(), ExitError> {
+pub fn run(args: &ChainArgs, send: Sender) -> Result<(), ExitError> {
+    use baton_messages::amendment::Request;
     use baton_runtime::this_thread;
 
     match &args.command {
         ChainCommand::Show { json } => this_thread()?.block_on(show::run(args, *json)),
         ChainCommand::Set(set) => this_thread()?.block_on(set::run(args, set)),
         ChainCommand::Senders(command) => this_thread()?.block_on(senders::run(args, command)),
-        ChainCommand::Accept(accept) => accept::run(args, accept),
-        ChainCommand::Protect(protect) => protect::run(args, protect),
+        ChainCommand::Accept(accept) => accept::run(args, accept, send),
+        ChainCommand::Withdraw(WithdrawArgs { hash, amend }) => {
+            accept::request(args, amend, Request::Withdraw { hash: hash.to_lowercase() }, send)
+        }
+        ChainCommand::Protect(ProtectArgs { height, amend }) => {
+            accept::submit(args, amend, &serde_json::json!({ "protect": height }).to_string(), send)
+        }
     }
 }
 
@@ -226,7 +292,7 @@ pub fn run(args: &ChainArgs) -> Result<(), ExitError> {
 ///
 /// Always returns an error.
 #[cfg(not(feature = "evm"))]
-pub fn run(_: &ChainArgs) -> Result<(), ExitError> {
+pub fn run(_: &ChainArgs, _: Sender) -> Result<(), ExitError> {
     Err(ExitError::usage("`baton chain` needs a build with the feature `evm`"))
 }
 
@@ -236,6 +302,6 @@ pub fn run(_: &ChainArgs) -> Result<(), ExitError> {
 ///
 /// Always returns an error.
 #[cfg(not(feature = "evm"))]
-pub fn identify(_: &std::path::Path) -> Result<(u64, String), ExitError> {
+pub fn identify(_: &Path, _: u64) -> Result<(u64, String), ExitError> {
     Err(ExitError::usage("a change of state needs a build with the feature `evm`"))
 }

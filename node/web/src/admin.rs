@@ -7,6 +7,7 @@
 //! The [control API](crate::control) is a second transport for the same commands. [`call`] is the common entry.
 
 pub mod access;
+pub mod amendments;
 pub mod answer;
 pub mod call;
 pub mod checkpoint;

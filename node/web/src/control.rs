@@ -52,7 +52,7 @@ pub const EXECUTE_PATH: &str = "/baton.admin.v1.AdminService/Execute";
 /// The path of the method that stops the node.
 const STOP_PATH: &str = "/baton.admin.v1.AdminService/Stop";
 
-/// Maximum size of a request in bytes, for roles that may import transactions.
+/// Maximum size of a request in bytes, for roles that may import transactions or amend the chain.
 const MAX_ADMIN_REQUEST_BYTES: usize = 16 << 20;
 /// Maximum size of a request in bytes, for other roles.
 const MAX_REQUEST_BYTES: usize = 64 << 10;
@@ -147,7 +147,7 @@ pub fn router(
     let by_role = tower::service_fn(move |request: Request| {
         let role = request.extensions().get::<Principal>().map(Principal::role);
         tower::ServiceExt::oneshot(
-            if role >= Some(AccessRole::Admin) { &large } else { &small }.clone(),
+            if role >= Some(AccessRole::Amender) { &large } else { &small }.clone(),
             request,
         )
     });
@@ -290,9 +290,16 @@ impl Api {
     async fn run(
         &self,
         principal: &Principal,
-        command: Command,
+        mut command: Command,
         options: Options,
     ) -> Result<Answer, ConnectError> {
+        if let Command::Amend { is_sole_amender, .. } = &mut command {
+            let path = self.config.access.clone();
+            #[allow(clippy::disallowed_methods, reason = "the control API is no part of the simulation")]
+            let list = tokio::task::spawn_blocking(move || AccessList::load(&path)).await;
+            // A revoked amender still counts. Otherwise an admin could lift the need for approval.
+            *is_sole_amender = matches!(list, Ok(Ok(list)) if list.amenders() == 1);
+        }
         // A stop is the last step of a removal, and cannot affect the cluster.
         if !matches!(command, Command::Stop { .. }) {
             self.check_membership().await?;

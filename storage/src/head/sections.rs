@@ -18,12 +18,14 @@ pub(super) enum Section {
     Queue = 2,
     /// The idempotency keys.
     Keys = 3,
+    /// The chain's amendments.
+    Amendments = 4,
     /// The cluster's facts, from command version 6 on.
     Facts = 5,
 }
 
 impl Section {
-    const ALL: &[Self] = &[Self::Settings, Self::Queue, Self::Keys, Self::Facts];
+    const ALL: &[Self] = &[Self::Settings, Self::Queue, Self::Keys, Self::Amendments, Self::Facts];
 }
 
 /// The sections of an encoded head, each with its content.

@@ -114,7 +114,6 @@ async fn a_running_chain_reports_and_schedules_a_missing_protection() {
     let node = site.started().await;
     site.until("three blocks", || async { site.height().await >= 3 }).await;
     assert_eq!(missing().await, Some(1.0));
-    node.terminate().await;
 
     let protect = |height: &str| {
         let mut command = std::process::Command::new(baton());
@@ -122,7 +121,6 @@ async fn a_running_chain_reports_and_schedules_a_missing_protection() {
         command.output().expect("it runs").status.code()
     };
     assert_eq!([protect("2"), protect("1000000")], [Some(64), Some(0)]);
-    let node = site.started().await;
-    assert_eq!(missing().await, Some(0.0));
+    site.until("the protection", || async { missing().await == Some(0.0) }).await;
     node.terminate().await;
 }

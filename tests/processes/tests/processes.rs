@@ -3,6 +3,7 @@
 //! They share one binary, because each test binary links the whole node.
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
 
+mod amendments;
 mod any_language;
 mod backup;
 mod catch_up_node;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use baton_messages::amendment::Amender;
 use baton_messages::control::{Options, Principal};
 use baton_web::admin::Links;
 use baton_web::admin::answer::{AdminService, Timeouts};
@@ -12,7 +13,7 @@ use baton_web::admin::routing::Control;
 use super::{Cluster, balancer, name};
 use crate::node::Node;
 
-fn service(index: usize, node: &Node) -> AdminService {
+fn service(index: usize, node: &Node, amender: Option<Arc<dyn Amender>>) -> AdminService {
     let ports = node.ports();
     let board = balancer::board(node);
     let control = Control::new(
@@ -20,7 +21,8 @@ fn service(index: usize, node: &Node) -> AdminService {
         ports.raft.record.clone(),
         node.reader().clone(),
         Default::default(),
-    );
+    )
+    .with_amender(amender);
     let links = Links {
         node_status: board.clone().recipient(),
         changed: board.recipient(),
@@ -50,9 +52,19 @@ fn service(index: usize, node: &Node) -> AdminService {
 impl Cluster {
     /// Runs a command as the admin socket does. Returns `None` if the member does not run.
     pub(crate) fn command(&mut self, index: usize, command: Command) -> Option<Answer> {
+        self.command_with(index, command, None)
+    }
+
+    /// Like [`Cluster::command`], on a member whose app takes amendments.
+    pub(crate) fn command_with(
+        &mut self,
+        index: usize,
+        command: Command,
+        amender: Option<Arc<dyn Amender>>,
+    ) -> Option<Answer> {
         self.hosts[index].node()?;
         let principal = Principal::Local { uid: 0, pid: None };
         let call = Call { command, options: Options::default(), principal, via: None };
-        self.ask(index, move |node| async move { service(index, &node).answer(call).await })
+        self.ask(index, move |node| async move { service(index, &node, amender).answer(call).await })
     }
 }

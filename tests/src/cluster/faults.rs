@@ -378,12 +378,6 @@ impl Cluster {
         self.is_eligible_but_for(self.checks.has_led(&self.hosts[index]).then_some(Kind::Slow), index)
     }
 
-    /// Like `is_eligible`, but the node's settings may differ, as during a rolling restart.
-    #[cfg(feature = "evm")]
-    pub(crate) fn is_eligible_in_rollout(&self, index: usize) -> bool {
-        self.is_eligible_but_for(Some(Kind::Settings), index)
-    }
-
     fn is_eligible_but_for(&self, ignored: Option<Kind>, index: usize) -> bool {
         let Some(metrics) = self.hosts[index].metrics() else { return false };
         let ineligible = &metrics.supervisor.ineligible;

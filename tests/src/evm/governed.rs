@@ -1,4 +1,4 @@
-//! An Ethereum chain with a list of senders and state changes, whose nodes can each have another genesis file.
+//! An Ethereum chain with a list of senders and state changes. The genesis may have one, and amendments the others.
 
 mod model;
 
@@ -10,8 +10,10 @@ use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, Bytes, U256, address, keccak256};
 use baton_actors::execution::engine::Execution;
 use baton_evm_engine::pool::{Config, Metrics, Pool};
+use baton_evm_engine::rules::amendment::{LiveChain, Planner};
 use baton_evm_engine::rules::genesis::{self, Fund};
 use baton_evm_engine::{Chain, EvmHandle, state};
+use baton_messages::amendment::{Amender, Amendments};
 use baton_messages::engine::EngineError;
 use baton_messages::sync::Mutex;
 use baton_messages::types::Tx;
@@ -106,7 +108,7 @@ impl Change {
         self.height.to_be_bytes().into()
     }
 
-    fn to_json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         let word = format!("{:#066x}", self.height);
         let target =
             json!({ "code": self.code(), "balance": U256::from(self.height), "storage": { &word: word } });
@@ -122,7 +124,7 @@ impl Change {
     }
 }
 
-/// The content of a genesis file.
+/// The list of senders and the state changes of a chain.
 #[derive(Clone, Debug)]
 pub(crate) struct Rules {
     /// Whether the list names the barred accounts, instead of the permitted ones.
@@ -143,6 +145,11 @@ impl Rules {
         listed
     }
 
+    /// Returns the amender of a chain whose genesis has these rules.
+    pub(crate) fn amender(&self) -> Arc<dyn Amender> {
+        Arc::new(Planner(self.file()))
+    }
+
     fn file(&self) -> Arc<Chain> {
         let funds =
             (0..=SPENDER).map(|account| Fund { address: address(account), balance: U256::from(u128::MAX) });
@@ -160,28 +167,40 @@ impl Rules {
     }
 }
 
-/// The app of the full node, and the final check of every node. Clones share the file.
+/// The app of the full node, and the final check of every node. Clones share their state.
 #[derive(Clone)]
-pub(crate) struct GovernedChain(Arc<Mutex<Rules>>);
+pub(crate) struct GovernedChain {
+    file: Arc<Chain>,
+    /// The rules of the genesis, and the changes that the operator has made since.
+    intended: Arc<Mutex<Rules>>,
+    amendments: Arc<Mutex<Arc<Amendments>>>,
+}
 
 impl GovernedChain {
-    pub(crate) fn new(rules: &Rules) -> Self {
-        Self(Arc::new(Mutex::new(rules.clone())))
+    pub(crate) fn new(genesis: &Rules) -> Self {
+        Self {
+            file: genesis.file(),
+            intended: Arc::new(Mutex::new(genesis.clone())),
+            amendments: Arc::default(),
+        }
     }
 
-    /// Replaces the file that the full node reads at its next start.
-    pub(crate) fn give(&self, rules: &Rules) {
-        *self.0.lock() = rules.clone();
+    /// Adds a change that every node must run.
+    pub(crate) fn expect(&self, change: Change) {
+        self.intended.lock().changes.push(change);
     }
 
-    fn rules(&self) -> Rules {
-        self.0.lock().clone()
+    /// Replaces the full node's amendments.
+    pub(crate) fn give(&self, amendments: Arc<Amendments>) {
+        *self.amendments.lock() = amendments;
     }
 }
 
 impl SimApp for GovernedChain {
     fn open(&self, state: Arc<dyn Backend>) -> Result<Box<dyn Execution>, EngineError> {
-        open_with(0, state, EvmHandle::new(self.rules().file()), None)
+        let amendments = self.amendments.clone();
+        let rules = LiveChain::new(self.file.clone(), Arc::new(move || amendments.lock().clone()));
+        open_with(0, state, EvmHandle::new(rules.expect("the amendments fit")), None)
     }
 
     fn tx(&self, sender: Sender, number: u64, text: String) -> Tx {
@@ -189,7 +208,8 @@ impl SimApp for GovernedChain {
     }
 
     fn check(&self, state: Arc<dyn Backend>, chain: &Reader) {
-        model::check(&self.rules(), state.as_ref(), chain);
+        let intended = self.intended.lock().clone();
+        model::check(&intended, state.as_ref(), chain);
     }
 }
 
@@ -217,7 +237,8 @@ impl SimPools for GovernedPools {
     fn start(&self, node: usize, _: &Machine) -> (ChainApp, wiring::Pool) {
         let (file, record) = self.files.loaded.take().expect("a member loads its file first");
         let pool = Pool::new(Config::default());
-        let boot = Boot::new(node, file, pool.clone(), Some(record));
+        let rules = LiveChain::new(file, record.amendment_source()).expect("the amendments fit");
+        let boot = Boot::new(node, rules, pool.clone(), Some(record));
         self.boots.borrow_mut().insert(node, boot.clone());
         let ledger = ObservedLedger::without_fates(boot.clone());
         (ChainApp::new(boot), baton_wiring::mempool::actor(pool, ledger, Metrics::default()))

@@ -9,11 +9,12 @@ use alloy_consensus::Header;
 use alloy_primitives::{Address, B256};
 use async_trait::async_trait;
 use baton_actors::execution::engine::Execution;
+use baton_evm_engine::EvmHandle;
 use baton_evm_engine::pool::{Config, Ledger, Metrics, Order, Pool, Reading, StoreLedger};
+use baton_evm_engine::rules::amendment::LiveChain;
 use baton_evm_engine::rules::pending::PendingTx;
 use baton_evm_engine::rules::tx::Refusal;
 use baton_evm_engine::state::records;
-use baton_evm_engine::{Chain, EvmHandle};
 use baton_messages::engine::EngineError;
 use baton_messages::types::{Hash, Tx};
 use baton_storage::{Backend, Reader};
@@ -55,7 +56,7 @@ pub(super) struct Boot {
 }
 
 impl Boot {
-    pub(super) fn new(node: usize, chain: Arc<Chain>, pool: Pool, record: Option<Reader>) -> Self {
+    pub(super) fn new(node: usize, chain: impl Into<LiveChain>, pool: Pool, record: Option<Reader>) -> Self {
         let mut shared = EvmHandle::new(chain);
         shared.pool = pool;
         Self { node, shared, state: Arc::default(), record }
@@ -74,7 +75,7 @@ impl Boot {
     }
 
     pub(super) fn ledger(&self) -> StoreLedger {
-        StoreLedger::new(self.shared.chain.clone(), self.shared.senders.clone(), self.state())
+        StoreLedger::new(self.shared.rules.clone(), self.shared.senders.clone(), self.state())
     }
 }
 

@@ -120,7 +120,7 @@ impl Driver {
             snapshot_interval: Duration::from_secs(snapshot_seconds),
             check_interval: Duration::from_secs(rng.pick(&[7, 30])),
             check_rate: rng.pick(&[256 << 10, 4 << 20]),
-            profile: Arc::new(|| Ok(("{}".to_owned(), Some(Bytes::from_static(GENESIS))))),
+            profile: Arc::new(|| Ok(("{}".to_owned(), vec![Bytes::from_static(GENESIS)]))),
             ..bucket.setup(retention)
         });
         let (originals, owed) = Default::default();

@@ -66,6 +66,8 @@ impl Verdict {
             | Answer::Roster(_)
             | Answer::Retention(_)
             | Answer::Diagnostics(_)
+            | Answer::Amended(_)
+            | Answer::Amendments(_)
             | Answer::Refused(_) => vec![],
         }
     }

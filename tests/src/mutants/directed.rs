@@ -136,9 +136,9 @@ pub(super) fn of(mutation: M) -> Directed {
         #[cfg(not(feature = "evm"))]
         M::RepeatWithNewTip => Store(|| None),
         #[cfg(feature = "evm")]
-        M::BarredRuns | M::NoticeUnchecked => Themed(Theme::Exploit, 0),
+        M::BarredRuns | M::NoticeUnchecked | M::AmendmentNeedsRestart => Themed(Theme::Exploit, 0),
         #[cfg(not(feature = "evm"))]
-        M::BarredRuns | M::NoticeUnchecked => Store(|| None),
+        M::BarredRuns | M::NoticeUnchecked | M::AmendmentNeedsRestart => Store(|| None),
         M::UnconfirmedRoot => Themed(Theme::Roots, 90_000_000),
         M::PostSlowBlock => Themed(Theme::Overload, 90_000_001),
         M::ForgetSharedHeader => Themed(Theme::Da, 90_001_111),

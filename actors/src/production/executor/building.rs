@@ -71,10 +71,11 @@ impl BlockBuilder {
         let root = self.root_before(height).await?;
         let proposer = self.proposer_after(parent.as_deref()).await?;
         let room = self.key_limits.room(&proposer, height, self.reader.chain_id());
+        // Read before the engine chooses transactions, so that the log refuses a block that an amendment overtakes.
+        let notice = self.reader.amendments().notice(&self.rules, height);
         let Batch { txs, forced, advances_forced, time, backlog } =
             self.batch(height, parent.as_deref(), &root, room).await?;
         // An announced rule can change the state, so lazy mode must not delay its block.
-        let notice = self.rules.notice(height);
         if txs.is_empty() && !self.may_be_empty && !advances_forced && backlog.is_none() && notice.is_empty()
         {
             return Ok(None);

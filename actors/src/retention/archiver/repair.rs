@@ -105,10 +105,10 @@ impl Task {
         Ok(true)
     }
 
-    /// Repairs the profile, and the engine's file up to `max_bytes`. Returns whether they were intact.
+    /// Repairs the profile, and each of its files up to `max_bytes`. Returns whether they were intact.
     pub(super) async fn repair_profile(&self, head: &Head, max_bytes: usize) -> Result<bool, Error> {
         let is_named = |profile: &[u8]| Hash::of(profile).to_string() == head.profile;
-        let Some((profile, file)) = (self.setup.profile)().ok().filter(|(own, _)| is_named(own.as_bytes()))
+        let Some((profile, files)) = (self.setup.profile)().ok().filter(|(own, _)| is_named(own.as_bytes()))
         else {
             // During a change of the rules, this member cannot replace the cluster's files.
             return if is_named(&self.setup.archive.get(PROFILE, MAX_TEXT_BYTES).await?) {
@@ -117,10 +117,11 @@ impl Task {
                 Err(archive::Error::damaged(PROFILE, "the head names another hash").into())
             };
         };
-        let file = file.filter(|file| file.len() <= max_bytes && !planted(Mutation::GenesisUnchecked));
-        let file = file.map(|file| (file_name(Hash::of(&file)), file));
+        let files =
+            files.into_iter().filter(|file| file.len() <= max_bytes && !planted(Mutation::GenesisUnchecked));
+        let files = files.map(|file| (file_name(Hash::of(&file)), file));
         let mut is_intact = true;
-        for (name, content) in file.into_iter().chain([(PROFILE.to_owned(), Bytes::from(profile))]) {
+        for (name, content) in files.chain([(PROFILE.to_owned(), Bytes::from(profile))]) {
             if !self.has(&name, &content).await? {
                 self.replace(&name, content.clone()).await?;
                 is_intact = false;

@@ -257,14 +257,14 @@ impl Task {
     }
 
     async fn upload_profile(&self, head: &mut Head) -> Result<(), Error> {
-        let (profile, file) = match (self.setup.profile)() {
+        let (profile, files) = match (self.setup.profile)() {
             // During a change of the rules, the cluster's profile stays.
             Err(_) if !head.profile.is_empty() => return Ok(()),
             profile => profile.map_err(Error::Profile)?,
         };
         let hash = Hash::of(profile.as_bytes()).to_string();
         if head.profile != hash {
-            if let Some(file) = file {
+            for file in files {
                 self.setup.archive.put(&file_name(Hash::of(&file)), file).await?;
             }
             self.setup.archive.put(PROFILE, profile.into()).await?;

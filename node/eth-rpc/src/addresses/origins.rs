@@ -20,7 +20,7 @@ use crate::{Api, to_json, txpool};
 impl Api {
     /// Handles `ots_getTransactionBySenderAndNonce`. A nonce that an authorisation or a creation used has none.
     pub(crate) fn hash_by_nonce(&self, sender: Address, nonce: u64) -> Result<Option<B256>, RpcError> {
-        let allocated = self.shared.chain.first_nonce(sender);
+        let allocated = self.shared.chain().first_nonce(sender);
         if !(allocated..self.account_after(sender, None)?.nonce).contains(&nonce) {
             return Ok(None);
         }
@@ -54,7 +54,7 @@ impl Api {
     pub(crate) fn contract_creator(&self, contract: Address) -> Result<Option<Creation>, RpcError> {
         let code = self.code(contract, None)?;
         let is_allocated =
-            self.shared.chain.first_code_hash(contract) == Some(alloy_primitives::keccak256(&code));
+            self.shared.chain().first_code_hash(contract) == Some(alloy_primitives::keccak256(&code));
         if code.is_empty() || code.starts_with(&EIP7702_DELEGATION_DESIGNATOR) || is_allocated {
             return Ok(None);
         }

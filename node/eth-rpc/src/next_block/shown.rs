@@ -76,7 +76,7 @@ impl Api {
         }
         let env = &block.env.block_env;
         let txs: Vec<_> = block.txs.iter().map(|tx| tx.inner()).collect();
-        let extra_data = self.shared.chain.extra_data(block.parent.number + 1, |slot| {
+        let extra_data = self.shared.chain().extra_data(block.parent.number + 1, |slot| {
             let known = block.state.accounts.get(&PRECOMPILE).and_then(|account| account.storage.get(&slot));
             let stored = || slot_at(self.backend.as_ref(), PRECOMPILE, slot, block.parent.number);
             known.map_or_else(stored, |value| Ok(*value))
@@ -101,7 +101,7 @@ impl Api {
             parent_beacon_block_root: Some(B256::ZERO),
             requests_hash: self
                 .shared
-                .chain
+                .chain()
                 .is_prague_active_at_timestamp(block.time())
                 .then_some(EMPTY_REQUESTS_HASH),
             // The prediction omits the last system calls, so it has no access list.

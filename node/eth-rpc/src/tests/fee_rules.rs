@@ -116,7 +116,7 @@ async fn earned_fees_equal_the_recipients_gain() {
     node.execute(txs.clone());
     let api = node.reads();
     let earned = |block| {
-        baton_evm_engine::state::earned(&api.shared.chain, api.backend.as_ref(), block, &txs).unwrap()
+        baton_evm_engine::state::earned(&api.shared.chain(), api.backend.as_ref(), block, &txs).unwrap()
     };
     let balance = number(&get(&api, "eth_getBalance", json!([RECIPIENT, "latest"])).await);
     assert!(balance > 0);

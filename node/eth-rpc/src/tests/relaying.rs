@@ -1,6 +1,5 @@
 //! Tests which transactions a follower passes to its relay, and when.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Message, Recipient, ResponseFuture};
@@ -66,7 +65,7 @@ async fn follower(node: &Node, reads: Reads) -> (Server, Calls<RelayPosts>) {
         find: queue.recipient(),
         relay: Some(relay),
     };
-    let ledger = StoreLedger::new(Arc::clone(&shared.chain), shared.senders.clone(), node.store.backend());
+    let ledger = StoreLedger::new(shared.chain(), shared.senders.clone(), node.store.backend());
     let mempool = Mempool::new(shared.pool.clone(), ledger, Some(queue), Metrics::default()).start();
     mempool.send(QueueChanged::Leads(false)).await.unwrap();
     (server(node, Config { reads, ..Config::default() }), relayed)

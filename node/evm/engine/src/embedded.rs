@@ -8,6 +8,7 @@
 //! The leader has already executed a block while building it (`building.rs`), and only stores that result.
 
 mod agreement;
+mod amending;
 mod building;
 mod genesis;
 mod handle;
@@ -265,6 +266,7 @@ impl Evm {
         if height.0 != at.head.number + 1 {
             return Err(EngineError::NotNext { asked: height, at: Height(at.head.number) });
         }
+        self.follow_amendments()?;
         self.check_notice(block.header())?;
         self.check_agreement(height.0)?;
         let Sealed { skipped, mut batch, record, state, effort: (changes, sealing) } =
@@ -432,6 +434,7 @@ impl Execution for Evm {
 
     async fn build_block(&mut self, request: BuildBlock) -> Result<Built, EngineError> {
         let number = self.at()?.head.number + 1;
+        self.follow_amendments()?;
         self.check_agreement(number)?;
         let statuses = self.working(|this| this.build(&request)).await.map_err(EngineError::from);
         Ok(Built { statuses: self.retryable_if_reopened(statuses)?, is_executed: true })
@@ -447,6 +450,8 @@ impl Execution for Evm {
     }
 
     async fn next_proposer(&mut self, height: Height) -> Result<Option<Hash>, EngineError> {
+        // The next block reports an error.
+        let _ = self.follow_amendments();
         let answer = self.named_proposer(height.0);
         // This request precedes every block, and continues while a lazy chain has none.
         self.follow_pending_rotation();
@@ -504,6 +509,7 @@ impl Execution for Evm {
         store: &dyn Backend,
         step: ImportStep,
     ) -> Result<ImportProgress, EngineError> {
+        self.follow_amendments()?;
         self.import(store, step)
     }
 
@@ -512,6 +518,7 @@ impl Execution for Evm {
         store: &dyn Backend,
         next: &Block,
     ) -> Result<Option<StateRoot>, EngineError> {
+        self.follow_amendments()?;
         self.check_notice(next.header())?;
         Ok(Some(root(self.working(|this| this.trial_root(store, next)).await?)))
     }
@@ -521,8 +528,7 @@ impl Execution for Evm {
     }
 
     fn history(&self) -> Option<Arc<dyn EngineHistory>> {
-        let (backend, chain) = (Arc::clone(&self.backend), Arc::clone(&self.shared.chain));
-        Some(Arc::new(StoredHistory { backend, chain }))
+        Some(Arc::new(StoredHistory { backend: Arc::clone(&self.backend), chain: self.shared.live.clone() }))
     }
 
     async fn store_history(&mut self, verified: VerifiedHistory) -> Result<(), EngineError> {

@@ -92,7 +92,7 @@ impl Rig {
         let metadata = Metadata { height, time, ..Metadata::default() };
         let all: Vec<u8> = txs.iter().flat_map(|tx| tx.0.to_vec()).collect();
         let data_hash = Hash::of(&all).to_bytes();
-        let validator_hash = self.shared.chain.rules().notice(height);
+        let validator_hash = self.shared.chain().rules().notice(height);
         let header = Header { height, time, data_hash, validator_hash, ..Header::default() };
         Block::shared(header, Data { metadata: Some(metadata), txs })
     }

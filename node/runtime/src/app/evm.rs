@@ -19,6 +19,7 @@ use baton_eth_rpc::forward::{Forward, Member};
 use baton_eth_rpc::{self as rpc, Api, Submission, pending};
 use baton_evm_engine::dev::{FIRST_KEY, Key};
 use baton_evm_engine::pool::{Signatures, StoreLedger};
+use baton_evm_engine::rules::amendment::{LiveChain, Planner};
 use baton_evm_engine::state::checkpoints;
 use baton_evm_engine::{Config, Evm, EvmHandle, OpenError, WrongRules, embedded};
 use baton_messages::types::Tx;
@@ -76,7 +77,8 @@ impl App for EvmApp {
                 genesis.initial_height
             )));
         }
-        let mut shared = EvmHandle::new(Arc::clone(&chain));
+        let live = amended(&chain, site)?;
+        let mut shared = EvmHandle::new(live.clone());
         shared.senders = shared.senders.on_threads(pool::threads(settings));
         shared.pool = pool::configured(settings);
         shared.clock = baton_evm_engine::Clock::new(move || block_seconds(&world));
@@ -86,7 +88,7 @@ impl App for EvmApp {
             Signatures::ReplayProtected
         };
         let ledger = || {
-            StoreLedger::new(Arc::clone(&chain), shared.senders.clone(), Arc::clone(store))
+            StoreLedger::new(live.clone(), shared.senders.clone(), Arc::clone(store))
                 .accepting(signatures)
                 .with_clock(shared.clock.clone())
                 .with_workers()
@@ -145,10 +147,14 @@ impl App for EvmApp {
             })
         };
         let fees: BlockFees = {
-            let (chain, store) = (Arc::clone(&chain), Arc::clone(store));
+            let (live, store) = (live.clone(), Arc::clone(store));
             Arc::new(move |block| {
-                let wei =
-                    baton_evm_engine::state::earned(&chain, store.as_ref(), block.height().0, block.txs())?;
+                let wei = baton_evm_engine::state::earned(
+                    &live.get(),
+                    store.as_ref(),
+                    block.height().0,
+                    block.txs(),
+                )?;
                 Ok(wei.map(|wei| wei as f64 / WEI_PER_COIN))
             })
         };
@@ -164,7 +170,7 @@ impl App for EvmApp {
             let open_pool = submissions.open_pool.clone();
             let (rpc, shared, store) = (rpc.clone(), shared.clone(), Arc::clone(store));
             let mut network = Network::of(chain.id(), settings, open_pool.visibility.clone());
-            network.sender_list = chain.sender_list().map(|(from, mode)| (from, mode.to_string()));
+            network.sender_list = live.get().sender_list().map(|(from, mode)| (from, mode.to_string()));
             let members = members()?;
             Box::new(move |intake| {
                 let reader = intake.reader.clone();
@@ -207,6 +213,7 @@ impl App for EvmApp {
                 checks_origins: true,
                 agreement,
                 rules: chain.rules(),
+                amender: Some(Arc::new(Planner(chain))),
                 admit,
                 explorer,
                 fees,
@@ -216,14 +223,14 @@ impl App for EvmApp {
             pool_ledger,
             metrics,
         );
-        Ok(protections::report(&chain, opened))
+        Ok(protections::report(&live, opened))
     }
 
     fn open_stopped(&self, site: &Site<'_>) -> Result<StoppedEngine, ExitError> {
         let Site { files, settings, store, .. } = site;
         let path = genesis::path(files, settings);
         let chain = Arc::new(genesis::load(&path, store.as_ref())?);
-        let (rules, shared) = (chain.rules(), EvmHandle::new(chain));
+        let (rules, shared) = (chain.rules(), EvmHandle::new(amended(&chain, site)?));
         let config = Config { keep_states: settings.history_limit(table::ETH_KEEP_STATES) };
         let engine =
             Evm::open_for_repair(Arc::clone(store), shared, config).map_err(|error| refusal(&path, error))?;
@@ -262,6 +269,13 @@ impl App for EvmApp {
 /// Returns an error if the file is missing or invalid.
 pub fn chain_of(files: &Home, settings: &Settings) -> Result<baton_evm_engine::Chain, ExitError> {
     genesis::read(&genesis::path(files, settings))
+}
+
+fn amended(file: &Arc<baton_evm_engine::Chain>, site: &Site<'_>) -> Result<LiveChain, ExitError> {
+    LiveChain::new(Arc::clone(file), site.amendments.clone()).map_err(|error| {
+        let path = genesis::path(site.files, site.settings);
+        ExitError::config(format!("{} does not fit the chain's amendments: {error}", path.display()))
+    })
 }
 
 fn trie_checkpoints(settings: &Settings) -> Option<checkpoints::Config> {

@@ -187,12 +187,23 @@ impl Session {
 
     /// Downloads the engine's file, and checks it against its digest.
     pub async fn file(&mut self, digest: &FileDigest) -> Result<Vec<u8>, Error> {
+        self.download(digest, |offset| Request::File { offset }).await
+    }
+
+    /// Downloads the chain's amendments, and checks them against their digest.
+    pub async fn amendments(&mut self, digest: &FileDigest) -> Result<Vec<u8>, Error> {
+        let bytes = self.download(digest, |offset| Request::Amendments { offset }).await?;
+        crate::amendments::decode(&bytes).map_err(invalid)?;
+        Ok(bytes)
+    }
+
+    async fn download(&mut self, digest: &FileDigest, part_at: fn(u64) -> Request) -> Result<Vec<u8>, Error> {
         if let Self::Archive(archive) = self {
             return Ok(archived::file(archive, digest).await?);
         }
         let mut file = vec![];
         while let Some(left) = digest.bytes.checked_sub(file.len() as u64).filter(|left| *left > 0) {
-            let part = self.request(Request::File { offset: file.len() as u64 }).await?;
+            let part = self.request(part_at(file.len() as u64)).await?;
             // Parts of a fixed size bound the number of requests, and so the time of the download.
             if part.len() as u64 != left.min(MAX_REPLY_BYTES as u64) {
                 return Err(invalid("a part of the file has the wrong size"));
@@ -218,6 +229,7 @@ pub struct Fetched {
     /// The names of the other settings, which a later version may have sent.
     pub ignored: Vec<String>,
     pub file: Option<FileDigest>,
+    pub amendments: Option<FileDigest>,
     pub standing: Standing,
     pub history: History,
     /// The current proposer, if it is not that of the genesis.
@@ -236,7 +248,7 @@ impl Fetched {
             serde_json::from_slice(reply).map_err(invalid)?;
         let proposer = read_proposer(proposer.as_deref())?;
         let hash = Hash::of(profile.as_bytes());
-        let Profile { genesis, settings, file, proposer: hashed_proposer } =
+        let Profile { genesis, settings, file, amendments, proposer: hashed_proposer } =
             serde_json::from_str(&profile).map_err(invalid)?;
         let hashed_proposer = read_proposer(hashed_proposer.as_deref())?;
         let genesis = Genesis::from_json(&genesis).map_err(invalid)?;
@@ -244,7 +256,7 @@ impl Fetched {
         if genesis.chain_id.chars().any(char::is_control) {
             return Err(invalid("the chain id has a control character"));
         }
-        if file.as_ref().is_some_and(|file| file.bytes > MAX_FILE_BYTES) {
+        if file.iter().chain(&amendments).any(|file| file.bytes > MAX_FILE_BYTES) {
             return Err(invalid(format!("the file has more than {MAX_FILE_BYTES} bytes")));
         }
         let (settings, ignored): (Values, Values) =
@@ -265,6 +277,7 @@ impl Fetched {
             settings,
             ignored: ignored.into_keys().collect(),
             file,
+            amendments,
             standing,
             history,
             proposer,

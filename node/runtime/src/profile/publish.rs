@@ -5,8 +5,10 @@ mod copy;
 use std::sync::{Arc, OnceLock};
 
 use baton_base::exit::ExitError;
+use baton_messages::amendment::Amendments;
 use baton_messages::genesis::Genesis;
 use baton_messages::settings::Rules;
+use baton_messages::sync::Mutex;
 use baton_ports::signer::files::read_public;
 use baton_storage::{Snapshots, Store};
 use baton_transport::inquiry::{MAX_REPLY_BYTES, Responder};
@@ -20,6 +22,8 @@ use super::{
     chain_end, chain_file, provider,
 };
 use crate::config::{Config, table};
+
+type AmendmentsFile = (FileDigest, Bytes);
 
 /// The source of a node's profile.
 pub(crate) struct Publisher {
@@ -36,6 +40,8 @@ pub(crate) struct Publisher {
     file: Result<FileCopy, String>,
     /// The whole file, once an archiver has requested it. It does so with every upload.
     archived_file: OnceLock<Bytes>,
+    /// The last amendments that were published, and their published form.
+    amendments: Mutex<(Arc<Amendments>, Option<AmendmentsFile>)>,
     store: Store,
     snapshots: Option<Snapshots>,
 }
@@ -74,6 +80,7 @@ impl Publisher {
             digest,
             file,
             archived_file: OnceLock::new(),
+            amendments: Mutex::default(),
             store: store.clone(),
             snapshots,
         }))
@@ -103,14 +110,25 @@ impl Publisher {
         Arc::new(move || this.profile())
     }
 
-    /// Returns the profile, and the engine's file unless it has a secret.
-    pub(crate) fn for_archive(&self) -> Result<(String, Option<Bytes>), String> {
-        let profile = self.profile()?;
+    /// Returns the profile, the engine's file unless it has a secret, and the amendments.
+    pub(crate) fn for_archive(&self) -> Result<(String, Vec<Bytes>), String> {
+        let (digest, amendments) = self.amendments().unzip();
+        let profile = self.profile_with(digest)?;
         if let (Ok(file), None) = (&self.file, self.archived_file.get()) {
             let bytes = file.read(0, usize::MAX)?;
             self.archived_file.get_or_init(|| bytes);
         }
-        Ok((profile, self.archived_file.get().cloned()))
+        Ok((profile, self.archived_file.get().cloned().into_iter().chain(amendments).collect()))
+    }
+
+    fn amendments(&self) -> Option<AmendmentsFile> {
+        let current = self.store.reader().amendments();
+        let mut published = self.amendments.lock();
+        if !Arc::ptr_eq(&published.0, &current) {
+            let bytes = crate::amendments::published(&current);
+            *published = (current, bytes.map(|bytes| (FileDigest::of(&bytes), bytes.into())));
+        }
+        published.1.clone()
     }
 
     fn respond(&self, request: &[u8]) -> Result<Bytes, String> {
@@ -134,10 +152,19 @@ impl Publisher {
                 let file = self.file.as_ref().map_err(String::clone)?;
                 file.read(usize::try_from(offset).unwrap_or(usize::MAX), MAX_REPLY_BYTES)
             }
+            Request::Amendments { offset } => {
+                let (_, bytes) = self.amendments().ok_or("the chain has no amendments")?;
+                let from = usize::try_from(offset).unwrap_or(usize::MAX).min(bytes.len());
+                Ok(bytes.slice(from..bytes.len().min(from + MAX_REPLY_BYTES)))
+            }
         }
     }
 
     fn profile(&self) -> Result<String, String> {
+        self.profile_with(self.amendments().map(|(digest, _)| digest))
+    }
+
+    fn profile_with(&self, amendments: Option<FileDigest>) -> Result<String, String> {
         if !self.role.has_engine() {
             return Err(
                 "a witness or light node does not know the chain's settings: use another node".to_owned()
@@ -161,6 +188,7 @@ impl Publisher {
             genesis: self.genesis.clone(),
             settings,
             file: self.digest.clone(),
+            amendments,
             proposer: self.proposer()?,
         };
         Ok(serde_json::to_string(&profile).expect("a profile is valid JSON"))

@@ -78,5 +78,6 @@ pub(super) fn scratch(resources: &Resources) -> Option<Arc<dyn Scratch>> {
         return None;
     }
     let (config, genesis) = (resources.config.clone(), resources.genesis.clone());
-    Some(Arc::new(ScratchStore { config, genesis, has_room: resources.has_room() }))
+    let amendments = resources.store.reader().amendment_source();
+    Some(Arc::new(ScratchStore { amendments, config, genesis, has_room: resources.has_room() }))
 }

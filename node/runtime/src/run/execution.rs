@@ -53,6 +53,7 @@ impl Engine {
             store: store.backend(),
             queued,
             reader: Some(store.reader()),
+            amendments: store.reader().amendment_source(),
             world: world.clone(),
             stop: server_stop.clone(),
         };

@@ -119,6 +119,7 @@ pub(super) async fn open(start: Start, mode: &Mode) -> Result<(OpenHome, Newcome
             newcomer = Newcomer::follower(&config, &genesis, &store)?;
             newcomer.compare().await?;
         }
+        crate::amendments::adopt(&config.files, &store)?;
         let archive = archive::reading(&config, &store, mode).await?;
         if mode.is_real() {
             super::last_moved::ask_peers(&config, &genesis, &store).await?;

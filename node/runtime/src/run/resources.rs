@@ -219,6 +219,16 @@ impl Resources {
             engine_metrics,
         } = running;
         let has_engine = has_engine(&config);
+        if has_engine && self.member.is_none() {
+            let following = crate::amendments::follow(config.files.clone(), store.clone());
+            servers.add(|closed| async move {
+                tokio::select! {
+                    biased;
+                    () = closed => {}
+                    () = following => {}
+                }
+            });
+        }
         let deadlines = deadlines::Metrics::default();
         deadlines.register(registry.registry());
         let engine =

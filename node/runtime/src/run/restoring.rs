@@ -89,6 +89,8 @@ pub(super) fn skipped_window(config: &Config, store: &Store) -> Result<Option<St
 
 /// The scratch store of a replay, beside the node's own.
 pub(super) struct ScratchStore {
+    /// The amendments in the node's own store.
+    pub(super) amendments: baton_messages::amendment::Source,
     pub(super) config: Config,
     pub(super) genesis: Genesis,
     pub(super) has_room: Arc<dyn Fn() -> bool + Send + Sync>,
@@ -115,8 +117,8 @@ impl Scratch for ScratchStore {
             opened => opened,
         };
         let store = opened.map_err(|error| error.to_string())?;
-        match app::engine(files, settings, &self.genesis, &store) {
-            Ok(engine) => Ok((store, engine)),
+        match app::amended_engine(files, settings, &self.genesis, &store, self.amendments.clone()) {
+            Ok(stopped) => Ok((store, stopped.engine)),
             Err(error) => {
                 store.close();
                 Err(error.to_string())

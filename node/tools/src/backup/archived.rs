@@ -19,6 +19,7 @@ use baton_runtime::archive::{failed, open};
 use baton_runtime::backup::SNAPSHOT_PIN;
 use baton_runtime::config::archive_url::ArchiveUrl;
 use baton_runtime::config::settings::Source;
+use baton_runtime::config::text::quoted;
 use baton_runtime::config::{Env, Flags, Settings, config_file, table};
 use baton_runtime::init::args::{FORCED_INCLUSION_EPOCH, InitArgs};
 use baton_runtime::keys::layout;
@@ -26,7 +27,7 @@ use baton_runtime::place::{NodeArgs, home_to_write};
 use baton_runtime::profile::fetch::{Fetched, Session};
 use baton_runtime::profile::keys::KEYS;
 use baton_runtime::run::restoring::can_rebuild_history;
-use baton_runtime::{keys, this_thread};
+use baton_runtime::{amendments, keys, this_thread};
 
 use super::RestoreArgs;
 use super::settings::CATCHUP_TIMEOUT;
@@ -92,6 +93,7 @@ pub(super) fn make_home(url: String, args: &RestoreArgs, purpose: Purpose) -> Re
     let plan_keys = planned.map(|from| layout::with_keys_of(&Home::new(&root), from)).transpose()?;
     if let Some(from) = planned {
         head = distrust(head, &mut profile, genesis::load(&from.join(GENESIS))?)?;
+        thread.block_on(check_amendments(from, &archive, &profile))?;
     }
     // `init` would keep another home's settings, and with them could begin a second chain.
     let is_resumed = |file: Settings| {
@@ -199,6 +201,26 @@ fn close_admission(flags: &mut Flags, of_command: &Flags, env: &Env) -> Result<(
 /// Returns whether `directory` is the `config` of a host's directory in a plan.
 fn is_planned(directory: &Path) -> bool {
     directory.join(GENESIS).exists() && directory.join("../../install.sh").exists()
+}
+
+/// Refuses a plan that lacks one of the archive's amendments. The node takes only the plan's, because a writer of the
+/// bucket could have made one up.
+async fn check_amendments(planned: &Path, archive: &Archive, profile: &Fetched) -> Result<(), ExitError> {
+    let Some(digest) = &profile.amendments else { return Ok(()) };
+    let bytes = Session::Archive(archive.clone()).amendments(digest).await.map_err(ExitError::integrity)?;
+    let archived = amendments::decode(&bytes).map_err(ExitError::integrity)?;
+    let own = amendments::read(&planned.join("amendments.json"))?;
+    let Some(lacking) = archived.list.iter().find(|amendment| own.get(&amendment.hash).is_none()) else {
+        return Ok(());
+    };
+    Err(ExitError::config(format!(
+        "nothing was changed: the plan lacks the archive's amendment {} for {}. Read files/{} in the archive, copy it to \
+         chain/config/amendments.json in the plan's directory, and run `baton cluster plan`. If the chain has no such \
+         amendment, restore a backup instead",
+        quoted(&lacking.hash),
+        lacking.start,
+        digest.sha256
+    )))
 }
 
 /// Drops the genesis and the settings, which a writer of the bucket could have made up.
@@ -414,6 +436,10 @@ pub(super) fn verify(url: String) -> Result<(), ExitError> {
                 file.map_err(|error| archive::Error::Missing(format!("the engine's genesis ({error})"))),
             )?;
         }
+        if let Some(digest) = &profile.amendments {
+            let file = Session::Archive(archive.clone()).amendments(digest).await;
+            faults.add(file.map_err(|error| archive::Error::Missing(format!("the amendments ({error})"))))?;
+        }
         let head = check_contents(&archive, head, &mut faults).await?;
         if let Some((from, to)) = head.lost() {
             if has_returned(&archive, &head, from).await? {
@@ -549,6 +575,7 @@ mod tests {
 
     fn profile() -> Fetched {
         Fetched {
+            amendments: None,
             hash: Hash::default(),
             genesis: genesis("other"),
             settings: [("node.keep_blocks".to_owned(), "1".to_owned())].into(),

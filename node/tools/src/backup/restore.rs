@@ -79,11 +79,11 @@ pub(super) fn run(args: &RestoreArgs) -> Result<(), ExitError> {
         "restored chain {} up to block {height}; start the node with `baton start --home {home}`",
         manifest.summary.chain_id
     ));
-    if let Some(file) = chain_file(&config) {
+    if chain_file(&config).is_some() {
         note(&format!(
-            "If a fork was scheduled after {}, add it to {} before the start.",
-            manifest.created,
-            file.path(files, &config.settings).display()
+            "If a fork or a change of state was scheduled after {}, give it to the node with `baton chain accept` before the \
+             start.",
+            manifest.created
         ));
     }
     if signing.is_some() {

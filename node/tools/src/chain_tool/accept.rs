@@ -1,204 +1,141 @@
-//! `baton chain accept`: read the change -> amend the genesis in memory -> check the height -> replace the file.
+//! `baton chain accept`, `withdraw` and `protect`: sends the request to the cluster's leader, or edits a full node's file.
 
 use std::io::Read;
 use std::path::Path;
 
 use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
-use baton_evm_engine::rules::amendment::{self, Amended};
-use baton_evm_engine::rules::state_change::{self, StateChange};
-use baton_evm_engine::state::records;
+use baton_evm_engine::rules::chain::Draft;
+use baton_messages::amendment::{Request, Start};
 use baton_messages::text::decode;
 use baton_ports::signer::files;
-use baton_runtime::place::{StoppedNode, open_options};
-use baton_storage::Store;
-use baton_storage::rocks::{Rocks, retry_while_changing};
+use baton_runtime::amendments::{self, MAX_FILE_BYTES};
+use baton_web::admin::amendments::{Outcome, Report};
+use baton_web::admin::protocol::{Answer, Command};
 
-use super::genesis_file::{GenesisFile, Owner};
-use super::{AcceptArgs, ChainArgs, public_keys};
+use super::follower::Follower;
+use super::{AcceptArgs, AmendArgs, ChainArgs, Sender};
+use crate::plan::PlanArgs;
+use crate::plan::amendment::PlannedChain;
 
-/// Adds a change to the genesis of a home or a plan.
-///
-/// # Errors
-///
-/// Returns an error if the change is invalid, or too late. No file has changed then.
-pub(super) fn run(chain: &ChainArgs, args: &AcceptArgs) -> Result<(), ExitError> {
-    let change = read_change(&args.file, args.stdin)?;
-    accept(args, &change, &Owner::of(chain, args.plan.as_deref(), args.out.as_deref())?)
+/// Accepts the amendment in a file. A full node also takes a file with the chain's whole list.
+pub(super) fn run(chain: &ChainArgs, args: &AcceptArgs, send: Sender) -> Result<(), ExitError> {
+    let text = read(&args.file, args.reads_stdin())?;
+    if let Ok(list) = amendments::decode(text.as_bytes()) {
+        let follower = Follower::of(chain, &args.amend)?;
+        let follower =
+            follower.ok_or_else(|| ExitError::usage("only a full node takes a whole list of amendments"))?;
+        return follower.replace_all(&list, args.amend.dry_run);
+    }
+    Draft::read(&text, 1).map_err(|error| ExitError::usage(format!("{}: {error}", args.file.display())))?;
+    let (height, allow_public_keys) = (args.height, args.fund_dev_accounts);
+    request(
+        chain,
+        &args.amend,
+        Request::Accept { text, height, replace: args.amend.replace, allow_public_keys },
+        send,
+    )
 }
 
-/// Returns the height and the hash of the change in a file.
+/// Accepts the amendment in `text`.
+pub(super) fn submit(
+    chain: &ChainArgs,
+    options: &AmendArgs,
+    text: &str,
+    send: Sender,
+) -> Result<(), ExitError> {
+    let (text, replace) = (text.to_owned(), options.replace);
+    request(chain, options, Request::Accept { text, height: None, replace, allow_public_keys: false }, send)
+}
+
+/// Returns the height of the change of state in a file, and the hash that its block announces. `next` is the default
+/// height.
 ///
 /// # Errors
 ///
-/// Returns an error if the file is unreadable or invalid.
-pub fn identify(file: &Path) -> Result<(u64, String), ExitError> {
-    let change = read_change(file, false)?;
+/// Returns an error if the file is unreadable, or has no valid change of state.
+pub fn identify(file: &Path, next: u64) -> Result<(u64, String), ExitError> {
+    let refuse = |why: &dyn std::fmt::Display| ExitError::usage(format!("{}: {why}", file.display()));
+    let draft = Draft::read(&read(file, false)?, next).map_err(|error| refuse(&error))?;
+    let change = draft.change().ok_or_else(|| refuse(&"it has no change of state"))?;
     Ok((change.height(), change.hash().to_string()))
 }
 
-fn read_change(file: &Path, is_stdin: bool) -> Result<StateChange, ExitError> {
+fn read(file: &Path, is_stdin: bool) -> Result<String, ExitError> {
     let refuse = |why: &dyn std::fmt::Display| ExitError::usage(format!("{}: {why}", file.display()));
-    let (mut bytes, limit) = (vec![], state_change::MAX_FILE_BYTES as u64);
+    let mut bytes = vec![];
     if is_stdin {
-        std::io::stdin().take(limit + 1).read_to_end(&mut bytes).map_err(|error| refuse(&error))?;
+        std::io::stdin().take(MAX_FILE_BYTES).read_to_end(&mut bytes).map_err(|error| refuse(&error))?;
     } else {
-        bytes = files::read_public(file, limit).map_err(ExitError::usage)?;
+        bytes = files::read_public(file, MAX_FILE_BYTES).map_err(ExitError::usage)?;
     }
-    let text = decode(&bytes).map_err(|error| refuse(&error))?;
-    StateChange::read(&text).map_err(|error| refuse(&error))
+    Ok(decode(&bytes).map_err(|error| refuse(&error))?.into_owned())
 }
 
-fn accept(args: &AcceptArgs, change: &StateChange, owner: &Owner) -> Result<(), ExitError> {
-    let file = GenesisFile::open(&owner.genesis()?)?;
-    let path = &file.path;
-    let amended = amendment::amend(&file.text, change).map_err(|error| match error {
-        amendment::Error::Genesis(_) => ExitError::config(format!("{}: {error}", path.display())),
-        _ => ExitError::usage(format!("{}: {error}", args.file.display())),
-    })?;
-    if amended.text.is_some() && !args.fund_dev_accounts {
-        public_keys::check_change(&file.text, change)?;
+/// Carries out a request on the node that the arguments name, and then on a plan's full nodes.
+pub(super) fn request(
+    chain: &ChainArgs,
+    options: &AmendArgs,
+    request: Request,
+    send: Sender,
+) -> Result<(), ExitError> {
+    if let Some(follower) = Follower::of(chain, options)? {
+        return follower.apply(&request, options.dry_run);
     }
-    let height = change.height();
-    if !amended.replaced.is_empty() && !args.replace {
-        let heights: Vec<String> = amended.replaced.iter().map(u64::to_string).collect();
-        return Err(ExitError::usage(format!(
-            "{} has another change for block {}: choose a greater height, or add --replace to withdraw it",
-            path.display(),
-            heights.join(" and ")
-        )));
+    let plan = read_plan(chain, options)?;
+    let send = |command| send(chain.home.as_deref(), options, command);
+    let unexpected =
+        |answer: Answer| ExitError::other(format!("the node sent an unexpected reply: {}", answer.words()));
+    let report = match send(Command::Amend { request, dry_run: options.dry_run, is_sole_amender: false })? {
+        Answer::Amended(report) => *report,
+        other => return Err(unexpected(other)),
+    };
+    show(&report, options.dry_run)?;
+    if options.dry_run || report.outcome == Outcome::Proposed {
+        return Ok(());
     }
-    let steps = judge_for(owner, &amended, height)?;
-    let (effects, hash) = (change.summary().join("\n  "), change.hash());
-    print(&format!("before the transactions of block {height}:\n  {effects}\nhash {hash}\n"))?;
-    match &amended.text {
-        _ if args.dry_run => return print("dry run: nothing was changed\n"),
-        None => print(&format!("{} already has this change\n", path.display()))?,
-        Some(text) => {
-            file.replace(text)?;
-            print(&format!("added the change to {}\n", path.display()))?;
+    if let Some(plan) = plan {
+        match send(Command::Amendments)? {
+            Answer::Amendments(list) => plan.distribute(&list)?,
+            other => return Err(unexpected(other)),
         }
     }
-    note(&steps);
+    if report.outcome == Outcome::Recorded {
+        let others = if options.plan.is_some() { "full nodes outside the plan" } else { "full nodes" };
+        let height = report.start.height.map(|height| format!(", with the height {}", height.0));
+        note(&format!("next: the operators of {others} run this command too{}", height.unwrap_or_default()));
+    }
     Ok(())
 }
 
-/// Refuses an amendment that is too late for block `height`, or returns the operator's next steps.
-pub(super) fn judge_for(owner: &Owner, amended: &Amended, height: u64) -> Result<String, ExitError> {
-    match owner {
-        Owner::Home(node) => next_steps(node, amended, height),
-        Owner::Plan(plan) => plan.next_steps(height, amended.text.is_some()),
-    }
-}
-
-/// The progress of a node, as its store has it.
-#[derive(Clone, Copy, Debug, Default)]
-struct Progress {
-    is_member: bool,
-    /// Whether the record of the cluster's settings has the change.
-    is_recorded: bool,
-    /// The height of a change in the genesis file that the cluster has passed without it.
-    missed: Option<u64>,
-    tip: u64,
-    executed: u64,
-    /// The oldest block to which the engine can roll back.
-    oldest: u64,
-}
-
-/// Reads the store without a lock, because the node may run.
-fn progress(node: &StoppedNode, amended: &Amended) -> Result<Progress, ExitError> {
-    let store = Store::rehearse_open(open_options(&node.files, &node.genesis()?))?;
-    let reader = store.reader();
-    let (record, tip) = (reader.settings(), reader.tip().height.0);
-    let has = |name: &String| record.as_ref().map(|record| record.settings.rules.forks.contains_key(name));
-    let missed = amended.earlier.iter().find(|(height, name)| *height <= tip && has(name) == Some(false));
-    let progress = records::head(store.backend().as_ref()).map(|head| Progress {
-        is_member: reader.follow().is_none(),
-        is_recorded: has(&amended.recorded_name) == Some(true),
-        missed: missed.map(|(height, _)| *height),
-        tip,
-        executed: head.as_ref().map_or(0, |head| head.number),
-        oldest: head.as_ref().map_or(0, |head| head.oldest),
-    });
-    store.close();
-    Ok(progress?)
-}
-
-fn next_steps(node: &StoppedNode, amended: &Amended, height: u64) -> Result<String, ExitError> {
-    let store = node.files.store();
-    if !Rocks::exists(&store) {
-        return Ok("next: start the node".to_owned());
-    }
-    let progress = retry_while_changing(&store, || progress(node, amended))?;
-    if amended.text.is_none() && progress.missed.is_none() {
-        return Ok("next: restart the node, unless it has started with this file".to_owned());
-    }
-    judge(progress, height).map_err(ExitError::usage)
-}
-
-/// Returns the next steps for a node that lacks the change for block `height`, or the reason why it is too late.
-fn judge(node: Progress, height: u64) -> Result<String, String> {
-    if let Some(missed) = node.missed {
-        return Err(format!(
-            "the chain has made block {missed} without the change that this node has accepted for it, so the node would \
-             not start again: delete that change from config.evolve.stateChanges in the Ethereum genesis of every node. \
-             Then run `baton pause`, and choose a height above the last block"
+fn read_plan(chain: &ChainArgs, options: &AmendArgs) -> Result<Option<PlannedChain>, ExitError> {
+    let Some(file) = options.plan.clone() else { return Ok(None) };
+    let plan = PlannedChain::read(PlanArgs { file, out: options.out.clone(), insecure_fast_kdf: false })?;
+    if chain.home.is_none() && !options.is_remote(None) {
+        return Err(ExitError::usage(
+            "the cluster's address is missing: load the file `env` of an operator with the role amender",
         ));
     }
-    let before = height.saturating_sub(1);
-    let is_undecided = node.is_member && !node.is_recorded;
-    if is_undecided && node.tip >= height {
-        return Err(format!(
-            "the chain has made block {height} without this change: run `baton pause`, and choose a height above \
-             the last block, now {}",
-            node.tip
-        ));
-    }
-    if is_undecided {
-        return Ok(format!(
-            "next: run this command on every member and full node, and restart each. The members must restart before \
-             block {height}, so keep the chain paused until then if that is near: its last block is {}",
-            node.tip
-        ));
-    }
-    if node.executed < height {
-        return Ok("next: restart the node".to_owned());
-    }
-    if node.oldest > before {
-        return Err(format!(
-            "this node has executed block {height} without the change, and cannot roll back below block {}: if the \
-             change is the chain's, set the node up anew",
-            node.oldest
-        ));
-    }
-    Ok(format!(
-        "this node has executed block {height} without the change\nnext: stop the node, run `baton rollback --height \
-         {before}`, and start it"
-    ))
+    Ok(Some(plan))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_passed_height_is_refused_unless_the_node_can_catch_up() {
-        let full = Progress { tip: 10, executed: 10, ..Progress::default() };
-        let member = Progress { is_member: true, ..full };
-        for (node, height, expected) in [
-            (member, 11, Ok("every member")),
-            (member, 10, Err("has made block 10")),
-            (Progress { executed: 9, ..member }, 10, Err("has made block 10")),
-            (Progress { executed: 9, is_recorded: true, ..member }, 10, Ok("restart the node")),
-            (Progress { missed: Some(5), ..member }, 11, Err("has made block 5 without")),
-            (full, 11, Ok("restart the node")),
-            (Progress { oldest: 9, ..full }, 10, Ok("rollback --height 9")),
-            (Progress { oldest: 10, ..full }, 10, Err("cannot roll back")),
-        ] {
-            match (judge(node, height), expected) {
-                (Ok(text), Ok(part)) | (Err(text), Err(part)) => assert!(text.contains(part), "{text}"),
-                (found, _) => panic!("{node:?}, {height}: {found:?}"),
-            }
-        }
+/// Prints an amendment and what became of it.
+pub(super) fn show(report: &Report, dry_run: bool) -> Result<(), ExitError> {
+    let Report { hash, start, effects, withdrawn, outcome } = report;
+    let mut lines = vec![];
+    if *start != Start::default() {
+        lines.push(format!("from {start}:"));
+        lines.extend(effects.iter().map(|effect| format!("  {effect}")));
+        lines.push(format!("hash {hash}"));
     }
+    lines.extend(withdrawn.iter().filter(|other| *other != hash).map(|other| format!("replaces {other}")));
+    let result = match outcome {
+        Outcome::Known => "the chain has this already",
+        _ if dry_run => "dry run: nothing was changed",
+        Outcome::Proposed => "not accepted yet: a second amender must run the same command",
+        Outcome::Recorded if withdrawn.contains(hash) => "withdrawn",
+        Outcome::Recorded => "accepted",
+    };
+    lines.push(result.to_owned());
+    print(&(lines.join("\n") + "\n"))
 }

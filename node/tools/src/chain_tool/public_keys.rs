@@ -2,11 +2,8 @@
 
 use alloy_primitives::{Address, U256};
 use baton_base::exit::ExitError;
-use baton_evm_engine::Chain;
-use baton_evm_engine::rules::chain::Reading;
 use baton_evm_engine::rules::fees::units::parse_address;
 use baton_evm_engine::rules::genesis::{dev_accounts, has_public_key};
-use baton_evm_engine::rules::state_change::StateChange;
 use baton_runtime::app::evm::chain_of;
 use baton_runtime::config::Flags;
 use baton_runtime::place::{NodeArgs, StoppedNode};
@@ -27,29 +24,8 @@ pub(super) async fn check_set(chain: &ChainArgs, args: &SetArgs) -> Result<(), E
     Ok(())
 }
 
-/// Checks the new admins of a change to the chain with this `genesis`.
-pub(super) fn check_change(genesis: &str, change: &StateChange) -> Result<(), ExitError> {
-    let is_trial =
-        || Reading::for_existing_chain(genesis).is_ok_and(|reading| funds_public_keys(&reading.chain));
-    for line in change.summary() {
-        // Only the line of an admin has an address as its whole value.
-        if let Some((role, value)) = line.split_once(": ")
-            && let Some(account) = public_account(value)
-            && !is_trial()
-        {
-            return Err(refusal(account, role));
-        }
-    }
-    Ok(())
-}
-
 fn public_account(text: &str) -> Option<Address> {
     parse_address(text).ok().filter(|account| has_public_key(*account))
-}
-
-fn funds_public_keys(chain: &Chain) -> bool {
-    let mut accounts = chain.genesis().alloc.iter();
-    accounts.any(|(address, account)| has_public_key(*address) && !account.balance.is_zero())
 }
 
 /// Returns whether the home's genesis, or block 0 at `--rpc-url`, is known to fund a development account.
@@ -57,7 +33,7 @@ async fn is_trial(chain: &ChainArgs, account: Address) -> bool {
     if chain.rpc_url.is_none() {
         let node = StoppedNode::of(&NodeArgs { home: chain.home.clone(), flags: Flags::default() });
         let Ok(node) = node else { return false };
-        return chain_of(&node.files, &node.settings).is_ok_and(|chain| funds_public_keys(&chain));
+        return chain_of(&node.files, &node.settings).is_ok_and(|chain| chain.funds_public_keys());
     }
     let Ok(node) = show::client(chain) else { return false };
     // A later balance proves nothing, because anyone can send coins to these accounts.

@@ -40,6 +40,8 @@ pub(super) struct Adopted {
     pub(super) flags: Flags,
     /// The engine's file, unless the home has it or needs none.
     file: Option<Vec<u8>>,
+    /// The chain's amendments, unless it has none, or the node gets them from the log.
+    amendments: Option<Vec<u8>>,
 }
 
 /// Fetches the profile from the first source that has a fitting one. Returns `None` if the home gets its genesis in
@@ -122,10 +124,15 @@ async fn from(
         )));
     }
     let file = download(&mut session, &config, &fetched).await?;
+    let follows = role == Role::Full || config.node.catch_up.is_some();
+    let amendments = match fetched.amendments.as_ref().filter(|_| follows) {
+        Some(digest) => Some(session.amendments(digest).await.map_err(failed)?),
+        None => None,
+    };
     for difference in judge::differences(Binding::Shared, role, &own, &fetched.settings) {
         note(&format!("warning: {difference}"));
     }
-    Ok(Adopted { address: address.to_owned(), fetched, flags, file })
+    Ok(Adopted { address: address.to_owned(), fetched, flags, file, amendments })
 }
 
 fn failed(error: fetch::Error) -> ExitError {
@@ -236,10 +243,13 @@ impl Adopted {
     /// Writes the files and reports what was taken. The genesis comes last, so that an interrupted `init` fetches
     /// the profile again.
     pub(super) fn write(&self, config: &Config, args: &InitArgs) -> Result<(), ExitError> {
-        let Self { address, fetched, flags, file } = self;
+        let Self { address, fetched, flags, file, amendments } = self;
         let from = Path::new(address);
         if let Some((kind, bytes)) = chain_file(config).zip(file.as_ref()) {
             put_file(&kind.path(&config.files, &config.settings), bytes, from)?;
+        }
+        if let Some(bytes) = amendments {
+            put_file(&config.files.amendments(), bytes, from)?;
         }
         let genesis = fetched.genesis.to_json().map_err(ExitError::config)?;
         put_file(&config.files.genesis(), genesis.as_bytes(), from)?;

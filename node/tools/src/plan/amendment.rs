@@ -1,19 +1,20 @@
-//! The Ethereum genesis of a plan, for `baton chain accept` and `protect`.
+//! Gives a plan and its full nodes the cluster's amendments.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use baton_base::exit::ExitError;
+use baton_base::home::Home;
 use baton_base::logging::note;
+use baton_messages::amendment::Amendments;
+use baton_runtime::amendments;
 use baton_runtime::config::table;
-use baton_web::admin::status::Status;
 
 use super::file::{Plan, Role};
-use super::{PlanArgs, chain, draft, script};
+use super::{PlanArgs, chain, draft, update};
 
-/// A plan whose chain has been created.
+/// A plan whose chain has been launched.
 pub(crate) struct PlannedChain {
-    args: PlanArgs,
     plan: Plan,
     out: PathBuf,
 }
@@ -27,65 +28,43 @@ impl PlannedChain {
         if !chain::exists(&out) {
             return Err(ExitError::config(format!("{} has no chain: check --out", out.display())));
         }
-        Ok(Self { args, plan, out })
+        if draft::is_draft(&out) {
+            return Err(ExitError::usage(
+                "the plan has not been launched: write the rule into its Ethereum genesis",
+            ));
+        }
+        Ok(Self { plan, out })
     }
 
-    /// Returns the file from which the hosts get their genesis.
-    pub(crate) fn genesis(&self) -> PathBuf {
-        let generated = || chain::root(&self.out).join("config/eth-genesis.json");
-        self.plan.chain.eth_genesis.clone().unwrap_or_else(generated)
-    }
-
-    /// Returns the next steps after a change for block `height`.
+    /// Stores the list, for hosts that are installed or restored later, and sends it to each full node.
     ///
     /// # Errors
     ///
-    /// Returns an error if the change `is_new`, and the cluster has that block.
-    pub(crate) fn next_steps(&self, height: u64, is_new: bool) -> Result<String, ExitError> {
-        if draft::is_draft(&self.out) {
-            return Ok(format!("next: {}", script(&self.args, &self.out, "launch")));
-        }
-        let upgrade = script(&self.args, &self.out, "upgrade");
-        let steps = format!(
-            "next: {upgrade}\nresume the chain only after that, and give the file to the operators of other full nodes"
-        );
-        if !is_new {
-            return Ok(steps);
-        }
-        let Some(status) = self.status() else {
-            note(&format!(
-                "warning: no member with a leader replies over SSH: check that the chain has not reached block {height}"
-            ));
-            return Ok(steps);
-        };
-        let tip = status.members.iter().filter_map(|line| line.height).max().unwrap_or(0);
-        if tip >= height {
-            return Err(ExitError::usage(format!(
-                "the chain has made block {height} already: run `baton pause`, and choose a height above the last \
-                 block, now {tip}. If the members have this change, copy their eth-genesis.json to {}",
-                self.genesis().display()
-            )));
-        }
-        if status.paused.is_none() {
-            note(&format!(
-                "warning: the chain runs, and is at block {tip}: pause it, unless every member will have restarted \
-                 well before block {height}"
-            ));
-        }
-        Ok(steps)
-    }
-
-    /// Returns the status of the first member that has a leader.
-    fn status(&self) -> Option<Status> {
-        let mut members = self.plan.hosts.iter().filter(|host| host.role == Role::Member);
-        members.find_map(|host| {
+    /// Returns an error if a full node has not taken it.
+    pub(crate) fn distribute(&self, list: &Amendments) -> Result<(), ExitError> {
+        update(&Home::new(chain::root(&self.out)).amendments(), &amendments::encode(list))?;
+        let mut missed = vec![];
+        for host in self.plan.hosts.iter().filter(|host| host.role == Role::Full) {
             let mut command = Command::new("sh");
-            command
-                .arg(self.out.join("host.sh"))
-                .arg(&host.name)
-                .args(["baton", "cluster", "status", "--json"]);
-            let output = command.stdin(Stdio::null()).output().ok()?;
-            serde_json::from_slice::<Status>(&output.stdout).ok().filter(|status| status.leader.is_some())
-        })
+            command.arg(self.out.join("host.sh")).args([host.name.as_str(), "amend"]);
+            if command
+                .stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .status()
+                .is_ok_and(|status| status.success())
+            {
+                note(&format!("{} has the cluster's amendments", host.name));
+            } else {
+                missed.push(host.name.as_str());
+            }
+        }
+        if missed.is_empty() {
+            return Ok(());
+        }
+        Err(ExitError::retry_later(format!(
+            "the cluster is done, but not {}: run `sh {} HOST amend` for each",
+            missed.join(", "),
+            self.out.join("host.sh").display()
+        )))
     }
 }

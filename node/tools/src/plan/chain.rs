@@ -59,6 +59,8 @@ pub(super) struct ChainFiles {
     pub(super) genesis: Vec<u8>,
     /// The engine's own genesis, if it has one.
     pub(super) engine_file: Option<Vec<u8>>,
+    /// The amendments that `baton chain accept --plan` has stored, if any.
+    pub(super) amendments: Option<Vec<u8>>,
     pub(super) key: KeyFiles,
 }
 
@@ -165,7 +167,9 @@ pub(super) fn provide(
     if has_moved {
         record_fixed(&root, &recorded)?;
     }
-    Ok(ChainFiles { change, has_moved, genesis, engine_file, key })
+    let amendments = baton_runtime::amendments::read(&home.amendments())?;
+    let amendments = (amendments.revision > 0).then(|| baton_runtime::amendments::encode(&amendments));
+    Ok(ChainFiles { change, has_moved, genesis, engine_file, amendments, key })
 }
 
 pub(super) fn root(out: &Path) -> PathBuf {

@@ -85,6 +85,8 @@ pub(super) fn write(node: &Node<'_>, chain: &ChainFiles, access_file: &str) -> R
     ];
     if let Some((kind, bytes)) = chain_file(&node.config).zip(chain.engine_file.as_deref()) {
         files.push((kind.path(home, &node.config.settings), bytes));
+        // A member needs them only after a restore from the archive.
+        files.extend(chain.amendments.as_deref().map(|bytes| (home.amendments(), bytes)));
     }
     let mut change = Change::Unchanged;
     if let Some(KeyFiles { files: keys, passphrase, withdrawn }) = key {

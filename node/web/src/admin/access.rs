@@ -7,7 +7,12 @@ use crate::admin::protocol::{Command, Kind, Refusal};
 /// Returns the lowest role that may run a command with these options.
 #[must_use]
 pub(crate) const fn required_role(command: &Command, options: &Options) -> AccessRole {
-    if options.force { AccessRole::BreakGlass } else { command.role() }
+    match command.role() {
+        // No other role includes this one.
+        AccessRole::Amender => AccessRole::Amender,
+        _ if options.force => AccessRole::BreakGlass,
+        role => role,
+    }
 }
 
 /// Checks that a principal may run a command.
@@ -17,7 +22,7 @@ pub(crate) const fn required_role(command: &Command, options: &Options) -> Acces
 /// Returns a refusal if the role is too low, or if a remote caller uses break-glass without a reason.
 pub(crate) fn authorise(principal: &Principal, command: &Command, options: &Options) -> Result<(), Refusal> {
     let (has, needs) = (principal.role(), required_role(command, options));
-    if has < needs {
+    if !principal.has(needs) {
         let message =
             format!("{principal} has the role {}, but this command requires {}", has.name(), needs.name());
         return Err(Refusal::new(Kind::Forbidden, message));
@@ -77,6 +82,18 @@ mod tests {
             required_role(&Command::Resume, &Options { force: true, ..Options::default() }),
             BreakGlass
         );
+    }
+
+    #[test]
+    fn no_other_role_amends_the_chain() {
+        let request = baton_messages::amendment::Request::Withdraw { hash: String::new() };
+        let amend = Command::Amend { request, dry_run: false, is_sole_amender: true };
+        for (role, force) in AccessRole::ALL.into_iter().flat_map(|role| [(role, false), (role, true)]) {
+            let (certificate, fingerprint, address) = Default::default();
+            let caller = Principal::Remote { certificate, fingerprint, role, address };
+            let options = Options { force, reason: "fire".to_owned(), ..Options::default() };
+            assert_eq!(authorise(&caller, &amend, &options).is_ok(), role == AccessRole::Amender, "{role:?}");
+        }
     }
 
     #[test]

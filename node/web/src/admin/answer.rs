@@ -29,7 +29,7 @@ use crate::admin::protocol::{Answer, Change, Command, Kind, Refusal};
 use crate::admin::queue::Queue;
 use crate::admin::routing::Control;
 use crate::admin::status::{Status, status};
-use crate::admin::{diagnostics, roster};
+use crate::admin::{amendments, diagnostics, roster};
 use crate::pool::PoolGauges;
 use crate::spending::SpendingFeed;
 
@@ -140,6 +140,10 @@ impl AdminService {
                 let maintenance = roster.in_maintenance;
                 let mut status =
                     Status { maintenance, pool, spending, signing, ..status(&self.node, &found) };
+                if let Some(control) = &self.links.control {
+                    status.amendments =
+                        amendments::waiting(&control.reader.amendments(), &control.reader.tip());
+                }
                 for line in status.members.iter_mut().filter(|line| roster.revokes(&line.name)) {
                     line.reasons.push(reason::Kind::Connections.because("the roster revokes its name"));
                     line.eligible = Some(false);
@@ -171,6 +175,12 @@ impl AdminService {
                 Ok(Answer::SettingsAdopted { revision })
             }
             Command::Finalize => self.finalize().await,
+            Command::Amend { request, dry_run, is_sole_amender } => Ok(Answer::Amended(Box::new(
+                self.amend(&request, principal, is_sole_amender, dry_run).await?,
+            ))),
+            Command::Amendments => {
+                Ok(Answer::Amendments(self.control()?.reader.amendments().as_ref().clone()))
+            }
             Command::TrustRoot => {
                 let trusted = ask("the root verifier", &self.links.trust_root, TrustRoot, look).await??;
                 Ok(Answer::RootTrusted { height: trusted.height.0, root: trusted.root.to_string() })

@@ -103,7 +103,7 @@ fn unreachable(home: &Path, path: &Path, source: io::Error) -> Error {
 
 async fn exchange(mut stream: UnixStream, command: Command, options: Options) -> io::Result<Response> {
     let limit = match command {
-        Command::QueueList { .. } => MAX_TXS_LINE_BYTES as u64,
+        Command::QueueList { .. } | Command::Amend { .. } | Command::Amendments => MAX_TXS_LINE_BYTES as u64,
         _ => MAX_RESPONSE_BYTES,
     };
     let plain_request = plain::request(&command);

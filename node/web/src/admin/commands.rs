@@ -1,6 +1,7 @@
 //! The table of operator commands: who may run each one, on which member, and how it is audited.
 
-use baton_messages::control::AccessRole::{self, Admin, BreakGlass, Operator, Viewer};
+use baton_messages::amendment::Request::{Accept, Withdraw};
+use baton_messages::control::AccessRole::{self, Admin, Amender, BreakGlass, Operator, Viewer};
 
 use self::Effect::{Mutation, Query, Repeatable};
 use self::Route::{AnyMember, CheckedLeader, Leader, Local, Relayed};
@@ -106,6 +107,11 @@ commands! {
         if statements.is_empty() { Query } else { Repeatable },
         [],
         ("roster {}{}", statements.join("; "), suffix(reason));
+    Amendments                           => Operator,   CheckedLeader, Query,      [],       ("amendments");
+    Amend { request: Accept { text, .. }, dry_run, .. } =>
+        Amender, CheckedLeader, if *dry_run { Query } else { Repeatable }, [], ("accept an amendment of {} bytes", text.len());
+    Amend { request: Withdraw { hash }, dry_run, .. } =>
+        Amender, CheckedLeader, if *dry_run { Query } else { Repeatable }, [hash], ("withdraw the amendment {hash}");
     // Even a dry run can make the leader dial an address of the caller's choice.
     Change { change, version, force, dry_run } =>
         if *force { BreakGlass } else { Admin },

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use baton_messages::amendment::{self, Amendments};
 use baton_messages::cluster::{
     ChangeError, HandOffError, LeaderHint, MemberChange, MemberSettings, PlannedChange, StopRefused,
 };
@@ -16,7 +17,7 @@ use crate::admin::history::Histories;
 use crate::admin::keys::KeysStatus;
 use crate::admin::queue::{Hex, Outcome, Page, Position};
 use crate::admin::status::Status;
-use crate::admin::{diagnostics, retention, roster};
+use crate::admin::{amendments, diagnostics, retention, roster};
 
 /// The protocol version. The node rejects a request with a different version, and states its own version in
 /// the error.
@@ -145,6 +146,18 @@ pub enum Command {
     },
     /// End the time in which an upgrade can be undone.
     Finalize,
+    /// Accept or withdraw an amendment of the chain's rules or state.
+    Amend {
+        request: amendment::Request,
+        /// Check the request without carrying it out.
+        #[serde(default)]
+        dry_run: bool,
+        /// Whether the caller needs no approval. The control API sets it, whatever a client sends.
+        #[serde(default)]
+        is_sole_amender: bool,
+    },
+    /// Return the chain's amendments.
+    Amendments,
     /// Name this member's state root as the right one in a tie.
     TrustRoot,
     /// Edit the roster. Without statements, return this member's roster.
@@ -277,6 +290,10 @@ pub enum Answer {
     },
     /// The log has the formats of this release.
     Finalized,
+    /// The result of a request about an amendment.
+    Amended(Box<amendments::Report>),
+    /// The chain's amendments.
+    Amendments(Amendments),
     /// The member's state root ends the tie.
     RootTrusted {
         /// The block after which the state has this root.
@@ -310,6 +327,7 @@ impl Answer {
             | Self::History(_)
             | Self::Keys(_)
             | Self::Timing(_)
+            | Self::Amendments(_)
             | Self::KeyProof(_)
             | Self::Retention(_)
             | Self::Diagnostics(_) => "answered".to_owned(),
@@ -329,6 +347,7 @@ impl Answer {
             Self::Changed { version } => format!("changed: version {version}"),
             Self::SettingsAdopted { revision } => format!("recorded: revision {revision}"),
             Self::Finalized => "finalized".to_owned(),
+            Self::Amended(report) => report.words(),
             Self::RootTrusted { height, root } => format!("trusted: root {root} after block {height}"),
             Self::Refused(refusal) => format!("refused: {}", refusal.message),
         }

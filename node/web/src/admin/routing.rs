@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
+use baton_messages::amendment::Amender;
 use baton_messages::cluster::{ChangeError, CommandAudited, LeaderHint};
 use baton_messages::control::{
     CallControl, ControlCallError, ControlPorts, KeyEntry, Principal, ServeControl, WriteKey,
@@ -57,6 +58,7 @@ pub struct Control {
     forwards: Semaphore,
     pub(super) prove_key: Option<Recipient<ProveKey>>,
     pub(super) retention: Option<RetentionFeed>,
+    pub(super) amender: Option<Arc<dyn Amender>>,
 }
 
 impl Control {
@@ -74,6 +76,7 @@ impl Control {
             forwards: Semaphore::new(MAX_FORWARDS),
             prove_key: None,
             retention: None,
+            amender: None,
         }
     }
 
@@ -81,6 +84,12 @@ impl Control {
     #[must_use]
     pub fn proving_keys(self, prove_key: Option<Recipient<ProveKey>>) -> Self {
         Self { prove_key, ..self }
+    }
+
+    /// Connects the app, if it takes amendments.
+    #[must_use]
+    pub fn with_amender(self, amender: Option<Arc<dyn Amender>>) -> Self {
+        Self { amender, ..self }
     }
 
     /// Connects the keeper's report on pruning and snapshots.

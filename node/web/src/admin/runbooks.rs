@@ -66,7 +66,7 @@ pub(super) fn of_note(note: &Note) -> Option<&'static str> {
         Note::SpareKey { .. } => "docs/operate/signers.md#a-slow-or-unavailable-signer",
         Note::History(_) => "docs/ethereum/history.md#backfill",
         Note::Difference(_) | Note::Settings => "docs/operate/failures.md#settings-differ",
-        Note::Reason(_) | Note::Warning { .. } => return None,
+        Note::Reason(_) | Note::Warning { .. } | Note::Amendment(_) => return None,
     })
 }
 

@@ -162,6 +162,8 @@ pub(super) enum Note {
     /// A resume that waits for DA, or that DA has contradicted. Repeating it changes nothing.
     #[error("{0}")]
     ResumeHeld(String),
+    #[error("{0}")]
+    Amendment(String),
     #[error("in maintenance: no lost voter is replaced until `baton cluster roster maintenance off`")]
     Maintenance,
     #[error("{0} cannot read the log, because the upgrade is finalized: upgrade it")]
@@ -200,7 +202,13 @@ pub(super) enum Note {
 fn notes(status: &Status) -> Vec<Note> {
     let reasons =
         status.members.iter().flat_map(problems::of_member).map(|problem| Note::Reason(problem.text));
-    production_notes(status).into_iter().chain(reasons).chain(cluster_notes(status)).collect()
+    let amendments = status.amendments.iter().map(|waiting| Note::Amendment(waiting.to_string()));
+    production_notes(status)
+        .into_iter()
+        .chain(amendments)
+        .chain(reasons)
+        .chain(cluster_notes(status))
+        .collect()
 }
 
 /// Returns the notes that explain why this node produces no blocks.

@@ -260,13 +260,15 @@ fn parse(line: &[u8]) -> Result<(Form, Command, Options), Refusal> {
 
 /// Reads one line and strips the newline. Returns `None` at the end of the stream.
 ///
-/// A line has at most `MAX_LINE_BYTES` bytes, except for an import, because one transaction can be larger.
+/// A line has at most `MAX_LINE_BYTES` bytes, except for an import or an amendment, which can be larger.
 async fn read_line(from: &mut (impl AsyncBufReadExt + Unpin)) -> io::Result<Option<Vec<u8>>> {
     let (mut line, mut limit) = (vec![], MAX_LINE_BYTES);
     let mut read = from.take(limit as u64 + 1).read_until(b'\n', &mut line).await?;
     if read > limit
         && line.last() != Some(&b'\n')
-        && memchr::memmem::find(&line, b"\"queue_import\"").is_some()
+        && ["\"queue_import\"", "\"amend\""]
+            .iter()
+            .any(|name| memchr::memmem::find(&line, name.as_bytes()).is_some())
     {
         limit = MAX_TXS_LINE_BYTES;
         read += from.take((limit + 1 - read) as u64).read_until(b'\n', &mut line).await?;

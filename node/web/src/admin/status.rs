@@ -17,6 +17,7 @@ use baton_messages::types::{MemberId, Role};
 use baton_ports::health::MIN_SILENCE;
 use serde::{Deserialize, Serialize};
 
+use crate::admin::amendments::Waiting;
 use crate::admin::history::Histories;
 use crate::admin::keys::{KeyStatus, Signing};
 use crate::pool::PoolStatus;
@@ -82,6 +83,9 @@ pub struct Status {
     /// Whether the roster suspends repairs. Filled in by the admin socket.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub maintenance: bool,
+    /// The amendments that the chain has not reached. Filled in by the admin socket.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub amendments: Vec<Waiting>,
     /// Number of reachable voters that can fail without stopping the chain. `None` if there is no quorum.
     #[serde(default)]
     pub spare_voters: Option<usize>,
@@ -271,6 +275,7 @@ pub fn status(node: &str, status: &NodeStatus) -> Status {
         histories: Histories::new(),
         differences: vec![],
         maintenance: false,
+        amendments: vec![],
         pool: None,
         spending: None,
         signing: None,

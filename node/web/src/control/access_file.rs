@@ -82,6 +82,11 @@ impl AccessList {
         self.roles.keys().cloned().collect()
     }
 
+    /// Returns the number of names with the role `amender`.
+    pub(super) fn amenders(&self) -> usize {
+        self.roles.values().filter(|role| **role == AccessRole::Amender).count()
+    }
+
     fn parse(text: &str) -> Result<Self, (usize, String)> {
         let mut list = Self::default();
         for (number, line) in (1..).zip(text.lines()) {
@@ -89,7 +94,8 @@ impl AccessList {
             let Some(first) = words.next() else { continue };
             let role = AccessRole::ALL.into_iter().find(|role| role.name() == first);
             if role.is_none() && first != "revoked" {
-                let reason = "a line must begin with viewer, operator, admin, break-glass or revoked";
+                let reason =
+                    "a line must begin with viewer, operator, amender, admin, break-glass or revoked";
                 return Err((number, reason.to_owned()));
             }
             for word in words {
@@ -111,6 +117,11 @@ impl AccessList {
             Some(_) if word.contains(',') => return Err("separate names with spaces, not commas".to_owned()),
             Some(role) => {
                 let known = self.roles.entry(word.to_lowercase()).or_insert(role);
+                if role.min(*known) == AccessRole::Amender && role != *known {
+                    return Err(format!(
+                        "{word:?} cannot be both an amender and an admin: use two certificates"
+                    ));
+                }
                 *known = role.max(*known);
             }
             None => {
@@ -173,6 +184,15 @@ mod tests {
         ] {
             assert_eq!(list.role(&certificate, 10), role, "{certificate:?}");
         }
+    }
+
+    #[test]
+    fn an_amender_is_no_admin() {
+        assert_eq!(
+            AccessList::parse("amender alice bob Bob\nviewer alice\nadmin carol").unwrap().amenders(),
+            2
+        );
+        assert!(AccessList::parse("amender alice\nbreak-glass alice").is_err());
     }
 
     #[test]

@@ -36,6 +36,7 @@ async fn a_wrong_profile_creates_no_file_and_no_other_setting() {
     let homes = Homes::new();
     homes.init(0, &format!("{FOUNDER} {}", homes.member(0))).await;
     let honest = Profile {
+        amendments: None,
         genesis: fs::read_to_string(homes.home(0).genesis()).unwrap(),
         settings: [("engine.kind".into(), "kv".into())].into(),
         file: None,
@@ -45,6 +46,7 @@ async fn a_wrong_profile_creates_no_file_and_no_other_setting() {
     let responder: Responder = {
         let served = Arc::clone(&served);
         Arc::new(move |request| match serde_json::from_slice(request).unwrap() {
+            Request::Amendments { .. } => Err("the chain has no amendments".to_owned()),
             Request::File { .. } => Ok(Bytes::from_static(b"{}")),
             Request::Profile => {
                 let profile = serde_json::to_string(&*served.lock()).unwrap();

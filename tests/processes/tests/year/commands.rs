@@ -32,6 +32,7 @@ const COMMANDS: &[(Coverage, &str)] = &[
     (Step("recover"), "recover, cluster promote"),
     (Step("rotate-key"), "keys add, keys rotate, keys retire"),
     (Step("move-network"), "da move"),
+    (Step("change-state"), "chain accept, chain withdraw"),
     (Step("repost"), "da repost"),
     (Step("back-up"), "backup create"),
     (Step("restore"), "backup restore"),
@@ -56,8 +57,8 @@ const COMMANDS: &[(Coverage, &str)] = &[
          cluster run drill",
     ),
     (
-        Reason("they bar senders and rewrite balances, for which the clients' record has no model"),
-        "chain senders add, chain senders remove, chain accept",
+        Reason("they bar senders, for which the clients' record has no model"),
+        "chain senders add, chain senders remove",
     ),
     (Reason("a chain from `init` lacks no protective rule"), "chain protect"),
     (Reason("they begin a chain, and a year begins with `init`"), "import, store generate"),

@@ -20,6 +20,7 @@ mod restore;
 mod retention;
 mod roster;
 mod rule;
+mod state_change;
 mod upgrade;
 
 use futures::future::LocalBoxFuture;
@@ -89,6 +90,7 @@ pub const ALL: &[Step] = &[
     procedure("renew-certificates", CLUSTERS, |year| Box::pin(certificates::renew(year, ""))),
     procedure("replace-authority", CLUSTERS, |year| Box::pin(certificates::replace_authority(year))),
     procedure("schedule-rule", SHAPES, |year| Box::pin(rule::schedule(year))),
+    procedure("change-state", SHAPES, |year| Box::pin(state_change::accept(year))),
     procedure("repost", SHAPES, |year| Box::pin(moves::repost(year))),
     procedure("back-up", SHAPES, |year| Box::pin(backup::take(year))),
     procedure("restore-etcd", RECORD, |year| Box::pin(record::restore_etcd(year))),

@@ -1,6 +1,6 @@
 //! The oracle: a model of the list and the state changes, which shares no code with the engine's rules.
 //!
-//! From the committed blocks and the file alone, it predicts which transactions run, which calls of the list succeed,
+//! From the committed blocks and the intended rules alone, it predicts which transactions run, which calls of the list succeed,
 //! and the changed account after each block. Every node must match it, so all nodes agree.
 
 use std::collections::{BTreeMap, BTreeSet};

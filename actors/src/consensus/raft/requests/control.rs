@@ -1,5 +1,6 @@
-//! Writes the idempotency keys of operators' commands, and the roster, to the log.
+//! Writes the idempotency keys of operators' commands, the roster and the amendments to the log.
 
+use baton_messages::amendment::AmendEntry;
 use baton_messages::cluster::ChangeError;
 use baton_messages::command::{Command, ROSTER_VERSION, Verdict};
 use baton_messages::control::{KeyEntry, WriteKey};
@@ -16,6 +17,7 @@ pub(crate) async fn write(shared: &ClusterState, request: WriteKey) -> Result<Op
     match request {
         WriteKey::Key(entry) => write_key(shared, entry).await,
         WriteKey::Roster(edited) => write_roster(shared, edited).await.map(|()| None),
+        WriteKey::Amend(entry) => write_amendment(shared, entry).await.map(|()| None),
     }
 }
 
@@ -44,4 +46,13 @@ pub(crate) async fn write_roster(shared: &ClusterState, mut edited: Roster) -> R
         (_, Verdict::Refused(..)) => Err(ChangeError::InProgress),
         _ => Ok(()),
     }
+}
+
+async fn write_amendment(shared: &ClusterState, entry: AmendEntry) -> Result<(), ChangeError> {
+    let (raft, view) = change::leading(shared)?;
+    if !shared.reader().is_finalized() {
+        return Err(ChangeError::NotFinalized);
+    }
+    let (_, verdict) = confirmed(shared, &raft, Term(view.current_term), Command::Amend(entry)).await?;
+    if verdict == Verdict::Recorded { Ok(()) } else { Err(ChangeError::InProgress) }
 }

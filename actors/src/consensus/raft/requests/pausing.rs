@@ -55,6 +55,7 @@ pub(crate) async fn record(
     let mut pause = reason.map(|text| paused(PauseKind::Ordinary, &text));
     let resumes = pause.is_none() && shared.reader().pause().is_some();
     if resumes {
+        check_proposal(shared)?;
         settings_record::check_resume(shared, &view).await?;
         match check_tip(shared).await {
             Ok(()) => {}
@@ -64,6 +65,21 @@ pub(crate) async fn record(
     }
     let _turn = shared.pausing.lock().await;
     append(shared, &raft, term, pause).await
+}
+
+/// Refuses a resume while an amendment of the next block awaits approval. That block would be produced without it.
+fn check_proposal(shared: &ClusterState) -> Result<(), ChangeError> {
+    let reader = shared.reader();
+    match &reader.amendments().proposal {
+        Some(proposal) if proposal.start.height == Some(reader.tip().height.next()) => {
+            Err(ChangeError::Refused(format!(
+                "{} has proposed an amendment for the next block: let a second amender accept the same file, or run \
+                 `baton chain withdraw {}`",
+                proposal.certificate, proposal.hash
+            )))
+        }
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Ends a pause that waits for DA if the tip is now confirmed, and makes it an ordinary pause if the tip is refuted.

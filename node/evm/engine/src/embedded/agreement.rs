@@ -23,10 +23,13 @@ impl Evm {
         self
     }
 
-    /// Checks that this node may build or execute block `number`.
+    /// Checks that this node may build or execute block `number`. The record has the rules of the genesis, without
+    /// amendments.
     pub(super) fn check_agreement(&self, number: u64) -> Result<(), EngineError> {
         let record = self.record.as_ref().and_then(Reader::settings);
-        match record.and_then(|record| self.shared.chain.extension_conflict(&record.settings.rules, number)) {
+        match record
+            .and_then(|record| self.shared.live.file().extension_conflict(&record.settings.rules, number))
+        {
             Some(difference) => Err(EngineError::Unavailable(format!(
                 "{difference}: correct this node's Ethereum genesis and restart it"
             ))),
@@ -53,8 +56,8 @@ impl Evm {
         }
         match own.iter().find(|name| !announced.contains(name)) {
             Some(name) => Err(EngineError::Unavailable(format!(
-                "block {number} was produced without this node's rule {name}: remove it from config.evolve in the \
-                 Ethereum genesis and restart the node"
+                "block {number} was produced without this node's rule {name}: run `baton chain withdraw HASH`, or \
+                 remove it from the Ethereum genesis and restart the node"
             ))),
             None => Ok(()),
         }
@@ -69,11 +72,11 @@ fn lacking(number: u64, name: &str) -> String {
     match hash {
         Some(hash) => format!(
             "block {number} has a state change that this node lacks, with hash {hash}: get its file from the chain's \
-             operator, run `baton chain accept FILE` and restart the node"
+             operator, and run `baton chain accept FILE --height {number}`"
         ),
         None => format!(
-            "block {number} begins a rule that this node lacks, {name}: copy its keys from config.evolve in the \
-             operator's Ethereum genesis and restart the node"
+            "block {number} begins a rule that this node lacks, {name}: get its file from the chain's \
+             operator, and run `baton chain accept FILE`"
         ),
     }
 }

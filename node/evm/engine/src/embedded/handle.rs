@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use crate::execution::pool_link::PoolLink;
 use crate::pool::Pool;
+use crate::rules::amendment::LiveChain;
 use crate::rules::chain::Chain;
 use crate::rules::senders::Senders;
 use crate::rules::upcoming::Clock;
@@ -22,7 +23,7 @@ type Newest = (Arc<Header>, B256);
 /// State shared by the engine and the JSON-RPC server.
 #[derive(Clone, Debug)]
 pub struct EvmHandle {
-    pub chain: Arc<Chain>,
+    pub rules: LiveChain,
     /// Cache of recovered senders.
     pub senders: Senders,
     /// Pending transactions.
@@ -41,10 +42,11 @@ pub struct EvmHandle {
 impl EvmHandle {
     /// Creates the shared state with an empty pool and no head block.
     #[must_use]
-    pub fn new(chain: Arc<Chain>) -> Self {
+    pub fn new(rules: impl Into<LiveChain>) -> Self {
+        let rules = rules.into();
         Self {
-            senders: Senders::default().with_rules(chain.tx_rules()),
-            chain,
+            senders: Senders::default().with_rules(rules.get().tx_rules()),
+            rules,
             pool: Pool::default(),
             head: Arc::new(watch::Sender::new(0)),
             clock: Clock::default(),
@@ -52,6 +54,12 @@ impl EvmHandle {
             newest: Arc::default(),
             rollbacks: Arc::default(),
         }
+    }
+
+    /// Returns the chain with its current amendments.
+    #[must_use]
+    pub fn chain(&self) -> Arc<Chain> {
+        self.rules.get()
     }
 
     /// Returns the header of the last executed block, or `None` before the chain is initialised.
@@ -68,8 +76,8 @@ impl EvmHandle {
     /// Returns the account that receives the tips of the next block.
     #[must_use]
     pub fn fee_recipient(&self) -> Address {
-        self.newest()
-            .map_or_else(|| self.chain.fee_recipient_at(1), |head| self.chain.next_fee_recipient(&head))
+        let chain = self.chain();
+        self.newest().map_or_else(|| chain.fee_recipient_at(1), |head| chain.next_fee_recipient(&head))
     }
 
     /// Returns how often the head has moved backwards.
@@ -81,7 +89,9 @@ impl EvmHandle {
 /// The engine's part of an [`EvmHandle`].
 #[derive(Clone)]
 pub(crate) struct EngineSide {
+    /// The rules of the present call. `Evm::follow_amendments` takes them from `live`.
     pub(crate) chain: Arc<Chain>,
+    pub(super) live: LiveChain,
     pub(crate) senders: Senders,
     pub(crate) pool: PoolLink,
     head: Arc<watch::Sender<u64>>,
@@ -91,10 +101,16 @@ pub(crate) struct EngineSide {
 
 impl EngineSide {
     pub(crate) fn of(handle: EvmHandle) -> Self {
-        let EvmHandle { chain, senders, pool, head, newest, rollbacks, .. } = handle;
+        let EvmHandle { rules: live, senders, pool, head, newest, rollbacks, .. } = handle;
+        let chain = live.get();
         // The results of blocks depend on the types that are decoded.
         let senders = senders.with_rules(chain.tx_rules());
-        Self { chain, senders, pool: pool.link(), head, newest, rollbacks }
+        Self { chain, live, senders, pool: pool.link(), head, newest, rollbacks }
+    }
+
+    pub(super) fn adopt(&mut self, chain: Arc<Chain>) {
+        self.senders = self.senders.clone().with_rules(chain.tx_rules());
+        self.chain = chain;
     }
 
     pub(crate) fn set_head(&self, BlockRecord { header, hash, .. }: &BlockRecord) {

@@ -26,6 +26,7 @@ use bytes::Bytes;
 use super::Evm;
 use crate::execution::block;
 use crate::execution::build::store_block;
+use crate::rules::amendment::LiveChain;
 use crate::rules::chain::Chain;
 use crate::rules::envelope::{self, Sent};
 use crate::rules::fees::MAX_GAS_LIMIT;
@@ -58,7 +59,7 @@ struct Verified {
 /// Read access to the history in a store.
 pub(crate) struct StoredHistory {
     pub(crate) backend: Arc<dyn Backend>,
-    pub(crate) chain: Arc<Chain>,
+    pub(crate) chain: LiveChain,
 }
 
 baton_ports::debug_with!(StoredHistory {});
@@ -85,16 +86,20 @@ impl EngineHistory for StoredHistory {
     }
 
     fn max_record_bytes(&self, height: Height) -> u64 {
-        let gas =
-            if self.chain.has_admin_at(height.0) { MAX_GAS_LIMIT } else { self.chain.genesis().gas_limit };
+        let gas = if self.chain.get().has_admin_at(height.0) {
+            MAX_GAS_LIMIT
+        } else {
+            self.chain.get().genesis().gas_limit
+        };
         gas / MIN_GAS_PER_BYTE + MAX_HEADER_BYTES
     }
 
     fn root_proves_records(&self, time: Timestamp) -> bool {
         // The contract of EIP-2935 records the parent's hash, and cannot be removed.
-        let account = self.chain.genesis().alloc.get(&HISTORY_STORAGE_ADDRESS);
+        let chain = self.chain.get();
+        let account = chain.genesis().alloc.get(&HISTORY_STORAGE_ADDRESS);
         account.is_some_and(|account| account.code.as_ref() == Some(&HISTORY_STORAGE_CODE))
-            && self.chain.is_prague_active_at_timestamp(time.0 / 1_000_000_000)
+            && chain.is_prague_active_at_timestamp(time.0 / 1_000_000_000)
     }
 
     fn describe_difference(&self, block: &Block, own: &[u8], other: &[u8]) -> Option<String> {
@@ -121,7 +126,7 @@ impl EngineHistory for StoredHistory {
             let genesis = if height.0 == 1 { Some(stored(0)?.ok_or_else(no_state)?) } else { None };
             self.check_header(&record.header, old, above.as_ref(), genesis.as_ref())
                 .map_err(|reason| HistoryError::Contradiction { height, reason: reason.to_owned() })?;
-            let complete = complete(&self.chain, record, hash, &old.block).map_err(invalid)?;
+            let complete = complete(&self.chain.get(), record, hash, &old.block).map_err(invalid)?;
             hash = complete.block.header.parent_hash;
             verified.push(tables::encode(&complete));
             above = Some(complete.block.header);
@@ -140,18 +145,18 @@ impl StoredHistory {
         genesis: Option<&BlockRecord>,
     ) -> Result<(), &'static str> {
         // Committed times never decrease, so only the genesis can be later than a block's own time.
-        let time = (old.block.header().time.0 / 1_000_000_000).max(self.chain.genesis().timestamp);
+        let time = (old.block.header().time.0 / 1_000_000_000).max(self.chain.get().genesis().timestamp);
         checks::require(header.number == old.block.height().0, "it has another number")?;
         checks::require(header.timestamp == time, "it has another timestamp")?;
         let has_root = old.root.as_ref().is_none_or(|root| header.state_root[..] == root.0[..]);
         checks::require(has_root, "it has another state root")?;
-        checks::fixed_fields(&self.chain, header)?;
+        checks::fixed_fields(&self.chain.get(), header)?;
         if let Some(above) = above {
-            checks::succession(&self.chain, header, above)?;
+            checks::succession(&self.chain.get(), header, above)?;
         }
         let Some(genesis) = genesis else { return Ok(()) };
         checks::require(header.parent_hash == genesis.hash, "its parent is not block 0")?;
-        checks::succession(&self.chain, &genesis.header, header)
+        checks::succession(&self.chain.get(), &genesis.header, header)
     }
 }
 

@@ -14,7 +14,7 @@ use baton_storage::{Backend, StoreError};
 use tokio::sync::Semaphore;
 
 use super::PendingTx;
-use crate::rules::chain::Chain;
+use crate::rules::amendment::LiveChain;
 use crate::rules::deployers;
 use crate::rules::senders::Senders;
 use crate::rules::tx::Refusal;
@@ -159,7 +159,7 @@ pub enum Signatures {
 
 /// The ledger of the embedded EVM, which reads the node's store.
 pub struct StoreLedger {
-    chain: Arc<Chain>,
+    chain: LiveChain,
     senders: Senders,
     backend: Arc<dyn Backend>,
     signatures: Signatures,
@@ -174,9 +174,9 @@ baton_ports::debug_with!(StoreLedger {});
 
 impl StoreLedger {
     #[must_use]
-    pub fn new(chain: Arc<Chain>, senders: Senders, backend: Arc<dyn Backend>) -> Self {
+    pub fn new(chain: impl Into<LiveChain>, senders: Senders, backend: Arc<dyn Backend>) -> Self {
         Self {
-            chain,
+            chain: chain.into(),
             senders,
             backend,
             signatures: Signatures::ReplayProtected,
@@ -224,8 +224,8 @@ impl StoreLedger {
         let header = header.ok_or("the chain has not begun: this node waits for its cluster")?;
         let accounts = self.accounts(addresses, header.number).map_err(unreadable)?;
         Ok(Reading {
-            base_fee: self.chain.next_base_fee(&header),
-            gas_limit: self.chain.next_gas_limit(&header),
+            base_fee: self.chain.get().next_base_fee(&header),
+            gas_limit: self.chain.get().next_gas_limit(&header),
             header,
             accounts,
         })
@@ -273,17 +273,18 @@ impl StoreLedger {
     /// read, the execution decides.
     fn lacks_deploy_permission(&self, head: &Header, tx: &PendingTx) -> bool {
         let is_create = tx.decoded.as_deref().is_some_and(|sent| sent.is_create());
-        if !is_create || self.chain.deploy_admin_at(head.number + 1).is_none() {
+        let chain = self.chain.get();
+        if !is_create || chain.deploy_admin_at(head.number + 1).is_none() {
             return false;
         }
-        let Some(extensions) = self.chain.extensions() else { return false };
+        let Some(extensions) = chain.extensions() else { return false };
         let read = |slot| state::slot(self.backend.as_ref(), deployers::PRECOMPILE, slot);
         matches!(extensions.deployers().may_deploy(tx.sender, read), Ok(false))
     }
 
     /// Returns the reason why the list of senders keeps a new transaction out of the pool, if it does.
     fn sender_list_refusal(&self, head: &Header, tx: &PendingTx) -> Option<Refusal> {
-        self.chain.sender_list_at(head.number + 1)?;
+        self.chain.get().sender_list_at(head.number + 1)?;
         let sent = tx.decoded.as_deref()?;
         sender_list::check_authorizations(sent).err().or_else(|| self.barred(&mut sender_list::signers(sent)))
     }
@@ -320,7 +321,8 @@ impl Ledger for StoreLedger {
 
     fn check(&self, head: &Header, tx: &PendingTx) -> Result<(), Refusal> {
         admission::check_size(&tx.raw)?;
-        let block = Upcoming::expected(&self.chain, head, &self.clock);
+        let chain = self.chain.get();
+        let block = Upcoming::expected(&chain, head, &self.clock);
         block.check_acknowledged(tx).or_else(|refusal| self.unless_mined(tx, refusal))
     }
 
@@ -333,7 +335,7 @@ impl Ledger for StoreLedger {
         }
         admission::check_low_s(&tx.raw)?;
         admission::check_size(&tx.raw)?;
-        if let Err(refusal) = Upcoming::expected(&self.chain, head, &self.clock).check(tx) {
+        if let Err(refusal) = Upcoming::expected(&self.chain.get(), head, &self.clock).check(tx) {
             return self.unless_mined(tx, refusal);
         }
         if let Some(refusal) = self.sender_list_refusal(head, tx) {
@@ -343,10 +345,10 @@ impl Ledger for StoreLedger {
         if self.lacks_deploy_permission(head, tx) {
             return self.unless_mined(tx, Refusal::Deployer(tx.sender));
         }
-        if tx.max_fee >= self.chain.next_min_base_fee(head).into() {
+        if tx.max_fee >= self.chain.get().next_min_base_fee(head).into() {
             return Ok(());
         }
-        let base = self.chain.next_base_fee(head);
+        let base = self.chain.get().next_base_fee(head);
         self.unless_mined(tx, Refusal::FeeTooLow { sender: tx.sender, fee: tx.max_fee, base })
     }
 
@@ -360,10 +362,11 @@ impl Ledger for StoreLedger {
 
     /// If the list cannot be read, the execution decides.
     fn barred(&self, accounts: &mut dyn Iterator<Item = Address>) -> Option<Refusal> {
-        self.chain.sender_list()?;
+        let chain = self.chain.get();
+        chain.sender_list()?;
         let number = self.header().ok()??.number + 1;
-        let list = self.chain.sender_list_at(number)?;
-        let changed = self.chain.state_change_at(number).map(|change| &change.effects.senders);
+        let list = chain.sender_list_at(number)?;
+        let changed = chain.state_change_at(number).map(|change| &change.effects.senders);
         for account in accounts {
             let read = |slot| match changed.and_then(|changed| changed.get(&account)) {
                 Some(is_listed) => Ok(list.entry(account, *is_listed).1),
@@ -387,11 +390,12 @@ impl Ledger for StoreLedger {
     }
 
     fn lowest_base_fee(&self, head: &Header) -> u64 {
-        let (number, minimum) = (head.number + 1, self.chain.next_min_base_fee(head));
-        if self.chain.has_free_gas_at(number) {
+        let chain = self.chain.get();
+        let (number, minimum) = (head.number + 1, chain.next_min_base_fee(head));
+        if chain.has_free_gas_at(number) {
             return minimum;
         }
-        last_base_fee(self.chain.base_fee_params(number)).max(minimum)
+        last_base_fee(chain.base_fee_params(number)).max(minimum)
     }
 
     /// If the nonce cannot be read, the execution decides.
@@ -399,7 +403,7 @@ impl Ledger for StoreLedger {
         if number > LAST_CREATION_BLOCK {
             return None;
         }
-        let tx = self.chain.safe_creation()?.read().ok()?;
+        let tx = self.chain.get().safe_creation()?.read().ok()?;
         let sender = state::account(self.backend.as_ref(), tx.sender).ok().flatten();
         sender.is_none_or(|sender| sender.nonce == tx.nonce).then_some(tx.raw)
     }

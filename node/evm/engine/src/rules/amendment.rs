@@ -1,183 +1,234 @@
-//! Adds a state change to the text of a genesis file.
-//!
-//! The change is inserted as text, so every other byte stays: a rewritten file would round large numbers.
+//! Amendments of an Ethereum chain: decides what a request does, and keeps a node's rules current.
 
-use std::collections::BTreeMap;
-
-use serde_json::Value;
-use serde_json::value::RawValue;
-
-use crate::rules::chain::{Chain, GenesisError, Reading};
-use crate::rules::state_change::StateChange;
-
-/// The reason why a genesis cannot take a change.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    #[error("the Ethereum genesis is invalid: {0}")]
-    Genesis(String),
-    #[error("the chain cannot take this change: {0}")]
-    Change(String),
-}
-
-/// A genesis with a state change.
-#[derive(Debug)]
-pub struct Amended {
-    /// The new text, or `None` if the file has the change already.
-    pub text: Option<String>,
-    /// The heights of the changes that it replaces: one for its own height, and all later ones. A change whose height
-    /// was mistyped would otherwise run again.
-    pub replaced: Vec<u64>,
-    /// The name of the change in the record of the cluster's settings.
-    pub recorded_name: String,
-    /// The height and the recorded name of each change that the file had before.
-    pub earlier: Vec<(u64, String)>,
-}
-
-/// Adds a state change to `genesis`.
-///
-/// # Errors
-///
-/// Returns an error if the genesis is invalid, or if its other rules do not allow the change.
-pub fn amend(genesis: &str, change: &StateChange) -> Result<Amended, Error> {
-    let before = read(genesis).map_err(|error| Error::Genesis(error.to_string()))?;
-    let text = spliced(genesis, &before, change).map_err(Error::Genesis)?;
-    let after = read(&text).map_err(|error| Error::Change(error.to_string()))?;
-    let earlier_rules = |chain: &Chain| chain.rules_at(change.height().saturating_sub(1), u64::MAX);
-    if after.fingerprint() != before.fingerprint() || earlier_rules(&after) != earlier_rules(&before) {
-        return Err(Error::Change("it would alter earlier blocks".to_owned()));
-    }
-    let recorded_name =
-        name_in(&after, change).ok_or_else(|| Error::Change("it has no effect".to_owned()))?;
-    let earlier = before.state_changes().iter();
-    let earlier = earlier.filter_map(|change| Some((change.height(), name_in(&before, change)?))).collect();
-    if before.state_change_at(change.height()) == Some(change) {
-        return Ok(Amended { text: None, replaced: vec![], recorded_name, earlier });
-    }
-    let heights = before.state_changes().iter().map(StateChange::height);
-    let replaced = heights.filter(|height| *height >= change.height()).collect();
-    Ok(Amended { text: Some(text), replaced, recorded_name, earlier })
-}
-
-/// Returns the name of a change in the record of the cluster's settings.
-fn name_in(chain: &Chain, change: &StateChange) -> Option<String> {
-    let hash = change.hash().to_string();
-    chain.announced_at(change.height()).into_iter().find(|name| name.contains(&hash))
-}
-
-pub(super) fn read(text: &str) -> Result<Chain, GenesisError> {
-    Ok(Reading::for_existing_chain(text)?.chain.release_accounts("".as_ref()))
-}
-
-/// Returns the genesis of `chain` with the change as its last one.
-fn spliced(genesis: &str, chain: &Chain, change: &StateChange) -> Result<String, String> {
-    let height = change.height();
-    let kept = chain.state_changes().iter().filter(|other| other.height() < height);
-    let list = Value::from_iter(kept.chain([change]).map(StateChange::to_json));
-    let list = format!("{list:#}").replace('\n', "\n      ");
-    let config = field(genesis, "config")?.ok_or("config is missing")?;
-    match field(config, "evolve")? {
-        Some(evolve) if evolve != "null" && !is_only_for_later_changes(evolve, height) => {
-            Ok(with_field(genesis, evolve, ("stateChanges", field(evolve, "stateChanges")?), &list))
-        }
-        // `config.evolve` has rules of its own, which earlier blocks must not get.
-        unused => {
-            let evolve = format!(
-                r#"{{ "activationHeight": {height}, "batchTransactions": false, "stateChanges": {list} }}"#
-            );
-            Ok(with_field(genesis, config, ("evolve", unused), &evolve))
-        }
-    }
-}
-
-/// Returns whether `spliced` has created `config.evolve` for a change above `height`.
-fn is_only_for_later_changes(evolve: &str, height: u64) -> bool {
-    let Ok(Value::Object(keys)) = serde_json::from_str(evolve) else { return false };
-    let is_later = keys.get("activationHeight").and_then(Value::as_u64).is_some_and(|from| from > height);
-    is_later
-        && keys.len() == 3
-        && keys.contains_key("stateChanges")
-        && keys.get("batchTransactions") == Some(&false.into())
-}
-
-/// Returns the part of `object` that is the value of a field.
-pub(super) fn field<'a>(object: &'a str, name: &str) -> Result<Option<&'a str>, String> {
-    let fields: BTreeMap<String, &RawValue> =
-        serde_json::from_str(object).map_err(|error| error.to_string())?;
-    Ok(fields.get(name).copied().map(RawValue::get))
-}
-
-/// Sets a field of `object`. The object and the field's `present` value are parts of `text`.
-pub(super) fn with_field(
-    text: &str,
-    object: &str,
-    (name, present): (&str, Option<&str>),
-    value: &str,
-) -> String {
-    let offset = |part: &str| part.as_ptr().addr() - text.as_ptr().addr();
-    let mut changed = text.to_owned();
-    if let Some(present) = present {
-        changed.replace_range(offset(present)..offset(present) + present.len(), value);
-    } else {
-        let fields = object[..object.len() - 1].trim_end();
-        let comma = if fields == "{" { "" } else { "," };
-        changed.insert_str(offset(object) + fields.len(), &format!("{comma}\n      \"{name}\": {value}"));
-    }
-    changed
-}
-
+mod live;
 #[cfg(test)]
-mod tests {
-    use alloy_primitives::Address;
-    use serde_json::json;
+mod tests;
 
-    use super::*;
-    use crate::rules::genesis;
+use std::sync::Arc;
 
-    fn change(height: u64, balance: u8) -> StateChange {
-        let accounts = json!({ Address::repeat_byte(0x11).to_string(): { "balance": balance } });
-        StateChange::read(&json!({ "height": height, "accounts": accounts }).to_string()).unwrap()
+use baton_messages::amendment::{
+    Amender, Amendment, Amendments, Edit, MAX_TOTAL_BYTES, Plan, Position, Request, Start,
+};
+use baton_messages::settings::Rules;
+use baton_messages::types::{Height, Tip};
+
+pub use self::live::LiveChain;
+use crate::rules::chain::{Chain, Draft, GenesisError};
+use crate::rules::genesis::has_public_key;
+
+fn drafts(amendments: &Amendments) -> Result<Vec<Draft>, GenesisError> {
+    amendments.list.iter().map(|amendment| Draft::read(&amendment.text, 0)).collect()
+}
+
+impl Chain {
+    /// Returns this chain of a genesis file with a node's amendments.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if they do not fit the file, or have keys that this version does not know.
+    pub fn with_amendments(&self, amendments: &Amendments) -> Result<Self, GenesisError> {
+        self.amended(&drafts(amendments)?)
+    }
+}
+
+/// The [`Amender`] for the chain of a genesis file.
+#[derive(Clone)]
+pub struct Planner(pub Arc<Chain>);
+
+baton_ports::debug_with!(Planner {});
+
+impl Amender for Planner {
+    fn plan(&self, recorded: &Amendments, request: &Request, position: Position) -> Result<Plan, String> {
+        let plan = match request {
+            Request::Accept { text, height, replace, allow_public_keys } => {
+                let draft = self.read(text, *height, recorded, position)?;
+                let plan = self.accept(recorded, &draft, *replace, position)?;
+                if plan.edit.add.is_some() && !allow_public_keys {
+                    self.check_admins(&draft)?;
+                }
+                plan
+            }
+            Request::Withdraw { hash } => self.withdraw(recorded, hash)?,
+        };
+        if let Position::Leader { tip, .. } = position
+            && recorded.is_late(&plan.edit, &tip)
+        {
+            let remedy = match request {
+                Request::Accept { .. } => "choose a later one",
+                Request::Withdraw { .. } => "only another amendment can correct it",
+            };
+            return Err(format!(
+                "the chain has reached {}, and is at block {}: {remedy}",
+                plan.start, tip.height.0
+            ));
+        }
+        if !recorded.edited(&plan.edit).is_bounded() {
+            return Err(format!("the chain's amendments would have more than {MAX_TOTAL_BYTES} bytes"));
+        }
+        Ok(plan)
+    }
+}
+
+const fn tip_of(position: Position) -> Tip {
+    match position {
+        Position::Leader { tip, .. } | Position::Follower { executed: tip } => tip,
+    }
+}
+
+impl Planner {
+    /// Reads a file, and fills in what it leaves to the node.
+    fn read(
+        &self,
+        text: &str,
+        height: Option<u64>,
+        recorded: &Amendments,
+        position: Position,
+    ) -> Result<Draft, String> {
+        let next = tip_of(position).height.next().0;
+        let mut draft = Draft::read(text, height.unwrap_or(next)).map_err(|error| error.to_string())?;
+        if height.is_some() && height != draft.height() {
+            return Err("--height is for a change of state whose file has no other height".to_owned());
+        }
+        draft.lacks_height &= height.is_none();
+        if let Some(from) = draft.protect.take() {
+            for protection in self.chain(recorded)?.missing_protections() {
+                draft.evolve.extend(protection.keys(from));
+            }
+        }
+        Ok(draft)
     }
 
-    fn added(genesis: &str, height: u64) -> String {
-        amend(genesis, &change(height, 1)).unwrap().text.unwrap()
+    fn chain(&self, amendments: &Amendments) -> Result<Chain, String> {
+        self.0.with_amendments(amendments).map_err(|error| error.to_string())
     }
 
-    #[test]
-    fn the_rest_of_the_file_keeps_its_bytes() {
-        let plain = genesis::new(7, &genesis::dev_accounts()[..1]);
-        let plain = plain.replace(r#""0x21e19e0c9bab2400000""#, "10000000000000000000001");
-        assert!(plain.contains("10000000000000000000001"));
-        for evolve in ["", r#""evolve": {},"#, r#""evolve": { "minBaseFee": 9, "stateChanges": [] },"#] {
-            let text = plain.replace("\"chainId\"", &format!("{evolve}\"chainId\""));
-            let text = text.replace('\n', "\r\n");
-            let amended = added(&text, 5);
-            let kept = text.bytes().zip(amended.bytes()).take_while(|(old, new)| old == new).count();
-            assert!(amended.ends_with(&text[kept..]), "{amended}");
+    fn accept(
+        &self,
+        recorded: &Amendments,
+        draft: &Draft,
+        replace: bool,
+        position: Position,
+    ) -> Result<Plan, String> {
+        let (hash, effects) = (draft.hash(), draft.summary());
+        let others = drafts(recorded).map_err(|error| error.to_string())?;
+        let others: Vec<_> = recorded.list.iter().map(AsRef::as_ref).zip(&others).collect();
+        let known = match recorded.get(&hash) {
+            Some(known) => Some(known.as_ref()),
+            None if draft.lacks_height => repeated(draft, &others, position)?,
+            None => None,
+        };
+        if let Some(known) = known {
+            return Ok(Plan { hash: known.hash.clone(), start: known.start, effects, edit: Edit::default() });
+        }
+        let mut edit = Edit { remove: replaced(draft, &others, replace, position)?, add: None };
+        let kept = others.iter().filter(|(other, _)| !edit.remove.contains(&other.hash));
+        let mut kept: Vec<Draft> = kept.map(|(_, draft)| (*draft).clone()).collect();
+        let rules = |drafts: &[Draft]| {
+            self.0.amended(drafts).map(|chain| chain.rules()).map_err(|error| error.to_string())
+        };
+        let before = rules(&kept)?;
+        kept.push(draft.clone());
+        let after = rules(&kept)?;
+        let start = first_difference(&before, &after);
+        // Without a difference, the genesis has these rules already.
+        if start != Start::default() {
+            let is_new = |(name, time): &(String, Option<u64>)| before.forks.get(name) != Some(time);
+            let rules = after.forks.into_iter().filter(is_new).collect();
+            edit.add = Some(Arc::new(Amendment { hash: hash.clone(), start, rules, text: draft.text() }));
+        }
+        Ok(Plan { hash, start, effects, edit })
+    }
+
+    fn withdraw(&self, recorded: &Amendments, hash: &str) -> Result<Plan, String> {
+        let amendment = recorded.get(hash).ok_or("no amendment has this hash")?;
+        let edit = Edit { remove: vec![hash.to_owned()], add: None };
+        self.chain(&recorded.edited(&edit))
+            .map_err(|error| format!("another amendment needs this one: {error}"))?;
+        // An amendment that this version cannot read must not be in the way for ever.
+        let effects = Draft::read(&amendment.text, 0).map(|draft| draft.summary()).unwrap_or_default();
+        Ok(Plan { hash: hash.to_owned(), start: amendment.start, effects, edit })
+    }
+
+    /// Refuses a role for a development account, except on a chain whose genesis funds such accounts.
+    fn check_admins(&self, draft: &Draft) -> Result<(), String> {
+        let replaced = draft.change.iter().flat_map(|change| &change.effects.admins);
+        let replaced = replaced.map(|(role, admin)| (role.key(), *admin));
+        let named = draft
+            .evolve
+            .iter()
+            .filter_map(|(key, value)| Some((key.as_str(), value.as_str()?.parse().ok()?)));
+        match replaced.chain(named).find(|(_, account)| has_public_key(*account)) {
+            Some((role, account)) if !self.0.funds_public_keys() => Err(format!(
+                "{account} would be {role}, but it is a development account, whose key is public: name an account of \
+                 your own. For a trial, set --fund-dev-accounts"
+            )),
+            Some(_) | None => Ok(()),
         }
     }
+}
 
-    #[test]
-    fn a_change_replaces_those_from_its_height_on() {
-        let text = added(&added(&added(&genesis::new(7, &[]), 5), 7), 9);
-        let all = [5, 7, 9];
-        for height in all {
-            assert_eq!(amend(&text, &change(height, 1)).unwrap().text, None);
+/// Returns the amendment that a file without a height repeats, or `None` if the file is for the next block.
+fn repeated<'a>(
+    draft: &Draft,
+    others: &[(&'a Amendment, &Draft)],
+    position: Position,
+) -> Result<Option<&'a Amendment>, String> {
+    let Position::Leader { tip, is_paused } = position else {
+        return Err("a full node needs the height of the change: add --height".to_owned());
+    };
+    let has_run =
+        others.iter().rev().find(|(other, known)| known.repeats(draft) && other.start.is_reached(&tip));
+    match (has_run, is_paused) {
+        (None, true) => Ok(None),
+        (Some((known, _)), false) => Ok(Some(known)),
+        (None, false) => {
+            Err("the change has no height, and the chain runs: run `baton pause`, or add --height".to_owned())
         }
-        for height in 4..=10 {
-            let amended = amend(&text, &change(height, 2)).unwrap();
-            let (kept, replaced): (Vec<u64>, _) = all.iter().partition(|other| **other < height);
-            assert_eq!(amended.replaced, replaced);
-            assert_eq!(amended.earlier.iter().map(|(height, _)| *height).collect::<Vec<_>>(), all);
-            let expected: Vec<_> =
-                kept.iter().map(|kept| change(*kept, 1)).chain([change(height, 2)]).collect();
-            assert_eq!(read(&amended.text.unwrap()).unwrap().state_changes(), expected);
+        (Some((known, _)), true) => Err(format!(
+            "this change has run at {}: to run it a second time, add --height {}",
+            known.start,
+            tip.height.next().0
+        )),
+    }
+}
+
+/// Returns the hashes of the amendments that `draft` replaces.
+///
+/// A cluster has one waiting amendment per subject, so that a postponed change cannot run twice. A full node that
+/// catches up needs several.
+fn replaced(
+    draft: &Draft,
+    others: &[(&Amendment, &Draft)],
+    replace: bool,
+    position: Position,
+) -> Result<Vec<String>, String> {
+    let is_follower = matches!(position, Position::Follower { .. });
+    let mut hashes = vec![];
+    for (other, known) in others {
+        let waits = known.overlaps(draft) && !other.start.is_reached(&tip_of(position));
+        let shares_block = is_follower && draft.height().is_some() && known.height() == draft.height();
+        if replace && (waits || shares_block) {
+            hashes.push(other.hash.clone());
+        } else if shares_block || (waits && !is_follower) {
+            return Err(format!(
+                "{} is accepted for {}: add --replace to withdraw it",
+                other.hash, other.start
+            ));
         }
     }
+    Ok(hashes)
+}
 
-    #[test]
-    fn a_change_that_needs_another_rule_is_refused() {
-        let change = json!({ "height": 5, "senders": { "add": [Address::repeat_byte(0x11)] } });
-        let change = StateChange::read(&change.to_string()).unwrap();
-        assert!(matches!(amend(&genesis::new(7, &[]), &change), Err(Error::Change(_))));
+/// Returns the first height and the first time at which two schedules differ.
+fn first_difference(before: &Rules, after: &Rules) -> Start {
+    let (mut heights, mut times): (Vec<Height>, Vec<u64>) = (vec![], vec![]);
+    for name in before.forks.keys().chain(after.forks.keys()) {
+        let [old, new] = [before, after].map(|rules| rules.forks.get(name).copied().flatten());
+        match Rules::first_block_in(name) {
+            _ if old == new => {}
+            Some(height) => heights.push(height),
+            None => times.extend(old.into_iter().chain(new)),
+        }
     }
+    Start { height: heights.into_iter().min(), time: times.into_iter().min() }
 }

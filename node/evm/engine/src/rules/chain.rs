@@ -1,9 +1,11 @@
 //! The chain specification from an Ethereum genesis file: fork schedule, limits and initial state.
 
 mod allocation;
+mod amended;
 mod batches;
 mod changes;
 mod checks;
+mod draft;
 mod extended;
 pub mod extensions;
 mod fees;
@@ -35,6 +37,7 @@ use alloy_genesis::{Genesis, GenesisAccount};
 use alloy_hardforks::{EthereumHardfork, EthereumHardforks, ForkCondition};
 use alloy_primitives::{Address, B256, U256, keccak256};
 
+pub use self::draft::Draft;
 use self::extensions::Extensions;
 pub use self::import::Dumps;
 pub use self::import::ImportedAccounts;

@@ -3,6 +3,7 @@
 pub mod preinstalled;
 pub mod safe;
 pub mod standard;
+pub(crate) mod text;
 
 use std::str::FromStr;
 

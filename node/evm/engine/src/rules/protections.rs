@@ -2,8 +2,10 @@
 
 use std::fmt;
 
-use crate::rules::amendment::{Amended, Error, field, read, with_field};
-use crate::rules::chain::Chain;
+use serde_json::{Value, json};
+
+use crate::rules::chain::{Chain, GenesisError};
+use crate::rules::genesis::text::{field, with_field};
 
 /// A rule under `config.evolve` that protects a chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,11 +27,19 @@ impl Protection {
         }
     }
 
-    const fn value(self) -> &'static str {
+    const fn value(self) -> bool {
         match self {
-            Self::StrictPrecompiles | Self::PendingRotations => "true",
-            Self::NoBatches => "false",
+            Self::StrictPrecompiles | Self::PendingRotations => true,
+            Self::NoBatches => false,
         }
+    }
+
+    /// Returns the keys of `config.evolve` that begin this rule with block `height`.
+    pub(crate) fn keys(self, height: u64) -> [(String, Value); 2] {
+        [
+            (self.key().to_owned(), json!(self.value())),
+            (format!("{}ActivationHeight", self.key()), json!(height)),
+        ]
     }
 
     /// Returns the rules as fields of a JSON object.
@@ -73,10 +83,10 @@ impl Chain {
 /// # Errors
 ///
 /// Returns an error if the file is invalid.
-pub fn unstated(genesis: &str, chain: &Chain) -> Result<Vec<Protection>, Error> {
+pub fn unstated(genesis: &str, chain: &Chain) -> Result<Vec<Protection>, GenesisError> {
     let mut unstated = vec![];
     for rule in chain.missing_protections() {
-        let value = field(evolve(genesis)?, rule.key()).map_err(Error::Genesis)?;
+        let value = field(evolve(genesis)?, rule.key()).map_err(GenesisError::Malformed)?;
         if value.is_none_or(|value| value == "null") {
             unstated.push(rule);
         }
@@ -89,47 +99,28 @@ pub fn unstated(genesis: &str, chain: &Chain) -> Result<Vec<Protection>, Error> 
 /// # Errors
 ///
 /// Returns an error if the file is invalid.
-pub fn add(genesis: &str, rules: &[Protection]) -> Result<String, Error> {
-    rules.iter().try_fold(genesis.to_owned(), |text, rule| with_key(&text, rule.key(), rule.value()))
-}
-
-/// Adds the missing rules to the file of a running chain, from block `height` on. Returns `None` if none is missing.
-///
-/// # Errors
-///
-/// Returns an error if the file is invalid, or if `config.evolve` begins after that block.
-pub fn schedule(genesis: &str, height: u64) -> Result<Option<(Vec<Protection>, Amended)>, Error> {
-    let before = read(genesis).map_err(|error| Error::Genesis(error.to_string()))?;
-    let rules = before.missing_protections();
-    let mut text = add(genesis, &rules)?;
-    for rule in &rules {
-        text = with_key(&text, &format!("{}ActivationHeight", rule.key()), &height.to_string())?;
-    }
-    let after = read(&text).map_err(|error| Error::Change(error.to_string()))?;
-    let known = before.rules().forks;
-    let added = after.rules().forks.into_keys().find(|name| !known.contains_key(name));
-    Ok(added.map(|recorded_name| {
-        (rules, Amended { text: Some(text), replaced: vec![], recorded_name, earlier: vec![] })
-    }))
+pub fn add(genesis: &str, rules: &[Protection]) -> Result<String, GenesisError> {
+    rules
+        .iter()
+        .try_fold(genesis.to_owned(), |text, rule| with_key(&text, rule.key(), &rule.value().to_string()))
 }
 
 /// Returns the part of `genesis` that is `config.evolve`.
-fn evolve(genesis: &str) -> Result<&str, Error> {
-    let missing = || Error::Genesis("config.evolve is missing".to_owned());
-    let config = field(genesis, "config").map_err(Error::Genesis)?.ok_or_else(missing)?;
-    field(config, "evolve").map_err(Error::Genesis)?.ok_or_else(missing)
+fn evolve(genesis: &str) -> Result<&str, GenesisError> {
+    let missing = || GenesisError::Malformed("config.evolve is missing".to_owned());
+    let config = field(genesis, "config").map_err(GenesisError::Malformed)?.ok_or_else(missing)?;
+    field(config, "evolve").map_err(GenesisError::Malformed)?.ok_or_else(missing)
 }
 
-fn with_key(genesis: &str, key: &str, value: &str) -> Result<String, Error> {
+fn with_key(genesis: &str, key: &str, value: &str) -> Result<String, GenesisError> {
     let evolve = evolve(genesis)?;
-    let present = field(evolve, key).map_err(Error::Genesis)?;
+    let present = field(evolve, key).map_err(GenesisError::Malformed)?;
     Ok(with_field(genesis, evolve, (key, present), value))
 }
 
 #[cfg(test)]
 mod tests {
     use alloy_primitives::Address;
-    use serde_json::{Value, json};
 
     use super::Protection::{NoBatches, PendingRotations, StrictPrecompiles};
     use super::*;
@@ -157,32 +148,14 @@ mod tests {
             ),
         ] {
             let text = file(evolve);
-            let rules = unstated(&text, &read(&text).unwrap()).unwrap();
+            let rules = unstated(&text, &Chain::read(&text).unwrap()).unwrap();
             assert_eq!(rules, expected, "{text}");
-            assert_eq!(read(&add(&text, &rules).unwrap()).unwrap().missing_protections(), []);
+            assert_eq!(Chain::read(&add(&text, &rules).unwrap()).unwrap().missing_protections(), []);
         }
         let declined =
             file(json!({ "mintAdmin": ADMIN, "strictPrecompiles": false, "batchTransactions": true }));
-        let chain = read(&declined).unwrap();
+        let chain = Chain::read(&declined).unwrap();
         assert_eq!(unstated(&declined, &chain).unwrap(), []);
         assert_eq!(chain.missing_protections(), [StrictPrecompiles]);
-    }
-
-    #[test]
-    fn scheduled_rules_leave_earlier_blocks_alone() {
-        let text = file(json!({ "proposerControlAdmin": ADMIN, "strictPrecompiles": false }));
-        let (rules, amended) = schedule(&text, 9).unwrap().unwrap();
-        assert_eq!(rules, [StrictPrecompiles, PendingRotations, NoBatches]);
-        let scheduled = amended.text.unwrap();
-        let (before, after) = (read(&text).unwrap(), read(&scheduled).unwrap());
-        assert_eq!(after.rules_at(8, u64::MAX), before.rules_at(8, u64::MAX));
-        let protections = |number| {
-            let is_strict = after.extensions().unwrap().is_strict(number);
-            [is_strict, after.has_pending_rotations_at(number), !after.has_batches_at(number)]
-        };
-        assert_eq!([protections(8), protections(9)], [[false; 3], [true; 3]]);
-        assert!(schedule(&scheduled, 20).unwrap().is_none());
-        assert!(schedule(&genesis::new(7, &[]), 9).unwrap().is_none());
-        assert!(matches!(schedule(&file(json!({ "activationHeight": 10 })), 9), Err(Error::Change(_))));
     }
 }

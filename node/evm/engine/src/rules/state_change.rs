@@ -1,7 +1,7 @@
 //! A change of state at a height: code, balances, slots, admins and entries of the list of senders.
 //!
-//! `file -> baton chain accept -> config.evolve.stateChanges -> settings record -> the block's header -> execution`.
-//! `chain/extensions/changes.rs` reads a change, and `execution/state_change.rs` applies it before the block's system
+//! `file -> baton chain accept -> amendment in the log -> the block's header -> execution`.
+//! A genesis can have changes too. `chain/extensions/changes.rs` reads a change, and `execution/state_change.rs` applies it before the block's system
 //! calls. See `docs/adr/0104-answer-to-an-exploit.md`.
 
 use std::collections::BTreeMap;

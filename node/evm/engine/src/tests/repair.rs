@@ -18,7 +18,7 @@ fn osaka(time: Option<u64>) -> EvmHandle {
 
 /// Executes twelve blocks.
 fn executed(shared: EvmHandle) -> Rig {
-    let mut rig = Rig::of(shared.chain);
+    let mut rig = Rig::of(shared.chain());
     (0..12).for_each(|_| drop(rig.execute(vec![])));
     rig
 }
@@ -62,7 +62,7 @@ fn other_forks_in_block_0_are_beyond_repair() {
 
 #[test]
 fn rules_differ_exactly_from_the_time_of_the_fork() {
-    let rules = |shared: EvmHandle| shared.chain.rules();
+    let rules = |shared: EvmHandle| shared.chain().rules();
     let conflict = rules(osaka(None)).conflict(&rules(osaka(Some(FORK)))).unwrap();
     assert_eq!(
         (conflict.from, &*conflict.difference.name),

@@ -172,6 +172,9 @@ pub(super) fn init(files: &Home, settings: &Settings, args: &InitArgs) -> Result
         let reading = read_with(&other, Reading::for_empty_store)?;
         refuse_unused_flags(&other, &reading.chain, settings, args)?;
         refuse_for_new_chain(&reading.chain, &other)?;
+        if let Ok(amendments) = std::fs::read(other.with_file_name("amendments.json")) {
+            write_private(&files.amendments(), &amendments, Overwrite::Replace).map_err(KeysError::from)?;
+        }
         write(&bytes)?;
         note(&format!("copied {}", other.display()));
         return protect_and_show(reading);

@@ -6,6 +6,7 @@ use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_base::logging::note;
 use baton_evm_engine::Chain;
+use baton_evm_engine::rules::amendment::LiveChain;
 use baton_evm_engine::rules::protections::{self, Protection};
 use baton_messages::text::decode;
 use baton_ports::signer::files::{Overwrite, write_private};
@@ -26,13 +27,16 @@ baton_ports::metrics! {
 }
 
 /// Logs the rules that a running chain lacks, and adds their number to the app's metrics.
-pub(super) fn report(chain: &Chain, app: Opened) -> Opened {
-    let (missing, metrics) = (chain.missing_protections(), Metrics::default());
+pub(super) fn report(chain: &LiveChain, app: Opened) -> Opened {
+    let (missing, metrics) = (chain.get().missing_protections(), Metrics::default());
     if !missing.is_empty() {
         let rules = Protection::list(&missing);
         warn!(%rules, "the chain lacks protective rules: schedule them with `baton chain protect --height HEIGHT`");
     }
-    metrics.missing.set(i64::try_from(missing.len()).unwrap_or(i64::MAX));
+    let gauge = metrics.missing.clone();
+    chain.observe(move |chain| {
+        gauge.set(i64::try_from(chain.missing_protections().len()).unwrap_or(i64::MAX));
+    });
     let others = app.register;
     let register: Register = Box::new(move |registry: &mut Registry| {
         metrics.register(registry);

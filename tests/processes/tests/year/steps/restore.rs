@@ -164,6 +164,9 @@ async fn restore_backup(year: &mut Year, backup: &Backup) {
             year.change(&format!("baton keys add --home {host} {}", last.source)).await;
         }
         year.sh.run(&format!("cp {ETH_GENESIS} {host}/config/")).await;
+        if year.sh.has(&format!("{CHAIN}/amendments.json")) {
+            year.change(&format!("baton chain accept {CHAIN}/amendments.json --home {host}")).await;
+        }
         copy_identity(year, *host).await;
     }
     if backup.moves < year.moves() {

@@ -102,11 +102,10 @@ async fn only_a_reachable_fee_cap_asks_for_empty_blocks() {
 #[test]
 fn a_tx_without_a_chain_id_needs_the_switch() {
     let shared = EvmHandle::new(extended(serde_json::Value::Null));
-    let ledger =
-        StoreLedger::new(Arc::clone(&shared.chain), shared.senders.clone(), Arc::new(Disk::new().attach()));
+    let ledger = StoreLedger::new(shared.chain(), shared.senders.clone(), Arc::new(Disk::new().attach()));
     let raw = Key::of(0).raw(TxLegacy { gas_limit: 100_000, gas_price: GWEI, ..TxLegacy::default() });
     let tx = admission::read(&shared.senders, &Tx(raw.0)).unwrap();
-    let head = shared.chain.first_header(Default::default());
+    let head = shared.chain().first_header(Default::default());
     assert_eq!(ledger.check_new(&head, &tx), Err(Refusal::Unprotected));
     assert_eq!(ledger.check(&head, &tx), Ok(()), "another member has acknowledged it");
     assert_eq!(ledger.accepting(Signatures::Any).check_new(&head, &tx), Ok(()));
@@ -127,8 +126,9 @@ async fn gas_above_the_cap_is_refused_from_clients_and_members() {
 #[test]
 fn a_new_batch_needs_its_type_and_low_signatures() {
     let check = |is_on: bool, edit: fn(&mut SignedEvTx)| {
-        let EvmHandle { chain, senders, .. } =
+        let EvmHandle { rules, senders, .. } =
             EvmHandle::new(extended(serde_json::json!({ "batchTransactions": is_on })));
+        let chain = rules.get();
         let mut signed = ev_tx::sign(ev_tx::transfer(chain.id(), 0, 1), &Key::of(0), Some(&Key::of(1)));
         edit(&mut signed);
         let (head, raw) = (chain.first_header(Default::default()), Tx(signed.encoded().0));

@@ -151,7 +151,7 @@ impl Rig {
     }
 
     pub(super) fn base_fee(&self) -> u64 {
-        self.shared.chain.next_base_fee(&self.shared.newest().unwrap())
+        self.shared.chain().next_base_fee(&self.shared.newest().unwrap())
     }
 
     /// Returns the ids in the sequencer's queue, once all actors are idle.
@@ -182,7 +182,7 @@ impl Rig {
         let committed: Vec<Hash> = chosen.take.iter().map(Tx::hash).collect();
         let data =
             Data { metadata: Some(Metadata { height, time, ..Metadata::default() }), txs: chosen.take };
-        let validator_hash = self.shared.chain.rules().notice(height);
+        let validator_hash = self.shared.chain().rules().notice(height);
         let block = Block::shared(Header { height, time, validator_hash, ..Header::default() }, data);
         let executed = self.leader.execute_block(Arc::clone(&block)).await.unwrap();
         assert_eq!(self.follower.0.execute_block(Arc::clone(&block)).await.unwrap(), executed);

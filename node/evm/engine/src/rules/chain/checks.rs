@@ -64,7 +64,7 @@ fn header(genesis: &Genesis) -> Result<(), GenesisError> {
     Ok(())
 }
 
-fn forks(chain: &Chain) -> Result<(), GenesisError> {
+pub(super) fn forks(chain: &Chain) -> Result<(), GenesisError> {
     let forks = chain.forks();
     let scheduled: Vec<(&str, u64)> =
         forks.iter().filter_map(|(name, time)| Some((*name, (*time)?))).collect();
@@ -97,7 +97,7 @@ fn blob_fees(chain: &Chain) -> Result<(), GenesisError> {
     Ok(())
 }
 
-fn contracts(chain: &Chain) -> Result<(), GenesisError> {
+pub(super) fn contracts(chain: &Chain) -> Result<(), GenesisError> {
     let genesis = chain.genesis();
     let code_of = |address: &Address| genesis.alloc.get(address).and_then(|account| account.non_empty_code());
     let is_delegation =

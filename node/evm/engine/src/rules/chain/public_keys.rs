@@ -15,6 +15,15 @@ impl Chain {
         self.roles().into_iter().chain(holders).find(|(address, _)| has_public_key(*address))
     }
 
+    /// Returns whether the genesis funds a development account, as that of a trial does.
+    #[must_use]
+    pub fn funds_public_keys(&self) -> bool {
+        self.genesis
+            .alloc
+            .iter()
+            .any(|(address, account)| has_public_key(*address) && !account.balance.is_zero())
+    }
+
     fn roles(&self) -> Vec<(Address, &'static str)> {
         let mut roles = vec![(self.genesis.coinbase, "the coinbase")];
         roles.extend(self.admins());

@@ -95,7 +95,7 @@ fn a_contract_can_be_the_admin_but_not_borrow_its_role() {
 #[test]
 fn the_admin_can_undo_the_harshest_values() {
     let mut rig = Rig::of(extended(owned_by(address(0))));
-    let first = rig.shared.chain.first_parameters().unwrap();
+    let first = rig.shared.chain().first_parameters().unwrap();
     let min_base_fee = MAX_MIN_BASE_FEE;
     let harsh =
         Parameters { gas_limit: MIN_GAS_LIMIT, min_base_fee, gas_per_byte: MAX_GAS_PER_BYTE, ..first };

@@ -1,10 +1,13 @@
 //! Tests state changes in blocks, and the nodes that lack one.
 
 use alloy_sol_types::SolCall;
+use baton_messages::amendment::{Amender, Amendments, Position, Request};
+use baton_messages::sync::Mutex;
 
 use super::*;
 use crate::execution::machine::deployers::IDeployPermissions::addDeployerCall;
 use crate::execution::machine::mint::{self, INativeToken};
+use crate::rules::amendment::{LiveChain, Planner};
 use crate::rules::fees::{self, Change};
 use crate::rules::{deployers, proposer, sender_list};
 
@@ -135,14 +138,16 @@ fn a_node_without_the_change_waits_for_it() {
     let (mut leader, mut full) = (Rig::of(repaired()), Rig::of(extended(json!({}))));
     assert_eq!(leader.execute(vec![]), full.execute(vec![]));
     let executed = leader.execute(vec![]);
-    let hash = leader.shared.chain.state_changes()[0].hash().to_string();
+    let hash = leader.shared.chain().state_changes()[0].hash().to_string();
     let other =
         json!({ "stateChanges": [{ "height": 2, "accounts": { PAYEE.to_string(): { "balance": 1 } } }] });
     for evolve in [json!({}), other] {
         restart(&mut full, extended(evolve));
         let reason = refusal(&mut full, &leader.blocks[1]);
         assert!(
-            ["block 2 ", &hash, "`baton chain accept FILE`"].iter().all(|part| reason.contains(part)),
+            ["block 2 ", &hash, "`baton chain accept FILE --height 2`"]
+                .iter()
+                .all(|part| reason.contains(part)),
             "{reason}"
         );
         now(full.engine.set_final(Height(2))).unwrap();
@@ -151,6 +156,30 @@ fn a_node_without_the_change_waits_for_it() {
     }
     restart(&mut full, repaired());
     assert_eq!(now(full.engine.execute_block(Arc::clone(&leader.blocks[1]))).unwrap(), executed);
+}
+
+#[test]
+fn an_engine_follows_amendments_unless_they_alter_its_blocks() {
+    let (file, current) = (extended(json!({})), Arc::new(Mutex::new(Arc::<Amendments>::default())));
+    let (mut rig, source) = (Rig::of(Arc::clone(&file)), Arc::clone(&current));
+    rig.shared =
+        EvmHandle::new(LiveChain::new(Arc::clone(&file), Arc::new(move || source.lock().clone())).unwrap());
+    rig.engine = Evm::open(Arc::new(rig.disk.attach()), rig.shared.clone(), Config::default()).unwrap();
+    let text = json!({ "accounts": { PAYEE.to_string(): { "balance": 7 } } }).to_string();
+    let request = Request::Accept { text, height: Some(2), replace: false, allow_public_keys: false };
+    let position = Position::Follower { executed: Default::default() };
+    let plan = Planner(file).plan(&Amendments::default(), &request, position).unwrap();
+
+    rig.execute(vec![]);
+    *current.lock() = Arc::new(Amendments::default().edited(&plan.edit));
+    rig.execute(vec![]);
+    assert_eq!(rig.balance(PAYEE), U256::from(7));
+
+    rig.execute(vec![]);
+    now(rig.engine.rollback(Height(2))).unwrap();
+    *current.lock() = Arc::default();
+    let third = Arc::clone(&rig.blocks[2]);
+    assert!(refusal(&mut rig, &third).contains("baton rollback"));
 }
 
 #[test]

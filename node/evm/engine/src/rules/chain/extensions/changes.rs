@@ -12,7 +12,7 @@ use crate::rules::genesis::AMSTERDAM_CONTRACTS;
 use crate::rules::state_change::{Effects, MAX_FILE_BYTES, Patch, Role, StateChange};
 use crate::rules::{deployers, fees, proposer, sender_list};
 
-/// Maximum number of changes in a chain's life. Each takes one of the names that the settings record has room for.
+/// Maximum number of changes in a genesis file. Each takes one of the names that the settings record has room for.
 pub(crate) const MAX_CHANGES: usize = 24;
 
 /// Maximum number of accounts, slots and list entries in one change.
@@ -32,7 +32,7 @@ const LAST_STANDARD_PRECOMPILE: u64 = 0x1ff;
 const MINT: u64 = 0xf100;
 
 impl StateChange {
-    /// Reads a file with one change. The checks against a chain's other rules run when its genesis is read.
+    /// Reads one change. The checks against a chain's other rules run when it is added to the chain.
     ///
     /// # Errors
     ///
@@ -63,7 +63,7 @@ pub(super) fn list(field: &Field<'_>) -> Result<Vec<StateChange>, GenesisError> 
 }
 
 /// Checks that each change finds the rules that it refers to.
-pub(super) fn check(extensions: &Extensions) -> Result<(), GenesisError> {
+pub(in crate::rules::chain) fn check(extensions: &Extensions) -> Result<(), GenesisError> {
     for change in extensions.state_changes.iter() {
         let height = change.height();
         let refuse = |rule: String| {
@@ -77,7 +77,7 @@ pub(super) fn check(extensions: &Extensions) -> Result<(), GenesisError> {
         if !change.effects.senders.is_empty() && !has_list {
             return refuse(format!(
                 "needs a list of senders: add senderListAdmin, senderListMode and \"senderListActivationHeight\": \
-                 {height} to config.evolve"
+                 {height} under config.evolve"
             ));
         }
         for role in change.effects.admins.keys() {

@@ -1,0 +1,131 @@
+//! `baton chain accept` on a single sequencer and its full nodes, none of which restarts for it.
+
+use std::path::PathBuf;
+
+use alloy_primitives::Address;
+use serde_json::json;
+use sim::process::{Eth, Site, baton, free_ports, quantity};
+use tempfile::TempDir;
+use tokio::process::{Child, Command};
+
+const VICTIM: Address = Address::repeat_byte(0x34);
+
+/// The operator's directory, with the homes of further nodes.
+struct Desk {
+    site: Site,
+    eth: Eth,
+    directory: TempDir,
+}
+
+impl Desk {
+    fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(baton());
+        command.args(line.split_whitespace()).current_dir(self.directory.path()).kill_on_drop(true);
+        command.env("BATON_HOME", self.site.home.root());
+        command
+    }
+
+    /// Runs a command, by default on the sequencer. Its exit code must be `code`, and its output must contain `part`.
+    async fn expect(&self, line: &str, code: i32, part: &str) -> String {
+        let output = self.command(line).output().await.expect("it runs");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(
+            output.status.code() == Some(code) && text.contains(part),
+            "{line}: {}: {text}",
+            output.status
+        );
+        text
+    }
+
+    /// Writes a change in UTF-16, as PowerShell does.
+    fn write_refund(&self, name: &str, wei: u64) {
+        let text =
+            format!("\u{feff}{}\r\n", json!({ "accounts": { VICTIM.to_string(): { "balance": wei } } }));
+        let bytes: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        std::fs::write(self.path(name), bytes).expect("the directory is writable");
+    }
+
+    /// Creates a full node from the sequencer's profile, and starts it.
+    async fn full_node(&self, home: &str) -> (Child, Eth) {
+        let (port, peer, da) = (free_ports(2), self.site.peer_address().await, self.site.da_url());
+        let flags = format!(
+            "--home {home} --node.aggregator=false --p2p.peers {peer} --da.address {da} --eth.address 127.0.0.1:{port} \
+             --rpc.address 127.0.0.1:{} --p2p.listen_address /ip4/127.0.0.1/tcp/0 --kv-endpoint=",
+            port + 1
+        );
+        self.expect(&format!("init {flags}"), 0, "took the profile").await;
+        let log =
+            std::fs::File::create(self.path(&format!("{home}.log"))).expect("the directory is writable");
+        let mut start = self.command(&format!("start --home {home}"));
+        let node = start.stdout(log.try_clone().expect("a handle")).stderr(log).spawn().expect("it runs");
+        (node, Eth::at(([127, 0, 0, 1], port).into()))
+    }
+
+    async fn until_logged(&self, home: &str, part: &str) {
+        let log = || std::fs::read_to_string(self.path(&format!("{home}.log"))).unwrap_or_default();
+        self.site.until(part, || async { log().contains(part) }).await;
+    }
+
+    /// Waits until a node has executed block `height`, and returns the victim's balance before and after it.
+    async fn balances(&self, node: &Eth, height: u64) -> [u64; 2] {
+        let at =
+            async |height: u64| node.ask("eth_getBalance", json!([VICTIM, format!("{height:#x}")])).await;
+        self.site.until("the block of the change", || async { at(height).await.is_ok() }).await;
+        [at(height - 1).await, at(height).await]
+            .map(|balance| quantity(&balance.expect("the node has the block")))
+    }
+}
+
+/// Returns the word after the first `label` in a command's output.
+fn word_after(text: &str, label: &str) -> String {
+    let rest = text.split_once(label).expect("the output has the label").1;
+    rest.chars().take_while(char::is_ascii_alphanumeric).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_node_runs_the_last_accepted_change_once() {
+    let port = free_ports(1);
+    let flags =
+        ["--engine.kind=evm", &format!("--eth.address=127.0.0.1:{port}"), "--evnode.node.block_time=100ms"];
+    let site = Site::made_with(&flags, &["--fund-dev-accounts"]).await;
+    let _sequencer = site.started().await;
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let desk = Desk { site, eth: Eth::at(([127, 0, 0, 1], port).into()), directory };
+    let (_early_node, early) = desk.full_node("early").await;
+    desk.write_refund("wrong.json", 1);
+    desk.write_refund("right.json", 7);
+
+    // A change is postponed, and then withdrawn.
+    desk.expect("chain accept wrong.json", 64, "baton pause").await;
+    desk.expect("chain accept wrong.json --height 900000", 0, "accepted").await;
+    desk.expect("chain accept wrong.json --height 900001", 64, "--replace").await;
+    let postponed = desk.expect("chain accept wrong.json --height 900001 --replace", 0, "replaces").await;
+    let status = desk.expect("cluster status", 0, "waits for block 900001").await;
+    assert!(!status.contains("900000"), "{status}");
+    desk.expect(&format!("chain withdraw {}", word_after(&postponed, "hash ")), 0, "withdrawn").await;
+
+    // The full node keeps a change that the cluster replaces. The resume names no change.
+    desk.expect("pause", 0, "").await;
+    let height = word_after(&desk.expect("chain accept wrong.json", 0, "accepted").await, "from block ");
+    desk.expect(&format!("chain accept wrong.json --height {height} --home early"), 0, "accepted").await;
+    desk.expect("chain accept right.json --replace", 0, "balance 7 wei").await;
+    desk.expect("backup create backup", 0, "").await;
+    desk.expect("resume", 0, "").await;
+    let changed = height.parse().expect("a height");
+    assert_eq!(desk.balances(&desk.eth, changed).await, [0, 7]);
+    desk.expect("chain accept right.json", 0, "has this already").await;
+
+    desk.until_logged("early", &format!("baton chain accept FILE --height {height}")).await;
+    desk.expect(&format!("chain accept right.json --height {height} --home early"), 64, "--replace").await;
+    desk.expect(&format!("chain accept right.json --height {height} --home early --replace"), 0, "accepted")
+        .await;
+    assert_eq!(desk.balances(&early, changed).await, [0, 7]);
+
+    let (_late_node, late) = desk.full_node("late").await;
+    assert_eq!(desk.balances(&late, changed).await, [0, 7]);
+    desk.expect("chain accept late/config/amendments.json --home early", 0, "already").await;
+}
