@@ -92,7 +92,7 @@ async fn every_node_runs_the_last_accepted_change_once() {
     let flags =
         ["--engine.kind=evm", &format!("--eth.address=127.0.0.1:{port}"), "--evnode.node.block_time=100ms"];
     let site = Site::made_with(&flags, &["--fund-dev-accounts"]).await;
-    let _sequencer = site.started().await;
+    let sequencer = site.started().await;
     let directory = tempfile::tempdir().expect("a temporary directory");
     let desk = Desk { site, eth: Eth::at(([127, 0, 0, 1], port).into()), directory };
     let (_early_node, early) = desk.full_node("early").await;
@@ -128,4 +128,15 @@ async fn every_node_runs_the_last_accepted_change_once() {
     let (_late_node, late) = desk.full_node("late").await;
     assert_eq!(desk.balances(&late, changed).await, [0, 7]);
     desk.expect("chain accept late/config/amendments.json --home early", 0, "already").await;
+
+    sequencer.terminate().await;
+    let passphrase = desk.site.log().with_file_name("passphrase");
+    let flags = format!(
+        "--others-are-gone --signer-from {} --signer.passphrase_file {}",
+        desk.site.home.signer_directory().display(),
+        passphrase.display()
+    );
+    desk.expect(&format!("backup restore backup --home restored {flags}"), 0, "restored chain").await;
+    desk.expect(&format!("chain accept right.json --height {height} --home restored"), 0, "has this already")
+        .await;
 }
