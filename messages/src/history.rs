@@ -16,6 +16,7 @@ use crate::chain::Block;
 use crate::cluster::FetchedBlock;
 use crate::engine::EngineError;
 use crate::p2p::PeerId;
+use crate::settings::Rules;
 use crate::types::{Height, StateRoot, Timestamp};
 
 /// Read access to an engine's history.
@@ -47,6 +48,11 @@ pub trait EngineHistory: fmt::Debug + Send + Sync {
     fn root_proves_records(&self, time: Timestamp) -> bool {
         let _ = time;
         false
+    }
+
+    /// Returns the engine's present rules, so that a node can name one that it lacks.
+    fn rules(&self) -> Rules {
+        Rules::default()
     }
 
     /// Describes the first receipt in which this engine's record of a block differs from another member's, for a bug

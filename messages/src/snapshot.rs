@@ -14,6 +14,7 @@ use crate::chain::{Block, SignedHeader};
 use crate::codec;
 use crate::engine::{EngineError, EnginePosition};
 use crate::history::{HistoryItem, ReadHistory};
+use crate::settings::Rules;
 use crate::types::{Hash, Height, StateRoot};
 
 /// Upper bound on the time that an engine needs to import one record, in microseconds.
@@ -142,6 +143,13 @@ pub struct SnapshotRefused {
     pub reason: String,
 }
 
+/// Ask some peers for the forks that their chain has scheduled. The reply is unverified.
+///
+/// Sent by the syncer to the peer-to-peer actor on a full node that cannot catch up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
+#[rtype(result = "Rules")]
+pub struct FetchRules;
+
 /// Returns the libp2p protocol name for snapshot requests. ev-node does not have this protocol.
 #[must_use]
 pub fn protocol(chain_id: &str) -> String {
@@ -175,6 +183,8 @@ pub enum SnapshotRequest {
     },
     /// Requests the engine's history. A peer whose version lacks this request closes the stream.
     History(ReadHistory),
+    /// Requests the chain's rules. A peer whose version lacks this request closes the stream.
+    Rules,
 }
 
 /// The reply to a [`SnapshotRequest`].
@@ -188,6 +198,8 @@ pub enum SnapshotAnswer {
     Busy,
     /// The requested history, newest first. Empty if the node does not have it.
     History(Vec<HistoryItem>),
+    /// The rules of which the node has a record.
+    Rules(Rules),
 }
 
 /// Import a snapshot into the engine, one step per message.
@@ -230,6 +242,12 @@ pub enum ImportError {
     /// The snapshot does not match its manifest or the chain. The engine's state is unchanged.
     #[error("the snapshot is refused: {0}")]
     Refused(String),
+    /// The snapshot was made under other rules than the engine's. The engine's state is unchanged.
+    #[error(
+        "the snapshot follows other rules than this node: get each state change and fork from the chain's operator, \
+         and run `baton chain accept FILE`, or use the chain's present genesis"
+    )]
+    OtherRules,
     /// The engine or its store failed.
     #[error(transparent)]
     Engine(#[from] EngineError),
@@ -274,6 +292,7 @@ mod tests {
         let chunk = SnapshotRequest::Chunk { height: Height(300), index: 2, hash: Hash([4; 32]) };
         let requests = [
             (SnapshotRequest::Offers { from: Height(7) }, "010007".to_owned()),
+            (SnapshotRequest::Rules, "0103".to_owned()),
             (chunk, format!("0101fb2c0102{}", "04".repeat(32))),
         ];
         for (request, golden) in requests {
@@ -286,6 +305,7 @@ mod tests {
             (SnapshotAnswer::Chunk(None), "010100"),
             (SnapshotAnswer::Chunk(Some(Bytes::from_static(&[5, 6]))), "010101020506"),
             (SnapshotAnswer::Busy, "0102"),
+            (SnapshotAnswer::Rules(Rules::default()), "01040000"),
         ];
         for (answer, golden) in answers {
             assert_eq!(hex::encode(codec::encode(&answer)), golden);

@@ -150,6 +150,13 @@ pub trait Execution: 'static {
         import_records(store, step)
     }
 
+    /// Returns whether the records in `store` were made under other rules than this engine's. The node then sets the snapshot
+    /// aside, and blames no peer. Called after the last records, before each [`ImportStep::Finish`].
+    async fn import_has_other_rules(&mut self, store: &dyn Backend) -> Result<bool, EngineError> {
+        let _ = store;
+        Ok(false)
+    }
+
     /// Executes the block after a snapshot on the complete staged state in `store`, without writing, and returns the
     /// new root. That verifies records which affect execution, but which the snapshot's own root does not cover.
     ///

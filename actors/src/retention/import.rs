@@ -25,7 +25,7 @@ pub(crate) mod step;
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_messages::snapshot::{FetchChunk, FindSnapshots, ImportState, SnapshotRefused};
+use baton_messages::snapshot::{FetchChunk, FetchRules, FindSnapshots, ImportState, SnapshotRefused};
 use baton_storage::{Completion, Snapshots};
 
 use crate::support::snapshot_plan::SnapshotPlan;
@@ -69,6 +69,8 @@ pub struct Source {
     pub import: Recipient<ImportState>,
     /// Receives reports of invalid snapshots. `None` if snapshots come from cluster members.
     pub report: Option<Recipient<SnapshotRefused>>,
+    /// Asks the peers for their rules. `None` if snapshots come from cluster members.
+    pub rules: Option<Recipient<FetchRules>>,
     /// The snapshots on this node's disk.
     pub snapshots: Snapshots,
     /// Whether disk operations run on separate threads.
@@ -87,6 +89,6 @@ impl Source {
     ) -> Self {
         let completion = plan.store.completion();
         let snapshots = plan.snapshots.clone();
-        Self { config, find, fetch, import, report: None, snapshots, completion }
+        Self { config, find, fetch, import, report: None, rules: None, snapshots, completion }
     }
 }

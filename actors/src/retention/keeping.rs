@@ -20,7 +20,6 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::watch;
 
-use crate::support::planner::Missing;
 use crate::support::proofs::Proofs;
 use crate::support::snapshot_plan::SnapshotPlan;
 
@@ -90,7 +89,8 @@ pub(crate) struct SyncState {
     /// The height of the snapshot that is being imported.
     pub(crate) importing: Option<Height>,
     pub(crate) import: Option<ImportView>,
-    pub(crate) missing: Option<Missing>,
+    /// The reason why the node cannot catch up.
+    pub(crate) missing: Option<String>,
 }
 
 /// The cause of a [`SyncReport`].

@@ -7,6 +7,7 @@ use actix::{Actor, Addr, Context, Handler, Recipient};
 use baton_messages::chain::{Block, Data, Header, SignedHeader, Signer};
 use baton_messages::history::GetEngineHistory;
 use baton_messages::p2p::{FetchData, FetchError, FetchHeaders, FromPeer, Offence, PeerId, ReportPeer};
+use baton_messages::settings::Rules;
 use baton_messages::snapshot::RequireTrial;
 use baton_messages::types::{Height, StateRoot};
 use baton_storage::Completion;
@@ -65,6 +66,10 @@ impl Proofs {
     pub(crate) async fn trial_proves_all(&self, header: &Header) -> bool {
         let history = self.history.send(GetEngineHistory).timeout(REPLY_TIMEOUT).await;
         history.is_ok_and(|history| history.is_none_or(|history| history.root_proves_records(header.time)))
+    }
+
+    pub(crate) async fn own_rules(&self) -> Option<Rules> {
+        Some(self.history.send(GetEngineHistory).timeout(REPLY_TIMEOUT).await.ok()??.rules())
     }
 
     /// Fetches the block of a trusted header, and the state root that the same key has signed after it.

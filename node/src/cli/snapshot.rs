@@ -327,7 +327,7 @@ fn take(
         return Err(ExitError::config(message));
     }
     let position = block_on(import(engine, store, folder)).map_err(|error| match error {
-        ImportError::Refused(_) => ExitError::config(error),
+        ImportError::Refused(_) | ImportError::OtherRules => ExitError::config(error),
         ImportError::Engine(error) => error.into(),
     })?;
     store.backend().sync()?;

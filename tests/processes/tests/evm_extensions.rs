@@ -7,7 +7,7 @@ use baton_evm_engine::Chain;
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::rules::protections;
 use serde_json::json;
-use sim::process::{CALM_FLAGS, Eth, EthCluster, Site, Wish, baton, free_ports, quantity};
+use sim::process::{CALM_FLAGS, Eth, EthCluster, Follower, Site, Wish, baton, free_ports, quantity};
 
 /// The hashes were computed from the files by a separate program, and have not been compared with the live chains.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -122,5 +122,50 @@ async fn a_running_chain_reports_and_schedules_a_missing_protection() {
     };
     assert_eq!([protect("2"), protect("1000000")], [Some(64), Some(0)]);
     site.until("the protection", || async { missing().await == Some(0.0) }).await;
+    node.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_full_node_names_the_change_behind_a_snapshot() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let [mut unchanged, mut changed] = [(); 2].map(|()| EthCluster::genesis([]));
+    let change =
+        json!({ "height": 2, "accounts": { Address::repeat_byte(7).to_string(): { "balance": 1 } } });
+    changed["config"]["evolve"] = json!({ "batchTransactions": false, "stateChanges": [change] });
+    let hash = Chain::read(&changed.to_string()).expect("it is valid").state_changes()[0].hash().to_string();
+    let write = |name: &str, genesis: &serde_json::Value| {
+        let path = directory.path().join(name);
+        std::fs::write(&path, genesis.to_string()).expect("a file is written");
+        format!("--eth.genesis={}", path.display())
+    };
+    let common =
+        ["--engine.kind=evm", "--eth.address=", "--snapshot.interval=10", "--snapshot.join_blocks=5"];
+    let own = write("chain.json", &changed);
+    let site = Site::new(&[&common[..], &[&own, "--node.block_time=50ms"]].concat()).await;
+    let node = site.started().await;
+    let has_snapshots = || async {
+        site.status().await.is_some_and(|status| status["retention"]["snapshot"].as_u64() >= Some(20))
+    };
+    site.until("two snapshots", has_snapshots).await;
+
+    unchanged["config"]["evolve"] = json!({ "batchTransactions": false });
+    let (own, peers) = (write("full.json", &unchanged), site.peer_address().await);
+    let place =
+        [("--da.namespace", "chaos-headers"), ("--da.data_namespace", "chaos-data"), ("--p2p.peers", &peers)];
+    let mut full = Follower::of(&site.home.genesis(), &place, &[&common[..], &[&own]].concat()).await;
+    full.start();
+    let log = || std::fs::read_to_string(full.log()).expect("the log exists");
+    let names_change = |line: &str| line.contains("a peer reports") && line.contains(&hash);
+    full.until("the change in the log", || async { log().lines().any(names_change) }).await;
+    // Only that peer has the header which announces the change.
+    let stops_at_change = || async { full.status().await.to_string().contains("block 2 has a state change") };
+    full.until("the block of the change", stops_at_change).await;
+    assert!(!log().contains("wrong snapshot"), "{}", full.tail());
+    full.terminate().await;
+
+    write("full.json", &changed);
+    full.start();
+    full.execute(30).await;
+    full.terminate().await;
     node.terminate().await;
 }

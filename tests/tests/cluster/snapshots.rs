@@ -429,7 +429,9 @@ fn a_snapshot_download_resumes_after_peer_and_node_failures() {
                 for index in 0..3 {
                     let mut left = if index < 2 { 2 } else { 0 };
                     net.meddle(&name(index), move |request, answer| match request {
-                        SnapshotRequest::Offers { .. } | SnapshotRequest::History(_) => Some(answer),
+                        SnapshotRequest::Offers { .. }
+                        | SnapshotRequest::History(_)
+                        | SnapshotRequest::Rules => Some(answer),
                         SnapshotRequest::Chunk { .. } if left > 0 => {
                             left -= 1;
                             Some(answer)

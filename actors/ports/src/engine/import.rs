@@ -158,6 +158,9 @@ impl Importer {
                     let (have, all) = (self.chunks, self.manifest.chunks.len());
                     return Err(ImportError::Refused(format!("only {have} of {all} chunks have arrived")));
                 }
+                if engine.import_has_other_rules(&*self.staged).await.map_err(refused)? {
+                    return Err(ImportError::OtherRules);
+                }
                 let step = engine.import_state(&*self.staged, ImportStep::Finish).await.map_err(refused)?;
                 let ImportProgress::Done(position) = step else { return Ok(None) };
                 if let Some(position) = position {

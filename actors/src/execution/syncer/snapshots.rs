@@ -1,5 +1,6 @@
 //! Runs the steps of a snapshot import (`retention::import`) in place of execution, and handles their failures.
 
+mod other_rules;
 mod search;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +9,7 @@ use std::time::Duration;
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::engine::EnginePosition;
 use baton_messages::holds::{ImportPhase, ImportView};
-use baton_messages::snapshot::{FetchChunk, ImportState, SnapshotRefused};
+use baton_messages::snapshot::{FetchChunk, ImportError, ImportState, SnapshotRefused};
 use baton_messages::types::{Hash, Height};
 use futures::future::LocalBoxFuture;
 use prometheus_client::metrics::counter::Counter;
@@ -54,6 +55,7 @@ pub(super) struct State {
     missing: Option<(Height, Missing)>,
     /// IDs of rejected snapshots.
     refused: BTreeSet<Hash>,
+    other_rules: other_rules::State,
     /// The number of times that each snapshot was given up.
     failures: BTreeMap<Hash, u32>,
     age: Age,
@@ -158,18 +160,22 @@ impl Syncer {
     }
 
     /// Returns what the node lacks to catch up, if no source has it.
-    pub(super) fn missing_source(&self) -> Option<Missing> {
+    pub(super) fn missing_source(&self) -> Option<String> {
+        if let Some(advice) = self.lacking_rule() {
+            return Some(advice.clone());
+        }
         let (height, _) = self.position.as_ref()?;
         let (reported_at, missing) = self.snapshot.missing?;
-        (reported_at == *height).then_some(missing)
+        (reported_at == *height).then(|| missing.to_string())
     }
 
     /// Shows in the log and in the status what the node lacks, until its engine advances or a search finds a way.
-    pub(super) fn report_missing(&mut self, missing: Missing) {
-        if self.snapshot.throttle.should_log("missing") {
-            warn!("cannot catch up: {missing}");
-        }
+    pub(super) fn report_missing(&mut self, missing: Missing, ctx: &mut Context<Self>) {
         self.snapshot.missing = self.position.as_ref().map(|(height, _)| (*height, missing));
+        if self.snapshot.throttle.should_log("missing") {
+            warn!("cannot catch up: {}", self.missing_source().unwrap_or_else(|| missing.to_string()));
+        }
+        self.begin_naming_rule(ctx);
     }
 
     /// Processes the outcome of a step. Returns the engine's new position when the import is complete.
@@ -194,12 +200,12 @@ impl Syncer {
                     );
                 }
                 if let Some(block) = self.follow.as_ref().and_then(Following::denied_block) {
-                    self.report_missing(Missing::Untrusted(block));
+                    self.report_missing(Missing::Untrusted(block), ctx);
                 }
                 self.snapshot.back_off(config.look_every);
             }
             StepOutcome::Missing(missing) => {
-                self.report_missing(missing);
+                self.report_missing(missing, ctx);
                 self.snapshot.back_off(config.look_every);
             }
             StepOutcome::InProgress(download) => {
@@ -216,6 +222,7 @@ impl Syncer {
                 let took = now.duration_since(download.began);
                 info!(height, ?took, "imported a snapshot");
                 self.snapshot.progress = None;
+                self.snapshot.other_rules.clear();
                 self.snapshot.age.has_state = true;
                 self.snapshot.empty_searches = 0;
                 if let Some(follow) = &mut self.follow {
@@ -243,7 +250,11 @@ impl Syncer {
         // The next search prefers a begun download. One that has gained nothing is discarded, so that a source cannot
         // keep the node with an offer that it does not serve.
         let keeps_chunks = lacks_source && download.last_fetch.is_some();
-        if error.is_refusal() {
+        if matches!(error, Error::Import(ImportError::OtherRules)) {
+            warn!(height = height.0, "passing over a snapshot: {error}");
+            self.set_aside(download.offer.manifest.id(), ctx);
+            self.snapshot.back_off(source.config.look_every);
+        } else if error.is_refusal() {
             warn!(height = height.0, %error, "rejected a snapshot: trying another one");
             self.metrics.snapshot.refused.inc();
             if self.snapshot.refused.len() >= MAX_REFUSED {
@@ -318,6 +329,7 @@ impl Syncer {
 
     /// Logs the progress of an import, and renews or ends the hold at its sources. Runs at intervals, also during a step.
     pub(super) fn review_import(&mut self, ctx: &mut Context<Self>) {
+        self.review_lacking_rule();
         if let Some(progress) = &mut self.snapshot.progress {
             progress.log_if_due();
         }

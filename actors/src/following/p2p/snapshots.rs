@@ -8,6 +8,7 @@
 //! the reply `Busy`.
 
 mod history;
+mod names;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
@@ -154,6 +155,7 @@ impl Exchange {
     fn read(&self, request: SnapshotRequest) -> LocalBoxFuture<'static, SnapshotAnswer> {
         match (request, self.shelf.clone()) {
             (SnapshotRequest::History(wanted), _) => self.read_history(wanted),
+            (SnapshotRequest::Rules, _) => Box::pin(ready(SnapshotAnswer::Rules(self.recorded_rules()))),
             (SnapshotRequest::Offers { from }, Some(shelf)) => {
                 blocking(shelf.completion, move || read_offers(&shelf.snapshots, from)).boxed_local()
             }
@@ -215,6 +217,7 @@ fn bytes_of(answer: &SnapshotAnswer) -> usize {
             offers.iter().map(|offer| offer.manifest.chunks.len() * size_of::<Hash>() + 1024).sum()
         }
         SnapshotAnswer::History(items) => items.iter().map(HistoryItem::weight).sum(),
+        SnapshotAnswer::Rules(rules) => rules.forks.keys().map(String::len).sum(),
         SnapshotAnswer::Chunk(None) | SnapshotAnswer::Busy => 0,
     }
 }
@@ -317,9 +320,12 @@ impl P2p {
         let Some((peer, request, reply)) = self.snapshots.in_flight.remove(&id) else { return };
         let name = match &outcome {
             Ok(SnapshotAnswer::History(items)) if items.is_empty() => "nothing",
-            Ok(SnapshotAnswer::Chunk(Some(_)) | SnapshotAnswer::Offers(_) | SnapshotAnswer::History(_)) => {
-                "items"
-            }
+            Ok(
+                SnapshotAnswer::Chunk(Some(_))
+                | SnapshotAnswer::Offers(_)
+                | SnapshotAnswer::History(_)
+                | SnapshotAnswer::Rules(_),
+            ) => "items",
             Ok(SnapshotAnswer::Chunk(None)) => "nothing",
             Ok(SnapshotAnswer::Busy) => "refused",
             Err(_) => "failed",
@@ -329,7 +335,8 @@ impl P2p {
         match &outcome {
             Err(AskFailure::Unsupported) => drop(self.snapshots.unsupported.insert(peer)),
             // A peer whose version lacks this request closes the stream, which is no fault.
-            Err(AskFailure::Closed) if matches!(request, SnapshotRequest::History(_)) => {}
+            Err(AskFailure::Closed)
+                if matches!(request, SnapshotRequest::History(_) | SnapshotRequest::Rules) => {}
             Err(AskFailure::Closed | AskFailure::Timeout) => self.score_peer(&peer, PeerBehaviour::Silent),
             Err(AskFailure::Malformed(reason)) => {
                 warn!(%peer, reason, "a peer has not responded to a request for a snapshot");
@@ -477,7 +484,10 @@ async fn fetch(
                 }
                 Ok(Ok(SnapshotAnswer::Busy)) => busy.push(peer),
                 Ok(Ok(
-                    SnapshotAnswer::Chunk(Some(_)) | SnapshotAnswer::Offers(_) | SnapshotAnswer::History(_),
+                    SnapshotAnswer::Chunk(Some(_))
+                    | SnapshotAnswer::Offers(_)
+                    | SnapshotAnswer::History(_)
+                    | SnapshotAnswer::Rules(_),
                 )) => {
                     report(&own, &peer, format!("a wrong chunk {index} of the snapshot at height {height}"));
                 }

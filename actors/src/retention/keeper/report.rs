@@ -70,7 +70,7 @@ impl Keeper {
             held_blocks: holds.held_blocks(),
             snapshot: newest,
             import: self.sync.import,
-            missing: self.sync.missing.map(|missing| missing.to_string()),
+            missing: self.sync.missing.clone(),
             snapshot_age_seconds: newest.and_then(|height| self.snapshot_age_seconds(height)),
             ..RetentionView::default()
         };

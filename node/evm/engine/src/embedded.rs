@@ -513,6 +513,10 @@ impl Execution for Evm {
         self.import(store, step)
     }
 
+    async fn import_has_other_rules(&mut self, store: &dyn Backend) -> Result<bool, EngineError> {
+        Ok(self.importing.has_other_rules(&self.shared.chain, store)?)
+    }
+
     async fn try_import(
         &mut self,
         store: &dyn Backend,

@@ -323,6 +323,7 @@ impl Host {
         let bytes = match &answer {
             SnapshotAnswer::Chunk(Some(chunk)) => chunk.len(),
             SnapshotAnswer::History(items) => items.iter().map(HistoryItem::weight).sum(),
+            SnapshotAnswer::Rules(rules) => rules.forks.keys().map(String::len).sum(),
             SnapshotAnswer::Chunk(None) | SnapshotAnswer::Offers(_) | SnapshotAnswer::Busy => 0,
         };
         let has_room = self.answering.begin((None, id), peer, bytes);

@@ -251,7 +251,11 @@ impl Following {
         let snapshots =
             archive.as_ref().map(|it| (port(it), port(it))).or(of_peers).and_then(|(find, fetch)| {
                 let source = builder.snapshot_source(downloads, engine, find, fetch)?;
-                Some(syncer::snapshots::Source { report: p2p.as_ref().map(port), ..source })
+                Some(syncer::snapshots::Source {
+                    report: p2p.as_ref().map(port),
+                    rules: p2p.as_ref().map(port),
+                    ..source
+                })
             });
         let followed = std::iter::once(port(observer)).chain(p2p.as_ref().map(port)).collect();
         let links = syncer::Links {

@@ -308,6 +308,10 @@ impl Execution for Observed {
         self.inner.import_state(store, step).await
     }
 
+    async fn import_has_other_rules(&mut self, store: &dyn Backend) -> Result<bool, EngineError> {
+        self.inner.import_has_other_rules(store).await
+    }
+
     async fn try_import(
         &mut self,
         store: &dyn Backend,

@@ -95,7 +95,7 @@ impl Syncer {
         // A node that has the whole block waits for something else, such as a forced transaction.
         let lacks_block = !follow.candidates.has_header(block) || follow.candidates.lacks_data(block);
         if lacks_block && !self.may_take_snapshot() {
-            self.report_missing(Missing::Block(block));
+            self.report_missing(Missing::Block(block), ctx);
         }
         self.resume(ctx);
     }

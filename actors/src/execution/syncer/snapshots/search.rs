@@ -129,7 +129,7 @@ impl Syncer {
             supply: self.supply,
             is_stranded,
             reader: self.reader.clone(),
-            refused: self.snapshot.refused.clone(),
+            refused: &self.snapshot.refused | &self.snapshot.other_rules.ids,
             failures: self.snapshot.failures.clone(),
             now: self.follow.as_ref().map_or(Timestamp(u64::MAX), Following::wall),
             trusted: self.follow.as_ref().and_then(Following::snapshot_key),

@@ -48,6 +48,6 @@ async fn request(own: &Addr<P2p>, peer: &PeerId, wanted: ReadHistory) -> Option<
     match answer.inspect_err(|failure| debug!(%peer, ?failure, "a peer sent no history")).ok()? {
         SnapshotAnswer::History(items) => Some(items),
         SnapshotAnswer::Busy => Some(vec![]),
-        SnapshotAnswer::Offers(_) | SnapshotAnswer::Chunk(_) => None,
+        SnapshotAnswer::Offers(_) | SnapshotAnswer::Chunk(_) | SnapshotAnswer::Rules(_) => None,
     }
 }

@@ -19,6 +19,7 @@ use alloy_rlp::{RlpDecodable, RlpEncodable};
 use baton_messages::chain::Block;
 use baton_messages::engine::EngineError;
 use baton_messages::history::{EngineHistory, HistoryError, HistoryRange, OldBlock, VerifiedHistory};
+use baton_messages::settings::Rules;
 use baton_messages::types::{Height, Timestamp};
 use baton_storage::{Backend, Batch, Family, StoreError};
 use bytes::Bytes;
@@ -100,6 +101,10 @@ impl EngineHistory for StoredHistory {
         let account = chain.genesis().alloc.get(&HISTORY_STORAGE_ADDRESS);
         account.is_some_and(|account| account.code.as_ref() == Some(&HISTORY_STORAGE_CODE))
             && chain.is_prague_active_at_timestamp(time.0 / 1_000_000_000)
+    }
+
+    fn rules(&self) -> Rules {
+        self.chain.get().rules()
     }
 
     fn describe_difference(&self, block: &Block, own: &[u8], other: &[u8]) -> Option<String> {

@@ -143,6 +143,12 @@ impl Import {
         Self { loader: Loader::new(threads), recent: Recent::default(), last_keys: BTreeMap::new() }
     }
 
+    /// Returns whether the snapshot in `store` claims another block 0 or other rules than `chain` has.
+    pub(super) fn has_other_rules(&self, chain: &Chain, store: &dyn Backend) -> Result<bool, StoreError> {
+        let Some((head, last)) = records::head(store)?.zip(self.recent.last()) else { return Ok(false) };
+        Ok(head.genesis != chain.fingerprint() || head.rules != chain.rules_of(&last.header))
+    }
+
     fn take(&mut self, chain: &Chain, store: &dyn Backend, records: Vec<Record>) -> Result<(), StoreError> {
         let mut batch = Batch::default();
         for record in records {

@@ -22,6 +22,9 @@ pub(super) struct Recent {
     blocks: Vec<Summary>,
     /// Number of blocks whose receipts have been verified.
     with_receipts: usize,
+    /// The first block that breaks this node's rules, and the reason. The snapshot names its own rules only at its end,
+    /// so the verdict waits until then.
+    violation: Option<(u64, &'static str)>,
 }
 
 /// A block without its lists of transactions.
@@ -45,8 +48,11 @@ impl Recent {
         number: u64,
         block: &BlockRecord,
     ) -> Result<(), StoreError> {
-        self.check_block(chain, number, block).map_err(refused(number))?;
+        self.check_form(number, block).map_err(refused(number))?;
         let BlockRecord { header, hash, chain_hash, txs, .. } = block;
+        if self.violation.is_none() {
+            self.violation = self.check_rules(chain, header).err().map(|reason| (number, reason));
+        }
         self.blocks.push(Summary {
             header: header.clone(),
             hash: *hash,
@@ -56,12 +62,19 @@ impl Recent {
         Ok(())
     }
 
-    fn check_block(&self, chain: &Chain, number: u64, block: &BlockRecord) -> Result<(), &'static str> {
+    pub(super) fn last(&self) -> Option<&Summary> {
+        self.blocks.last()
+    }
+
+    fn check_form(&self, number: u64, block: &BlockRecord) -> Result<(), &'static str> {
         let BlockRecord { header, hash, included, txs, senders, .. } = block;
         require((1..u64::MAX).contains(&number) && header.number == number, "it has another number")?;
         require(header.hash_slow() == *hash, "it has another hash")?;
         require((self.blocks.len() as u64) < HISTORY, "there are too many blocks")?;
-        require(included.len() == txs.len() && senders.len() == txs.len(), "its lists differ in length")?;
+        require(included.len() == txs.len() && senders.len() == txs.len(), "its lists differ in length")
+    }
+
+    fn check_rules(&self, chain: &Chain, header: &Header) -> Result<(), &'static str> {
         checks::fixed_fields(chain, header)?;
         self.blocks.last().map_or(Ok(()), |parent| follows(chain, &parent.header, parent.hash, header))
     }
@@ -75,7 +88,10 @@ impl Recent {
     ) -> Result<(), StoreError> {
         let block = self.blocks.get(self.with_receipts).filter(|block| block.header.number == number);
         let block = block.ok_or("its receipts are out of place").map_err(refused(number))?;
-        checks::receipts(chain, &block.header, block.txs, receipts).map_err(refused(number))?;
+        if self.violation.is_none() {
+            let checked = checks::receipts(chain, &block.header, block.txs, receipts);
+            self.violation = checked.err().map(|reason| (number, reason));
+        }
         self.with_receipts += 1;
         Ok(())
     }
@@ -88,6 +104,9 @@ impl Recent {
         genesis: &BlockRecord,
         store: &dyn Backend,
     ) -> Result<(u64, &Summary), StoreError> {
+        if let Some((number, reason)) = self.violation {
+            return Err(refused(number)(reason));
+        }
         let (Some(first), Some(last)) = (self.blocks.first(), self.blocks.last()) else {
             return Err(damaged("a snapshot", &"it has no block"));
         };
