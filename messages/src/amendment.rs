@@ -36,7 +36,11 @@ impl Start {
 impl fmt::Display for Start {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let height = self.height.map(|height| format!("block {}", height.0));
-        let time = self.time.map(|time| format!("time {time}"));
+        let time =
+            self.time.map(|time| match jiff::Timestamp::from_second(time.try_into().unwrap_or(i64::MAX)) {
+                Ok(date) => format!("time {time} ({date})"),
+                Err(_) => format!("time {time}"),
+            });
         f.write_str(&Vec::from_iter(height.into_iter().chain(time)).join(" and "))
     }
 }

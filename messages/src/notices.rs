@@ -31,6 +31,13 @@ impl Amendments {
         due.iter().all(|name| announced.contains(name)) && announced.iter().all(is_known)
     }
 
+    /// Returns the rules of a genesis with the entries that the amendments add or change.
+    #[must_use]
+    pub fn applied_to(&self, mut rules: Rules) -> Rules {
+        rules.forks.extend(self.list.iter().flat_map(|amendment| amendment.rules.clone()));
+        rules
+    }
+
     fn beginning_at(&self, height: Height) -> Rules {
         let all = self.list.iter().flat_map(|amendment| &amendment.rules);
         let beginning = all.filter(|(name, _)| Rules::first_block_in(name) == Some(height));

@@ -170,6 +170,10 @@ fn run(cli: Cli) -> Result<(), ExitError> {
                     ChainCommand::Accept(accept) if !accept.reads_stdin() => {
                         Some(("--stdin", accept.file.as_path()))
                     }
+                    ChainCommand::Schedule(schedule) => {
+                        let file = schedule.key_file.as_deref().filter(|file| file.is_file());
+                        file.map(|file| ("--stdin", file))
+                    }
                     _ => None,
                 };
                 owner::switch_with_file(home, input)?;

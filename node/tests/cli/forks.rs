@@ -74,6 +74,12 @@ fn doctor_prepares_the_embedded_evm_for_amsterdam() {
     assert!(found.len() == 1 && found[0].contains("less than 11111 bytes"), "{found:?}");
     let found = findings(&node, "worst block", &[]);
     assert!(found[0].contains("the 16777216 of a queued transaction"), "{found:?}");
+
+    // A plan's scripts show only warnings.
+    genesis["config"]["amsterdamTime"] = json!(9_000_000_000_u64);
+    fs::write(genesis_path(&node), genesis.to_string()).unwrap();
+    let found = findings(&node, "contracts", &[]);
+    assert!(found.len() == 2 && found.iter().all(|line| line.starts_with("warning: ")), "{found:?}");
 }
 
 #[test]

@@ -11,6 +11,8 @@ pub mod proposer;
 #[cfg(feature = "evm")]
 mod public_keys;
 #[cfg(feature = "evm")]
+mod schedule;
+#[cfg(feature = "evm")]
 mod send;
 #[cfg(feature = "evm")]
 mod senders;
@@ -66,6 +68,8 @@ pub enum ChainCommand {
     Withdraw(WithdrawArgs),
     /// Schedule the protective rules that the chain lacks.
     Protect(ProtectArgs),
+    /// Schedule a fork for a date, or rules for a height. Deploys the system contracts of Amsterdam.
+    Schedule(ScheduleArgs),
 }
 
 /// Arguments of `chain set`.
@@ -249,6 +253,38 @@ pub struct ProtectArgs {
     pub amend: AmendArgs,
 }
 
+/// Arguments of `chain schedule`.
+#[derive(Clone, Debug, Args)]
+#[command(group(ArgGroup::new("start").required(true)))]
+pub struct ScheduleArgs {
+    /// Forks like `amsterdam`, or keys of `config.evolve` like `freeGas` and `contractSizeLimit=65536`.
+    #[arg(value_name = "NAME[=VALUE]", required = true)]
+    pub names: Vec<String>,
+
+    /// The time of the forks: a day in UTC like `2030-03-01`, a time like `2030-03-01T12:00Z`, or Unix seconds.
+    #[arg(long, value_name = "DATE", group = "start")]
+    pub at: Option<String>,
+
+    /// The first block with the rules.
+    #[arg(long, value_name = "HEIGHT", group = "start")]
+    pub height: Option<u64>,
+
+    /// A file with the private key of any funded account, which deploys the missing contracts; `-`: stdin.
+    #[arg(long, value_name = "FILE", conflicts_with = "height")]
+    pub key_file: Option<PathBuf>,
+
+    /// The time to wait for each deployment's receipt.
+    #[arg(long, value_name = "D", default_value = "60s", value_parser = parse_duration)]
+    pub timeout: Duration,
+
+    #[command(flatten)]
+    pub amend: AmendArgs,
+
+    /// The key file is open as stdin. Root passes it to the home's owner in this way.
+    #[arg(long, hide = true)]
+    pub stdin: bool,
+}
+
 impl ChainCommand {
     /// Returns the shared arguments of a command that amends the chain.
     #[must_use]
@@ -256,6 +292,7 @@ impl ChainCommand {
         match self {
             Self::Accept(AcceptArgs { amend, .. })
             | Self::Withdraw(WithdrawArgs { amend, .. })
+            | Self::Schedule(ScheduleArgs { amend, .. })
             | Self::Protect(ProtectArgs { amend, .. }) => Some(amend),
             Self::Show { .. } | Self::Set(_) | Self::Senders(_) => None,
         }
@@ -277,6 +314,7 @@ pub fn run(args: &ChainArgs, send: Sender) -> Result<(), ExitError> {
         ChainCommand::Set(set) => this_thread()?.block_on(set::run(args, set)),
         ChainCommand::Senders(command) => this_thread()?.block_on(senders::run(args, command)),
         ChainCommand::Accept(accept) => accept::run(args, accept, send),
+        ChainCommand::Schedule(schedule) => schedule::run(args, schedule, send),
         ChainCommand::Withdraw(WithdrawArgs { hash, amend }) => {
             accept::request(args, amend, Request::Withdraw { hash: hash.to_lowercase() }, send)
         }

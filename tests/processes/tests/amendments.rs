@@ -3,6 +3,9 @@
 use std::path::PathBuf;
 
 use alloy_primitives::Address;
+use baton_evm_engine::dev::FIRST_KEY;
+use baton_evm_engine::rules::genesis::AMSTERDAM_CONTRACTS;
+use baton_ports::signer::files::{Overwrite, write_private};
 use serde_json::json;
 use sim::process::{Eth, Site, baton, free_ports, quantity};
 use tempfile::TempDir;
@@ -139,4 +142,36 @@ async fn every_node_runs_the_last_accepted_change_once() {
     desk.expect(&format!("backup restore backup --home restored {flags}"), 0, "restored chain").await;
     desk.expect(&format!("chain accept right.json --height {height} --home restored"), 0, "has this already")
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fork_is_scheduled_only_with_its_contracts() {
+    let port = free_ports(1);
+    let flags =
+        ["--engine.kind=evm", &format!("--eth.address=127.0.0.1:{port}"), "--evnode.node.block_time=100ms"];
+    let site = Site::made_with(&flags, &["--fund-dev-accounts"]).await;
+    let _sequencer = site.started().await;
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let desk = Desk { site, eth: Eth::at(([127, 0, 0, 1], port).into()), directory };
+    write_private(&desk.path("payer.key"), FIRST_KEY.to_string().as_bytes(), Overwrite::Refuse)
+        .expect("a new file");
+    for (flags, refusal) in [
+        ("amsterdam --at 2020-01-01", "in the past"),
+        ("amsterdam --at 4102444800000", "milliseconds"),
+        ("amsterdam --at 2100-01-01T12:00", "with its zone"),
+        ("amsterdam --height 900000", "set --at"),
+        ("amsterdam --at 2100-01-01", "add --key-file"),
+        ("freeGas --height 1", "has reached"),
+        ("freegas --height 900000", "neither a fork"),
+    ] {
+        desk.expect(&format!("chain schedule {flags}"), 64, refusal).await;
+    }
+    desk.expect("chain schedule amsterdam --at 2100-01-01 --key-file payer.key", 0, "accepted").await;
+    for (address, code) in AMSTERDAM_CONTRACTS {
+        assert_eq!(desk.eth.get("eth_getCode", json!([address, "latest"])).await, json!(code));
+    }
+    desk.expect("chain schedule amsterdam --at 4102444800", 0, "has this already").await;
+    desk.expect("chain schedule freeGas --height 900000", 0, "accepted").await;
+    desk.expect("cluster status", 0, "(2100-01-01T00:00:00Z): eth.amsterdamTime").await;
+    desk.expect("cluster status", 0, "block 900000: eth.freeGas").await;
 }

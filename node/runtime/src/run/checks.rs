@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use actix_rt::Arbiter;
 use baton_base::failpoints;
-use baton_messages::reason;
 use baton_messages::settings::Rules;
+use baton_messages::{amendment, reason};
 use baton_ports::world::World;
 use baton_storage::Backend;
 use baton_web::deadlines::{Deadline, Kind, Metrics, UNUSABLE_FILES};
@@ -46,7 +46,9 @@ const HOME_RESERVE_BYTES: u64 = 4 << 20;
 /// The parts of an app's engine that the checks read.
 #[cfg_attr(not(feature = "evm"), expect(dead_code, reason = "only Ethereum's engines have a check"))]
 pub(super) struct Engine {
+    /// The rules of the genesis.
     pub rules: Rules,
+    pub amendments: amendment::Source,
     pub store: Arc<dyn Backend>,
 }
 

@@ -231,8 +231,11 @@ impl Resources {
         }
         let deadlines = deadlines::Metrics::default();
         deadlines.register(registry.registry());
-        let engine =
-            app.as_ref().map(|app| checks::Engine { rules: app.rules.clone(), store: store.backend() });
+        let engine = app.as_ref().map(|app| checks::Engine {
+            rules: app.rules.clone(),
+            amendments: store.reader().amendment_source(),
+            store: store.backend(),
+        });
         let forwarding =
             checks::start(config.clone(), deadlines.clone(), self.disk_growth.clone(), self.member, engine);
         let rpc_parts = rpc::Parts {

@@ -29,15 +29,17 @@ pub(super) async fn check(config: &Config, genesis: Option<&Genesis>) -> Vec<Fin
         Ok(Some(missing)) if missing.is_empty() => {
             vec![Finding::ok(CHECK, "the system contracts of the current and the scheduled forks have code")]
         }
-        Ok(Some(missing)) => missing.iter().map(finding).collect(),
+        Ok(Some(missing)) => missing.iter().map(|contract| finding(contract, now)).collect(),
         Ok(None) => vec![Finding::skipped(CHECK, "the client has no eth_config, which names them")],
         Err(error) => vec![Finding::skipped(CHECK, error)],
     }
 }
 
-fn finding(contract: &Missing) -> Finding {
+fn finding(contract: &Missing, now: u64) -> Finding {
     if contract.halts {
         Finding::failure(CHECK, contract, REMEDY)
+    } else if contract.fork_time > now {
+        Finding::warning(CHECK, contract, REMEDY)
     } else {
         Finding::note(CHECK, contract, REMEDY)
     }

@@ -31,8 +31,8 @@ pub const FILLER: usize = FORCER + 1;
 /// Maximum pause before a client's next request.
 const MAX_PAUSE_MS: u64 = 2_000;
 const GAS_LIMIT: u64 = 100_000;
-/// Covers Ethereum's price of a zero byte, and the gas floors that the steps set.
-const GAS_PER_BYTE: u64 = 30;
+/// Covers Amsterdam's price of a byte, and the gas floors that the steps set.
+const GAS_PER_BYTE: u64 = 70;
 
 /// A number of transactions for each account.
 pub type Nonces = [u64; ACCOUNTS];

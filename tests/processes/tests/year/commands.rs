@@ -33,6 +33,7 @@ const COMMANDS: &[(Coverage, &str)] = &[
     (Step("rotate-key"), "keys add, keys rotate, keys retire"),
     (Step("move-network"), "da move"),
     (Step("change-state"), "chain accept, chain withdraw"),
+    (Step("amsterdam"), "chain schedule"),
     (Step("repost"), "da repost"),
     (Step("back-up"), "backup create"),
     (Step("restore"), "backup restore"),

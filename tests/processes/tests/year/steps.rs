@@ -7,6 +7,7 @@
 mod backup;
 mod certificates;
 mod firewall;
+mod fork;
 mod full_nodes;
 mod keys;
 mod machines;
@@ -91,6 +92,8 @@ pub const ALL: &[Step] = &[
     procedure("replace-authority", CLUSTERS, |year| Box::pin(certificates::replace_authority(year))),
     procedure("schedule-rule", SHAPES, |year| Box::pin(rule::schedule(year))),
     procedure("change-state", SHAPES, |year| Box::pin(state_change::accept(year))),
+    procedure("amsterdam", SHAPES, |year| Box::pin(fork::amsterdam(year))),
+    procedure("free-gas", SHAPES, |year| Box::pin(fork::free_gas(year))),
     procedure("repost", SHAPES, |year| Box::pin(moves::repost(year))),
     procedure("back-up", SHAPES, |year| Box::pin(backup::take(year))),
     procedure("restore-etcd", RECORD, |year| Box::pin(record::restore_etcd(year))),

@@ -1,6 +1,7 @@
 //! Amendments of an Ethereum chain: decides what a request does, and keeps a node's rules current.
 
 mod live;
+pub mod schedule;
 #[cfg(test)]
 mod tests;
 

@@ -102,7 +102,7 @@ fn contracts() -> [(Address, Bytes); 5] {
     ]
 }
 
-const CREATE2_PROXY: Address = address!("0x4e59b44847b379578588920cA78FbF26c0B4956C");
+pub(crate) const CREATE2_PROXY: Address = address!("0x4e59b44847b379578588920cA78FbF26c0B4956C");
 
 /// Code of the standard `CREATE2` factory, which tools use to deploy a contract at the same address on every
 /// chain.

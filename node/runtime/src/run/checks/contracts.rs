@@ -22,8 +22,11 @@ pub(super) async fn follow(config: &Config, engine: &Engine, world: &World, halt
     loop {
         let now = unix_time(world).unsigned_abs();
         let found = match config.settings.value(table::ENGINE_KIND).as_str() {
-            "evm" => system_contracts::of_store(&engine.rules, engine.store.as_ref())
-                .map_err(|error| error.to_string()),
+            "evm" => system_contracts::of_store(
+                &(engine.amendments)().applied_to(engine.rules.clone()),
+                engine.store.as_ref(),
+            )
+            .map_err(|error| error.to_string()),
             "engine-api" => {
                 system_contracts::of_client(&config.settings.value(table::EVM_ETH_URL), now).await
             }
