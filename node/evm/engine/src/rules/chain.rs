@@ -13,11 +13,9 @@ mod file;
 mod fingerprint;
 mod import;
 mod json;
-mod lockouts;
 mod public_keys;
 mod reading;
 mod rules;
-pub(crate) mod safe;
 mod summary;
 #[cfg(test)]
 mod tests;
@@ -37,11 +35,11 @@ use alloy_genesis::{Genesis, GenesisAccount};
 use alloy_hardforks::{EthereumHardfork, EthereumHardforks, ForkCondition};
 use alloy_primitives::{Address, B256, U256, keccak256};
 
+pub(crate) use self::checks::TRANSFER_GAS;
 pub use self::draft::Draft;
 use self::extensions::Extensions;
 pub use self::import::Dumps;
 pub use self::import::ImportedAccounts;
-pub use self::lockouts::Lockout;
 pub use self::reading::Reading;
 
 /// Initial base fee in wei, if the genesis does not set one.

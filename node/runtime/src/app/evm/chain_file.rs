@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use baton_base::home::Home;
 use baton_evm_engine::Chain;
-use baton_evm_engine::rules::chain::{Lockout, Reading};
+use baton_evm_engine::rules::chain::Reading;
+use baton_evm_engine::rules::lockouts::Lockout;
 use baton_messages::text::{decode, decode_lossy};
 use baton_ports::world::Clock;
 

@@ -17,7 +17,7 @@ use crate::rules::genesis::AMSTERDAM_CONTRACTS;
 const GETH_GAS_LIMIT: u64 = 4_712_388;
 
 /// Gas of the cheapest transaction.
-pub(super) const TRANSFER_GAS: u64 = 21_000;
+pub(crate) const TRANSFER_GAS: u64 = 21_000;
 
 /// Highest gas limit of a valid Ethereum block.
 const MAX_GAS_LIMIT: u64 = u64::MAX >> 1;

@@ -10,8 +10,8 @@ use alloy_genesis::{ChainConfig, Genesis, GenesisAccount};
 use alloy_primitives::{Address, B256, U256};
 
 use super::json::{self, Field, Object};
-use super::safe::{self, SafeCreation};
 use super::{GenesisError, INITIAL_BASE_FEE, extensions};
+use crate::rules::genesis::safe::{self, SafeCreation};
 
 /// The field of `config` that selects the legacy reader.
 const LEGACY_FIELD: &str = "legacyReading";

@@ -24,6 +24,19 @@ impl Chain {
             .any(|(address, account)| has_public_key(*address) && !account.balance.is_zero())
     }
 
+    /// Returns the first admins, with a name for each one's role.
+    pub(crate) fn admins(&self) -> Vec<(Address, &'static str)> {
+        let Some(extensions) = self.extensions() else { return vec![] };
+        let admins = [
+            (extensions.fee_rules.and_then(|rules| rules.value.admin), "the parameter admin"),
+            (extensions.mint_admin.map(|admin| admin.value), "the mint admin"),
+            (extensions.proposer_control.as_ref().map(|control| control.value.admin), "the proposer admin"),
+            (extensions.deploy_admin.map(|admin| admin.value), "the admin of the deployers"),
+            (extensions.sender_list.as_ref().map(|list| list.value.admin), "the admin of the senders"),
+        ];
+        admins.into_iter().filter_map(|(admin, role)| Some((admin?, role))).collect()
+    }
+
     fn roles(&self) -> Vec<(Address, &'static str)> {
         let mut roles = vec![(self.genesis.coinbase, "the coinbase")];
         roles.extend(self.admins());

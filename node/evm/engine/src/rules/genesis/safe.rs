@@ -6,9 +6,9 @@
 use alloy_consensus::{SignableTransaction, TxEip1559, TxEnvelope};
 use alloy_eips::eip2718::Encodable2718;
 use alloy_primitives::{Address, B256, Bytes, Signature, U256};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::rules::chain::safe::{FIELD, SafeCreation};
 use crate::rules::tx;
 
 /// Both halves of the signature. The key would follow from the discrete logarithm of the point with this coordinate.
@@ -19,6 +19,18 @@ const GAS: (u64, u64) = (1_000_000, 40_000);
 
 /// The same on a chain with Amsterdam, where new state takes more gas.
 const AMSTERDAM_GAS: (u64, u64) = (2_000_000, 140_000);
+
+/// The field of `config`.
+pub(crate) const FIELD: &str = "safe";
+
+/// A Safe that is not in block 0.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SafeCreation {
+    pub(crate) address: Address,
+    /// The signed transaction.
+    pub(crate) creation: Bytes,
+}
 
 /// A Safe, and the call that creates it.
 #[derive(Clone, Debug)]

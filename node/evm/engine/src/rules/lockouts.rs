@@ -5,8 +5,7 @@ use std::convert::Infallible;
 use alloy_eips::eip7702::constants::EIP7702_DELEGATION_DESIGNATOR;
 use alloy_primitives::{Address, B256, U256};
 
-use super::Chain;
-use super::checks::TRANSFER_GAS;
+use crate::rules::chain::{Chain, TRANSFER_GAS};
 use crate::rules::tx::Refusal;
 
 /// A reason why a new chain cannot be used or governed.
@@ -40,7 +39,7 @@ impl Chain {
     /// Returns the lockouts in block 1. The chain must still have the accounts of its genesis.
     #[must_use]
     pub fn lockouts(&self) -> Vec<Lockout> {
-        let alloc = &self.genesis.alloc;
+        let alloc = &self.genesis().alloc;
         let fee = U256::from(self.next_base_fee(&self.first_header(B256::ZERO))) * U256::from(TRANSFER_GAS);
         let can_pay =
             |address: &Address| alloc.get(address).map_or(U256::ZERO, |account| account.balance) >= fee;
@@ -81,19 +80,6 @@ impl Chain {
             }
         }
         lockouts
-    }
-
-    /// Returns the first admins, with a name for each one's role.
-    pub(super) fn admins(&self) -> Vec<(Address, &'static str)> {
-        let Some(extensions) = self.extensions() else { return vec![] };
-        let admins = [
-            (extensions.fee_rules.and_then(|rules| rules.value.admin), "the parameter admin"),
-            (extensions.mint_admin.map(|admin| admin.value), "the mint admin"),
-            (extensions.proposer_control.as_ref().map(|control| control.value.admin), "the proposer admin"),
-            (extensions.deploy_admin.map(|admin| admin.value), "the admin of the deployers"),
-            (extensions.sender_list.as_ref().map(|list| list.value.admin), "the admin of the senders"),
-        ];
-        admins.into_iter().filter_map(|(admin, role)| Some((admin?, role))).collect()
     }
 }
 

@@ -5,28 +5,17 @@
 
 use std::convert::Infallible;
 
-use alloy_primitives::{Address, B256, Bytes, U256};
+use alloy_primitives::{Address, B256, U256};
 use baton_messages::types::Tx;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
-use super::Chain;
 use crate::rules::admission;
+use crate::rules::chain::Chain;
+use crate::rules::genesis::safe::{FIELD, SafeCreation};
 use crate::rules::pending::PendingTx;
 use crate::rules::senders::Senders;
 use crate::rules::tx::Refusal;
 use crate::rules::upcoming::{Clock, Upcoming};
-
-/// The field of `config`.
-pub(crate) const FIELD: &str = "safe";
-
-/// A Safe that is not in block 0.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct SafeCreation {
-    pub(crate) address: Address,
-    /// The signed transaction.
-    pub(crate) creation: Bytes,
-}
 
 impl SafeCreation {
     pub(crate) fn read(&self) -> Result<PendingTx, Refusal> {
@@ -36,7 +25,7 @@ impl SafeCreation {
 
 impl Chain {
     pub(crate) fn safe_creation(&self) -> Option<SafeCreation> {
-        SafeCreation::deserialize(self.genesis.config.extra_fields.get(FIELD)?).ok()
+        SafeCreation::deserialize(self.genesis().config.extra_fields.get(FIELD)?).ok()
     }
 
     /// Checks that block 1 can run the creation, and returns its sender. The chain must still have its accounts.
@@ -51,7 +40,7 @@ impl Chain {
         if next > tx.nonce {
             return Err(Refusal::NonceTooLow { next, nonce: tx.nonce });
         }
-        let balance = self.genesis.alloc.get(&sender).map_or(U256::ZERO, |account| account.balance);
+        let balance = self.genesis().alloc.get(&sender).map_or(U256::ZERO, |account| account.balance);
         if tx.cost > balance {
             return Err(Refusal::Funds { balance, cost: tx.cost, over: tx.cost - balance });
         }
