@@ -66,7 +66,7 @@ impl Api {
         history.base_fee_per_blob_gas = vec![1; blocks.len() + 1];
         history.blob_gas_used_ratio = vec![0.0; blocks.len()];
         let backlog_tip = if newest.is_latest() || newest.is_pending() { self.backlog_tip() } else { 0 };
-        let min_tip = self.shared.pool.min_tip().max(backlog_tip);
+        let min_tip = self.acceptable_tip(backlog_tip, 0);
         if needs_tips {
             let rewards = history.reward.insert(Vec::new());
             for tips in blocks.iter().filter_map(|block| block.tips.as_ref()) {

@@ -83,16 +83,22 @@ impl Api {
         let latest = tips.first().copied().unwrap_or_default();
         tips.sort_unstable();
         let usual = tips.get(tips.len().saturating_sub(1) * PERCENTILE / 100).copied().unwrap_or_default();
-        // The users of a chain without a base fee may have no coins at all.
-        let is_free = self.shared.newest().is_some_and(|head| self.shared.chain().next_base_fee(&head) == 0);
-        let lowest = if is_free { 0 } else { DEFAULT_TIP };
-        let tip = usual
-            .max(latest)
-            .clamp(lowest, MAX_SUGGESTED_TIP)
-            .max(self.backlog_tip())
-            .max(self.shared.pool.min_tip());
+        let needed = usual.max(latest).min(MAX_SUGGESTED_TIP).max(self.backlog_tip());
+        let tip = self.acceptable_tip(needed, DEFAULT_TIP);
         self.shared.pool.record_suggested_tip(tip);
         Ok(tip)
+    }
+
+    /// Raises a `needed` tip to `lowest` and to the pool's minimum, unless the chain is free.
+    ///
+    /// The users of a free chain may have no coins at all. One wei would only overtake others who pay nothing.
+    pub(super) fn acceptable_tip(&self, needed: u128, lowest: u128) -> u128 {
+        let is_free = self.shared.newest().is_some_and(|head| self.shared.chain().next_base_fee(&head) == 0);
+        match needed {
+            0 | 1 if is_free => 0,
+            _ if is_free => needed,
+            _ => needed.max(lowest).max(self.shared.pool.min_tip()),
+        }
     }
 
     /// Returns the tip that leaves about one block like the latest ahead of a transaction, or zero without a backlog.

@@ -46,17 +46,19 @@ async fn a_chain_without_fees_suggests_none() {
     let genesis = super::genesis::new(super::CHAIN_ID, &super::funds());
     let mut genesis: serde_json::Value = serde_json::from_str(&genesis).unwrap();
     genesis["baseFeePerGas"] = json!("0x0");
+    genesis["config"]["evolve"] = json!({ "freeGas": true });
     let chain = super::Chain::read(&genesis.to_string()).unwrap();
     let mut node = Node::of(std::sync::Arc::new(chain));
-    node.execute(vec![]);
-    for min_tip in [0, 5] {
+    for (min_tip, txs) in [(0, vec![]), (5, vec![]), (5, crowd(0, 0))] {
+        node.execute(txs);
         node.shared.pool = Pool::new(pool::Config { min_tip, ..pool::Config::default() });
         let api = node.reads();
-        assert_eq!(
-            (tip(&api).await, number(&get(&api, "eth_gasPrice", json!([])).await)),
-            (min_tip, min_tip)
-        );
+        assert_eq!((tip(&api).await, number(&get(&api, "eth_gasPrice", json!([])).await)), (0, 0));
+        let history = get(&api, "eth_feeHistory", json!([1, "latest", [50]])).await;
+        assert_eq!(history["reward"], json!([["0x0"]]));
     }
+    node.execute(crowd(3, 7));
+    assert_eq!(tip(&node.reads()).await, 8, "those who pay must still be outbid");
 }
 
 #[tokio::test]

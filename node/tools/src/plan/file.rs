@@ -344,6 +344,7 @@ impl Plan {
         let has_own_genesis =
             eth_genesis.is_some() || self.settings.value(table::ENGINE_KIND) == "engine-api";
         let stays_free = has_own_genesis && self.chain.flags().asks_to_be_free();
+        let begins_free = self.chain.flags().initial_base_fee.as_deref() == Some("0");
         let ethereum = [
             ("chain.eth_genesis", eth_genesis.is_some()),
             ("chain.eth_chain_id", eth_chain_id.is_some()),
@@ -373,7 +374,12 @@ impl Plan {
             _ if given.contains(&"chain.base_fee_sink") && given.contains(&"chain.fee_recipient") => {
                 return refuse("chain.base_fee_sink", "contradicts chain.fee_recipient: remove one");
             }
-            _ if kind == "evm" && fund.is_empty() && !fund_dev_accounts && eth_genesis.is_none() => {
+            _ if kind == "evm"
+                && fund.is_empty()
+                && !fund_dev_accounts
+                && eth_genesis.is_none()
+                && !begins_free =>
+            {
                 return refuse(
                     "chain.fund",
                     "is missing: list ADDRESS=ETHER, or no transaction can be paid for",

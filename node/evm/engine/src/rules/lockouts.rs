@@ -13,7 +13,7 @@ use crate::rules::tx::Refusal;
 pub enum Lockout {
     #[error(
         "no account can both send and pay for a transaction: fund an account that has a key, and that the list of \
-         senders allows"
+         senders allows (--fund and --listed-senders, or the same keys of a plan)"
     )]
     Everyone,
     #[error(

@@ -44,7 +44,7 @@ pub(super) fn text(settings: &Settings, args: &InitArgs, id: u64) -> Result<Stri
         genesis::add_amsterdam(&mut file, 0);
     }
     let mut holders = import(&mut file["alloc"], &args.ethereum.import_accounts, &funds)?;
-    if funds.is_empty() && holders.is_empty() {
+    if funds.is_empty() && holders.is_empty() && !begins_free(args)? {
         return Err(ExitError::usage(
             "no account has ether, so no transaction could be paid for: set --fund ADDRESS=ETHER, once per account, or \
              --fund-dev-accounts for the known accounts of development tools",
@@ -108,13 +108,16 @@ fn fee(flag: &'static str, text: Option<&str>) -> Result<Option<u64>, ExitError>
     text.map(parse_fee).transpose().map_err(invalid(flag))
 }
 
+fn begins_free(args: &InitArgs) -> Result<bool, ExitError> {
+    Ok(fee("--initial-base-fee", args.ethereum.initial_base_fee.as_deref())? == Some(0))
+}
+
 /// Returns the minimum base fee, unless the chain is free. A fee deters nobody if the keys of funded accounts are public.
 fn min_base_fee(args: &InitArgs) -> Result<Option<u64>, ExitError> {
-    let begins_free = fee("--initial-base-fee", args.ethereum.initial_base_fee.as_deref())? == Some(0);
     Ok(match fee("--min-base-fee", args.ethereum.min_base_fee.as_deref())? {
         Some(0) => None,
         Some(given) => Some(given),
-        None if begins_free || args.fund_dev_accounts => None,
+        None if begins_free(args)? || args.fund_dev_accounts => None,
         None => Some(DEFAULT_MIN_BASE_FEE),
     })
 }
@@ -323,6 +326,11 @@ mod tests {
             file["alloc"][contract.address.to_string()] = json!(contract.account);
         }
         assert_eq!(serde_json::from_str::<Value>(&created("--fund-dev-accounts").unwrap()).unwrap(), file);
+    }
+
+    #[test]
+    fn a_free_chain_needs_no_funded_account() {
+        assert_eq!(chain("--initial-base-fee 0").lockouts(), []);
     }
 
     #[test]
