@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::backup;
+use super::{backup, upgrade};
 use crate::hosts::Port;
 use crate::install::CHAIN;
 use crate::year::Year;
@@ -11,6 +11,7 @@ use crate::year::Year;
 const MARGIN_SECS: u64 = 20;
 
 pub async fn amsterdam(year: &mut Year) {
+    upgrade::finalize(year).await;
     let member = year.any_member();
     let url = year.network.address(member, Port::Eth);
     let on_member = format!("--home {member} --rpc-url http://{url}");
@@ -27,6 +28,7 @@ pub async fn amsterdam(year: &mut Year) {
 }
 
 pub async fn free_gas(year: &mut Year) {
+    upgrade::finalize(year).await;
     let member = year.any_member();
     year.change(&format!("baton pause {}", year.at(member))).await;
     let rule = format!("freeGas --height {}", year.height(member).await + 5);
