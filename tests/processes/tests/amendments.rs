@@ -173,5 +173,6 @@ async fn a_fork_is_scheduled_only_with_its_contracts() {
     desk.expect("chain schedule amsterdam --at 4102444800", 0, "has this already").await;
     desk.expect("chain schedule freeGas --height 900000", 0, "accepted").await;
     desk.expect("cluster status", 0, "(2100-01-01T00:00:00Z): eth.amsterdamTime").await;
-    desk.expect("cluster status", 0, "block 900000: eth.freeGas").await;
+    let rules = "block 900000: eth.batchTransactions=off, eth.evolve=on, eth.freeGas=on";
+    desk.expect("cluster status", 0, rules).await;
 }

@@ -6,6 +6,7 @@ use std::fmt;
 use baton_messages::amendment::{AmendEntry, Amendments, Edit, Plan, Position, Proposal, Request, Start};
 use baton_messages::cluster::ChangeError;
 use baton_messages::control::{Principal, WriteKey};
+use baton_messages::settings::FROM_BLOCK;
 use baton_messages::types::Tip;
 use serde::{Deserialize, Serialize};
 
@@ -64,7 +65,7 @@ impl Report {
 pub struct Waiting {
     pub hash: String,
     pub start: Start,
-    /// The rules that it sets, by their keys in the genesis.
+    /// The rules that it sets, by their keys in the genesis, with their values.
     pub rules: Vec<String>,
     /// The proposer, while the amendment awaits approval.
     pub proposed_by: Option<String>,
@@ -82,7 +83,7 @@ impl fmt::Display for Waiting {
 
 /// Returns the amendments and the proposal that a chain with this `tip` has not reached.
 pub(super) fn waiting(amendments: &Amendments, tip: &Tip) -> Vec<Waiting> {
-    let key = |name: &String| name.split('=').next().unwrap_or_default().to_owned();
+    let key = |name: &String| name.split(FROM_BLOCK).next().unwrap_or_default().to_owned();
     let accepted = amendments.list.iter().filter(|amendment| !amendment.start.is_reached(tip));
     let accepted = accepted.map(|amendment| Waiting {
         hash: amendment.hash.clone(),
