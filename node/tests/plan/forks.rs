@@ -100,8 +100,9 @@ fn a_plan_needs_the_protective_rules_stated() {
     genesis["config"]["evolve"]["strictPrecompiles"] = json!(false);
     fs::write(site.path("own.json"), genesis.to_string()).unwrap();
     site.plan(&own).unwrap();
-    let refusal = site.run(BATON, &["chain", "protect", "--height", "90", "--plan", "out.yaml"]).unwrap_err();
-    assert!(format!("{refusal:?}").contains("has not been launched"), "{refusal:?}");
+    let line = "baton chain protect --height 90 --plan out.yaml 2>&1; echo exit $?";
+    let refusal = site.run("sh", &["-c", line]).unwrap();
+    assert!(refusal.contains("has not been launched") && refusal.ends_with("exit 64\n"), "{refusal}");
 }
 
 #[test]

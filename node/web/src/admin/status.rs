@@ -561,6 +561,7 @@ pub(crate) mod tests {
             tip: Height(tip),
             executed: Height(tip - 1),
             last_log: LogIndex(tip + 5),
+            command_version: 1,
             ..Condition::default()
         };
         MemberView {
