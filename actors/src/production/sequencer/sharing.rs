@@ -292,7 +292,7 @@ impl Handler<HoldQueue> for Sequencer {
             timer.cancel(ctx);
             self.begin_append(ctx);
         }
-        if !time.is_zero() && self.rounds.is_distant() {
+        if !time.is_zero() {
             self.hold = Some(Timer::start(ctx, time, |this: &mut Self, ctx| {
                 this.hold = None;
                 this.begin_append(ctx);
