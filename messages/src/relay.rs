@@ -26,10 +26,10 @@ pub struct ProposeQueue {
     pub entry: QueueEntry,
 }
 
-/// Propose no change of the shared queue to a distant quorum for this time. Zero ends the hold.
+/// Propose no change of the shared queue for this time. Zero ends the hold.
 ///
-/// Sent by the leader's supervisor to the sequencer during a hand-off. The target needs the whole log, which it never
-/// has while entries overlap.
+/// Sent by the leader's supervisor to the sequencer during a hand-off. The target needs the whole log, which steady
+/// transactions keep extending.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct HoldQueue(pub Duration);
