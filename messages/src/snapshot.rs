@@ -143,7 +143,7 @@ pub struct SnapshotRefused {
     pub reason: String,
 }
 
-/// Ask some peers for the forks that their chain has scheduled. The reply is unverified.
+/// Fetch from some peers the forks that their chain has scheduled. The reply is unverified.
 ///
 /// Sent by the syncer to the peer-to-peer actor on a full node that cannot catch up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]

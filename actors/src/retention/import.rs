@@ -69,7 +69,7 @@ pub struct Source {
     pub import: Recipient<ImportState>,
     /// Receives reports of invalid snapshots. `None` if snapshots come from cluster members.
     pub report: Option<Recipient<SnapshotRefused>>,
-    /// Asks the peers for their rules. `None` if snapshots come from cluster members.
+    /// Fetches the peers' rules. `None` if snapshots come from cluster members.
     pub rules: Option<Recipient<FetchRules>>,
     /// The snapshots on this node's disk.
     pub snapshots: Snapshots,

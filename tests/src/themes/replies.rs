@@ -127,7 +127,7 @@ fn provoke(cluster: &mut Cluster, reply: EngineReply, victim: usize) {
     }
 }
 
-/// Asks these engines for a reply, and waits until one has given it.
+/// Scripts a reply in these engines, and waits until one has given it.
 fn await_reply(cluster: &mut Cluster, reply: EngineReply, engines: &[usize]) {
     for index in engines {
         cluster.script(*index).want(Some(reply));

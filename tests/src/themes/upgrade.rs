@@ -152,7 +152,7 @@ impl Driver {
         self.cluster.up().any(|index| self.cluster.reader(index).is_finalized())
     }
 
-    /// Passes time under load, and checks that the way back stays open.
+    /// Passes time under load, and checks that the upgrade is not finalized early.
     fn pass(&mut self, time: Duration) {
         let until = self.cluster.elapsed() + time;
         while self.cluster.elapsed() < until {

@@ -1,4 +1,4 @@
-//! Tells the pool whether a state that it has read is right, so that a wrong state drops no transaction.
+//! Confirms the state that the pool has read, so that a wrong state drops no transaction.
 
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::roots::AwaitRoot;

@@ -1,6 +1,6 @@
 //! Signs the transaction that creates the Safe of a new chain.
 //!
-//! The signature is a constant, and the sender is the account that follows from it. Nobody has that account's key, so
+//! The signature is a constant, and the sender is the account recovered from it. Nobody has that account's key, so
 //! it can send this one transaction and no other.
 
 use alloy_consensus::{SignableTransaction, TxEip1559, TxEnvelope};
