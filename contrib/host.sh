@@ -102,6 +102,20 @@ node_functions=$(sed '/^ *#/d' "$out/environment.sh")'
     }
 '
 
+# `inputs` prints a hash of everything that a node reads only at its start, and `restart` stores it. The settings that
+# form the cluster have no effect after the first start.
+inputs_function='
+    started=/var/lib/baton.started
+    inputs() (
+        cd /var/lib/baton/config || exit 0
+        for file in "$(command -v baton)" /etc/systemd/system/baton*.service /etc/systemd/system/baton*.service.d/* \
+            /etc/baton*.env /etc/baton*.passphrase *genesis.json signer.json keys/*/signer.json keys/*/signer.yaml ../keys/*; do
+            if [ -f "$file" ]; then sha256sum "$file"; fi
+        done
+        sed -E "/^ *#/d; /^raft:/,/^[a-z]/{/^  (peers|join):/d}" evnode.yaml | sha256sum
+    )
+'
+
 compare_programs() {
     program=${HOST_PROGRAM:-$(command -v baton)}
     sum=$(sha256sum <"$program")
@@ -180,6 +194,8 @@ case $verb in
     preview)
         compare_programs
         with_directory 'sh $d/install.sh "$@"' --check
+        remote "$inputs_function"'
+            if [ -e $started ] && [ "$(systemctl is-active baton)" = active ] && inputs | cmp -s - $started; then echo settled; fi' </dev/null
         [ "$sum" = "$there" ] || printf 'change ~ program: SHA-256 %.12s -> %.12s\n' "${there:-none}" "$sum"
         ;;
     restore | restore-backup | try-restore)
@@ -212,8 +228,10 @@ case $verb in
                 node "$baton" backup drill --planned $d "$@"' "$staged" "$@"
         ;;
     restart)
-        remote 'systemctl enable baton
-            systemctl restart baton || { journalctl -q -t baton -n 1 -o cat >&2 2>/dev/null; exit 1; }'
+        remote "$inputs_function"'
+            rm -f $started; found=$(inputs); systemctl enable baton
+            systemctl restart baton || { journalctl -q -t baton -n 1 -o cat >&2 2>/dev/null; exit 1; }
+            umask 077; echo "$found" >$started'
         ;;
     # The file keeps the operator's own changes, such as TLS. A reload would leave open sockets with the thief.
     unbalance)

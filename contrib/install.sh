@@ -191,11 +191,17 @@ list_changes() {
     for file in "$from/home/$account" "$from"/home/config/keys/*/* "$from"/home/config/* "$from"/home/config/tls/*; do
         name=${file#"$from/home/"}
         if [ ! -f "$file" ] || cmp -s "$file" "$home/$name"; then continue; fi
+        if [ "$name" = config/amendments.json ]; then echo "live ~ $name" && continue; fi
         if [ ! -e "$home/$name" ] || [ -L "$home/$name" ]; then echo "change + $name" && continue; fi
         case $name in
             config/evnode.yaml | config/guard | config/lives.json | */signer.pub) ;;
-            config/control-access) changed_lines "$home/$name" "$file" ;;
-            *genesis.json) changed_lines "$home/$name" "$file"; echo "change ~ $name (cannot be undone once a fork has begun)" ;;
+            # A running node reads these files again.
+            config/control-access) changed_lines "$home/$name" "$file" | sed 's/^change/live/' ;;
+            config/operators.pem) echo "live ~ $name" ;;
+            *genesis.json)
+                echo "change ~ $name (cannot be undone once a fork has begun)"
+                as_node cat "$home/$name" | diff -U 2 - "$file" | cut -c 1-200 | sed -n '3,102s/^/detail /p; 103s/.*/detail …/p'
+                ;;
             *) echo "change ~ $name" ;;
         esac
     done

@@ -240,6 +240,7 @@ other_days() {
     runbook membership.md
     before=$(processes)
     runbook upgrade.md
+    sh cluster/upgrade.sh cluster.yaml --restart
     [ -z "$(sort <<<"$before"$'\n'"$(processes)" | uniq -d)" ]
 
     # Root adds a key as `--help` shows it. The plan lacks that key, so a rotation must not lock it away.

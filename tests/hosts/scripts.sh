@@ -86,6 +86,57 @@ upgrades() {
     grep 'not compared: node2, node3$' said
 }
 
+pids() { cat "$STAGE"/*/run/units/baton/pid; }
+next_fork_is() { replies "$1" eth_config '' "\"activationTime\":$2"; } # host, time
+
+# Forks begin, move and repeat without a restart. A node restarts only for a file that it has not read.
+forks() {
+    local before fork
+    make_host full1
+    sed -i "s/id: my-chain/&, fund: ['$OWNER=1']/; s/carol: admin/carol: amender/" cluster.yaml
+    printf '%s\n' '  full1: { address: 10.0.0.9, role: full }' 'engine: evm' >>cluster.yaml
+    launch
+    before=$(pids)
+
+    echo 'schedule: { amsterdam: 2100-01-01, contractSizeLimit=65536: 900000 }' >>cluster.yaml
+    refuses 'has no code.*--key-file' script upgrade
+    script upgrade --key-file admin.key
+    for host in 10.0.0.{2,9}; do until_true next_fork_is "$host" 4102444800; done
+    sed -i 's/2100-01-01/2100-01-02/; s/alice: admin/alice: operator/' cluster.yaml
+    script upgrade
+    grep replaces said
+    until_true next_fork_is 10.0.0.9 4102531200
+
+    # The command updates the plan, which then has nothing left to do, also after the fork.
+    fork=$((EPOCHSECONDS + 10))
+    sed -i "s/2100-01-02/$fork/" cluster.yaml
+    (. cluster/operators/carol/env && baton chain schedule amsterdam --at $fork --replace --plan cluster.yaml)
+    until_true replies 10.0.0.9 eth_getBlockByNumber '"latest", false' blockAccessListHash
+    script upgrade
+    grep "the chain has amsterdam --at $fork" said
+    [ "$(pids)" = "$before" ]
+
+    # The plan passes on no amendment that it has not named.
+    on node1 chain schedule "mintAdmin=$OWNER" --height 800000
+    refuses 'which the plan lacks' script upgrade
+    lacks mintAdmin "$STAGE/full1/var/lib/baton/config/amendments.json"
+    on node1 chain amendments >cluster/chain/config/amendments.json
+
+    echo NO_PROXY=a >"$STAGE/node2/etc/baton.env"
+    sed -i 's/role: full/&, settings: { log.level: warn }/' cluster.yaml
+    baton cluster plan cluster.yaml
+    sh cluster/host.sh full1 install
+    script upgrade
+    [ "$(awk '/and restart/ { print $NF }' said | xargs)" = 'node2 full1' ]
+    grep mintAdmin "$STAGE/full1/var/lib/baton/config/amendments.json"
+
+    sed -i 's/"osakaTime": 0/&,\n    "bpo1Time": 4102444800/; s/^  node3: .*/&\n  node4: 10.0.0.4/' cluster/chain/config/eth-genesis.json cluster.yaml
+    make_host node4
+    script replace --dry-run
+    grep -B 1 -F '+    "bpo1Time"' said | grep osakaTime
+    grep -E '^  ~ p2p.peers: \+ /ip4/10.0.0.4/tcp/7676/p2p/…\w{6}$' said
+}
+
 # Moves a chain with a full node to another namespace, and then to another network.
 moves() {
     make_host full1

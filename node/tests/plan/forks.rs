@@ -33,6 +33,30 @@ fn a_plan_begins_with_amsterdam_or_schedules_it() {
 }
 
 #[test]
+fn a_schedule_takes_dates_for_forks_and_heights_for_rules() {
+    let site = Site::planned(&plan(FUND));
+    let scheduled = |entries: &str| format!("{}schedule: {{ {entries} }}\n", plan(FUND));
+    for (entries, words) in [
+        ("amsterdam: 4102444800000", "not milliseconds"),
+        ("amsterdam: soon", "write a day"),
+        ("amsterdam: '2100-01-01T12:00'", "with its zone"),
+        ("amsterdm: 2100-01-01", "neither a fork"),
+        ("freeGas: 2100-01-01", "write its height"),
+        ("amsterdam freeGas: 2100-01-01", "separate entries"),
+        ("minBaseFee=5: 70, gasPerByte=9: 80", "has the subject of"),
+    ] {
+        site.refuses(&scheduled(entries), &["schedule.", words]);
+    }
+    site.refuses(&format!("{HEAD}{HOSTS}schedule: {{ freeGas: 9 }}"), &["schedule", "needs the engine evm"]);
+
+    let before = site.files("out/hosts");
+    site.plan(&scheduled("amsterdam: 2100-01-01T12:00Z, freeGas: 9")).unwrap();
+    assert!(site.files("out/hosts") == before, "a host's file would need a restart");
+    let steps = site.operate("launch", "--dry-run");
+    assert!(steps.contains("schedule amsterdam --at 2100-01-01T12:00Z, freeGas --height 9"), "{steps}");
+}
+
+#[test]
 fn a_plan_gives_its_hosts_the_stored_amendments() {
     let site = Site::planned(&plan(FUND));
     let start = json!({ "height": 9, "time": null });

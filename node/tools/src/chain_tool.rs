@@ -11,7 +11,7 @@ pub mod proposer;
 #[cfg(feature = "evm")]
 mod public_keys;
 #[cfg(feature = "evm")]
-mod schedule;
+pub(crate) mod schedule;
 #[cfg(feature = "evm")]
 mod send;
 #[cfg(feature = "evm")]
@@ -70,6 +70,16 @@ pub enum ChainCommand {
     Protect(ProtectArgs),
     /// Schedule a fork for a date, or rules for a height. Deploys the system contracts of Amsterdam.
     Schedule(ScheduleArgs),
+    /// Print the cluster's amendments, as a file that `accept` takes on a full node.
+    Amendments {
+        /// Use the control API at these URLs instead of a home [env: BATON_REMOTE].
+        #[arg(long, value_name = "URL[,URL…]")]
+        remote: Option<String>,
+
+        /// The directory with ca.pem, client.pem and client.key, from `baton tls client` [env: BATON_REMOTE_TLS].
+        #[arg(long, value_name = "DIR")]
+        remote_tls: Option<PathBuf>,
+    },
 }
 
 /// Arguments of `chain set`.
@@ -156,7 +166,7 @@ pub struct EditArgs {
 }
 
 /// The arguments of every command that amends the chain.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub struct AmendArgs {
     /// Also update this plan and its full nodes.
     #[arg(long, value_name = "FILE")]
@@ -294,7 +304,7 @@ impl ChainCommand {
             | Self::Withdraw(WithdrawArgs { amend, .. })
             | Self::Schedule(ScheduleArgs { amend, .. })
             | Self::Protect(ProtectArgs { amend, .. }) => Some(amend),
-            Self::Show { .. } | Self::Set(_) | Self::Senders(_) => None,
+            Self::Show { .. } | Self::Set(_) | Self::Senders(_) | Self::Amendments { .. } => None,
         }
     }
 }
@@ -315,6 +325,10 @@ pub fn run(args: &ChainArgs, send: Sender) -> Result<(), ExitError> {
         ChainCommand::Senders(command) => this_thread()?.block_on(senders::run(args, command)),
         ChainCommand::Accept(accept) => accept::run(args, accept, send),
         ChainCommand::Schedule(schedule) => schedule::run(args, schedule, send),
+        ChainCommand::Amendments { remote, remote_tls } => {
+            let (remote, remote_tls) = (remote.clone(), remote_tls.clone());
+            accept::list(args, &AmendArgs { remote, remote_tls, ..AmendArgs::default() }, send)
+        }
         ChainCommand::Withdraw(WithdrawArgs { hash, amend }) => {
             accept::request(args, amend, Request::Withdraw { hash: hash.to_lowercase() }, send)
         }

@@ -31,6 +31,7 @@ mod nodes;
 pub mod operations;
 mod operators;
 mod revisions;
+mod schedule;
 mod secrets;
 mod services;
 mod spelling;

@@ -84,11 +84,9 @@ pub(super) fn request(
     }
     let plan = read_plan(chain, options)?;
     let send = |command| send(chain.home.as_deref(), options, command);
-    let unexpected =
-        |answer: Answer| ExitError::other(format!("the node sent an unexpected reply: {}", answer.words()));
     let report = match send(Command::Amend { request, dry_run: options.dry_run, is_sole_amender: false })? {
         Answer::Amended(report) => *report,
-        other => return Err(unexpected(other)),
+        other => return Err(unexpected(&other)),
     };
     show(&report, options.dry_run)?;
     if options.dry_run || report.outcome == Outcome::Proposed {
@@ -97,7 +95,7 @@ pub(super) fn request(
     if let Some(plan) = plan {
         match send(Command::Amendments)? {
             Answer::Amendments(list) => plan.distribute(&list)?,
-            other => return Err(unexpected(other)),
+            other => return Err(unexpected(&other)),
         }
     }
     if report.outcome == Outcome::Recorded {
@@ -108,7 +106,22 @@ pub(super) fn request(
     Ok(())
 }
 
-fn read_plan(chain: &ChainArgs, options: &AmendArgs) -> Result<Option<PlannedChain>, ExitError> {
+/// Prints the leader's list of amendments.
+pub(super) fn list(chain: &ChainArgs, options: &AmendArgs, send: Sender) -> Result<(), ExitError> {
+    match send(chain.home.as_deref(), options, Command::Amendments)? {
+        Answer::Amendments(list) => {
+            print(&format!("{}\n", String::from_utf8_lossy(&amendments::encode(&list))))
+        }
+        other => Err(unexpected(&other)),
+    }
+}
+
+fn unexpected(answer: &Answer) -> ExitError {
+    ExitError::other(format!("the node sent an unexpected reply: {}", answer.words()))
+}
+
+/// Returns the plan that `--plan` names.
+pub(super) fn read_plan(chain: &ChainArgs, options: &AmendArgs) -> Result<Option<PlannedChain>, ExitError> {
     let Some(file) = options.plan.clone() else { return Ok(None) };
     let plan = PlannedChain::read(PlanArgs { file, out: options.out.clone(), insecure_fast_kdf: false })?;
     if chain.home.is_none() && !options.is_remote(None) {

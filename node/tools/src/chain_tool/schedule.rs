@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::path::Path;
+use std::time::Duration;
 
 use alloy_primitives::{Address, Bytes};
 use baton_base::exit::ExitError;
@@ -40,13 +41,22 @@ pub(super) fn run(chain: &ChainArgs, args: &ScheduleArgs, send: Sender) -> Resul
         if date <= Timestamp::now() {
             return Err(ExitError::usage(format!("--at: {date} is in the past")));
         }
-        this_thread()?.block_on(provide_contracts(chain, args, &amendment))?;
+        let planned = accept::read_plan(&target, &args.amend)?.map(|plan| plan.rpc_url()).transpose()?;
+        let url = chain.rpc_url.clone().or(planned.flatten());
+        let deployer = Deployer {
+            rpc_url: url.as_deref(),
+            home: chain.home.as_deref(),
+            key_file: if args.stdin { Some(Path::new("-")) } else { args.key_file.as_deref() },
+            timeout: args.timeout,
+            is_dry: args.amend.dry_run,
+        };
+        this_thread()?.block_on(provide_contracts(&deployer, &amendment))?;
     }
     accept::submit(&target, &args.amend, &amendment.to_string(), send)
 }
 
 /// Parses a time with its zone, a day in UTC, or Unix seconds.
-fn parse_date(text: &str) -> Result<Timestamp, String> {
+pub(crate) fn parse_date(text: &str) -> Result<Timestamp, String> {
     let date = match text.parse::<i64>() {
         Ok(seconds) if seconds > MAX_SECONDS => return Err("write seconds, not milliseconds".to_owned()),
         Ok(seconds) => Timestamp::from_second(seconds),
@@ -59,12 +69,19 @@ fn parse_date(text: &str) -> Result<Timestamp, String> {
     })
 }
 
+/// The node and the account that deploy system contracts.
+pub(crate) struct Deployer<'a> {
+    pub(crate) rpc_url: Option<&'a str>,
+    /// The home whose node is used without `rpc_url`.
+    pub(crate) home: Option<&'a Path>,
+    pub(crate) key_file: Option<&'a Path>,
+    /// The time to wait for each receipt.
+    pub(crate) timeout: Duration,
+    pub(crate) is_dry: bool,
+}
+
 /// Deploys the missing contracts of Amsterdam, and warns of any others.
-async fn provide_contracts(
-    chain: &ChainArgs,
-    args: &ScheduleArgs,
-    amendment: &Value,
-) -> Result<(), ExitError> {
+pub(crate) async fn provide_contracts(deployer: &Deployer<'_>, amendment: &Value) -> Result<(), ExitError> {
     let forks = amendment["config"].as_object().into_iter().flatten();
     let forks = forks.map(|(key, time)| (format!("eth.{key}"), time.as_u64())).collect();
     let rules = Rules { forks, ..Rules::default() };
@@ -73,9 +90,8 @@ async fn provide_contracts(
     if called.is_empty() {
         return Ok(());
     }
-    let node = show::client(chain)?;
-    let key_file = if args.stdin { Some(Path::new("-")) } else { args.key_file.as_deref() };
-    let key = key_file.map(set::read_key).transpose()?;
+    let node = show::client_at(deployer.rpc_url, deployer.home)?;
+    let key = deployer.key_file.map(set::read_key).transpose()?;
     for contract in called {
         if has_code(&node, contract.address).await? {
             continue;
@@ -90,7 +106,7 @@ async fn provide_contracts(
                 "the chain lacks the CREATE2 proxy {factory}, which creates {address}: {REMEDY}"
             )));
         }
-        if args.amend.dry_run {
+        if deployer.is_dry {
             note(&format!("would deploy system contract {address}, which needs --key-file"));
             continue;
         }
@@ -107,7 +123,7 @@ async fn provide_contracts(
             base_fee: report.base_fee,
             shown_by: "baton chain schedule",
         };
-        send::call(&node, target, key, input, args.timeout).await?;
+        send::call(&node, target, key, input, deployer.timeout).await?;
     }
     Ok(())
 }

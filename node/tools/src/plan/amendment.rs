@@ -11,6 +11,7 @@ use baton_runtime::amendments;
 use baton_runtime::config::table;
 
 use super::file::{Plan, Role};
+use super::nodes::{self, PeerIds};
 use super::{PlanArgs, chain, draft, update};
 
 /// A plan whose chain has been launched.
@@ -34,6 +35,13 @@ impl PlannedChain {
             ));
         }
         Ok(Self { plan, out })
+    }
+
+    /// Returns the JSON-RPC URL of the first member that has one.
+    pub(crate) fn rpc_url(&self) -> Result<Option<String>, ExitError> {
+        let nodes = nodes::configure(&self.plan, &self.out, &PeerIds::new())?;
+        let mut members = nodes.iter().filter(|node| node.host.role == Role::Member);
+        Ok(members.find_map(|node| node.dial(table::ETH_ADDRESS)).map(|address| format!("http://{address}")))
     }
 
     /// Stores the list, for hosts that are installed or restored later, and sends it to each full node.

@@ -136,7 +136,7 @@ pub(super) fn provide(
         let live = if ["chain.min_base_fee", "chain.gas_limit", "chain.fee_recipient"].contains(&key) {
             " (`baton chain set` changes it on the running chain)"
         } else if key == "chain.amsterdam" {
-            " (`baton chain schedule amsterdam` adds it to the running chain)"
+            " (`schedule: { amsterdam: DATE }` adds it to the running chain)"
         } else {
             ""
         };

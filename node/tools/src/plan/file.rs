@@ -17,6 +17,7 @@ use serde_yaml_ng::{Mapping, Value as Yaml};
 
 use super::genesis::Chain;
 use super::operators::Operators;
+use super::schedule::Entry;
 use super::services::SshName;
 use super::{spelling, stored};
 use crate::tls_tool::is_host_name;
@@ -25,7 +26,7 @@ use crate::tls_tool::is_host_name;
 const MAX_HOSTS: usize = 64;
 
 /// The keys that are no settings.
-const OWN_KEYS: [&str; 10] = [
+const OWN_KEYS: [&str; 11] = [
     "chain",
     "hosts",
     "balancer",
@@ -36,6 +37,7 @@ const OWN_KEYS: [&str; 10] = [
     "prefer_after",
     "ssh_user",
     "ssh_by",
+    "schedule",
 ];
 
 /// Settings that follow from the hosts and their roles, or that the unit and `install.sh` rely on.
@@ -68,6 +70,8 @@ pub(super) struct Plan {
     pub(super) hosts: Vec<Host>,
     pub(super) balancer: Balancer,
     pub(super) operators: Operators,
+    /// The forks and rules that the scripts put into the log.
+    pub(super) schedule: Vec<Entry>,
     /// The login on all hosts and balancers, unless it is root.
     pub(super) ssh_user: Option<SshName>,
     pub(super) ssh_by: SshBy,
@@ -187,6 +191,7 @@ impl Plan {
         let (chain, hosts) = (take("chain"), take("hosts"));
         let (balancer, include) = (take("balancer"), take("include"));
         let (operators, revoked) = (take("operators"), take("revoked"));
+        let schedule = take("schedule").map(|yaml| schedule(file, yaml)).transpose()?.unwrap_or_default();
         let ssh_user = take("ssh_user").map(|yaml| typed(file, "ssh_user", yaml)).transpose()?;
         let ssh_by = take("ssh_by").map(|yaml| typed(file, "ssh_by", yaml)).transpose()?.unwrap_or_default();
         let mut statement = |key: &'static str| -> Result<Option<String>, ExitError> {
@@ -251,6 +256,7 @@ impl Plan {
             hosts,
             balancer,
             operators,
+            schedule,
             ssh_user,
             ssh_by,
             include,
@@ -365,6 +371,9 @@ impl Plan {
                 Source::File { path, line: None } if path == file.path => refuse("engine", &rule),
                 source => Err(refused(source, "engine", &rule)),
             };
+        }
+        if !self.schedule.is_empty() && kind != "evm" {
+            return refuse("schedule", &format!("needs the engine evm, not {kind}"));
         }
         match given[..] {
             [key, ..] if kind != "evm" => return refuse(key, &format!("needs the engine evm, not {kind}")),
@@ -508,6 +517,23 @@ fn host(file: File<'_>, name: Yaml, entry: Yaml) -> Result<Host, ExitError> {
         return Err(setting.bad_value(&rule).into());
     }
     Ok(Host { name, address, role, is_spare: spare, priority, ssh_user, settings: own, source })
+}
+
+fn schedule(file: File<'_>, yaml: Yaml) -> Result<Vec<Entry>, ExitError> {
+    let mut entries: Vec<Entry> = vec![];
+    // Forks must be scheduled in their order, so that of the file is kept.
+    for (names, start) in typed::<Mapping>(file, "schedule", yaml)? {
+        let names: String = typed(file, "schedule", names)?;
+        let key = format!("schedule.{names}");
+        let refuse = |rule: &str| refused(&file.source(&key), &key, rule);
+        let entry = Entry::read(&names, &typed::<String>(file, &key, start)?)
+            .map_err(|why| refuse(&format!("is invalid: {why}")))?;
+        if let Some(other) = entries.iter().find(|other| other.overlaps(&entry)) {
+            return Err(refuse(&format!("has the subject of `{other}`: remove the one that has begun")));
+        }
+        entries.push(entry);
+    }
+    Ok(entries)
 }
 
 /// Reads the settings in one part of a file.

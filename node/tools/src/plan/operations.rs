@@ -6,6 +6,7 @@
 //! Every step can be repeated. One that fails with exit code 75 waits for something, and is tried again.
 
 mod args;
+mod forks;
 mod journal;
 mod perform;
 mod preview;
@@ -215,8 +216,10 @@ impl Run<'_> {
             self.journal.joining.extend(new.map(|host| host.name.clone()));
             if let Operation::Replace { old, .. } = self.operation {
                 let keeps_members = old.is_empty() && self.journal.joining.is_empty();
-                self.journal
-                    .choose_undisturbed(comparison.current, keeps_members && comparison.has_new_full_node);
+                self.journal.choose_undisturbed(
+                    comparison.current.clone(),
+                    keeps_members && comparison.has_new_full_node,
+                );
             }
             hosts.sort_by_key(|host| steps::restart_rank(line(&host.name)));
         }
@@ -225,7 +228,13 @@ impl Run<'_> {
                 self.ring()?.entries().iter().map(|it| it.address().to_string()).collect();
         }
         let Journal { joining, undisturbed, .. } = &self.journal;
-        Ok(steps::list(self.operation, &hosts, &first, joining, undisturbed, can_restart))
+        let mut undisturbed = undisturbed.clone();
+        if !matches!(self.operation, Operation::Upgrade { restart: true, .. }) {
+            undisturbed.extend(comparison.settled);
+        }
+        let mut steps = steps::list(self.operation, &hosts, &first, joining, &undisturbed, can_restart);
+        steps::complete(&mut steps, self.operation, self.plan);
+        Ok(steps)
     }
 
     /// Stops a restore from the archive that would wait for a full node, although it knows none.

@@ -21,6 +21,11 @@ fn an_upgrade_shows_its_changes_or_changes_nothing() {
 }
 
 #[test]
+fn a_plan_schedules_forks_and_restarts_only_for_a_change() {
+    trial("a_plan_schedules_forks_and_restarts_only_for_a_change", Stage::new, "forks");
+}
+
+#[test]
 fn drill_and_restore_agree_on_a_damaged_plan() {
     trial("drill_and_restore_agree_on_a_damaged_plan", Stage::new, "damaged_plans ${SEED:-0} 1");
 }

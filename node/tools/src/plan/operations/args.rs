@@ -22,14 +22,19 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3_600);
 #[derive(Clone, Debug, Subcommand)]
 pub enum Operation {
     /// Install and start a new chain.
-    Launch(Common),
-    /// Give one host after the other this program and the plan's settings, and restart it.
+    Launch(LaunchArgs),
+    /// Give the hosts this program and the plan's settings, and restart those that have changed, one at a time.
     Upgrade {
         #[command(flatten)]
         common: Common,
         /// Also move the chain to the plan's DA namespaces and network. It then posts all stored blocks again.
         #[arg(long = "move")]
         moves: bool,
+        /// Also restart the hosts on which nothing has changed.
+        #[arg(long)]
+        restart: bool,
+        #[command(flatten)]
+        payer: Payer,
     },
     /// Let the plan's new hosts join, and give them the votes of removed ones.
     Replace {
@@ -109,6 +114,23 @@ impl Common {
     }
 }
 
+/// Arguments of `cluster run launch`.
+#[derive(Clone, Debug, Args)]
+pub struct LaunchArgs {
+    #[command(flatten)]
+    common: Common,
+    #[command(flatten)]
+    payer: Payer,
+}
+
+/// The account that pays for the plan's `schedule`.
+#[derive(Clone, Debug, Args)]
+pub struct Payer {
+    /// The private key of any funded account, which deploys the contracts of a scheduled fork. It stays on this machine.
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
+}
+
 /// Arguments of `cluster run rotate`.
 #[derive(Clone, Debug, Args)]
 pub struct RotateArgs {
@@ -145,12 +167,20 @@ impl Operation {
 
     pub(super) const fn common(&self) -> &Common {
         match self {
-            Self::Launch(common)
+            Self::Launch(LaunchArgs { common, .. })
             | Self::Upgrade { common, .. }
             | Self::Replace { common, .. }
             | Self::Rotate(RotateArgs { common, .. })
             | Self::Restore { common, .. }
             | Self::Drill { common, .. } => common,
+        }
+    }
+
+    /// Returns the key file of the account that deploys system contracts.
+    pub(super) fn payer(&self) -> Option<&Path> {
+        match self {
+            Self::Launch(LaunchArgs { payer, .. }) | Self::Upgrade { payer, .. } => payer.key_file.as_deref(),
+            _ => None,
         }
     }
 
@@ -182,6 +212,9 @@ impl Operation {
         let common = self.common();
         if let Some(name) = common.skip.iter().find(|name| host(name).is_none()) {
             return refuse(&format!("--skip: the plan has no host {name}"));
+        }
+        if let Some(file) = self.payer().filter(|file| !file.exists()) {
+            return refuse(&format!("--key-file: {} does not exist", file.display()));
         }
         // The name may have left the plan already.
         let mut known = [names_in(&out.join("hosts")), names_in(&out.join("operators"))].concat();

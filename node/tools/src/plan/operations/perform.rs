@@ -53,6 +53,7 @@ impl Run<'_> {
                 Ok(())
             }
             (Step::Trust, _) => self.trust_tip(),
+            (Step::Schedule(_), _) => self.schedule(),
             (Step::Block, _) => self.await_block(),
             (Step::TryRestore(host), Operation::Drill { flags, .. }) => {
                 self.make_home(host, ["try-restore", &self.archive_url(flags)?], flags)?;

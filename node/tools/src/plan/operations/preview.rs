@@ -19,6 +19,12 @@ pub(super) const PERMANENT: &str = " (cannot be undone)";
 /// The change that `install.sh --check` reports for a host without a home.
 const NEW_HOME: &str = "+ a new home";
 
+/// The line by which `host.sh` reports that a node runs, and that no file has changed since its start.
+const SETTLED: &str = "settled";
+
+/// The settings that list other hosts.
+const PEER_LISTS: [&str; 3] = [table::P2P_PEERS.name, table::RAFT_JOIN.name, table::ETH_FORWARD.name];
+
 /// The result of comparing the hosts with the plan.
 #[derive(Default)]
 pub(super) struct Comparison {
@@ -26,6 +32,8 @@ pub(super) struct Comparison {
     pub(super) uncompared: Vec<String>,
     /// The hosts that have the plan's files, apart from the addresses of further full nodes.
     pub(super) current: BTreeSet<String>,
+    /// The hosts on which a restart would change nothing.
+    pub(super) settled: BTreeSet<String>,
     pub(super) has_new_full_node: bool,
 }
 
@@ -35,7 +43,8 @@ impl Run<'_> {
         let is_dry = self.operation.common().dry_run;
         // A host that is down must not delay a revocation.
         let is_urgent = matches!(self.operation, Operation::Rotate(_)) && !is_dry;
-        let mut changes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        let mut changes: Vec<(String, Vec<&str>)> = vec![];
+        let mut settled = BTreeSet::new();
         let mut uncompared = vec![];
         let (mut current, mut has_new_full_node) = (BTreeSet::new(), false);
         let full_nodes: Vec<_> = self.plan.hosts.iter().filter(|host| host.role == Role::Full).collect();
@@ -63,10 +72,17 @@ impl Run<'_> {
             if is_current(&report, &planned, &entries) {
                 current.insert(host.to_owned());
             }
+            let has_settled = report.lines().any(|line| line == SETTLED);
+            if has_settled && is_current(&report, &planned, &FullNodeEntries::of(&[])) {
+                settled.insert(host.to_owned());
+            }
             has_new_full_node |=
                 node.host.role == Role::Full && tagged(&report, "change ").any(|change| change == NEW_HOME);
             for change in describe(&report, &planned) {
-                changes.entry(change).or_default().push(host);
+                match changes.iter_mut().find(|(known, _)| *known == change) {
+                    Some((_, hosts)) => hosts.push(host),
+                    None => changes.push((change, vec![host])),
+                }
             }
         }
         let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
@@ -82,7 +98,7 @@ impl Run<'_> {
             let hosts = if uncompared.is_empty() { "the hosts" } else { "the other hosts" };
             print(&format!("{hosts} have the plan's files and this program\n"))?;
         }
-        Ok(Comparison { uncompared, current, has_new_full_node })
+        Ok(Comparison { uncompared, current, settled, has_new_full_node })
     }
 
     /// Fails if a full node refuses this copy of the plan, as it would at the end of a restore. A refusal of the `member`
@@ -156,7 +172,15 @@ fn tagged<'a>(report: &'a str, tag: &'a str) -> impl Iterator<Item = &'a str> {
 
 /// Lists the changes in the output of `install.sh --check`.
 fn describe(report: &str, planned: &Settings) -> Vec<String> {
-    let mut changes: Vec<_> = tagged(report, "change ").map(str::to_owned).collect();
+    let mut changes: Vec<String> = vec![];
+    for line in report.lines() {
+        match (line.split_once(' '), changes.last_mut()) {
+            // A running node takes a `live` change without a restart.
+            (Some(("change" | "live", change)), _) => changes.push(change.to_owned()),
+            (Some(("detail", detail)), Some(change)) => change.extend(["\n    ", detail]),
+            _ => {}
+        }
+    }
     let text = tagged(report, "setting ").collect::<Vec<_>>().join("\n");
     if text.is_empty() {
         return changes;
@@ -189,10 +213,32 @@ fn changed_settings(installed: &Settings, planned: &Settings) -> Vec<&'static st
 
 fn differences(installed: &Settings, planned: &Settings) -> Vec<String> {
     let line = |name: &str| {
+        if PEER_LISTS.contains(&name) {
+            return format!(
+                "~ {name}: {}",
+                list_difference(&installed.get(name).shown(), &planned.get(name).shown())
+            );
+        }
         let mark = if deletes_data(name, installed, planned) { PERMANENT } else { "" };
         format!("~ {name}: {:?} -> {:?}{mark}", installed.get(name).shown(), planned.get(name).shown())
     };
     changed_settings(installed, planned).into_iter().map(line).collect()
+}
+
+/// Returns the entries that a list loses and gains, with the ends of their peer ids.
+fn list_difference(old: &str, new: &str) -> String {
+    let mut changes = vec![];
+    for (sign, list, other) in [('-', old, new), ('+', new, old)] {
+        for entry in list.split_terminator(',').filter(|entry| other.split(',').all(|kept| kept != *entry)) {
+            changes.push(match entry.split_once("/p2p/") {
+                Some((address, id)) => {
+                    format!("{sign} {address}/p2p/…{}", id.get(id.len().saturating_sub(6)..).unwrap_or(id))
+                }
+                None => format!("{sign} {entry}"),
+            });
+        }
+    }
+    if changes.is_empty() { "the order or a credential".to_owned() } else { changes.join(", ") }
 }
 
 /// Returns whether the change of a setting shortens a retention. Zero keeps everything.

@@ -7,7 +7,7 @@ use baton_web::admin::status::Line;
 use serde::{Deserialize, Serialize};
 
 use super::{Operation, seats};
-use crate::plan::file::{Host, Role};
+use crate::plan::file::{Host, Plan, Role};
 
 /// One step, with the name of its host. `Display` describes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +39,8 @@ pub(super) enum Step {
     Divert(String),
     Trust,
     Block,
+    /// Has the plan's entries, as text.
+    Schedule(String),
 }
 
 impl Step {
@@ -47,9 +49,9 @@ impl Step {
         matches!(self, Self::CheckKey | Self::CheckRotation)
     }
 
-    /// Returns whether a continued run repeats the step, because it only warns of a failure.
+    /// Returns whether a continued run repeats the step, because it only warns of a failure, or finds out what is left to do.
     pub(super) const fn is_always_due(&self) -> bool {
-        matches!(self, Self::Balancer | Self::Divert(_))
+        matches!(self, Self::Balancer | Self::Divert(_) | Self::Schedule(_))
     }
 
     /// Returns whether no later run reverses the step.
@@ -109,6 +111,7 @@ impl fmt::Display for Step {
             Self::Balancer => write!(f, "take stolen hosts out of the load balancer"),
             Self::Divert(host) => write!(f, "stop {host} from forwarding transactions to stolen hosts"),
             Self::Trust => write!(f, "store a final block of the new key in the plan"),
+            Self::Schedule(entries) => write!(f, "schedule {entries}, unless the chain has that"),
             Self::Block => write!(f, "wait for a new block"),
             Self::Drill(host) => write!(f, "restore the archive into a scratch directory on {host}"),
         }
@@ -122,8 +125,8 @@ pub(super) fn restart_rank(line: Option<&Line>) -> impl Ord + use<> {
 }
 
 /// Lists an operation's steps. A restore begins on `first`, and `joining` has the hosts that the cluster lacked.
-/// With `can_restart`, the cluster can spare a voter before those hosts have joined. A replacement does not restart
-/// the `undisturbed` hosts.
+/// With `can_restart`, the cluster can spare a voter before those hosts have joined. An upgrade and a replacement
+/// do not restart the `undisturbed` hosts.
 pub(super) fn list(
     operation: &Operation,
     hosts: &[&Host],
@@ -140,16 +143,15 @@ pub(super) fn list(
     };
     let grow = |is_new: &dyn Fn(&Host) -> bool| [vec![Step::Roster], seat(is_new)].concat();
     let is_new = |host: &Host| joining.contains(&host.name);
-    let restarts = each(Step::Restart, &|host| !is_new(host));
+    let updates = each(Step::Update, &|host| !is_new(host) && undisturbed.contains(&host.name));
+    let restarts = each(Step::Restart, &|host| !is_new(host) && !undisturbed.contains(&host.name));
     match operation {
         Operation::Launch(_) => [Step::CheckEmpty, Step::InstallFounder, Step::Start, Step::Await]
             .map(|step| each(step, &|_| true))
             .concat(),
         Operation::Upgrade { moves: true, .. } => [each(Step::Move, &|_| true), vec![Step::Block]].concat(),
-        Operation::Upgrade { moves: false, .. } => [restarts, vec![Step::Block]].concat(),
+        Operation::Upgrade { moves: false, .. } => [updates, restarts, vec![Step::Block]].concat(),
         Operation::Replace { .. } => {
-            let updates = each(Step::Update, &|host| !is_new(host) && undisturbed.contains(&host.name));
-            let restarts = each(Step::Restart, &|host| !is_new(host) && !undisturbed.contains(&host.name));
             [vec![Step::CheckKey], grow(&is_new), updates, restarts, vec![Step::Block]].concat()
         }
         Operation::Rotate(args) => {
@@ -190,5 +192,13 @@ pub(super) fn list(
             let host = on.as_ref().or(idlest.map(|host| &host.name)).map_or(first, String::as_str);
             vec![Step::CheckKey, Step::TryRestore(first.to_owned()), Step::Drill(host.to_owned())]
         }
+    }
+}
+
+/// Adds the steps for the parts of a plan that are not files of its nodes.
+pub(super) fn complete(steps: &mut Vec<Step>, operation: &Operation, plan: &Plan) {
+    if matches!(operation, Operation::Launch(_) | Operation::Upgrade { .. }) && !plan.schedule.is_empty() {
+        let entries: Vec<_> = plan.schedule.iter().map(ToString::to_string).collect();
+        steps.push(Step::Schedule(entries.join(", ")));
     }
 }
