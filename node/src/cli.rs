@@ -231,9 +231,10 @@ fn run(cli: Cli) -> Result<(), ExitError> {
             command => snapshot::run(&command),
         },
         Command::Backup(args) => match args.command {
-            BackupCommand::Create(args) if args.remote.is_some() => {
-                remote_backup::run(&args, before.as_deref())
-            }
+            BackupCommand::Create(args) => match remote_backup::source(&args, before.as_deref())? {
+                Some(members) => remote_backup::run(&args, members),
+                None => backup::run(BackupCommand::Create(args), before),
+            },
             command => backup::run(command, before),
         },
         Command::Bundle(args) => run_client(bundle::run(*args, before)),

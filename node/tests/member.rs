@@ -272,3 +272,17 @@ fn init_member_refuses_the_guard_of_another_chain() {
     let (code, _, message) = site.member("second", &JOIN);
     assert_eq!(code, 0, "{message}");
 }
+
+#[test]
+fn a_relaunch_refuses_the_guard_of_the_abandoned_chain() {
+    let site = TestDir::new();
+    let first = site.first();
+    fs::remove_dir_all(first.data()).unwrap();
+    fs::remove_file(first.genesis()).unwrap();
+    let again = || site.init("first", &["--new-chain"]);
+    let (code, _, message) = again();
+    assert!(code == 78 && message.contains("it records no block, so remove it"), "{message}");
+    fs::remove_file(first.guard()).unwrap();
+    let (code, _, message) = again();
+    assert_eq!(code, 0, "{message}");
+}

@@ -36,7 +36,13 @@ fn allows(hosts: &[String], host: &str) -> bool {
     let is_address = name.parse::<IpAddr>().is_ok() || host.parse::<IpAddr>().is_ok();
     is_address
         || name.eq_ignore_ascii_case("localhost")
-        || hosts.iter().any(|host| host == "*" || host.eq_ignore_ascii_case(name))
+        || hosts.iter().any(|host| host == "*" || name_in(host).eq_ignore_ascii_case(name))
+}
+
+/// Returns the name in an entry of `eth.hosts`, which may have a port or be a whole URL.
+fn name_in(entry: &str) -> &str {
+    let rest = entry.split_once("://").map_or(entry, |(_, rest)| rest);
+    rest.split([':', '/']).next().filter(|name| !name.is_empty()).unwrap_or(entry)
 }
 
 #[cfg(test)]

@@ -28,17 +28,31 @@ pub const OPERATORS_FILE: &str = "config/operators.pem";
 
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Returns a directory on each file system, other than the store's, to which a node writes. Production stops if one of
-/// them is full.
+fn device(path: &Path) -> Option<u64> {
+    path.metadata().ok().map(|metadata| metadata.dev())
+}
+
+/// Returns a directory on the store's file system: the data directory, unless the store is linked or mounted elsewhere.
+#[must_use]
+pub fn store_volume(config: &Config) -> PathBuf {
+    let (data, store) = (config.files.data(), config.files.store());
+    if device(&store).is_some_and(|own| Some(own) != device(data)) { store } else { data.to_owned() }
+}
+
+/// Returns a directory on each file system, other than the store's, to which a node writes.
 #[must_use]
 pub fn other_volumes(config: &Config) -> Vec<PathBuf> {
-    let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
-    let mut seen = vec![device(config.files.data()), None];
+    let files = &config.files;
+    // A file may be a link to another disk.
+    let resolved =
+        [files.guard(), files.audit(), files.events()].map(|file| file.canonicalize().unwrap_or(file));
+    let parents = resolved.iter().filter_map(|file| file.parent()).map(Path::to_owned);
+    let mut seen = vec![device(&store_volume(config)), None];
     let mut directories = vec![];
-    for file in [config.files.guard(), config.files.audit(), config.files.events()] {
-        if let Some(directory) = file.parent().filter(|directory| !seen.contains(&device(directory))) {
-            seen.push(device(directory));
-            directories.push(directory.to_owned());
+    for directory in parents.chain([files.data().to_owned(), files.snapshots()]) {
+        if !seen.contains(&device(&directory)) {
+            seen.push(device(&directory));
+            directories.push(directory);
         }
     }
     directories

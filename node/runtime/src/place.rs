@@ -132,6 +132,15 @@ impl StoppedNode {
     ///
     /// Returns an error if the genesis is missing or invalid.
     pub fn genesis(&self) -> Result<Genesis, ExitError> {
+        if !self.files.root().exists()
+            && std::env::var_os("BATON_REMOTE").is_some_and(|urls| !urls.is_empty())
+        {
+            return Err(ExitError::config(format!(
+                "{} does not exist, and this command needs a node's files, not BATON_REMOTE: set --home, or put \
+                 `sh cluster/host.sh HOST` before it",
+                self.files.root().display()
+            )));
+        }
         let file = genesis::load(&self.files.genesis())?;
         Ok(republished::in_force(file, &self.files.store(), &self.files, &self.settings))
     }

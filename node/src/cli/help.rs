@@ -22,7 +22,8 @@ const TASKS: [(&str, &[&str]); 6] = [
 const BEGINNING: &str = "\
 Try it:       baton devnet --engine evm --nodes 3
 Deploy it:    baton cluster new --owner 0xYOUR_ADDRESS 10.0.0.1 10.0.0.2 10.0.0.3
-Look at it:   baton status --home DIR";
+Look at it:   baton status --home DIR
+An exploit:   baton pause --reason exploit, then follow docs/operate/exploit.md";
 
 const NO_RESTORE: &str = "there are several ways back: `baton backup restore` for a backup or an archive, \
                           `baton cluster run restore` with a plan, and `baton snapshot restore` for the state of one node\n";
@@ -87,6 +88,7 @@ mod tests {
     fn every_command_has_a_task_and_a_short_help_with_an_example() {
         let (mut top, mut left) = (command(), vec![]);
         let overview = top.render_help().to_string();
+        assert!(overview.contains("baton pause --reason exploit"), "{overview}");
         for one in command().get_subcommands() {
             assert!(overview.contains(&format!("\n  {} ", one.get_name())), "{}", one.get_name());
             left.push((format!("baton {}", one.get_name()), one.clone()));

@@ -152,3 +152,48 @@ fn the_trusted_block_of_a_restore_reaches_every_home() {
         assert_eq!(site.setting(&format!("out/hosts/{host}/home"), "node.trusted_block"), block);
     }
 }
+
+#[test]
+fn an_operators_directory_works_without_the_plan() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}operators: {{ bob: operator }}"));
+    site.run("sh", &["-c", "cp -Rp out/operators/bob 'my laptop'; rm -r out"]).unwrap();
+    let copy = site.path("my laptop").canonicalize().unwrap();
+    for (shell, load) in [("bash", ". 'my laptop/env'"), ("sh", "cd 'my laptop'; . ./env")] {
+        let script = format!("set -eu; {load}; cd /; printenv BATON_REMOTE_TLS");
+        assert_eq!(site.run(shell, &["-c", &script]).unwrap(), format!("{}\n", copy.display()), "{shell}");
+    }
+}
+
+#[test]
+fn an_operator_is_not_advised_to_start_a_chain() {
+    let site = Site::planned(&format!("{HEAD}{HOSTS}"));
+    let closed = site.1.local_addr().unwrap();
+    let shown = |command: &str| {
+        let script = format!(
+            ". out/operators/admin/env; HOME=$PWD BATON_REMOTE={closed},{closed} baton {command} 2>&1 || true"
+        );
+        site.run("sh", &["-c", &script]).unwrap()
+    };
+    for (command, advice) in
+        [("backup create monday", "cannot connect"), ("store inspect", "cluster/host.sh")]
+    {
+        let shown = shown(command);
+        assert!(shown.contains(advice) && !shown.contains("baton init"), "{shown}");
+    }
+}
+
+#[test]
+fn every_boolean_has_the_same_spellings() {
+    let site = Site::new();
+    let plan = |word: &str| {
+        let head = HEAD.replace("id: one", &format!("id: one\n  amsterdam: {word}"));
+        format!("{head}{HOSTS}node.lazy_mode: {word}\n")
+    };
+    for word in ["false", "no", "Off", "'false'", "0"] {
+        site.plan(&plan(word)).unwrap();
+    }
+    for word in ["true", "yes", "On", "'true'", "1"] {
+        site.refuses(&plan(word), &["chain.amsterdam", "needs the engine evm"]);
+    }
+    site.refuses(&plan("maybe"), &["must be true or false"]);
+}

@@ -172,3 +172,30 @@ fn a_plan_with_an_external_client_charges_and_guards_its_fees() {
         assert_eq!(Site::planned(&text).setting("out/hosts/b/home", "eth.min_tip"), expected, "{text}");
     }
 }
+
+#[test]
+fn an_address_with_leading_zeros_needs_no_quotes() {
+    // The first is a number of 64 bits for YAML, and the second one of 128.
+    let (burn, admin) =
+        ("0x000000000000000000000000000000000000dEaD", format!("0x00000000{}", "12".repeat(16)));
+    let site = Site::planned(&plan(&format!("{FUND}, fee_recipient: {burn}, deploy_allowlist: [{admin}]")));
+    let rules = &read(&site, OF_HOST)["config"]["evolve"];
+    assert_eq!([&rules["feeRecipient"], &rules["deployAllowlist"][0]], [&burn.to_lowercase(), &admin]);
+}
+
+#[test]
+fn a_private_key_in_place_of_an_address_is_not_printed() {
+    let (site, key) = (Site::new(), format!("0x{}", "ab".repeat(32)));
+    let plans = [
+        plan(&format!("{FUND}, parameter_admin: {key}")),
+        plan(&format!("{FUND}, safe_owners: {key}")),
+        plan(&format!("fund: [{key}=1]")),
+        format!("{}evm.fee_recipient: {key}\n", plan(FUND)),
+    ];
+    for plan in plans {
+        site.write(&plan);
+        let shown =
+            site.run("sh", &["-c", "! baton cluster plan out.yaml --insecure-fast-kdf 2>&1"]).unwrap();
+        assert!(shown.contains("private key") && !shown.contains("abab"), "{plan}: {shown}");
+    }
+}

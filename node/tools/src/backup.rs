@@ -71,8 +71,8 @@ pub struct CreateArgs {
     #[command(flatten)]
     pub node: NodeArgs,
 
-    /// Fetch the backup, without private keys, from the control API at this URL.
-    #[arg(long, value_name = "URL", conflicts_with = "home")]
+    /// Fetch the backup, without private keys, from the control API at one of these URLs [env: BATON_REMOTE].
+    #[arg(long, value_name = "URL[,URL…]", conflicts_with = "home")]
     pub remote: Option<String>,
 
     /// The directory with ca.pem, client.pem and client.key, from `baton tls client` [env: BATON_REMOTE_TLS].

@@ -94,7 +94,7 @@ pub fn run(args: &InitArgs) -> Result<(), ExitError> {
             "warning: the chain has rotated to key {proposer}: this member can lead only after `baton keys add`"
         ));
     }
-    if ring.is_some() && args.member {
+    if ring.is_some() {
         member::refuse_foreign_guard(files, &genesis)?;
     }
     if ring.is_some() && keys::show_guard(files)?.state == "missing" {

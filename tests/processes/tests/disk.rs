@@ -179,6 +179,21 @@ async fn a_node_announces_that_its_home_is_nearly_full() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_disk_of_a_linked_store_is_watched() {
+    let small = match Small::mount() {
+        Ok(small) => small,
+        Err(reason) => return sim::skip("the_disk_of_a_linked_store_is_watched", "mount", &reason),
+    };
+    // The small disk has less room than the default of `disk.min_free`.
+    let site = Site::new(&BLOCKS).await;
+    let moved = small.path().join("store");
+    assert!(Command::new("mv").arg(site.home.store()).arg(&moved).status().expect("mv runs").success());
+    std::os::unix::fs::symlink(moved, site.home.store()).expect("a link");
+    let _node = site.start(&[]);
+    site.until("the disk to be low", || async { site.unready().await.contains(LOW_DISK_MARKER) }).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_full_file_system_stops_production_and_loses_nothing() {
     let small = match Small::mount() {
         Ok(small) => small,

@@ -45,15 +45,46 @@ const JOINED: [&str; 3] = [
     table::P2P_LISTEN_ADDRESS.name,
 ];
 
+/// Stands for `0x` while YAML is parsed. Its first character is reserved for private use.
+const ADDRESS_MARK: &str = "\u{e000}x";
+
 /// Reads a YAML file, and returns its text and its contents.
 pub fn read_yaml(path: &Path) -> Result<(String, Yaml), ConfigError> {
     let text = read_file(path)?;
-    let yaml = serde_yaml_ng::from_str(&text).map_err(|error| ConfigError::Syntax {
+    let mut yaml = serde_yaml_ng::from_str(&mark_addresses(&text)).map_err(|error| ConfigError::Syntax {
         path: path.to_owned(),
         line: error.location().map(|at| at.line()),
         reason: format!("{error}{}", suspect(&text)),
     })?;
+    unmark_addresses(&mut yaml);
     Ok((text, yaml))
+}
+
+/// Replaces the `0x` of each Ethereum address that YAML would read as a number, because it fits into 128 bits.
+fn mark_addresses(text: &str) -> String {
+    let mut parts = text.split("0x");
+    let mut marked = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let is_address = part.bytes().take_while(u8::is_ascii_hexdigit).count() == 40;
+        marked += if is_address && part.starts_with("00000000") { ADDRESS_MARK } else { "0x" };
+        marked += part;
+    }
+    marked
+}
+
+fn unmark_addresses(yaml: &mut Yaml) {
+    match yaml {
+        Yaml::String(text) => *text = text.replace(ADDRESS_MARK, "0x"),
+        Yaml::Sequence(items) => items.iter_mut().for_each(unmark_addresses),
+        Yaml::Mapping(entries) => {
+            for (mut key, mut value) in std::mem::take(entries) {
+                unmark_addresses(&mut key);
+                unmark_addresses(&mut value);
+                entries.insert(key, value);
+            }
+        }
+        Yaml::Null | Yaml::Bool(_) | Yaml::Number(_) | Yaml::Tagged(_) => {}
+    }
 }
 
 impl Settings {

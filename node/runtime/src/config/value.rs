@@ -259,10 +259,15 @@ fn is_tcp_multiaddr(text: &str) -> bool {
     })
 }
 
-fn parse_bool(text: &str) -> Result<bool, String> {
-    match text {
-        "true" | "True" | "TRUE" | "1" | "t" | "T" => Ok(true),
-        "false" | "False" | "FALSE" | "0" | "f" | "F" => Ok(false),
+/// Parses a boolean in any spelling of Go or YAML.
+///
+/// # Errors
+///
+/// Returns the violated rule.
+pub fn parse_bool(text: &str) -> Result<bool, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" | "1" | "t" => Ok(true),
+        "false" | "no" | "off" | "0" | "f" => Ok(false),
         _ => Err("must be true or false".to_owned()),
     }
 }

@@ -277,9 +277,11 @@ impl Resources {
             closed.await;
             server_stop.close_sockets().await;
         });
+        let directory = crate::deadlines::store_volume(&config);
         let watch = disk::Config {
-            relief: self.snapshot_files.map(snapshots::relief),
-            directory: config.files.data().to_owned(),
+            // Removing snapshots frees nothing for a store on another disk.
+            relief: self.snapshot_files.filter(|_| directory == config.files.data()).map(snapshots::relief),
+            directory,
             min_free: config.min_free_disk,
             reserve: RESERVE_BYTES,
             interval: Duration::from_secs(1),

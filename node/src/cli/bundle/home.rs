@@ -69,7 +69,7 @@ impl Stored {
         }
         let guard = keys::show_guard(&files)
             .map_or_else(|error| format!("guard: {error}"), |guard| guard.to_string());
-        let free = match rustix::fs::statvfs(files.data()) {
+        let free = match rustix::fs::statvfs(files.store()) {
             Ok(disk) => format!("{} MiB", disk.f_bavail.saturating_mul(disk.f_frsize) >> 20),
             Err(error) => format!("unknown: {error}"),
         };

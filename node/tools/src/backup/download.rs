@@ -22,7 +22,8 @@ type Call<'a> = &'a dyn Fn(Request) -> Result<Vec<u8>, ExitError>;
 pub fn download(args: &CreateArgs, call: Call<'_>) -> Result<(), ExitError> {
     if args.with_key || !args.node.flags.0.is_empty() {
         return Err(ExitError::usage(
-            "--remote excludes --with-key and settings: the member sends its own settings, and never a private key",
+            "a remote member sends its own settings, and never a private key: omit --with-key and settings, or set \
+             --home for a node on this machine",
         ));
     }
     assemble(&args.backup, |to| {

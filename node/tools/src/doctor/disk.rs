@@ -1,4 +1,4 @@
-//! Checks the file system of the data directory: its free space, its kind, and how long a sync takes.
+//! Checks the file system of the store: its free space, its kind, and how long a sync takes.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -23,7 +23,7 @@ const SLOW_SYNC: Duration = Duration::from_millis(100);
 const IN_MEMORY: [i64; 2] = [0x0102_1994, 0x8584_58f6];
 
 pub(super) fn check(config: &Config) -> Vec<Finding> {
-    let directory = config.files.data();
+    let directory = &baton_runtime::deadlines::store_volume(config);
     let unusable = |check, error: io::Error| {
         let remedy = "mount the volume, and let the node's user write to it";
         Finding::failure(check, format!("{}: {error}", directory.display()), remedy)

@@ -120,7 +120,7 @@ fn refuse_used_key(config: &Config, args: &InitArgs) -> Result<(), ExitError> {
     )))
 }
 
-/// Refuses a reused home whose guard belongs to another chain, because that member could never sign.
+/// Refuses a reused home whose guard belongs to another chain, because its node could never sign.
 pub(super) fn refuse_foreign_guard(files: &Home, genesis: &Genesis) -> Result<(), ExitError> {
     let guard = keys::show_guard(files)?;
     if guard.genesis.is_none_or(|guarded| guarded == genesis.hash().to_string()) {

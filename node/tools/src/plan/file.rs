@@ -165,7 +165,7 @@ struct HostEntry {
     address: String,
     #[serde(default)]
     role: Role,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "spelling::switch")]
     spare: bool,
     #[serde(default)]
     priority: u8,
@@ -227,6 +227,13 @@ impl Plan {
         }
         let missing = |key| refused(&file.source(key), key, "is missing");
         let chain = chain.ok_or_else(|| missing("chain"))?;
+        if let Some(key) = spelling::private_key(&chain).map(|key| format!("chain.{key}")) {
+            return Err(refused(
+                &file.source(&key),
+                &key,
+                "looks like a private key: write its address instead",
+            ));
+        }
         misread.extend(chain.get("id").and_then(|id| file.misread("chain.id", id, str::to_owned)));
         warnings.extend(spelling::empty_accounts(&chain));
         let mut chain: Chain = typed(file, "chain", spelling::unquote(chain))?;

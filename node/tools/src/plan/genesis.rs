@@ -16,7 +16,7 @@ pub(super) struct Chain {
     #[serde(default)]
     pub(super) former_namespaces: Vec<String>,
     /// Funds the development accounts, and allows them roles. With `eth_genesis` or an external client, it only allows them.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::spelling::switch")]
     pub(super) fund_dev_accounts: bool,
     /// An Ethereum genesis in place of all following values.
     pub(super) eth_genesis: Option<PathBuf>,
@@ -39,9 +39,9 @@ pub(super) struct Chain {
     contract_size_limit: Option<NonZeroU64>,
     #[serde(default)]
     deploy_allowlist: Vec<String>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::spelling::switch")]
     batch_transactions: bool,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::spelling::switch")]
     amsterdam: bool,
     #[serde(default)]
     pub(super) preinstall: Vec<PathBuf>,

@@ -66,7 +66,8 @@ impl Operators {
         text
     }
 
-    /// Writes each operator's `env`, a shell script that points `baton` at the members.
+    /// Writes each operator's `env`, a shell script that points `baton` at the members, also from a copy of the
+    /// operator's directory.
     pub(super) fn write_environments(&self, out: &Path, nodes: &[Node<'_>]) -> Result<(), ExitError> {
         let members = nodes.iter().filter(|node| node.host.role == Role::Member);
         let addresses = members.filter_map(|member| member.dial(table::CONTROL_ADDRESS));
@@ -74,7 +75,17 @@ impl Operators {
         for (_, directory) in self.directories(out) {
             let directory = std::path::absolute(directory).map_err(ExitError::other)?;
             let (urls, tls) = (quoted(&urls), quoted(&directory.to_string_lossy()));
-            let text = format!("{GENERATED}export BATON_REMOTE={urls}\nexport BATON_REMOTE_TLS={tls}\n");
+            let text = format!(
+                r#"{GENERATED}export BATON_REMOTE={urls}
+# Only bash and zsh know this file's path. With another shell, load a copy from within its directory.
+case ${{BASH_SOURCE:-$0}} in
+    *env) BATON_REMOTE_TLS=$(dirname -- "$(realpath -- "${{BASH_SOURCE:-$0}}")") ;;
+    *) BATON_REMOTE_TLS={tls} ;;
+esac
+[ -e "$BATON_REMOTE_TLS/client.pem" ] || BATON_REMOTE_TLS=$PWD
+export BATON_REMOTE_TLS
+"#
+            );
             update(&directory.join("env"), text.as_bytes())?;
         }
         Ok(())

@@ -1,10 +1,16 @@
 //! Accepts the ways in which people and templates write YAML: merge keys, quoted numbers, `yes`, and `1.5h`.
 
-use baton_runtime::config::value::parse_duration;
+use std::fmt;
+
+use baton_runtime::config::value::{parse_bool, parse_duration};
+use serde::de::{Deserializer, Error, Visitor};
 use serde_yaml_ng::{Mapping, Value as Yaml};
 
-/// The keys of `chain` and of a host that take a boolean.
-const SWITCHES: [&str; 3] = ["spare", "batch_transactions", "fund_dev_accounts"];
+/// The keys of `chain` whose values may be long runs of hex digits.
+const FREE_TEXTS: [&str; 5] = ["id", "former_namespaces", "eth_genesis", "standard_contracts", "preinstall"];
+
+/// Number of consecutive hex digits from which a text is taken for a private key, perhaps a truncated one.
+const KEY_DIGITS: usize = 48;
 
 /// Replaces each `<<` by the entries that its map lacks. `Value::apply_merge` would reorder the hosts, and miss a merge
 /// in a merged map. The parser bounds the depth.
@@ -33,23 +39,47 @@ pub(super) fn merge(yaml: &mut Yaml) -> Result<(), &'static str> {
     Ok(())
 }
 
-/// Converts the texts in a map that spell numbers or booleans. A key that takes text reads the same digits either way.
+/// Converts the texts in a map that spell numbers. A key that takes text reads the same digits either way.
 pub(super) fn unquote(mut yaml: Yaml) -> Yaml {
-    for (key, value) in yaml.as_mapping_mut().into_iter().flat_map(Mapping::iter_mut) {
-        let Some(text) = value.as_str().map(str::to_lowercase) else { continue };
-        if key.as_str().is_some_and(|key| SWITCHES.contains(&key)) {
-            match text.as_str() {
-                "true" | "yes" | "on" => *value = true.into(),
-                "false" | "no" | "off" => *value = false.into(),
-                _ => {}
-            }
-        } else if let Ok(number) = text.parse::<u64>()
+    for value in yaml.as_mapping_mut().into_iter().flat_map(Mapping::values_mut) {
+        if let Some(text) = value.as_str()
+            && let Ok(number) = text.parse::<u64>()
             && number.to_string() == text
         {
             *value = number.into();
         }
     }
     yaml
+}
+
+/// Reads a boolean with the spellings of a setting.
+pub(super) fn switch<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+    struct Switch;
+
+    impl Visitor<'_> for Switch {
+        type Value = bool;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("true or false")
+        }
+
+        fn visit_str<E: Error>(self, text: &str) -> Result<bool, E> {
+            parse_bool(text).map_err(E::custom)
+        }
+    }
+
+    // Only the error of a visitor gets the name of its key.
+    deserializer.deserialize_str(Switch)
+}
+
+/// Returns the first key of `chain` whose value looks like a private key. Any other error would repeat that value.
+pub(super) fn private_key(chain: &Yaml) -> Option<&str> {
+    let has_key = |value: &Yaml| {
+        let text = serde_yaml_ng::to_string(value).unwrap_or_default();
+        text.split(|letter: char| !letter.is_ascii_hexdigit()).any(|digits| digits.len() >= KEY_DIGITS)
+    };
+    let entries = chain.as_mapping()?.iter().filter(|(_, value)| has_key(value));
+    entries.filter_map(|(key, _)| key.as_str()).find(|key| !FREE_TEXTS.contains(key))
 }
 
 /// Converts a duration to a whole number with one unit, which the roster can read.

@@ -16,7 +16,8 @@ async fn a_remote_backup_restores_to_a_home_that_starts() {
     fs::write(home.import_record(), " ".repeat(padding) + "{}").unwrap();
     let (url, [large, backup, restored]) =
         (site.url(0), ["large", "backup", "restored"].map(|name| show(&site.path(name))));
-    expect(site.remote("admin", &[], &["backup", "create", &large, "--remote", &url]).await, 0, "backed up");
+    // A plan's `env` has several URLs.
+    expect(site.remote("admin", &[0, 0], &["backup", "create", &large]).await, 0, "backed up");
     assert!(
         fs::read(site.path("large/config/import.json")).unwrap() == fs::read(home.import_record()).unwrap()
     );

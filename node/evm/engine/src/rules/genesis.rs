@@ -12,6 +12,8 @@ use alloy_primitives::utils::parse_ether;
 use alloy_primitives::{Address, Bytes, U256, address, bytes};
 use serde_json::{Map, Value, json};
 
+use super::fees::units::parse_address;
+
 /// An account that is funded in the genesis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fund {
@@ -29,17 +31,7 @@ impl FromStr for Fund {
     /// Parses `ADDRESS` or `ADDRESS=ETHER`.
     fn from_str(text: &str) -> Result<Self, String> {
         let (address, ether) = text.split_once('=').unwrap_or((text, ""));
-        let address = address.trim();
-        // A mixed-case address carries an EIP-55 checksum.
-        let has_checksum =
-            address.strip_prefix("0x").is_some_and(|hex| hex.chars().any(|c| c.is_ascii_uppercase()))
-                && address.chars().any(|c| c.is_ascii_lowercase() && c != 'x');
-        let known = if has_checksum {
-            Address::parse_checksummed(address, None).map_err(|error| error.to_string())
-        } else {
-            address.parse().map_err(|error: alloy_primitives::hex::FromHexError| error.to_string())
-        };
-        let address = known.map_err(|error| format!("{address:?} is no address: {error}"))?;
+        let address = parse_address(address)?;
         let balance = match ether.trim() {
             "" => U256::from(DEFAULT_ETHER) * U256::from(10).pow(U256::from(18)),
             ether => {

@@ -5,6 +5,9 @@ use alloy_primitives::Address;
 /// One gwei, in wei.
 pub const GWEI: u64 = 1_000_000_000;
 
+/// Maximum length of a mistyped address that an error repeats.
+const MAX_SHOWN_BYTES: usize = 48;
+
 /// The units of a fee, with their decimal places. A number without a unit is in wei.
 const UNITS: [(&str, usize); 4] = [("gwei", 9), ("wei", 0), ("ether", 18), ("", 0)];
 
@@ -43,6 +46,10 @@ pub fn format_fee(wei: u64) -> String {
 /// Returns an error if the text is not 20 bytes in hex, or its checksum is wrong.
 pub fn parse_address(text: &str) -> Result<Address, String> {
     let text = text.trim();
+    if text.len() > MAX_SHOWN_BYTES {
+        return Err("the value is too long for an address, and is not shown because it may be a private key"
+            .to_owned());
+    }
     let is_mixed = |hex: &str| {
         hex.contains(|c: char| c.is_ascii_uppercase()) && hex.contains(|c: char| c.is_ascii_lowercase())
     };
