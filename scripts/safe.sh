@@ -20,6 +20,7 @@ blocks() { # page, marker
 nodejs=$("$root/scripts/nodejs.sh") || skip nodejs "Node.js 26 is not available"
 PATH=$nodejs:$PATH
 fetch=$(blocks safe 'sh fetch' && blocks genesis 'sh fetch')
+fetch+=$'\nnpm install --prefix . --ignore-scripts @safe-global/protocol-kit@8.0.7 @foundry-rs/cast@1.7.1'
 place=$cache/safe-$(sha256sum <<<"$fetch" | cut -c 1-12)
 lock_cached "$place"
 if [ ! -e "$place/complete" ]; then
@@ -34,7 +35,8 @@ exec 9>&-
 begin_work
 ln -s "$place/node_modules" .
 cp "$place"/*.tgz "$root/tests/contracts/preinstalled.mjs" .
-blocks safe js >safe.mjs
+# The keystores are in the working directory.
+cast() { HOME=$work "$place"/node_modules/@foundry-rs/cast-linux-*/bin/cast "$@"; }
 port=${BASE_PORT:-28950}
 export RPC_URL=http://127.0.0.1:$((port + 1)) BATON_HOME=$work/node BATON_SIGNER_PASSPHRASE_FILE=$work/passphrase
 umask 077
@@ -102,11 +104,20 @@ refused() { # text, command...
     if "${@:2}" >refusal 2>&1; then die "this should fail: ${*:2}"; fi
     grep -qE "$1" refusal || die "${*:2}: $(cat refusal)"
 }
+for name in bob carol mallory; do
+    cast wallet import "$name" --private-key "$(cat "$name.key")" --unsafe-password "$(cat passphrase)"
+done
+sign() { cast wallet sign --data --from-file call.json --account "$1" >"$1.sig"; } # name
+export ETH_PASSWORD=$work/passphrase
+cp mallory.key payer.key
+
 say "== one owner changes nothing, even with a stranger's signature"
+refused '\(5 wei\) may not cover DA' baton chain set --min-base-fee 5
 baton chain set --min-base-fee 6gwei >call.json
-refused '1 signature missing' node safe.mjs send alice.key call.json
-node preinstalled.mjs forge "$SAFE" mallory.key call.json >mallory.json
-refused GS026 node safe.mjs send alice.key call.json mallory.json
+sign bob
+sign mallory
+refused 'needs the signatures of 2 owners, and has 1' baton chain execute call.json bob.sig bob.sig --key-file payer.key
+refused "signature 2 is not an owner's" baton chain execute call.json bob.sig mallory.sig --key-file payer.key
 refused 'the chain refuses' baton chain set --min-base-fee 6gwei --key-file alice.key
 refused 'the chain refuses' baton chain set --accept-admin
 shows '^minimum base fee +4.5 ?gwei' chain show
@@ -114,12 +125,21 @@ shows '^minimum base fee +4.5 ?gwei' chain show
 say "== two owners change the fee"
 eval "$(blocks safe 'sh change')"
 shows '^minimum base fee +5 ?gwei' chain show
-refused GS026 node safe.mjs send alice.key call.json bob.json
+refused 'it has nonce 0' baton chain execute call.json bob.sig carol.sig --key-file payer.key
 
+say "== a wallet sends the transaction"
+baton chain set --min-base-fee 6gwei --gas-limit 70000000 >call.json
+sign bob
+sign carol
+cast send "$SAFE" "$(baton chain execute call.json bob.sig carol.sig --calldata)" --rpc-url "$RPC_URL" --account mallory
+shows '^minimum base fee +6 ?gwei' chain show
+shows '^gas limit +70000000' chain show
+
+# Safe's SDK signs the file's `transactions`, and the sender's key is the second owner.
 approve() { # command...
     "$@" >call.json
-    node safe.mjs sign carol.key call.json >carol.json
-    node safe.mjs send alice.key call.json carol.json
+    node preinstalled.mjs sign carol.key call.json >carol.sig
+    baton chain execute call.json carol.sig --key-file alice.key
 }
 say "== they bar two accounts in one transaction, and free one"
 approve baton chain senders add "$MALLORY" "$BOB"

@@ -72,17 +72,17 @@ const commands = {
         await assert.rejects(client.request({ method: 'eth_newPendingTransactionFilter' }), /private/)
     },
 
-    // Signs as an account that is no owner, which the SDK refuses to do.
-    async forge(safe, keyFile, callFile) {
-        const [{ to, data }] = JSON.parse(readFileSync(callFile, 'utf8')).transactions
-        const none = `0x${'0'.repeat(40)}`
-        const hash = await view(
-            safe,
-            'getTransactionHash(address, uint256, bytes, uint8, uint256, uint256, uint256, address, address, uint256) returns (bytes32)',
-            to, 0n, data, 0, 0n, 0n, 0n, none, none, await view(safe, 'nonce() returns (uint256)'),
-        )
-        const account = privateKeyToAccount(readFileSync(keyFile, 'utf8'))
-        console.log(JSON.stringify({ signer: account.address, data: await account.sign({ hash }) }))
+    // Signs the transaction that the SDK builds from the file's calls, and ignores the typed data.
+    async sign(keyFile, callFile) {
+        const { chainId, meta, transactions } = JSON.parse(readFileSync(callFile, 'utf8'))
+        const addresses = {
+            multiSendAddress: '0x38869bf66a61cF6bDB996A6aE40D5853Fd43B526',
+            multiSendCallOnlyAddress: '0x9641d764fc13c8B624c04430C7356C1C7C8102e2',
+        }
+        const signer = readFileSync(keyFile, 'utf8')
+        const safe = await Safe.init({ provider, signer, safeAddress: meta.createdFromSafeAddress, contractNetworks: { [chainId]: addresses } })
+        const signed = await safe.signTransaction(await safe.createTransaction({ transactions }))
+        console.log(signed.encodedSignatures())
     },
 }
 

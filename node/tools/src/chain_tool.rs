@@ -3,6 +3,8 @@
 #[cfg(feature = "evm")]
 mod accept;
 #[cfg(feature = "evm")]
+mod execute;
+#[cfg(feature = "evm")]
 mod follower;
 #[cfg(feature = "evm")]
 mod multisig;
@@ -62,6 +64,8 @@ pub enum ChainCommand {
     /// Show or change the list of accounts that may, or may not, send transactions.
     #[command(subcommand)]
     Senders(SendersCommand),
+    /// Show a file that a command printed for a Safe, check the owners' signatures, and send the transaction.
+    Execute(ExecuteArgs),
     /// Amend the chain's state or rules, on a cluster or a full node. It can alter any account.
     Accept(AcceptArgs),
     /// Withdraw an amendment that has not run.
@@ -93,6 +97,10 @@ pub struct SetArgs {
     /// The minimum base fee, in wei or like `4.5gwei`.
     #[arg(long, value_name = "FEE", group = "change")]
     pub min_base_fee: Option<String>,
+
+    /// Allow a lower price than DA costs if a coin is worth one TIA.
+    #[arg(long)]
+    pub allow_low_fee: bool,
 
     /// The least gas that a transaction pays for each byte of its data.
     #[arg(long, value_name = "GAS", group = "change")]
@@ -161,6 +169,30 @@ pub struct EditArgs {
     pub calldata: bool,
 
     /// The time to wait for each transaction's receipt.
+    #[arg(long, value_name = "D", default_value = "60s", value_parser = parse_duration)]
+    pub timeout: Duration,
+}
+
+/// Arguments of `chain execute`.
+#[derive(Clone, Debug, Args)]
+pub struct ExecuteArgs {
+    /// The output of `chain set`, `chain senders` or `keys rotate`.
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+
+    /// Files with the owners' signatures, as from `cast wallet sign --data --from-file FILE`.
+    #[arg(value_name = "SIGNATURE")]
+    pub signatures: Vec<PathBuf>,
+
+    /// A file with the private key of any funded account, which sends; `-`: stdin. An owner's key also signs.
+    #[arg(long, value_name = "FILE")]
+    pub key_file: Option<PathBuf>,
+
+    /// Print the calldata for the Safe instead of sending it, for a hardware wallet.
+    #[arg(long, conflicts_with = "key_file")]
+    pub calldata: bool,
+
+    /// The time to wait for the transaction's receipt.
     #[arg(long, value_name = "D", default_value = "60s", value_parser = parse_duration)]
     pub timeout: Duration,
 }
@@ -304,7 +336,7 @@ impl ChainCommand {
             | Self::Withdraw(WithdrawArgs { amend, .. })
             | Self::Schedule(ScheduleArgs { amend, .. })
             | Self::Protect(ProtectArgs { amend, .. }) => Some(amend),
-            Self::Show { .. } | Self::Set(_) | Self::Senders(_) | Self::Amendments { .. } => None,
+            Self::Show { .. } | Self::Set(_) | Self::Senders(_) | Self::Execute(_) | Self::Amendments { .. } => None,
         }
     }
 }
@@ -323,6 +355,7 @@ pub fn run(args: &ChainArgs, send: Sender) -> Result<(), ExitError> {
         ChainCommand::Show { json } => this_thread()?.block_on(show::run(args, *json)),
         ChainCommand::Set(set) => this_thread()?.block_on(set::run(args, set)),
         ChainCommand::Senders(command) => this_thread()?.block_on(senders::run(args, command)),
+        ChainCommand::Execute(execute) => this_thread()?.block_on(execute::run(args, execute)),
         ChainCommand::Accept(accept) => accept::run(args, accept, send),
         ChainCommand::Schedule(schedule) => schedule::run(args, schedule, send),
         ChainCommand::Amendments { remote, remote_tls } => {

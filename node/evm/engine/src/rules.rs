@@ -1,5 +1,6 @@
 //! A chain's specification, its transactions, and the checks that need no state.
 
+pub mod admin_call;
 pub mod admission;
 pub mod amendment;
 pub mod chain;
@@ -17,6 +18,7 @@ pub mod proposer;
 pub mod protections;
 pub mod runnable;
 mod safe_creation;
+pub mod safe_tx;
 pub mod sender_list;
 pub mod senders;
 pub mod state_change;

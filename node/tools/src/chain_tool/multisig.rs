@@ -1,32 +1,38 @@
-//! Prints an admin's calls as a file of Safe's Transaction Builder, whose `transactions` also suit Safe's SDK.
+//! Prints an admin's calls as one file, which is both a batch of Safe's Transaction Builder and EIP-712 typed data.
+//!
+//! See `docs/adr/0118-one-file-for-a-safe.md`.
 
 use alloy_primitives::{Address, B256, Bytes, U64, U128, keccak256};
 use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
 use baton_evm_engine::remote::client::{CallError, Client};
+use baton_evm_engine::rules::admin_call::AdminCall;
+use baton_evm_engine::rules::safe_tx::{MULTI_SEND, Safe};
 use baton_ports::world::Clock;
 use baton_runtime::clock::SystemClock;
 use serde_json::{Value, json};
 
 use super::show::{failed, is_temporary};
 
-/// Calls of one precompile by its admin.
-pub(super) struct Calls<'a> {
+/// Calls of precompiles by their admin.
+pub(super) struct Calls {
     pub(super) admin: Address,
-    pub(super) to: Address,
-    pub(super) data: &'a [Bytes],
-    /// The effect, for the signers.
-    pub(super) purpose: &'a str,
+    pub(super) calls: Vec<AdminCall>,
 }
 
-impl Calls<'_> {
+impl Calls {
+    /// Creates calls of one precompile.
+    pub(super) fn new(admin: Address, to: Address, data: &[Bytes]) -> Self {
+        Self { admin, calls: data.iter().map(|data| AdminCall { to, data: data.clone() }).collect() }
+    }
+
     /// Checks that each call would succeed now.
     pub(super) async fn check(&self, node: &Client) -> Result<(), ExitError> {
         let admin = self.admin;
         // A price rise needs a balance, but that of the account that will submit the multisig's transaction.
         let funded = json!({ admin.to_string(): { "balance": U128::MAX } });
-        for data in self.data {
-            let call = json!({ "from": admin, "to": self.to, "data": data });
+        for AdminCall { to, data } in &self.calls {
+            let call = json!({ "from": admin, "to": to, "data": data });
             match node.call::<Bytes>("eth_call", (call, "latest", &funded)).await {
                 Ok(_) => {}
                 Err(error) if is_temporary(&error) => return Err(failed(error)),
@@ -42,6 +48,25 @@ impl Calls<'_> {
         Ok(())
     }
 
+    /// Reads the admin's state. Returns `None` unless it is a Safe that can make these calls in one transaction.
+    pub(super) async fn safe(&self, node: &Client, chain_id: u64) -> Result<Option<Safe>, ExitError> {
+        let mut results = vec![];
+        for data in Safe::queries() {
+            match node.call("eth_call", (json!({ "to": self.admin, "data": data }), "latest")).await {
+                Err(error @ CallError::Rpc { .. }) if !is_temporary(&error) => return Ok(None),
+                result => results.push(result.map_err(failed)?),
+            }
+        }
+        if self.calls.len() > 1 {
+            // Without this code, the transaction would succeed and change nothing.
+            let code: Bytes = node.call("eth_getCode", (MULTI_SEND, "latest")).await.map_err(failed)?;
+            if code.is_empty() {
+                return Ok(None);
+            }
+        }
+        Ok(Safe::decode(self.admin, chain_id, &results))
+    }
+
     /// Checks the calls, and prints the file. Refuses an admin without code, for which a key was probably forgotten.
     pub(super) async fn print(&self, node: &Client) -> Result<(), ExitError> {
         let admin = self.admin;
@@ -54,19 +79,31 @@ impl Calls<'_> {
         }
         self.check(node).await?;
         let chain_id: U64 = node.call("eth_chainId", [(); 0]).await.map_err(failed)?;
-        let transaction = |data| json!({ "to": self.to.to_string(), "value": "0", "data": data });
-        let mut file = json!({
-            "version": "1.0",
-            "chainId": chain_id.to::<u64>().to_string(),
-            "createdAt": SystemClock(0).now().0 / 1_000_000,
-            "meta": { "name": self.purpose, "createdFromSafeAddress": admin.to_string() },
-            "transactions": self.data.iter().map(transaction).collect::<Vec<_>>(),
-        });
+        let safe = self.safe(node, chain_id.to()).await?;
+        let effects: Vec<String> = self.calls.iter().filter_map(AdminCall::effect).collect();
+        let transaction =
+            |call: &AdminCall| json!({ "to": call.to.to_string(), "value": "0", "data": call.data });
+        let mut file =
+            safe.as_ref().map_or_else(|| json!({}), |safe| safe.transaction(&self.calls).typed_data());
+        file["version"] = json!("1.0");
+        file["chainId"] = json!(chain_id.to::<u64>().to_string());
+        file["createdAt"] = json!(SystemClock(0).now().0 / 1_000_000);
+        file["meta"] = json!({ "name": effects.join(", "), "createdFromSafeAddress": admin.to_string() });
+        file["transactions"] = self.calls.iter().map(transaction).collect();
         file["meta"]["checksum"] = json!(checksum(&file));
-        note(&format!(
-            "nothing was sent, because the admin {admin} is a contract: let its owners sign this file \
-             (docs/ethereum/safe.md)"
-        ));
+        effects.iter().for_each(|effect| note(effect));
+        note(&match safe {
+            Some(Safe { threshold, .. }) => format!(
+                "nothing was sent, because the admin {admin} is a Safe (docs/ethereum/safe.md). Next, with \
+                 {threshold} of its owners:\n    \
+                 cast wallet sign --data --from-file FILE --ledger > NAME.sig\n    \
+                 baton chain execute FILE *.sig --key-file PAYER.key"
+            ),
+            None => format!(
+                "nothing was sent, because the admin {admin} is a contract: propose this file's `transactions` there. \
+                 It has no typed data, which needs a Safe 1.3 or later, and for several calls {MULTI_SEND}"
+            ),
+        });
         print(&format!("{file:#}\n"))
     }
 }

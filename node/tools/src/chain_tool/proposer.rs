@@ -147,10 +147,7 @@ impl Precompile {
     ///
     /// Returns an error if the admin is not a contract, or if the call would fail.
     pub async fn print_for_safe(&self, proposer: Hash) -> Result<(), ExitError> {
-        let purpose = format!("sequencer key: {proposer}");
-        let calls =
-            Calls { admin: self.admin, to: PRECOMPILE, data: &[self.call(proposer)?], purpose: &purpose };
-        calls.print(&self.node).await
+        Calls::new(self.admin, PRECOMPILE, &[self.call(proposer)?]).print(&self.node).await
     }
 
     fn call(&self, new: Hash) -> Result<Bytes, ExitError> {

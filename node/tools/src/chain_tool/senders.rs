@@ -52,12 +52,10 @@ async fn change(args: &ChainArgs, edit: &EditArgs, is_listed: bool) -> Result<()
     let accounts = parse_accounts(&edit.accounts)?;
     let key = edit.key_file.as_deref().map(set::read_key).transpose()?;
     let list = List::read(args).await?;
-    let function = if is_listed { "add" } else { "remove" };
     let encode = if is_listed { sender_list::add } else { sender_list::remove };
     let data: Vec<_> = accounts.iter().copied().map(encode).collect();
     let Some(key) = key else {
-        let purpose = format!("{function} senders: {}", edit.accounts.join(", "));
-        let calls = Calls { admin: list.admin, to: PRECOMPILE, data: &data, purpose: &purpose };
+        let calls = Calls::new(list.admin, PRECOMPILE, &data);
         if !edit.calldata {
             return calls.print(&list.node).await;
         }

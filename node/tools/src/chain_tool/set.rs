@@ -7,7 +7,10 @@ use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
 use baton_evm_engine::dev::Key;
 use baton_evm_engine::remote::client::Client;
-use baton_evm_engine::rules::fees::units::{parse_address, parse_fee};
+use baton_evm_engine::rules::admin_call::AdminCall;
+use baton_evm_engine::rules::fees::units::{
+    DA_COVERING_FEE, format_exact_fee, format_fee, parse_address, parse_fee,
+};
 use baton_evm_engine::rules::fees::{Change, PRECOMPILE, Report, abi};
 use baton_messages::text::decode;
 use baton_runtime::keys;
@@ -15,6 +18,9 @@ use zeroize::Zeroizing;
 
 use super::multisig::Calls;
 use super::{ChainArgs, SetArgs, public_keys, send, show};
+
+/// The least gas that Ethereum charges for a byte of calldata (EIP-7623).
+const MIN_GAS_PER_BYTE: u64 = 10;
 
 /// The call that the flags describe.
 #[derive(Debug, PartialEq, Eq)]
@@ -39,6 +45,7 @@ pub(super) async fn run(chain: &ChainArgs, args: &SetArgs) -> Result<(), ExitErr
     public_keys::check_set(chain, args).await?;
     let key = args.key_file.as_deref().map(read_key).transpose()?;
     if args.calldata {
+        check_price(args, None)?;
         return wanted.calls().iter().try_for_each(|data| print_call(PRECOMPILE, data));
     }
     let node = show::client(chain)?;
@@ -47,10 +54,10 @@ pub(super) async fn run(chain: &ChainArgs, args: &SetArgs) -> Result<(), ExitErr
     }
     let report = show::parameters(&node).await?.report;
     let admin = check_admin(&report)?;
+    check_price(args, Some((report.min_base_fee, report.gas_per_byte)))?;
     let Some(key) = key else {
         let admin = report.pending_admin.filter(|_| args.accept_admin).unwrap_or(admin);
-        let calls = Calls { admin, to: PRECOMPILE, data: &wanted.calls(), purpose: &purpose(args) };
-        return calls.print(&node).await;
+        return Calls::new(admin, PRECOMPILE, &wanted.calls()).print(&node).await;
     };
     let data = match wanted {
         Wanted::Call(data) => data,
@@ -86,18 +93,23 @@ async fn check_idle(node: &Client, sender: Address) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Describes the change for a multisig's signers.
-fn purpose(args: &SetArgs) -> String {
-    let values = [
-        ("gas limit", args.gas_limit.map(|gas| gas.to_string())),
-        ("minimum base fee", args.min_base_fee.clone()),
-        ("gas per byte", args.gas_per_byte.map(|gas| gas.to_string())),
-        ("fee recipient", args.fee_recipient.clone()),
-        ("proposed admin", args.propose_admin.clone()),
-        ("admin", args.accept_admin.then(|| "this account".to_owned())),
-    ];
-    let given = values.into_iter().filter_map(|(name, value)| Some(format!("{name}: {}", value?)));
-    given.collect::<Vec<_>>().join(", ")
+/// Refuses a change that lowers the price of a byte below its likely cost on DA. `current` has the chain's minimum base
+/// fee and gas per byte, if a node was asked.
+fn check_price(args: &SetArgs, current: Option<(u64, u64)>) -> Result<(), ExitError> {
+    let price = |(fee, gas): (u64, u64)| fee.saturating_mul(gas.max(MIN_GAS_PER_BYTE));
+    let covering = (DA_COVERING_FEE, 0);
+    let before = current.unwrap_or(covering);
+    let fee = args.min_base_fee.as_deref().map_or(Ok(before.0), parse_fee).map_err(ExitError::usage)?;
+    let gas = args.gas_per_byte.unwrap_or(before.1);
+    if args.allow_low_fee || price((fee, gas)) >= price(before).min(price(covering)) {
+        return Ok(());
+    }
+    Err(ExitError::usage(format!(
+        "a minimum base fee of {} may not cover DA, which takes about {} if a coin is worth one TIA: write a unit, as \
+         in --min-base-fee 5gwei, or confirm the fee with --allow-low-fee",
+        format_exact_fee(fee),
+        format_fee(price(covering) / gas.max(MIN_GAS_PER_BYTE))
+    )))
 }
 
 fn wanted(args: &SetArgs) -> Result<Wanted, ExitError> {
@@ -154,6 +166,9 @@ pub(super) fn read_key(file: &Path) -> Result<Key, ExitError> {
 }
 
 pub(super) fn print_call(to: Address, data: &Bytes) -> Result<(), ExitError> {
+    if let Some(effect) = (AdminCall { to, data: data.clone() }).effect() {
+        note(&effect);
+    }
     note(&format!("send this calldata to {to}, as a plain call without value"));
     print(&format!("{data}\n"))
 }

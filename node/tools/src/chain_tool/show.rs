@@ -9,7 +9,7 @@ use baton_base::exit::ExitError;
 use baton_base::logging::print;
 use baton_evm_engine::remote::client::{CallError, Client, code};
 use baton_evm_engine::rules::fees::Report;
-use baton_evm_engine::rules::fees::units::format_fee;
+use baton_evm_engine::rules::fees::units::format_exact_fee;
 use baton_runtime::config::value::reachable;
 use baton_runtime::config::{Flags, table};
 use baton_runtime::place::{NodeArgs, StoppedNode};
@@ -114,13 +114,12 @@ pub(super) fn list_mode(mode: &str) -> String {
 pub(super) fn text(Parameters { report, sender_list_mode, admins }: &Parameters) -> String {
     let account =
         |address: Option<Address>, none: &str| address.map_or_else(|| none.to_owned(), |one| one.to_string());
-    let fee = |wei| format!("{} ({wei} wei)", format_fee(wei));
     let mut rows = vec![
         ("chain id", report.chain_id.to_string()),
         ("next block", report.block_number.to_string()),
         ("gas limit", report.gas_limit.to_string()),
-        ("base fee", fee(report.base_fee)),
-        ("minimum base fee", fee(report.min_base_fee)),
+        ("base fee", format_exact_fee(report.base_fee)),
+        ("minimum base fee", format_exact_fee(report.min_base_fee)),
         ("gas per byte", report.gas_per_byte.to_string()),
         ("tips to", report.fee_recipient.to_string()),
         ("base fees to", account(report.base_fee_recipient, "none: they are burnt")),

@@ -61,6 +61,7 @@ const COMMANDS: &[(Coverage, &str)] = &[
         Reason("they bar senders, for which the clients' record has no model"),
         "chain senders add, chain senders remove",
     ),
+    (Reason("it needs Safe's contracts, which scripts/safe.sh fetches"), "chain execute"),
     (Reason("a chain from `init` lacks no protective rule"), "chain protect"),
     (Reason("they begin a chain, and a year begins with `init`"), "import, store generate"),
     (Reason("it is the signal of every restart, after the check of `cluster wait --can-stop`"), "stop"),

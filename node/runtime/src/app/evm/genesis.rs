@@ -9,7 +9,7 @@ use baton_base::home::Home;
 use baton_base::logging::note;
 use baton_evm_engine::rules::chain::Reading;
 use baton_evm_engine::rules::fees::DEFAULT_GAS_PER_BYTE;
-use baton_evm_engine::rules::fees::units::{GWEI, format_fee};
+use baton_evm_engine::rules::fees::units::{DA_COVERING_FEE, format_fee};
 use baton_evm_engine::rules::lockouts::Lockout;
 use baton_evm_engine::state::records;
 use baton_evm_engine::{Chain, GenesisError};
@@ -29,9 +29,6 @@ use crate::keys::KeysError;
 
 /// Maximum size of the genesis file, in bytes.
 const MAX_GENESIS_BYTES: u64 = 1 << 30;
-
-/// The minimum base fee, in wei, from which Ethereum's gas pays for DA at the prices in `docs/ethereum/fees.md`.
-const DA_COVERING_FEE: u64 = 4 * GWEI;
 
 /// Returns the path of the genesis file.
 pub(super) fn path(files: &Home, settings: &Settings) -> PathBuf {

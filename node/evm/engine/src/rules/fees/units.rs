@@ -5,6 +5,9 @@ use alloy_primitives::Address;
 /// One gwei, in wei.
 pub const GWEI: u64 = 1_000_000_000;
 
+/// The minimum base fee, in wei, from which Ethereum's gas pays for DA at the prices in `docs/ethereum/fees.md`.
+pub const DA_COVERING_FEE: u64 = 4 * GWEI;
+
 /// Maximum length of a mistyped address that an error repeats.
 const MAX_SHOWN_BYTES: usize = 48;
 
@@ -37,6 +40,12 @@ pub fn parse_fee(text: &str) -> Result<u64, String> {
 pub fn format_fee(wei: u64) -> String {
     let number = format!("{}.{:09}", wei / GWEI, wei % GWEI);
     format!("{} gwei", number.trim_end_matches('0').trim_end_matches('.'))
+}
+
+/// Prints a fee in both gwei and wei, so that neither is mistaken for the other.
+#[must_use]
+pub fn format_exact_fee(wei: u64) -> String {
+    format!("{} ({wei} wei)", format_fee(wei))
 }
 
 /// Parses an address. An address in mixed case must have a valid EIP-55 checksum.
