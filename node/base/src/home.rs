@@ -203,6 +203,12 @@ impl Home {
         self.root.join("config/bare")
     }
 
+    /// On a devnet, a JSON object with the command that starts each of its processes.
+    #[must_use]
+    pub fn devnet_commands(&self) -> PathBuf {
+        self.root.join("devnet.json")
+    }
+
     /// Marker file that names the key created by `baton init`. The file shows that the key is new and has
     /// signed nothing. The marker is needed only until the guard exists.
     #[must_use]

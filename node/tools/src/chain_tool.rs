@@ -336,7 +336,11 @@ impl ChainCommand {
             | Self::Withdraw(WithdrawArgs { amend, .. })
             | Self::Schedule(ScheduleArgs { amend, .. })
             | Self::Protect(ProtectArgs { amend, .. }) => Some(amend),
-            Self::Show { .. } | Self::Set(_) | Self::Senders(_) | Self::Execute(_) | Self::Amendments { .. } => None,
+            Self::Show { .. }
+            | Self::Set(_)
+            | Self::Senders(_)
+            | Self::Execute(_)
+            | Self::Amendments { .. } => None,
         }
     }
 }

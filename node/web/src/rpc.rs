@@ -201,6 +201,7 @@ struct StatusState {
     chain_id: Arc<str>,
     condition: Condition,
     about: Arc<About>,
+    reader: baton_storage::Reader,
 }
 
 /// Builds the router for all routes. Connection limits are left to the listener.
@@ -221,7 +222,7 @@ fn router(parts: Parts) -> Router {
         fetch_permits: Arc::new(Semaphore::new(1)),
     });
     let chain_id = chain.genesis.chain_id.as_str().into();
-    let state = StatusState { node: node.into(), chain_id, condition, about };
+    let state = StatusState { node: node.into(), chain_id, condition, about, reader: chain.store.reader() };
     let routes = Router::new()
         .route("/health/live", get(live))
         .route("/health/ready", get(ready))
@@ -436,9 +437,13 @@ async fn status(
 ) -> Response {
     let seen = seen.ok().and_then(|Query(seen)| seen.recent);
     let meter = meter.map(|Extension(meter)| meter).unwrap_or_default();
-    let (Report { status, reasons }, recent, limit) =
-        futures::join!(plain.report(), plain.about.recent(seen), meter.limit());
+    let (report, recent, limit) =
+        futures::join!(plain.condition.ask(), plain.about.recent(seen), meter.limit());
+    let is_silent = report.is_none();
+    let Report { status, reasons } = report.unwrap_or_else(|| plain.silent_report());
     let mut body = health::status(&plain.chain_id, &plain.node, &status, &reasons);
+    body["silent"] = json!(is_silent);
+    body["silent_after_ms"] = json!(status.cluster.as_ref().map(admin::status::silent_after_ms));
     plain.about.add_to(&mut body, &status, (plain.condition.now)(), recent);
     body["da"]["limit_bytes_per_second"] = limit.map(|limit| limit.bytes_per_second).into();
     if let Some(Extension(deadlines)) = deadlines {
@@ -463,6 +468,14 @@ impl StatusState {
     /// Returns the node's status. Returns a fallback report if the actor that collects the status does not
     /// reply.
     async fn report(&self) -> Report {
-        self.condition.ask().await.unwrap_or_else(Report::silent)
+        self.condition.ask().await.unwrap_or_else(|| self.silent_report())
+    }
+
+    /// Returns the report of a node whose actors do not reply. The store has its heights in memory.
+    fn silent_report(&self) -> Report {
+        let mut report = Report::silent();
+        report.status.tip = self.reader.tip();
+        report.status.da = self.reader.da_progress();
+        report
     }
 }

@@ -2,6 +2,8 @@
 
 mod addresses;
 mod reasons;
+mod truth;
+mod views;
 mod wallets;
 
 use std::collections::BTreeMap;

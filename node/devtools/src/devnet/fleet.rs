@@ -193,6 +193,8 @@ impl Fleet {
             self.printer.event("initialised", &member.name, detail);
         }
         home::certify(&self.executable, member).await?;
+        let all = self.running.iter().map(|running| &running.member).chain(&self.waiting);
+        home::write_commands(&self.executable, member, all)?;
         let child = process::start(&self.executable, member).map_err(|source| Error::Start {
             name: member.name.clone(),
             executable: self.executable.display().to_string(),

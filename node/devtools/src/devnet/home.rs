@@ -68,9 +68,29 @@ pub(crate) fn eth_chain_id(member: &Member) -> Option<u64> {
 
 /// Writes a script that starts a process again, and returns the command that runs it.
 pub(super) fn write_start_script(executable: &Path, member: &Member) -> std::io::Result<String> {
-    let path = member.home.join("start.sh");
-    fs::write(&path, format!("exec {}\n", member.command_line(executable)))?;
-    Ok(super::plan::command_line(Path::new("sh"), &[path.display().to_string()]))
+    fs::write(start_script(member), format!("exec {}\n", member.command_line(executable)))?;
+    Ok(start_command(member))
+}
+
+fn start_script(member: &Member) -> PathBuf {
+    member.home.join("start.sh")
+}
+
+fn start_command(member: &Member) -> String {
+    super::plan::command_line(Path::new("sh"), &[start_script(member).display().to_string()])
+}
+
+/// Writes a process's start script, and the commands that start `all` processes, which a node's page shows.
+pub(super) fn write_commands<'a>(
+    executable: &Path,
+    member: &Member,
+    all: impl Iterator<Item = &'a Member>,
+) -> Result<(), Error> {
+    make_dir(&member.home).map_err(at(&member.home))?;
+    write_start_script(executable, member).map_err(at(&start_script(member)))?;
+    let commands: serde_json::Value = all.map(|one| (one.name.clone(), start_command(one))).collect();
+    let path = baton_base::home::Home::new(&member.home).devnet_commands();
+    fs::write(&path, commands.to_string()).map_err(at(&path))
 }
 
 /// Creates the CA and the node's certificate if they are missing. Does nothing without TLS.

@@ -265,6 +265,7 @@ fn node_member(shared: &CommonSettings<'_>, ports: Ports, number: u16) -> Member
     if wish.engine == EVM {
         args.push("--eth.allow_unprotected_txs=true".to_owned());
         args.push("--eth.private_pool=false".to_owned());
+        args.push("--eth.address_index=transactions".to_owned());
     }
     args.extend(flags.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]));
     args.extend(wish.node_flags.iter().cloned());

@@ -198,6 +198,9 @@ impl Resources {
             recent: Some(self.journal.clone().recipient()),
             pool: self.app.as_ref().and_then(|app| app.pool_gauges.clone()),
             profile: Some(self.publisher.source()),
+            devnet: std::fs::read(config.files.devnet_commands())
+                .ok()
+                .and_then(|json| serde_json::from_slice(&json).ok()),
             ..rpc::About::default()
         }
     }

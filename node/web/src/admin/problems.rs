@@ -4,6 +4,7 @@
 //! The page only displays the list, so it needs no change for a new reason.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use baton_messages::reason::{Effect, Kind, Reason, Severity};
 use serde::Serialize;
@@ -25,8 +26,11 @@ pub struct Problem {
     /// The section of the manual that has the remedy, as in an alert's annotation.
     pub runbook: Option<&'static str>,
     /// The first step of that section, as a sentence with its command.
-    remedy: Option<&'static str>,
+    remedy: Option<String>,
 }
+
+/// The commands that start a devnet's processes, by their names. That of the DA server is `da`.
+pub type StartCommands = BTreeMap<String, String>;
 
 /// Returns the problems, the gravest first. A member is silent if its last report is older than `silent_after_ms`.
 #[must_use]
@@ -42,7 +46,7 @@ pub fn all(status: &Status, silent_after_ms: u64) -> Vec<Problem> {
         reason: None,
         text: format!("DA takes no blocks: {trouble}"),
         runbook: Some(runbooks::DA),
-        remedy: runbooks::remedy(runbooks::DA),
+        remedy: runbooks::remedy(runbooks::DA).map(str::to_owned),
     }));
     // The vote record has notes of its own.
     for line in status.members.iter().filter(|line| line.role != "record") {
@@ -57,13 +61,29 @@ pub fn all(status: &Status, silent_after_ms: u64) -> Vec<Problem> {
                 reason: None,
                 text,
                 runbook: Some(silent_runbook),
-                remedy: runbooks::remedy(silent_runbook),
+                remedy: runbooks::remedy(silent_runbook).map(str::to_owned),
             });
         }
     }
     problems.extend(notes.iter().map(of_note));
     problems.sort_by_key(|problem| Reverse(problem.severity));
     problems
+}
+
+/// Replaces the remedies that start a service. Each stopped process gets its own command.
+pub(crate) fn adapt_to_devnet(problems: &mut [Problem], status: &Status, commands: &StartCommands) {
+    for problem in problems {
+        let name = match problem.runbook {
+            Some(runbooks::DA) => Some("da"),
+            Some(runbooks::SILENT_MEMBER | runbooks::LOST_MAJORITY) => {
+                let line = status.members.iter().find(|line| Some(&line.id) == problem.member.as_ref());
+                line.map(|line| line.name.as_str())
+            }
+            _ => continue,
+        };
+        let command = name.and_then(|name| commands.get_key_value(name));
+        problem.remedy = command.map(|(name, command)| format!("If {name} has exited, run `{command}`."));
+    }
 }
 
 /// Returns one problem for each reason that a healthy member lacks.
@@ -90,7 +110,7 @@ pub(super) fn of_member(line: &Line) -> Vec<Problem> {
             reason: Some(reason.clone()),
             text,
             runbook: runbooks::of_reason(kind),
-            remedy: runbooks::of_reason(kind).and_then(runbooks::remedy),
+            remedy: runbooks::of_reason(kind).and_then(runbooks::remedy).map(str::to_owned),
         })
     };
     line.reasons.iter().chain(&line.notes).filter_map(problem).collect()
@@ -102,7 +122,7 @@ fn of_note(note: &Note) -> Problem {
         _ => Severity::Warning,
     };
     let runbook = runbooks::of_note(note);
-    let remedy = runbook.and_then(runbooks::remedy);
+    let remedy = runbook.and_then(runbooks::remedy).map(str::to_owned);
     Problem { severity, member: None, reason: None, text: note.to_string(), runbook, remedy }
 }
 

@@ -12,6 +12,8 @@ pub const SLOW_LINK: &str = "docs/operate/failures.md#a-link-is-slow";
 pub const NO_CONNECTION: &str = "docs/operate/failures.md#a-member-cannot-connect";
 /// The section for a member that sends no reports.
 pub(super) const SILENT_MEMBER: &str = "docs/operate/failures.md#a-minority-of-followers-fails";
+/// The section for a lost quorum.
+pub(super) const LOST_MAJORITY: &str = "docs/operate/failures.md#a-majority-fails";
 
 /// Returns the section for a member's reason, or `None` if an operator has nothing to do or to look up.
 pub(super) fn of_reason(kind: Kind) -> Option<&'static str> {
@@ -59,7 +61,7 @@ pub(super) fn of_note(note: &Note) -> Option<&'static str> {
         Note::Outdated(_) => "docs/operate/upgrade.md#finalize-an-upgrade",
         Note::Idle { .. } => "docs/operate/failures.md#the-chain-makes-no-blocks",
         Note::Alone { .. } => "docs/operate/failures.md#a-node-is-not-ready",
-        Note::NoQuorum(_) => "docs/operate/failures.md#a-majority-fails",
+        Note::NoQuorum(_) => LOST_MAJORITY,
         Note::TwoVoters => "docs/operate/failures.md#only-two-voters-are-left",
         Note::BareQuorum(_) => SILENT_MEMBER,
         Note::RecordTrouble(_) | Note::OneDisk => "docs/operate/two-machines.md#when-something-is-wrong",

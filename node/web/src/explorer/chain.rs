@@ -10,7 +10,7 @@ use baton_messages::sequencer::{AwaitTx, CheckQueued, Level, Outcome};
 use baton_messages::types::{DaHeight, Hash, Height, Place, Tx};
 use baton_storage::{Reader, StoreError};
 
-use super::search::hash;
+use super::search::{hash, height};
 use super::{Cell, Located, Part, Sheet, Source, State, Table, short, shown};
 
 /// Number of blocks in the overview.
@@ -73,7 +73,6 @@ impl Source {
     pub(super) async fn sheet(&self, path: &[Vec<u8>]) -> Result<Option<Sheet>, StoreError> {
         let words: Vec<&str> =
             path.iter().map(|part| std::str::from_utf8(part).unwrap_or_default()).collect();
-        let height = |text: &str| text.parse::<u64>().ok().map(Height);
         match (words.as_slice(), &self.app) {
             (["latest"], _) => self.blocks(None, LATEST).await.map(Some),
             (["blocks"], _) => self.blocks(None, LISTED).await.map(Some),
@@ -130,15 +129,15 @@ impl Source {
             }
             let more = (first > reader.first_header())
                 .then(|| Cell::text("Older blocks").to(format!("blocks/{first}")));
-            Ok((rows, more))
+            Ok((rows, more, last > included))
         };
-        let (rows, more) = reading(list).await?;
+        let (rows, more, awaits_da) = reading(list).await?;
         let columns = vec!["Height", "Time", "Transactions", "Bytes", "On DA"];
         let table = Table { title: String::new(), columns, rows, more };
         Ok(Sheet {
             title: "Blocks".to_owned(),
             tables: vec![table],
-            live: before.is_none(),
+            live: before.is_none() || awaits_da,
             ..Sheet::default()
         })
     }
@@ -178,7 +177,8 @@ impl Source {
             let before = height.previous();
             fields.push(field("Block before", Cell::text(before.to_string()).to(format!("block/{before}"))));
         }
-        if height < self.reader.tip().height {
+        let is_tip = height >= self.reader.tip().height;
+        if !is_tip {
             let next = height.next();
             fields.push(field("Next block", Cell::text(next.to_string()).to(format!("block/{next}"))));
         }
@@ -195,7 +195,13 @@ impl Source {
         fields.push(field("State root before it", Cell::code(hex::encode(app_hash))));
         fields.extend(found.on_da());
         let is_final = height <= self.reader.da_progress().included;
-        Ok(Some(Sheet { title: format!("Block {height}"), live: !is_final, fields, tables, go: None }))
+        Ok(Some(Sheet {
+            title: format!("Block {height}"),
+            live: !is_final || is_tip,
+            fields,
+            tables,
+            go: None,
+        }))
     }
 
     /// Builds the sheet for the app's hash of a transaction, or for its hash in the queue.

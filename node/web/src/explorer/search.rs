@@ -27,8 +27,8 @@ impl Source {
         let go = |go: String| Ok(Sheet { go: Some(go), ..Sheet::default() });
         let text = text.trim();
         let tip = self.reader.tip().height;
-        if let Ok(height) = text.parse::<u64>()
-            && (self.reader.initial_height().0..=tip.0).contains(&height)
+        if let Some(height) = height(text)
+            && (self.reader.initial_height()..=tip).contains(&height)
         {
             return go(format!("block/{height}"));
         }
@@ -73,7 +73,21 @@ impl Source {
 
 fn message(why: String) -> Sheet {
     let fields = vec![("Result".to_owned(), Cell::text(why))];
-    Sheet { title: "Search".to_owned(), fields, ..Sheet::default() }
+    // The block or transaction may still arrive.
+    Sheet { title: "Search".to_owned(), live: true, fields, ..Sheet::default() }
+}
+
+/// Parses a height as the page, a wallet or JSON-RPC shows it: `1 234`, `1,234`, `block 46`, `#46` or `0x2e`.
+pub(super) fn height(text: &str) -> Option<Height> {
+    let text = text.to_lowercase().replace(|letter: char| letter.is_whitespace() || letter == ',', "");
+    let number = text.trim_start_matches("block").trim_start_matches('#');
+    let parsed = match number.strip_prefix("0x") {
+        // An address or a hash can be a small number too.
+        Some(digits) if digits.len() > 16 => return None,
+        Some(digits) => u64::from_str_radix(digits, 16),
+        None => number.parse(),
+    };
+    parsed.ok().map(Height)
 }
 
 /// Parses a hex hash with an optional `0x` prefix.

@@ -3,6 +3,17 @@
 /** Number of events that are shown until the reader requests all. */
 const FEW_EVENTS = 5;
 
+/** The latest events of each node that has replied. One URL leads to several nodes, and each has its own journal. */
+const journals = new Map();
+
+/** Adds the events of a reply, and returns those of all nodes, newest first. */
+function merged(status) {
+  const [before, now] = [known.status, status].map((one) => one?.cluster?.cluster);
+  if (before && now && before !== now) journals.clear();
+  if (status.events) journals.set(status.node_id, status.events.map((event) => ({ ...event, node: status.node_id })));
+  return [...journals.values()].flat().sort((a, b) => b.time - a.time);
+}
+
 /** Returns the events as `{ time, text, times }`, newest first. Events with the same text are one entry. */
 function distinct(events) {
   const facts = new Set();
@@ -12,7 +23,8 @@ function distinct(events) {
     const fact = { leadership: `term ${event.term}`, members: `members ${event.version}` }[event.event];
     if (facts.has(fact) || (event.joint && event.version < settled)) continue;
     if (fact) facts.add(fact);
-    const text = told(event);
+    // Leaders and members are the cluster's. Any other event is in one node's journal only.
+    const text = fact || !event.node ? told(event) : `On ${event.node}: ${told(event)}`;
     const times = fact ? 1 : (entries.get(text)?.times ?? 0) + 1;
     entries.delete(text);
     entries.set(text, { time: event.time, text, times });
@@ -40,7 +52,7 @@ function told(event) {
   const names = (list) => list.toSorted().join(', ') || 'none';
   switch (event.event) {
     case 'leadership': {
-      const why = { 'hand-off': 'it was handed over', lost: 'the leader before was lost', silent: 'the leader before had no quorum', start: 'this node had just started' }[event.cause];
+      const why = { 'hand-off': 'it was handed over', lost: 'the leader before was lost', silent: 'the leader before had no quorum' }[event.cause];
       return `${called(event.leader)} leads in term ${event.term}${why ? `: ${why}` : ''}`;
     }
     case 'members': return `Members are ${event.joint ? 'changing' : 'set'}: voters ${names(event.voters)}; learners ${names(event.learners)}`;

@@ -2,6 +2,8 @@
 
 /** Milliseconds between two requests for a sheet that still changes. */
 const AGAIN = 1000;
+/** The pause after a slow sheet, as a multiple of the time that the node took for it. */
+const PAUSE_FACTOR = 5;
 
 /** The field at which the sequencer's details begin, by kind of sheet. They follow the tables. */
 const DETAILS = new Map([['tx', 'Accepted'], ['block', 'Hash']]);
@@ -12,12 +14,29 @@ if (location.pathname !== '/') history.replaceState(null, '', `/#${location.path
 const path = () => (location.hash.startsWith('#/') ? location.hash.slice(2) : '');
 let again = 0;
 
+/** The shown sheet: when it arrived, the pause until its next request, and whether it can change. */
+const view = { at: moment(), pause: AGAIN, isLive: false };
+const isStale = () => view.isLive && since(view.at) > view.pause + SILENT;
+
+/** The scroll positions by entry of the browser's history, and the current entry. */
+const positions = new Map();
+let entry = null;
+history.scrollRestoration = 'manual';
+
+/** Stores the position in the former entry, and returns that in the current one. */
+function enter() {
+  positions.set(entry, scrollY);
+  if (!history.state) history.replaceState(Math.random(), '');
+  entry = history.state;
+  return positions.get(entry) ?? 0;
+}
+
 async function ask(wanted) {
   if (wanted === 'wallet' && known.status?.app === 'evm') return walletSheet(known.status);
   const answer = await fetch(`/explorer/${wanted}`, { cache: 'no-store', signal: AbortSignal.timeout(10000) });
   if (answer.ok) return answer.json();
-  const isMissing = answer.status === 404;
-  return { title: isMissing ? 'Nothing is here' : 'The node cannot say', live: !isMissing, fields: [], tables: [] };
+  // A missing block may be the next one.
+  return { title: answer.status === 404 ? 'Nothing is here' : 'The node cannot say', live: true, fields: [], tables: [] };
 }
 
 function heads(place, names) {
@@ -96,6 +115,9 @@ function show(sheet, kind) {
 async function explore(isNew) {
   clearTimeout(again);
   const wanted = path();
+  const position = isNew ? enter() : null;
+  if (isNew) Object.assign(view, { at: moment(), pause: 0, isLive: true });
+  const begun = moment();
   $('live').hidden = wanted !== '';
   $('sheet').hidden = wanted === '';
   document.body.classList.toggle('exploring', wanted !== '');
@@ -112,24 +134,32 @@ async function explore(isNew) {
     location.replace(`#/${sheet.go}`);
     return;
   }
+  if (sheet) Object.assign(view, { at: moment(), pause: Math.max(AGAIN, since(begun) * PAUSE_FACTOR), isLive: sheet.live });
+  // The former sheet must not pass for this one.
+  else if (isNew && wanted) show({ title: 'The node does not answer', fields: [], tables: [] }, '');
   if (sheet && wanted) show(sheet, wanted.split('/')[0]);
   else if (sheet) tables($('latest'), sheet.tables.map((table) => ({ ...table, more: null })));
   if (txs?.tables.length) {
     $('transactions').hidden = txs.tables[0].rows.length === 0;
     tables($('latest-txs'), txs.tables);
   }
-  if (isNew && wanted) {
-    $('sheet-title').focus({ preventScroll: true });
-    scrollTo(0, 0);
-  }
+  if (isNew && wanted) $('sheet-title').focus({ preventScroll: true });
+  if (isNew) scrollTo(0, position);
   clearTimeout(again);
-  if (!sheet || sheet.live) again = setTimeout(explore, AGAIN);
+  if (!sheet || sheet.live) again = setTimeout(explore, sheet ? view.pause : AGAIN);
 }
 
 $('search').addEventListener('submit', (event) => {
   event.preventDefault();
   const text = $('query').value.trim();
-  if (text) location.hash = `#/find/${encodeURIComponent(text)}`;
+  const wanted = `find/${encodeURIComponent(text)}`;
+  if (wanted === path()) explore(true);
+  else if (text) location.hash = `#/${wanted}`;
+});
+// The list of the newest blocks moves on, so the way back from a block names the heights that were shown.
+$('sheet-tables').addEventListener('click', ({ target, ctrlKey, metaKey }) => {
+  const newest = $('sheet-tables').querySelector('td')?.textContent;
+  if (path() === 'blocks' && target.closest('a') && !ctrlKey && !metaKey) history.replaceState(history.state, '', `#/blocks/${Number(newest) + 1}`);
 });
 addEventListener('hashchange', () => explore(true));
 document.addEventListener('visibilitychange', () => document.hidden || poll());
@@ -138,4 +168,4 @@ setInterval(render, 250);
 // The settings for wallets come with the first answer.
 const first = poll();
 if (path() === 'wallet') first.then(() => explore(true));
-else explore(path() !== '');
+else explore(true);

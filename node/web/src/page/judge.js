@@ -1,15 +1,11 @@
 // What the first sentence says. Pure functions: the same answer of `/status` gives the same sentence.
 
-/** Milliseconds after which a member that says nothing counts as away, as in `baton cluster status`. */
-const AWAY = 1000;
-
-/** The same for a leader that makes no blocks either. */
-const MISSED = 500;
 /** For so long a block may be late without a cause: the machine is busy. */
 const BUSY = 5000;
 
 const voters = (s) => (s.cluster?.members ?? []).filter((member) => member.voter);
-const answers = (member) => member.told_ms_ago !== null && member.told_ms_ago <= AWAY;
+/** The node derives the limit from its timeouts. */
+const answers = (s, member) => member.told_ms_ago !== null && member.told_ms_ago <= s.silent_after_ms;
 const quorumLost = (s) => voters(s).length > 1 && s.cluster.spare_voters === null;
 
 /** How long a healthy chain may go without a block. */
@@ -27,10 +23,10 @@ function cause(s) {
   if (cluster?.waits_for && cluster.members.length === 0) return cluster.waits_for;
   if (quorumLost(s)) {
     const all = voters(s);
-    return `quorum lost, ${all.filter(answers).length} of ${all.length} voters answer`;
+    return `quorum lost, ${all.filter((voter) => answers(s, voter)).length} of ${all.length} voters answer`;
   }
   if (!leader) return 'electing a leader';
-  if (member && !(member.told_ms_ago <= MISSED)) return `no heartbeat from ${leader.name}, electing another leader`;
+  if (member && !answers(s, member)) return `no heartbeat from the leader ${leader.name}`;
   const tie = problems(s).find((problem) => problem.reason?.startsWith('root_tie:'));
   if (tie) return tie.text;
   if (da.max_backlog && da.backlog >= da.max_backlog) return `${count(da.backlog)} blocks wait for DA, the limit`;
@@ -98,7 +94,7 @@ function judge(s, waited) {
     const spoken = `Producing.${leads} ${worry}`;
     return { level, before: 'Producing: ', height: s.tip.height, after, spoken };
   }
-  const why = cause(s) || `${s.raft.leader.name} leads and produces none`;
+  const why = cause(s) || `${s.raft.leader.name} leads, and this node knows no cause`;
   const long = s.tip.height ? `No blocks for ${span(waited)}` : 'No blocks yet';
   return { level: 'bad', before: `${long}: ${why}`, spoken: `No blocks: ${why}` };
 }

@@ -8,6 +8,8 @@ const SILENT = 3000;
 /** A slow node is better than none: the answer counts when it comes. */
 const GIVE_UP = 10000;
 const DAY = 86400000;
+/** A forecast beyond this time means nothing. */
+const YEAR = 365 * DAY;
 
 const known = { status: null, submissions: [], events: [], failures: 0, interval: POLL };
 let timer = 0;
@@ -20,7 +22,9 @@ async function poll() {
     const seen = known.status ? `?recent=${known.status.recent}` : '';
     const answer = await fetch(`/status${seen}`, { cache: 'no-store', signal: AbortSignal.timeout(GIVE_UP) });
     if (!answer.ok) throw new Error(answer.statusText);
-    take(await answer.json());
+    const status = await answer.json();
+    if (status.silent) throw new Error('the reply has no status');
+    take(status);
   } catch {
     known.failures += 1;
   }
@@ -36,7 +40,7 @@ function take(status) {
   node.at = moment();
   known.failures = 0;
   known.submissions = status.da.submissions ?? known.submissions;
-  known.events = status.events ?? known.events;
+  known.events = merged(status);
   known.status = status;
   chart();
 }
@@ -56,9 +60,10 @@ function colour(key) {
 function render() {
   const s = known.status;
   document.body.classList.toggle('old', isOld());
+  document.body.classList.toggle('stale', isStale());
   const said = sentence(s);
-  put($('before'), said.before);
-  put($('after'), said.after);
+  putProse($('before'), said.before);
+  putProse($('after'), said.after);
   $('newest').hidden = !said.height;
   put($('newest'), `block ${said.height}`);
   attribute($('newest'), 'href', `#/block/${said.height}`);
@@ -104,7 +109,12 @@ const stateOf = (problem) => (problem.severity === 'warning' ? 'warns' : 'failed
 
 function listProblems(s) {
   $('problems').hidden = problems(s).length === 0;
-  rows($('problem-list'), problems(s).map((problem) => [{ text: problem.text, state: stateOf(problem) }, { text: problem.remedy ?? '', title: problem.runbook }]));
+  // Several problems can have one remedy.
+  const row = (problem, at, all) => [
+    { text: problem.text, state: stateOf(problem), prose: true },
+    { text: all.findIndex(({ remedy }) => remedy === problem.remedy) === at ? problem.remedy : '', title: problem.runbook, prose: true },
+  ];
+  rows($('problem-list'), problems(s).map(row));
 }
 
 function leads(s) {
@@ -126,10 +136,10 @@ function takeover({ before: last, leader, cause, gap_ms }) {
 
 function spare(s) {
   const all = voters(s);
-  const away = all.filter((member) => !answers(member));
+  const away = all.filter((member) => !answers(s, member));
   const left = s.cluster?.spare_voters ?? null;
   // The others must not only vote: one of them has to make blocks.
-  const heirs = all.filter((member) => member.eligible && answers(member) && member.id !== s.raft?.leader?.id);
+  const heirs = all.filter((member) => member.eligible && answers(s, member) && member.id !== s.raft?.leader?.id);
   const may = left > 0 && heirs.length > 0;
   const [answer, why, todo] =
     all.length === 1 ? ['No', 'One node makes this chain: it stops when the node does.', 'baton cluster add NODE@HOST:PORT']
@@ -151,7 +161,7 @@ function cluster(s) {
   const members = s.cluster?.members ?? [];
   $('cluster').hidden = members.length === 0;
   rows($('members'), members.map((member) => {
-    const isHere = answers(member);
+    const isHere = answers(s, member);
     const behind = member.lag > 0 && { text: count(member.lag), name: member.lag > 10 ? 'odd' : '' };
     return [
       { text: member.name, href: page(member.rpc), name: `member ${colour(member.id)}` },
@@ -167,7 +177,7 @@ function cluster(s) {
 
 /** A member's last cell. It has a tick only if the member has no problem at all. */
 function condition(s, member) {
-  if (!answers(member)) return { text: 'does not answer', state: 'failed' };
+  if (!answers(s, member)) return { text: 'does not answer', state: 'failed' };
   const own = problems(s).filter((problem) => problem.member === member.id);
   const text = own.map((problem) => problem.reason ?? problem.text).join('; ');
   if (quorumLost(s)) return { text: text || 'no quorum', state: 'failed' };
@@ -214,7 +224,8 @@ function spending(figures) {
   const amount = (value, unit) => (value === null ? 'unknown' : `${rounded(value)} ${unit}`);
   put($('da-cost'), amount(cost_tia_per_day, 'TIA'));
   put($('da-fees'), amount(fees_per_day, figures.coin));
-  const left = days_left ? `, ${span(days_left * DAY)} left` : '';
+  const time = days_left * DAY > YEAR ? 'over a year' : span(days_left * DAY);
+  const left = days_left ? `, ${time} left` : '';
   fill($('da-funds'), { text: amount(balance_tia, 'TIA') + left, name: figures.warning ? 'odd' : '' });
   const price = `${figures.gas_price_assumed ? 'an assumed ' : ''}${figures.gas_price_utia} utia per gas`;
   const basis = cost_tia_per_day === null ? '' : `Computed from the last ${span(figures.window_seconds * 1000)}, at ${price}. `;
@@ -253,8 +264,9 @@ function own({ reasons, reads, queue, pool, signer, deadlines = [], disk }) {
   const signed = signer?.guarded ? `signed up to block ${signer.guarded.height}` : signer ? 'signed nothing yet' : 'none';
   fill($('node-signer'), signer?.trouble ? { text: signer.trouble, state: 'failed' } : { text: signed });
   const due = near({ deadlines });
-  const next = due.length ? due : [...deadlines].sort((a, b) => a.seconds_left - b.seconds_left).slice(0, 1);
-  fill($('node-deadline'), { text: next.map((one) => one.text).join('; ') || 'none', name: due.length ? 'odd' : '' });
+  const foreseeable = deadlines.filter((one) => one.seconds_left * 1000 <= YEAR);
+  const next = due.length ? due : foreseeable.sort((a, b) => a.seconds_left - b.seconds_left).slice(0, 1);
+  fill($('node-deadline'), { text: next.map((one) => one.text).join('; ') || 'none within a year', name: due.length ? 'odd' : '' });
   const room = disk.free_bytes - disk.min_free_bytes;
   fill($('node-disk'), { text: `${bytes(disk.free_bytes)} free, ${bytes(disk.min_free_bytes)} needed`, name: room < disk.min_free_bytes ? 'odd' : '' });
 }

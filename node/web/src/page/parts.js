@@ -9,12 +9,19 @@ function put(place, text) {
   if (place.textContent !== wanted) place.textContent = wanted;
 }
 
+/** Like `put`, but shows the parts between backticks as code. */
+function putProse(place, text) {
+  const parts = String(text ?? '').split('`');
+  if (place.textContent === parts.join('')) return;
+  place.replaceChildren(...parts.map((part, at) => (at % 2 ? Object.assign(document.createElement('code'), { textContent: part }) : part)));
+}
+
 function attribute(place, name, value) {
   if (value === null || value === undefined) place.removeAttribute(name);
   else if (place.getAttribute(name) !== String(value)) place.setAttribute(name, value);
 }
 
-/** Puts a cell into a place: `text`, `link` (a sheet of the explorer), `href`, `time`, `state`, `code`, `title`, `name` (a class). */
+/** Puts a cell into a place: `text`, `link` (a sheet of the explorer), `href`, `time`, `state`, `code`, `prose`, `title`, `name` (a class). */
 function fill(place, cell) {
   const tag = cell.link || cell.href ? 'A' : 'SPAN';
   let inner = place.firstElementChild;
@@ -26,6 +33,7 @@ function fill(place, cell) {
   attribute(inner, 'data-time', cell.time ? cell.time / 1e6 : null);
   if (!cell.time) attribute(inner, 'title', cell.title);
   if (cell.time) age(inner);
+  else if (cell.prose) putProse(inner, cell.text);
   else put(inner, cell.text);
   const names = [cell.state, cell.code && 'code', cell.name].filter(Boolean).join(' ');
   if (place.className !== names) place.className = names;

@@ -13,7 +13,7 @@ use baton_ports::journal::{GetRecent, Leadership, Line, Lists, Posted, RecentVie
 use prometheus_client::metrics::gauge::Gauge;
 use serde_json::{Value, json};
 
-use crate::admin::problems::{self, Problem};
+use crate::admin::problems::{self, Problem, StartCommands};
 use crate::admin::status::{Status, da_trouble, silent_after_ms, status as cluster_status};
 use crate::explorer::{Explorer, Queue};
 use crate::pool::PoolGauges;
@@ -55,6 +55,8 @@ pub struct About {
     pub spending: Option<SpendingFeed>,
     /// The source of `/profile`.
     pub profile: Option<ProfileSource>,
+    /// On a devnet, the commands that start its processes.
+    pub devnet: Option<StartCommands>,
 }
 
 /// Returns the chain's profile as JSON, or the reason why this node publishes none.
@@ -73,7 +75,12 @@ impl About {
         let view = status.cluster.as_ref()?;
         let pool = self.pool.as_ref().map(|pool| pool.read(status, self.block_time));
         let spending = self.spending.as_ref().map(|feed| feed.borrow().clone());
-        Some(problems::all(&Status { pool, spending, ..cluster_status(node, status) }, silent_after_ms(view)))
+        let status = Status { pool, spending, ..cluster_status(node, status) };
+        let mut all = problems::all(&status, silent_after_ms(view));
+        if let Some(commands) = &self.devnet {
+            problems::adapt_to_devnet(&mut all, &status, commands);
+        }
+        Some(all)
     }
 
     /// Adds the settings and recent events to the body of `/status`.

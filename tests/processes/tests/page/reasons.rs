@@ -107,7 +107,11 @@ pub(super) async fn the_archive_and_the_funds_are_readable(browser: &mut Browser
     };
     let node =
         NodeStatus { archive: Some(archive), ..cluster(Some("archive: the bucket is away".to_owned())) };
-    for (days_left, funds) in [(0.000_124, "5 TIA, 10 s left"), (12.3, "5 TIA, 12 days left")] {
+    for (days_left, funds) in [
+        (0.000_124, "5 TIA, 10 s left"),
+        (12.3, "5 TIA, 12 days left"),
+        (167_435.0, "5 TIA, over a year left"),
+    ] {
         let spending = json!({ "balance_tia": 5, "days_left": days_left, "cost_tia_per_day": null, "fees_per_day": null });
         let shown = show(browser, &node, spending).await;
         assert_eq!([&shown["level"], &shown["funds"]], ["warn", funds]);

@@ -94,7 +94,7 @@ fn text<'a>(receipt: &'a Value, name: &str) -> &'a str {
 }
 
 /// Waits until an element contains a text.
-async fn shows(browser: &mut Browser, id: &str, text: &str) {
+pub(super) async fn shows(browser: &mut Browser, id: &str, text: &str) {
     until(browser, text, &format!("document.getElementById('{id}')?.innerText.includes({})", json!(text)))
         .await;
 }

@@ -104,7 +104,7 @@ impl Accounts {
             }));
         }
         let title = if is_contract { "Contract" } else { "Account" };
-        Ok(Sheet { title: title.to_owned(), fields, tables, live: false, go: None })
+        Ok(Sheet { title: title.to_owned(), fields, tables, live: true, go: None })
     }
 
     /// Returns the lowest height at which the node has a block.
@@ -133,7 +133,7 @@ impl Accounts {
             }
             let txs: Vec<&Transaction> = match found {
                 Some((_, indices)) => indices.iter().filter_map(|index| txs.get(*index as usize)).collect(),
-                None => txs.iter().filter(|tx| tx.involves(address)).collect(),
+                None => txs.iter().filter(|tx| tx.involves(address) || tx.creates(address)).collect(),
             };
             let left = txs.len().saturating_sub(next.shown);
             let taken = left.min(ROWS - rows.len());

@@ -57,6 +57,11 @@ impl Transaction {
         self.from == address || self.calls().iter().any(|call| call.to == Some(address))
     }
 
+    /// Returns whether the transaction deploys a contract at `address`.
+    pub(super) fn creates(&self, address: Address) -> bool {
+        self.calls()[0].to.is_none() && self.from.create(self.nonce.to()) == address
+    }
+
     /// Returns the transaction's calls. There is at least one.
     pub(super) fn calls(&self) -> &[Call] {
         if self.batch.is_empty() { std::slice::from_ref(&self.call) } else { &self.batch }

@@ -74,21 +74,20 @@ impl Accounts {
             [call] => (call.to, format!("call {}", function(&call.input))),
             calls => (None, format!("{} calls", calls.len())),
         };
-        let what = match self.receipt(tx.hash).await? {
-            Some(receipt) if receipt.has_failed() => {
-                Cell::text(format!("reverted: {what}")).state(State::Failed)
-            }
-            _ => Cell::text(what),
+        let has_failed = self.receipt(tx.hash).await?.is_some_and(|receipt| receipt.has_failed());
+        let what = if has_failed {
+            Cell::text(format!("reverted: {what}")).state(State::Failed)
+        } else {
+            Cell::text(what)
         };
         let paid = tx.calls().iter().filter(|call| payee.is_none() || call.to == payee);
         let value = paid.fold(U256::ZERO, |sum, call| sum.saturating_add(call.value));
         let (from, to) = (brief(account(tx.from)), to.map(account).map(brief).unwrap_or_default());
-        let is_created = |owner: &Address| *owner == tx.from.create(tx.nonce.to());
-        let amount = match owner.filter(|owner| !tx.involves(*owner) && !is_created(owner)) {
+        let amount = match owner.filter(|owner| !tx.involves(*owner) && !tx.creates(*owner)) {
             Some(owner) => {
                 self.internal_gain(tx.hash, owner).await.unwrap_or_else(|error| unreadable(&error))
             }
-            None => Cell::text(self.network.coin.format(value)),
+            None => self.network.coin.payment(value, has_failed),
         };
         Ok([brief(tx_link(tx.hash)), from, to, amount, what])
     }

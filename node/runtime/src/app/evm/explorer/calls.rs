@@ -103,11 +103,12 @@ fn table(trace: &Frame, coin: &Unit) -> Table {
         let is_call = !call.input.is_empty() && !call.kind.starts_with("CREATE");
         // These two have a value, but pay nothing to the account whose code they run.
         let is_delegated = matches!(call.kind.as_str(), "DELEGATECALL" | "CALLCODE");
+        let has_failed = is_undone || call.error.is_some();
         rows.push(vec![
             Cell::text(format!("{}{}", "· ".repeat(depth), call.kind.to_lowercase())),
             brief(account(call.from)),
             call.to.map(account).unwrap_or_default(),
-            if is_delegated { Cell::default() } else { Cell::text(coin.format(call.value)) },
+            if is_delegated { Cell::default() } else { coin.payment(call.value, has_failed) },
             if is_call { Cell::code(function(&call.input)) } else { Cell::default() },
             Cell::text(call.gas_used.to_string()),
             match failure(call) {
@@ -116,8 +117,7 @@ fn table(trace: &Frame, coin: &Unit) -> Table {
                 None => Cell::text("ok").state(State::Done),
             },
         ]);
-        let is_undone = is_undone || call.error.is_some();
-        next.extend(call.calls.iter().rev().map(|call| (depth + 1, is_undone, call)));
+        next.extend(call.calls.iter().rev().map(|call| (depth + 1, has_failed, call)));
     }
     let title = if next.is_empty() { String::new() } else { format!("The first {MAX_CALLS} calls") };
     Table {
@@ -172,7 +172,7 @@ mod tests {
         let rows = table(&serde_json::from_value(trace).unwrap(), &Unit::coin("ETH")).rows;
         let shown: Vec<_> =
             rows[2..].iter().map(|row| [row[3].text.as_str(), row[6].text.as_str()]).collect();
-        assert_eq!(shown, [["1 ether", "reverted with its caller"], ["1 ether", "ok"], ["", "ok"]]);
+        assert_eq!(shown, [["not paid: 1 ether", "reverted with its caller"], ["1 ether", "ok"], ["", "ok"]]);
     }
 
     #[test]

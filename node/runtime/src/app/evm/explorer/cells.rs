@@ -27,6 +27,15 @@ impl Unit {
     pub(super) fn format(&self, amount: U256) -> String {
         format!("{} {}", decimal(amount, self.decimals), self.name)
     }
+
+    /// Returns the cell for the value of a call. A failed call has paid nothing.
+    pub(super) fn payment(&self, amount: U256, has_failed: bool) -> Cell {
+        if has_failed && !amount.is_zero() {
+            Cell::text(format!("not paid: {}", self.format(amount))).state(State::Failed)
+        } else {
+            Cell::text(self.format(amount))
+        }
+    }
 }
 
 fn decimal(amount: U256, decimals: u8) -> String {

@@ -100,7 +100,8 @@ fn purpose(call: &Call, receipt: Option<&Receipt>, coin: &Unit) -> Vec<Field> {
         (None, Some(created)) => field("New contract", account(created)),
         (None, None) => field("To", Cell::text("a new contract")),
     };
-    let mut fields = vec![to, field("Amount", Cell::text(coin.format(call.value)))];
+    let has_failed = receipt.is_some_and(Receipt::has_failed);
+    let mut fields = vec![to, field("Amount", coin.payment(call.value, has_failed))];
     let function = call.to.and_then(|_| Decoded::call(&call.input));
     fields.extend(function.map(|function| field("Function", Cell::code(function.text()))));
     fields
