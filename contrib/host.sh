@@ -20,6 +20,7 @@ usage: sh host.sh HOST VERB
   restore-backup DIR [NAME=VALUE…]   the same from a backup on this machine
   try-restore URL [NAME=VALUE…]      the same into a scratch home, which is removed at once
   drill SCRATCH [FLAG…]              execute the archive with the plan's files, and compare it with the node
+  replay                             run `baton replay` with the program, unless the host has it already
   amend                              on a full node: accept the plan's amendments
   restart                            enable the unit, and start or restart it
   unbalance NAME…                    on a balancer: take these servers out of HAProxy
@@ -226,6 +227,13 @@ case $verb in
                 trap "rm -rf $d $1" EXIT; trap "exit 1" HUP PIPE TERM; shift
                 tar -C $d -xof -; chown -R baton: $d
                 node "$baton" backup drill --planned $d "$@"' "$staged" "$@"
+        ;;
+    replay)
+        stage_program
+        [ -n "$staged" ] || { echo "$host has this program already"; exit; }
+        remote "$node_functions"'
+            trap "rm -f $1" EXIT; trap "exit 1" HUP PIPE TERM
+            node "$1" replay' "$staged" </dev/null
         ;;
     restart)
         remote "$inputs_function"'

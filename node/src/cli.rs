@@ -41,7 +41,9 @@ use baton_runtime::{run, start, this_thread};
 use baton_tools::backup::BackupCommand;
 use baton_tools::chain_tool::ChainCommand;
 use baton_tools::signer_service::args::SignerArgs;
-use baton_tools::{backup, chain_tool, doctor, import, init, recover, signer_service, store_tool, tls_tool};
+use baton_tools::{
+    backup, chain_tool, doctor, import, init, recover, replay, signer_service, store_tool, tls_tool,
+};
 use clap::CommandFactory;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -125,6 +127,10 @@ fn run(cli: Cli) -> Result<(), ExitError> {
         Command::Doctor(mut args) => {
             args.node = with_home(args.node);
             doctor::run(&args)
+        }
+        Command::Replay(mut args) => {
+            args.node = with_home(args.node);
+            replay::run(&args)
         }
         Command::Handoff(mut args) => {
             args.node.home = args.node.home.or(before);
@@ -278,6 +284,7 @@ fn refuse_home(home_given: bool, command: &Command) -> Result<(), ExitError> {
         | Command::Force(_)
         | Command::Start(_)
         | Command::Doctor(_)
+        | Command::Replay(_)
         | Command::Da(_)
         | Command::Handoff(_)
         | Command::Stop(_)

@@ -47,7 +47,7 @@ baton() {
 }
 
 declare -A kill_at=([launch]='start node3' [rotate]='update and restart' [drill]='executing the'
-    [restore]='waiting: \|with the plan' [replace]='wait until' [upgrade]='^.2/')
+    [restore]='waiting: \|with the plan' [replace]='wait until' [upgrade]='^.3/')
 also_stolen=() restore_flags=()
 has_printed() { grep -qs "$1" "$2" || ! kill -0 "$3" 2>/dev/null; }
 sh() {
@@ -239,7 +239,7 @@ other_days() {
     local key before
     runbook membership.md
     before=$(processes)
-    runbook upgrade.md
+    runbook_step upgrade.md 'Upgrade the hosts' 1
     sh cluster/upgrade.sh cluster.yaml --restart
     [ -z "$(sort <<<"$before"$'\n'"$(processes)" | uniq -d)" ]
 

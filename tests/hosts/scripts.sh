@@ -137,6 +137,30 @@ forks() {
     grep -E '^  ~ p2p.peers: \+ /ip4/10.0.0.4/tcp/7676/p2p/…\w{6}$' said
 }
 
+# A program that executes wrongly reaches no host.
+replays() {
+    local before recipient=0x7777777777777777777777777777777777777777
+    sed -i "s/id: my-chain/&, fund: ['$OWNER=10'], parameter_admin: '$OWNER', fee_recipient: '$recipient'/" cluster.yaml
+    echo 'engine: evm' >>cluster.yaml
+    launch
+    { cat bin/baton && echo '# another build'; } >next
+    sed '1a export FAILPOINTS=engine.wrong_fee=return' bin/baton >faulty
+    # shellcheck disable=SC2016  # the program's own argument
+    printf '#!/bin/sh\n[ "$1" = version ] || exit 64\n' >former
+    script upgrade --dry-run --program faulty
+    grep 'warning: .*nothing tested' said
+
+    baton chain set --gas-limit 40000000 --key-file admin.key --rpc-url http://10.0.0.1:8545
+    until_true prints 'the results are equal' script upgrade --dry-run --program next
+    prints 'warning: .*has no replay' script upgrade --dry-run --program former
+    prints 'has this program already' script upgrade --dry-run
+    before=$(installed && pids)
+    refuses "step 1 stopped: .* from $OWNER leaves $OWNER with balance" script upgrade --program faulty
+    [ "$(installed && pids)" = "$before" ]
+    script upgrade --dry-run --program faulty --skip-replay
+}
+prints() { "${@:2}" && grep "$1" said; } # text, script...
+
 # Moves a chain with a full node to another namespace, and then to another network.
 moves() {
     make_host full1

@@ -12,6 +12,7 @@ pub use baton_base::home::open_options;
 use baton_messages::genesis::Genesis;
 use baton_ports::signer::files::{self, Overwrite};
 use baton_storage::Store;
+use baton_storage::rocks::retry_while_changing;
 use clap::Args;
 
 use crate::config::signer::is_path;
@@ -165,6 +166,25 @@ impl StoppedNode {
     /// Returns an error if `Store::open` fails.
     pub fn open_store(&self, genesis: &Genesis) -> Result<Store, ExitError> {
         Ok(Store::open(open_options(&self.files, genesis))?)
+    }
+
+    /// Reads the store without a lock, so the node may run. If that removes a file in use, `read` is called again with
+    /// a later state.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if [`Store::rehearse_open`] or `read` fails.
+    pub fn read_store<T>(
+        &self,
+        mut read: impl FnMut(&Store) -> Result<T, ExitError>,
+    ) -> Result<T, ExitError> {
+        let genesis = self.genesis()?;
+        retry_while_changing(&self.files.store(), || {
+            let store = Store::rehearse_open(open_options(&self.files, &genesis))?;
+            let result = read(&store);
+            store.close();
+            result
+        })
     }
 
     /// Lists the home's keys.

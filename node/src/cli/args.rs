@@ -16,6 +16,7 @@ use baton_tools::doctor::DoctorArgs;
 use baton_tools::import::ImportArgs;
 use baton_tools::keys::AddArgs;
 use baton_tools::recover::RecoverArgs;
+use baton_tools::replay::ReplayArgs;
 use baton_tools::signer_service::args::SignerArgs;
 use baton_tools::store_tool::GenerateArgs;
 use baton_tools::tls_tool::TlsCommand;
@@ -62,6 +63,8 @@ pub(crate) enum Command {
     Start(Box<NodeArgs>),
     /// Check this machine before the node starts: settings, secrets, disk, ports, peers, DA, engine and clock.
     Doctor(Box<DoctorArgs>),
+    /// Execute a node's recent Ethereum blocks again with this program, and compare the results. The node may run.
+    Replay(Box<ReplayArgs>),
     /// Hand leadership to another voter without missing a block.
     Handoff(HandOffArgs),
     /// Stop a running node, unless this halts the chain.

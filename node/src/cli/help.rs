@@ -13,7 +13,7 @@ use super::args::Cli;
 const TASKS: [(&str, &[&str]); 6] = [
     ("Setup", &["init", "import", "config", "doctor", "tls", "profile"]),
     ("Operation", &["start", "stop", "cluster", "handoff", "pause", "resume", "log-level", "net-info"]),
-    ("Chain", &["chain", "keys", "signer", "queue", "force", "da"]),
+    ("Chain", &["chain", "keys", "signer", "queue", "force", "da", "replay"]),
     ("Recovery", &["bundle", "backup", "snapshot", "recover", "rollback", "store", "unsafe-clean"]),
     ("Development", &["devnet", "load"]),
     ("Other", &["version", "completions"]),

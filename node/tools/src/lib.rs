@@ -16,6 +16,7 @@ pub mod metrics_reference;
 mod new_chain;
 pub mod plan;
 pub mod recover;
+pub mod replay;
 pub mod signer_service;
 pub mod store_tool;
 pub mod tls_tool;

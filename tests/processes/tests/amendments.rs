@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
+use alloy_consensus::TxEip1559;
 use alloy_primitives::Address;
-use baton_evm_engine::dev::FIRST_KEY;
+use baton_evm_engine::dev::{FIRST_KEY, Key};
 use baton_evm_engine::rules::genesis::AMSTERDAM_CONTRACTS;
 use baton_ports::signer::files::{Overwrite, write_private};
 use serde_json::json;
@@ -124,8 +125,8 @@ async fn every_node_runs_the_last_accepted_change_once() {
 
     desk.until_logged("early", &format!("baton chain accept FILE --height {height}")).await;
     desk.expect(&format!("chain accept right.json --height {height} --home early"), 64, "--replace").await;
-    desk.expect(&format!("chain accept right.json --height {height} --home early --replace"), 0, "accepted")
-        .await;
+    let replace = format!("chain accept right.json --height {height} --home early --replace");
+    assert!(desk.expect(&replace, 0, "accepted").await.contains("the supply rises by 7 wei"));
     assert_eq!(desk.balances(&early, changed).await, [0, 7]);
 
     let (_late_node, late) = desk.full_node("late").await;
@@ -142,6 +143,56 @@ async fn every_node_runs_the_last_accepted_change_once() {
     desk.expect(&format!("backup restore backup --home restored {flags}"), 0, "restored chain").await;
     desk.expect(&format!("chain accept right.json --height {height} --home restored"), 0, "has this already")
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_change_and_a_rule_are_tried_on_the_running_node() {
+    let port = free_ports(1);
+    let flags =
+        ["--engine.kind=evm", &format!("--eth.address=127.0.0.1:{port}"), "--evnode.node.block_time=100ms"];
+    let site = Site::made_with(&flags, &["--fund-dev-accounts"]).await;
+    let _sequencer = site.started().await;
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let desk = Desk { site, eth: Eth::at(([127, 0, 0, 1], port).into()), directory };
+    let (key, chain_id) = (Key::new(FIRST_KEY).expect("a key"), desk.eth.get("eth_chainId", json!([])).await);
+    let send = async |nonce, to: Address| {
+        let raw = key.raw(TxEip1559 {
+            chain_id: quantity(&chain_id),
+            nonce,
+            gas_limit: 100_000,
+            max_fee_per_gas: 2_000_000_000,
+            max_priority_fee_per_gas: 1_000_000,
+            to: to.into(),
+            ..TxEip1559::default()
+        });
+        desk.eth.get("eth_sendRawTransaction", json!([raw])).await.as_str().expect("a hash").to_owned()
+    };
+    desk.expect("replay", 75, "nothing tested").await;
+
+    desk.expect("pause", 0, "").await;
+    let (payment, theft) = (send(0, Address::repeat_byte(9)).await, send(1, VICTIM).await);
+    let mut change = json!({ "accounts": { VICTIM.to_string(): { "code": "0x5f5ffd" } } });
+    std::fs::write(desk.path("change.json"), change.to_string()).expect("the directory is writable");
+    desk.expect("chain accept change.json --height 900000", 64, "has no contract").await;
+    change["newContracts"] = json!([VICTIM]);
+    std::fs::write(desk.path("change.json"), change.to_string()).expect("the directory is writable");
+    let shown = desk.expect("chain accept change.json --height 900000", 0, "with another outcome: 1").await;
+    let line = format!(
+        "{theft} from {} failed with 21004 gas and 0 logs; without the change, it succeeded with 21000 gas",
+        key.address()
+    );
+    assert!(shown.contains(&line) && !shown.contains(&payment), "{shown}");
+
+    desk.expect("resume", 0, "").await;
+    desk.site
+        .until("the transactions", || async { desk.eth.nonce(key.address(), "latest").await == 2 })
+        .await;
+    desk.expect("replay", 0, "2 transactions").await;
+    let faulty = desk.command("replay").env("FAILPOINTS", "engine.wrong_fee=return").output().await;
+    assert_eq!(faulty.expect("it runs").status.code(), Some(70));
+    desk.expect("chain schedule minBaseFee=3000000000 --height 900001", 0, "accepted").await;
+    let shown = desk.expect("replay", 0, "2 of them would fail").await;
+    assert!(shown.contains(&payment) && shown.contains(&theft), "{shown}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -17,6 +17,8 @@ mod precheck;
 mod proposer;
 mod pruning;
 mod repair;
+pub mod replay;
+mod review;
 mod snapshot;
 mod working;
 
@@ -44,6 +46,7 @@ pub use self::handle::EvmHandle;
 use self::history::StoredHistory;
 pub use self::precheck::precheck;
 pub use self::repair::WrongRules;
+pub use self::review::Reviewer;
 use self::snapshot::Import;
 use crate::execution::build::store_block;
 use crate::execution::fill::Policy;

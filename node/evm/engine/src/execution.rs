@@ -7,6 +7,7 @@ pub(crate) mod fill;
 pub mod filter;
 mod keccak;
 pub mod machine;
+pub(crate) mod outcome;
 pub(crate) mod pace;
 pub(crate) mod pending_rotations;
 pub(crate) mod pool_link;

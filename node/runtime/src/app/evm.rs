@@ -19,7 +19,7 @@ use baton_eth_rpc::forward::{Forward, Member};
 use baton_eth_rpc::{self as rpc, Api, Submission, pending};
 use baton_evm_engine::dev::{FIRST_KEY, Key};
 use baton_evm_engine::pool::{Signatures, StoreLedger};
-use baton_evm_engine::rules::amendment::{LiveChain, Planner};
+use baton_evm_engine::rules::amendment::LiveChain;
 use baton_evm_engine::state::checkpoints;
 use baton_evm_engine::{Config, Evm, EvmHandle, OpenError, WrongRules, embedded};
 use baton_messages::types::Tx;
@@ -186,6 +186,7 @@ impl App for EvmApp {
                 Arc::new(Accounts::new(api, reader, network))
             })
         };
+        let reviewer = embedded::Reviewer::new(shared.clone(), Arc::clone(store));
         let (metrics, members) = (rpc::Metrics::default(), members()?);
         let serve = |store: Arc<dyn Backend>, metrics| -> Serve {
             Box::new(move |intake| {
@@ -213,7 +214,7 @@ impl App for EvmApp {
                 checks_origins: true,
                 agreement,
                 rules: chain.rules(),
-                amender: Some(Arc::new(Planner(chain))),
+                amender: Some(Arc::new(reviewer)),
                 admit,
                 explorer,
                 fees,

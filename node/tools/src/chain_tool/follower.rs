@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
+use baton_evm_engine::EvmHandle;
+use baton_evm_engine::embedded::Reviewer;
 use baton_evm_engine::rules::amendment::Planner;
 use baton_evm_engine::state::records;
 use baton_messages::amendment::{Amender, Amendments, Position, Request};
@@ -15,9 +17,9 @@ use baton_runtime::amendments;
 use baton_runtime::app::evm::chain_of;
 use baton_runtime::backup::failed;
 use baton_runtime::config::{Flags, table};
-use baton_runtime::place::{NodeArgs, StoppedNode, open_options};
+use baton_runtime::place::{NodeArgs, StoppedNode};
 use baton_storage::Store;
-use baton_storage::rocks::{Rocks, retry_while_changing};
+use baton_storage::rocks::Rocks;
 use baton_web::admin::amendments::{Outcome, Report};
 
 use super::accept::show;
@@ -64,9 +66,8 @@ impl Follower {
         lock.try_lock().map_err(|_| {
             ExitError::retry_later(format!("another command is writing {}", directory.display()))
         })?;
-        let store = node.files.store();
-        let progress = if Rocks::exists(&store) {
-            retry_while_changing(&store, || progress(&node))?
+        let progress = if Rocks::exists(&node.files.store()) {
+            node.read_store(|store| progress(&node, store))?
         } else {
             Progress {
                 amendments: Arc::new(amendments::read(&node.files.amendments())?),
@@ -82,8 +83,15 @@ impl Follower {
 
     pub(super) fn apply(&self, request: &Request, dry_run: bool) -> Result<(), ExitError> {
         let Progress { amendments, executed, .. } = &self.progress;
-        let plan = self.planner.plan(amendments, request, Position::Follower { executed: *executed });
-        let plan = plan.map_err(ExitError::usage)?;
+        let position = Position::Follower { executed: *executed };
+        let plan = if Rocks::exists(&self.node.files.store()) {
+            self.node.read_store(|store| {
+                let reviewer = Reviewer::new(EvmHandle::new(Arc::clone(&self.planner.0)), store.backend());
+                reviewer.plan(amendments, request, position).map_err(ExitError::usage)
+            })?
+        } else {
+            self.planner.plan(amendments, request, position).map_err(ExitError::usage)?
+        };
         let edited = amendments.edited(&plan.edit);
         let report = Report::from(plan);
         if report.outcome == Outcome::Recorded {
@@ -133,26 +141,18 @@ impl Follower {
     }
 }
 
-/// Reads the store without a lock, because the node may run.
-fn progress(node: &StoppedNode) -> Result<Progress, ExitError> {
-    let store = Store::rehearse_open(open_options(&node.files, &node.genesis()?))?;
-    let read = || {
-        let (reader, backend) = (store.reader(), store.backend());
-        let amendments = amendments::of_stopped(&node.files, &reader)?;
-        let mut progress =
-            Progress { has_log: reader.applied().is_some(), amendments, ..Progress::default() };
-        if let Some(head) = records::head(backend.as_ref())? {
-            let block = records::block_record(backend.as_ref(), head.number)?;
-            let seconds = block.map_or(0, |block| block.header.timestamp);
-            progress.executed.height = Height(head.number);
-            progress.executed.time = Timestamp(seconds.saturating_mul(1_000_000_000));
-            progress.oldest = Height(head.oldest);
-        }
-        Ok(progress)
-    };
-    let progress = read();
-    store.close();
-    progress
+fn progress(node: &StoppedNode, store: &Store) -> Result<Progress, ExitError> {
+    let (reader, backend) = (store.reader(), store.backend());
+    let amendments = amendments::of_stopped(&node.files, &reader)?;
+    let mut progress = Progress { has_log: reader.applied().is_some(), amendments, ..Progress::default() };
+    if let Some(head) = records::head(backend.as_ref())? {
+        let block = records::block_record(backend.as_ref(), head.number)?;
+        let seconds = block.map_or(0, |block| block.header.timestamp);
+        progress.executed.height = Height(head.number);
+        progress.executed.time = Timestamp(seconds.saturating_mul(1_000_000_000));
+        progress.oldest = Height(head.oldest);
+    }
+    Ok(progress)
 }
 
 /// Returns the command that repairs the node's state for other amendments, if it needs one.

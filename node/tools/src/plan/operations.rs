@@ -11,6 +11,7 @@ mod journal;
 mod perform;
 mod preview;
 mod reach;
+mod replay;
 mod rotation;
 mod scratch;
 mod seats;

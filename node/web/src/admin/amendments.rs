@@ -2,15 +2,18 @@
 //! needs no idempotency key.
 
 use std::fmt;
+use std::sync::Arc;
 
 use baton_messages::amendment::{AmendEntry, Amendments, Edit, Plan, Position, Proposal, Request, Start};
 use baton_messages::cluster::ChangeError;
 use baton_messages::control::{Principal, WriteKey};
 use baton_messages::settings::FROM_BLOCK;
 use baton_messages::types::Tip;
+use baton_storage::Completion;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::answer::{AdminService, ask};
+use crate::admin::checkpoint::on_thread;
 use crate::admin::protocol::{Kind, Refusal};
 
 /// Number of compare-and-set attempts for one request.
@@ -116,7 +119,7 @@ impl AdminService {
         }
         for _ in 0..ATTEMPTS {
             let recorded = control.reader.amendments();
-            let plan = self.plan_amendment(&recorded, request)?;
+            let plan = self.plan_amendment(&recorded, request).await?;
             let other_proposal = recorded.proposal.clone().filter(|proposal| proposal.hash != plan.hash);
             let mut entry =
                 AmendEntry { after: recorded.revision, edit: plan.edit.clone(), proposal: other_proposal };
@@ -147,7 +150,7 @@ impl AdminService {
         Err(Refusal::new(Kind::InProgress, "blocks or other commands keep overtaking this one: try again"))
     }
 
-    fn plan_amendment(&self, recorded: &Amendments, request: &Request) -> Result<Plan, Refusal> {
+    async fn plan_amendment(&self, recorded: &Arc<Amendments>, request: &Request) -> Result<Plan, Refusal> {
         if let (Request::Withdraw { hash }, Some(proposal)) = (request, &recorded.proposal)
             && *hash == proposal.hash
         {
@@ -156,11 +159,17 @@ impl AdminService {
         }
         let control = self.control()?;
         let refuse = |reason: String| Refusal::new(Kind::Refused, reason);
-        let amender = control.amender.as_ref();
+        let amender = control.amender.clone();
         let amender = amender.ok_or_else(|| refuse("only the engine evm takes amendments".to_owned()))?;
         let position =
             Position::Leader { tip: control.reader.tip(), is_paused: control.reader.pause().is_some() };
-        amender.plan(recorded, request, position).map_err(refuse)
+        let (recorded, request) = (Arc::clone(recorded), request.clone());
+        let plan = move || amender.plan(&recorded, &request, position);
+        let plan = match control.reader.completion() {
+            Completion::Inline => plan(),
+            Completion::Thread => on_thread(move || Ok(plan())).await?,
+        };
+        plan.map_err(refuse)
     }
 
     fn is_proposed_by_another(&self, recorded: &Amendments, hash: &str, caller: &str) -> bool {

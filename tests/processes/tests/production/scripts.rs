@@ -26,6 +26,11 @@ fn a_plan_schedules_forks_and_restarts_only_for_a_change() {
 }
 
 #[test]
+fn a_program_that_fails_the_replay_reaches_no_host() {
+    trial("a_program_that_fails_the_replay_reaches_no_host", Stage::new, "replays");
+}
+
+#[test]
 fn drill_and_restore_agree_on_a_damaged_plan() {
     trial("drill_and_restore_agree_on_a_damaged_plan", Stage::new, "damaged_plans ${SEED:-0} 1");
 }

@@ -39,7 +39,7 @@ const COMMANDS: &[(Coverage, &str)] = &[
     (Step("restore"), "backup restore"),
     (Step("start-from-snapshot"), "snapshot create, snapshot restore"),
     (NoChange, "cluster new"),
-    (NoChange, "bundle, chain senders show, chain amendments"),
+    (NoChange, "bundle, chain senders show, chain amendments, replay"),
     (NoChange, "doctor, net-info, profile, version, completions, devnet, load, chain show, store inspect"),
     (
         NoChange,

@@ -86,7 +86,7 @@ impl Evm {
                 .fill(&mut Observed(block, &self.observer), |sender| at.state.values.account(backend, sender))
         })?;
         let fill::Filled { statuses, txs, listed, late_after } = filling.finish();
-        confirmation::apply(chain, backend, &txs, &mut ran)?;
+        confirmation::apply(chain, &StateAt::now(backend), &txs, &mut ran)?;
         let parent = parent.hash;
         // revm caches what a discarded transaction has read. On a precompile's account, which can have storage without
         // code or nonce, that changes later reads. Other nodes never run the transaction.
@@ -136,7 +136,7 @@ impl Evm {
         let mut ran = block::run_with(&self.shared.chain, self.database(), env, context, |block| {
             block::execute_all(&mut Observed(block, &self.observer), &listed)
         })?;
-        confirmation::apply(&self.shared.chain, self.backend.as_ref(), block.txs(), &mut ran)?;
+        confirmation::apply(&self.shared.chain, &self.database(), block.txs(), &mut ran)?;
         self.sealed(Progress::Executed(Box::new(ran), listed))
     }
 

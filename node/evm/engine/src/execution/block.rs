@@ -221,7 +221,7 @@ pub(crate) fn run_with(
     context: Context,
     fill: impl FnOnce(&mut dyn OpenBlock) -> Result<Vec<Option<Refusal>>, StoreError>,
 ) -> Result<ExecutionOutput, StoreError> {
-    let (backend, failure) = (database.backend, database.failure());
+    let failure = database.failure();
     let amsterdam = env.cfg_env.enable_amsterdam_eip8037;
     let mut state =
         State::builder().with_database(database).with_bundle_update().with_bal_builder_if(amsterdam).build();
@@ -230,7 +230,7 @@ pub(crate) fn run_with(
         failure.take().unwrap_or_else(|| StoreError::Corrupt(format!("cannot read the state: {error}")))
     };
     state_change::apply(chain, number, &mut state).map_err(|error| unreadable(&error))?;
-    let evm = Machine::new(chain, &mut state, env.clone());
+    let evm = Machine::new(chain, &mut state, fee_at_failpoint(env.clone()));
     let mut executor = EthBlockExecutor::new(evm, context.clone(), chain, Receipts);
     let failed = |error: &BlockExecutionError| {
         failure.take().unwrap_or_else(|| {
@@ -307,13 +307,13 @@ pub(crate) fn run_with(
     let (mut changes, codes) = changes(bundle);
     for address in removed.into_iter().flatten() {
         let Some(change) = changes.get_mut(&address) else { continue };
-        for slot in crate::state::slots(backend, address)? {
+        for slot in state.database.slots_to_clear(address)? {
             change.slots.entry(slot).or_default();
         }
     }
     let extra_data = chain.extra_data(number, |slot| {
         let written = changes.get(&fees::PRECOMPILE).and_then(|change| change.slots.get(&slot));
-        written.map_or_else(|| crate::state::slot(backend, fees::PRECOMPILE, slot), |value| Ok(*value))
+        written.map_or_else(|| state.database.slot(fees::PRECOMPILE, slot), |value| Ok(*value))
     })?;
     let context = if extra_data.is_empty() { context } else { Context { extra_data, ..context } };
     let (receipts, gas_used, requests) = (result.receipts, result.gas_used, result.requests);
@@ -330,6 +330,16 @@ pub(crate) fn run_with(
         env,
         context,
     })
+}
+
+/// Charges one wei more per gas, as a faulty release might. Only test builds have the failpoint.
+fn fee_at_failpoint(env: EvmEnv) -> EvmEnv {
+    fail::fail_point!("engine.wrong_fee", |_| {
+        let mut wrong = env.clone();
+        wrong.block_env.basefee += 1;
+        wrong
+    });
+    env
 }
 
 /// Converts an execution error into the reason for skipping a transaction.

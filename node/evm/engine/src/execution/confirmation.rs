@@ -3,17 +3,18 @@
 
 use alloy_primitives::U256;
 use baton_messages::types::Tx;
-use baton_storage::{Backend, StoreError};
+use baton_storage::StoreError;
 
 use super::block::ExecutionOutput;
 use crate::rules::chain::Chain;
 use crate::rules::proposer::{COUNT_SLOT, PENDING_SLOT, PRECOMPILE, SLOT, confirmed_by};
-use crate::state::{self, AccountChange};
+use crate::state::AccountChange;
+use crate::state::database::StateAt;
 
 /// Adds the effect of a confirmation in `list` to the block's changes. `parent` holds the state before the block.
 pub(crate) fn apply(
     chain: &Chain,
-    parent: &dyn Backend,
+    parent: &StateAt<'_>,
     list: &[Tx],
     ran: &mut ExecutionOutput,
 ) -> Result<(), StoreError> {
@@ -25,9 +26,9 @@ pub(crate) fn apply(
     };
     let mut change = match ran.changes.get(&PRECOMPILE) {
         Some(change) => change.clone(),
-        None => AccountChange { account: state::account(parent, PRECOMPILE)?, ..AccountChange::default() },
+        None => AccountChange { account: parent.account(PRECOMPILE)?, ..AccountChange::default() },
     };
-    let before = |slot: U256| state::slot(parent, PRECOMPILE, slot);
+    let before = |slot: U256| parent.slot(PRECOMPILE, slot);
     let current = |slot: U256| change.slots.get(&slot).map_or_else(|| before(slot), |value| Ok(*value));
     let pending = current(PENDING_SLOT)?;
     if pending.is_zero() || pending != U256::from_be_bytes(confirmed.0) {

@@ -6,6 +6,7 @@ mod batches;
 mod changes;
 mod checks;
 mod draft;
+mod early;
 mod extended;
 pub mod extensions;
 mod fees;
@@ -36,6 +37,7 @@ use alloy_hardforks::{EthereumHardfork, EthereumHardforks, ForkCondition};
 use alloy_primitives::{Address, B256, U256, keccak256};
 
 pub(crate) use self::checks::TRANSFER_GAS;
+pub(crate) use self::draft::Confirmed;
 pub use self::draft::Draft;
 use self::extensions::Extensions;
 pub use self::import::Dumps;

@@ -5,6 +5,7 @@
 //! calls. See `docs/adr/0104-answer-to-an-exploit.md`.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use alloy_primitives::utils::format_ether;
 use alloy_primitives::{Address, B256, Bytes, Keccak256, U256, keccak256};
@@ -60,6 +61,42 @@ pub(crate) struct Effects {
     pub(crate) senders: BTreeMap<Address, bool>,
 }
 
+/// One value that a change sets.
+#[derive(Clone, Debug)]
+pub(crate) enum Entry {
+    Code(Address, Bytes),
+    Balance(Address, U256),
+    /// An account, a slot, and its value.
+    Slot(Address, U256, U256),
+    Admin(Role, Address),
+    /// An account, and whether it is on the list of senders.
+    Sender(Address, bool),
+}
+
+impl fmt::Display for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Code(address, code) => write!(f, "{address}: {}", show_code(code)),
+            Self::Balance(address, wei) => write!(f, "{address}: balance {}", show_wei(*wei)),
+            Self::Slot(address, slot, value) => write!(f, "{address}: slot {slot:#x} = {value:#x}"),
+            Self::Admin(role, admin) => write!(f, "{}: {admin}", role.key()),
+            Self::Sender(account, true) => write!(f, "list of senders: add {account}"),
+            Self::Sender(account, false) => write!(f, "list of senders: remove {account}"),
+        }
+    }
+}
+
+pub(crate) fn show_code(code: &[u8]) -> String {
+    if code.is_empty() {
+        return "no code".to_owned();
+    }
+    format!("code of {} bytes, hash {}", code.len(), keccak256(code))
+}
+
+pub(crate) fn show_wei(wei: U256) -> String {
+    format!("{wei} wei ({} coins)", format_ether(wei).trim_end_matches('0').trim_end_matches('.'))
+}
+
 /// A valid change of state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateChange {
@@ -85,34 +122,23 @@ impl StateChange {
         self.hash
     }
 
+    pub(crate) fn entries(&self) -> Vec<Entry> {
+        let mut entries = Vec::new();
+        for (&address, patch) in &self.effects.accounts {
+            entries.extend(patch.code.clone().map(|code| Entry::Code(address, code)));
+            entries.extend(patch.balance.map(|wei| Entry::Balance(address, wei)));
+            entries.extend(patch.storage.iter().map(|(slot, value)| Entry::Slot(address, *slot, *value)));
+        }
+        let Effects { admins, senders, .. } = &self.effects;
+        entries.extend(admins.iter().map(|(role, admin)| Entry::Admin(*role, *admin)));
+        entries.extend(senders.iter().map(|(account, is_listed)| Entry::Sender(*account, *is_listed)));
+        entries
+    }
+
     /// Returns one line per effect.
     #[must_use]
     pub fn summary(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        for (address, patch) in &self.effects.accounts {
-            match &patch.code {
-                Some(code) if code.is_empty() => lines.push(format!("{address}: no code")),
-                Some(code) => {
-                    lines.push(format!("{address}: code of {} bytes, hash {}", code.len(), keccak256(code)));
-                }
-                None => {}
-            }
-            if let Some(balance) = patch.balance {
-                let coins = format_ether(balance);
-                let coins = coins.trim_end_matches('0').trim_end_matches('.');
-                lines.push(format!("{address}: balance {balance} wei ({coins} coins)"));
-            }
-            for (slot, value) in &patch.storage {
-                lines.push(format!("{address}: slot {slot:#x} = {value:#x}"));
-            }
-        }
-        for (role, admin) in &self.effects.admins {
-            lines.push(format!("{}: {admin}", role.key()));
-        }
-        for (account, is_listed) in &self.effects.senders {
-            lines.push(format!("list of senders: {} {account}", if *is_listed { "add" } else { "remove" }));
-        }
-        lines
+        self.entries().iter().map(Entry::to_string).collect()
     }
 
     /// Returns the change as an element of `config.evolve.stateChanges`. Large numbers are strings.

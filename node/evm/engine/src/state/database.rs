@@ -12,7 +12,7 @@ use revm::state::{AccountInfo, Bytecode};
 use revm::{Database, DatabaseRef};
 
 pub(crate) use self::code::CodeCache;
-use super::tables::{self, BlockRecord, Key, damaged};
+use super::tables::{self, Account, BlockRecord, Key, damaged};
 use super::values::Values;
 use crate::state::{self, State};
 
@@ -39,7 +39,7 @@ impl Failure {
 
 /// Read-only view of the state after a block.
 pub struct StateAt<'a> {
-    pub(crate) backend: &'a dyn Backend,
+    backend: &'a dyn Backend,
     /// The block number, or `None` for the current state.
     number: Option<u64>,
     /// Whether block `number` was the last executed block at the previous read.
@@ -116,6 +116,38 @@ impl<'a> StateAt<'a> {
         historical(number)
     }
 
+    pub(crate) fn account(&self, address: Address) -> Result<Option<Account>, StoreError> {
+        self.read(
+            || match self.values {
+                Some(values) => values.account(self.backend, address),
+                None => state::account(self.backend, address),
+            },
+            |number| state::account_at(self.backend, address, number),
+        )
+    }
+
+    pub(crate) fn slot(&self, address: Address, slot: U256) -> Result<U256, StoreError> {
+        self.read(
+            || match self.values {
+                Some(values) => values.slot(self.backend, address, slot),
+                None => state::slot(self.backend, address, slot),
+            },
+            |number| state::slot_at(self.backend, address, slot, number),
+        )
+    }
+
+    /// Lists the slots that the removal of an account clears. In an earlier state, the list is complete only if the
+    /// stored next block has removed the account too.
+    pub(crate) fn slots_to_clear(&self, address: Address) -> Result<Vec<U256>, StoreError> {
+        self.read(
+            || state::slots(self.backend, address),
+            |number| {
+                let changed = state::undo(self.backend, number + 1)?.slots.into_iter();
+                Ok(changed.filter(|name| name.address == address).map(|name| name.slot).collect())
+            },
+        )
+    }
+
     fn record_failure<T>(&self, read: Result<T, StoreError>) -> Result<T, ReadError> {
         read.map_err(|error| {
             self.failure.0.borrow_mut().get_or_insert_with(|| error.clone());
@@ -128,14 +160,7 @@ impl DatabaseRef for StateAt<'_> {
     type Error = ReadError;
 
     fn basic_ref(&self, address: Address) -> Result<Option<AccountInfo>, ReadError> {
-        let account = self.read(
-            || match self.values {
-                Some(values) => values.account(self.backend, address),
-                None => state::account(self.backend, address),
-            },
-            |number| state::account_at(self.backend, address, number),
-        );
-        Ok(self.record_failure(account)?.map(|account| AccountInfo {
+        Ok(self.record_failure(self.account(address))?.map(|account| AccountInfo {
             balance: account.balance,
             nonce: account.nonce,
             code_hash: account.code_hash,
@@ -162,14 +187,7 @@ impl DatabaseRef for StateAt<'_> {
     }
 
     fn storage_ref(&self, address: Address, slot: U256) -> Result<U256, ReadError> {
-        let value = self.read(
-            || match self.values {
-                Some(values) => values.slot(self.backend, address, slot),
-                None => state::slot(self.backend, address, slot),
-            },
-            |number| state::slot_at(self.backend, address, slot, number),
-        );
-        self.record_failure(value)
+        self.record_failure(self.slot(address, slot))
     }
 
     fn block_hash_ref(&self, number: u64) -> Result<B256, ReadError> {

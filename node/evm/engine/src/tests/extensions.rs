@@ -6,6 +6,8 @@ mod deployers;
 mod fees;
 mod minting;
 mod proposers;
+mod replay;
+mod review;
 mod schedule;
 mod sender_list;
 mod state_changes;

@@ -363,12 +363,12 @@ fn the_first_differing_receipt_is_described() {
         history.describe_difference(&block, &record, &tables::encode(&other)).unwrap()
     };
     let hash = alloy_primitives::keccak256(&block.txs()[2].0);
-    let here = format!("transaction 2 ({hash}) succeeded at a cumulative gas of 42000 with 0 logs here; it");
+    let here = format!("transaction 2 ({hash}) succeeded with 21000 gas and 0 logs here; it");
 
     assert_eq!(describe(|_, _| {}), "all 2 receipts are equal");
     assert_eq!(
         describe(|_, receipts| receipts[1].success = false),
-        format!("{here} failed at a cumulative gas of 42000 with 0 logs there")
+        format!("{here} failed with 21000 gas and 0 logs there")
     );
     assert_eq!(describe(|included, _| included.truncate(1)), format!("{here} was skipped there"));
     let executed_there = describe(|included, _| included[1] = 1);

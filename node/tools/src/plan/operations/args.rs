@@ -30,6 +30,9 @@ pub enum Operation {
         /// Also move the chain to the plan's DA namespaces and network. It then posts all stored blocks again.
         #[arg(long = "move")]
         moves: bool,
+        /// Do not test the program on a member's recent blocks first.
+        #[arg(long)]
+        skip_replay: bool,
         /// Also restart the hosts on which nothing has changed.
         #[arg(long)]
         restart: bool,

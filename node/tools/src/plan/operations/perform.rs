@@ -27,6 +27,7 @@ impl Run<'_> {
         match (step, self.operation) {
             (Step::CheckEmpty(host), _) => self.check_empty(host),
             (Step::CheckKey, _) => self.check_key(),
+            (Step::Replay, _) => self.replay(),
             (Step::InstallFounder(host), _) => self.install(host, &["install", "--new-chain"]),
             (Step::Start(host), _) => self.start(host),
             (Step::Await(host), _) => self.await_node(host, "--history"),

@@ -16,6 +16,7 @@ pub(super) enum Step {
     CheckEmpty(String),
     CheckKey,
     CheckRotation,
+    Replay,
     InstallFounder(String),
     Start(String),
     Await(String),
@@ -46,7 +47,7 @@ pub(super) enum Step {
 impl Step {
     /// Returns whether the step only reads, so that a dry run can take it.
     pub(super) const fn is_check(&self) -> bool {
-        matches!(self, Self::CheckKey | Self::CheckRotation)
+        matches!(self, Self::CheckKey | Self::CheckRotation | Self::Replay)
     }
 
     /// Returns whether a continued run repeats the step, because it only warns of a failure, or finds out what is left to do.
@@ -65,11 +66,12 @@ impl Step {
     /// Returns whether the step must be repeated after a change of the plan or the program.
     pub(super) const fn depends_on_files(&self) -> bool {
         use Step::{
-            Await, InstallFounder, Join, Move, Open, Restart, Roster, Seats, Start, Update, Withdraw,
+            Await, InstallFounder, Join, Move, Open, Replay, Restart, Roster, Seats, Start, Update, Withdraw,
         };
         matches!(
             self,
             InstallFounder(_)
+                | Replay
                 | Start(_)
                 | Await(_)
                 | Join(_)
@@ -90,6 +92,7 @@ impl fmt::Display for Step {
             Self::CheckEmpty(host) => write!(f, "check that {host} has no store"),
             Self::CheckKey => write!(f, "check that the plan has the chain's key"),
             Self::CheckRotation => write!(f, "check that the chain can rotate"),
+            Self::Replay => write!(f, "replay recent blocks with the new program"),
             Self::InstallFounder(host) => write!(f, "install {host}"),
             Self::Start(host) => write!(f, "start {host}"),
             Self::Await(host) => write!(f, "wait until {host} has caught up"),
@@ -149,8 +152,11 @@ pub(super) fn list(
         Operation::Launch(_) => [Step::CheckEmpty, Step::InstallFounder, Step::Start, Step::Await]
             .map(|step| each(step, &|_| true))
             .concat(),
-        Operation::Upgrade { moves: true, .. } => [each(Step::Move, &|_| true), vec![Step::Block]].concat(),
-        Operation::Upgrade { moves: false, .. } => [updates, restarts, vec![Step::Block]].concat(),
+        Operation::Upgrade { moves, skip_replay, .. } => {
+            let replay = if *skip_replay { vec![] } else { vec![Step::Replay] };
+            let installs = if *moves { each(Step::Move, &|_| true) } else { [updates, restarts].concat() };
+            [replay, installs, vec![Step::Block]].concat()
+        }
         Operation::Replace { .. } => {
             [vec![Step::CheckKey], grow(&is_new), updates, restarts, vec![Step::Block]].concat()
         }

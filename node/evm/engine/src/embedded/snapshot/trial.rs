@@ -32,7 +32,7 @@ impl Evm {
         let env = self.shared.chain.next(&last.header, seconds(&last.header, next.header().time));
         let mut ran =
             block::run(&self.shared.chain, StateAt::now(staged), env, block::after(last.hash), &listed)?;
-        confirmation::apply(&self.shared.chain, staged, next.txs(), &mut ran)?;
+        confirmation::apply(&self.shared.chain, &StateAt::now(staged), next.txs(), &mut ran)?;
         state.change(staged, &mut Batch::default(), ran.number(), &ran.changes)
     }
 }

@@ -47,7 +47,7 @@ impl LiveChain {
         Ok(live)
     }
 
-    pub(crate) fn file(&self) -> &Chain {
+    pub(crate) fn file(&self) -> &Arc<Chain> {
         &self.file
     }
 

@@ -1,8 +1,8 @@
 //! The content of one amendment: a change of state, keys of the genesis' `config`, or both.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use alloy_primitives::keccak256;
+use alloy_primitives::{Address, keccak256};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ use crate::rules::state_change::{MAX_FILE_BYTES, StateChange};
 
 /// The keys of a file. Numbers in the state stay text, because they may exceed 64 bits.
 #[derive(Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct File {
     height: Option<Box<RawValue>>,
     accounts: Option<Box<RawValue>>,
@@ -22,6 +22,19 @@ struct File {
     config: Option<BTreeMap<String, Value>>,
     #[serde(default, skip_serializing)]
     protect: Option<u64>,
+    #[serde(default, skip_serializing)]
+    new_contracts: BTreeSet<Address>,
+    #[serde(default, skip_serializing)]
+    returns_code: BTreeSet<Address>,
+}
+
+/// The accounts for which a file confirms what is usually a mistake. They are neither hashed nor stored.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Confirmed {
+    /// These have no code yet, and get code or slots.
+    pub(crate) new_contracts: BTreeSet<Address>,
+    /// The new code of these behaves like creation code.
+    pub(crate) returns_code: BTreeSet<Address>,
 }
 
 /// A well-formed amendment. Whether it fits a chain is open.
@@ -36,6 +49,7 @@ pub struct Draft {
     pub(in crate::rules) protect: Option<u64>,
     /// Whether the height of `change` is the default.
     pub(in crate::rules) lacks_height: bool,
+    pub(crate) confirmed: Confirmed,
 }
 
 fn invalid(field: &str, rule: impl ToString) -> GenesisError {
@@ -83,6 +97,7 @@ impl Draft {
             }
             draft.change = Some(StateChange::read(&serde_json::to_string(&file).map_err(malformed)?)?);
         }
+        draft.confirmed = Confirmed { new_contracts: file.new_contracts, returns_code: file.returns_code };
         Ok(draft)
     }
 
@@ -117,11 +132,16 @@ impl Draft {
         file.to_string()
     }
 
-    /// Returns one line per effect.
-    pub(in crate::rules) fn summary(&self) -> Vec<String> {
+    /// Returns one line per key of `config`.
+    pub(crate) fn rule_lines(&self) -> Vec<String> {
         let forks = self.forks.iter().map(|(key, time)| format!("config.{key}: {}", json!(time)));
         let evolve = self.evolve.iter().map(|(key, value)| format!("config.evolve.{key}: {value}"));
-        forks.chain(evolve).chain(self.change.iter().flat_map(StateChange::summary)).collect()
+        forks.chain(evolve).collect()
+    }
+
+    /// Returns one line per effect.
+    pub(in crate::rules) fn summary(&self) -> Vec<String> {
+        [self.rule_lines(), self.change.as_ref().map(StateChange::summary).unwrap_or_default()].concat()
     }
 
     /// Returns whether both change the state, or set the same key.
