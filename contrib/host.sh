@@ -23,6 +23,7 @@ usage: sh host.sh HOST VERB
   replay                             run `baton replay` with the program, unless the host has it already
   amend                              on a full node: accept the plan's amendments
   restart                            enable the unit, and start or restart it
+  serve NAME [--check]               install and reload haproxy, prometheus or alertmanager
   unbalance NAME…                    on a balancer: take these servers out of HAProxy
 END
     exit 64
@@ -239,7 +240,24 @@ case $verb in
         remote "$inputs_function"'
             rm -f $started; found=$(inputs); systemctl enable baton
             systemctl restart baton || { journalctl -q -t baton -n 1 -o cat >&2 2>/dev/null; exit 1; }
+            if grep -qs "^# Written by .baton cluster plan" /etc/systemd/system/baton-force.service; then
+                systemctl enable baton-force; systemctl restart baton-force
+            fi
             umask 077; echo "$found" >$started'
+        ;;
+    serve)
+        case ${1:-} in
+            haproxy) files="haproxy.cfg $(cd "$out" && ls stored-plan.certificate.pem 2>/dev/null || true)" ;;
+            prometheus) files='prometheus.yml alerts.yml' ;;
+            alertmanager) files=alertmanager.yml ;;
+            *) usage ;;
+        esac
+        # shellcheck disable=SC2086  # a list of names
+        tar -C "$out" -cf "$work/files" service.sh $files
+        remote '
+            umask 077; exec 9>/run/baton-install.lock; flock 9
+            d=$(mktemp -d /run/baton-service.XXXXXXXX); trap "rm -rf $d" EXIT; trap "exit 1" HUP PIPE TERM
+            tar -C $d -xof -; sh $d/service.sh "$@" 9>&-' "$@" ${HOST_OVERWRITE:+--overwrite} <"$work/files"
         ;;
     # The file keeps the operator's own changes, such as TLS. A reload would leave open sockets with the thief.
     unbalance)

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs or updates the Baton node of this host, from the directory that `baton cluster plan` wrote for it.
-# It starts and stops nothing, and never replaces a guard or a store. It removes only the keys that `rotate.sh` has retired.
+# It starts and stops no node, and never replaces a guard or a store. It removes only the keys that `rotate.sh` has retired.
 set -eu
 umask 077
 
@@ -176,6 +176,17 @@ if [ -z "$backup" ] && [ -e "$home/$account" ] && [ -e "$from/home/$account" ]; 
 fi
 
 unit=/etc/systemd/system/baton.service
+# The files of the port for forced transactions. An operator's own unit of that name is not the plan's to remove.
+port_unit=/etc/systemd/system/baton-force.service
+port_files="$port_unit /etc/baton-force.env /etc/baton-force.passphrase"
+manages_port() { [ -e "$from/baton-force.service" ] || grep -qs '^# Written by .baton cluster plan' $port_unit; }
+install_port() {
+    if [ ! -e "$from/baton-force.service" ] && has_systemd; then systemctl disable --now baton-force; fi
+    for file in $port_files; do
+        if [ -e "$from/${file##*/}" ]; then install -m 600 "$from/${file##*/}" "$file"; else rm -f "$file"; fi
+    done
+    [ ! -e $port_unit ] || chmod 644 $port_unit
+}
 # Prints up to 50 lines that only the first file has.
 lines_only_in() { # file, other file, prefix
     grep -svxFf "$2" "$1" | grep -Ev '^(#|\[|$|ExecStart)' | cut -c 1-200 | sed -n "1,50s|^ *|change $3 |p"
@@ -210,6 +221,10 @@ list_changes() {
     done
     [ ! -e "$from/passphrase" ] || cmp -s "$from/passphrase" "$passphrase" || echo 'change ~ passphrase (cannot be undone)'
     [ -z "$system" ] || changed_lines $unit "$from/baton.service"
+    if [ -z "$system" ] || ! manages_port; then return 0; fi
+    for file in $port_files; do
+        if [ -e "$file" ] || [ -e "$from/${file##*/}" ]; then cmp -s "$file" "$from/${file##*/}" || echo "change ~ ${file##*/}"; fi
+    done
 }
 
 # The program gets the variables that the unit gives it.
@@ -245,6 +260,7 @@ if [ -n "$system" ] && [ -z "$if_empty" ]; then
     fi
     install -D -m 644 "$from/baton.service" /etc/systemd/system/baton.service
     sed -i "s|^ExecStart=/usr/local/bin/baton |ExecStart=$baton |" /etc/systemd/system/baton.service
+    if manages_port; then install_port; fi
     rm -f /etc/baton.restore.env
     if [ -e "$from/restore.env" ]; then
         cp "$from/restore.env" /etc/baton.restore.env

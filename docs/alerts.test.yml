@@ -371,6 +371,13 @@ tests:
               summary: "Chain stuck has finalized no block for a quarter of an hour"
               description: "`baton cluster status` on the leader names the cause, and the account that lacks funds."
       - { eval_time: 33m, alertname: BatonNoFinality }
+  - name: a stopped port for forced transactions is a ticket
+    interval: 1m
+    input_series:
+      - { series: 'up{job="baton-force", instance="f:8547"}', values: 0x9 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 3m, exp_samples: [] }
+      - { expr: *firing, eval_time: 6m, exp_samples: [{ labels: '{alertname="BatonForcedPortDown"}', value: 1 }] }
   - name: a stopped full node is a ticket
     interval: 1m
     input_series:

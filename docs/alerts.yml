@@ -121,6 +121,13 @@ groups:
         annotations:
           runbook: "docs/operate/failures.md#a-full-node-is-down"
           summary: "{{ $labels.instance }}, a full node, does not respond"
+      - alert: BatonForcedPortDown
+        expr: up{job="baton-force"} == 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          runbook: "docs/operate/failures.md#a-full-node-is-down"
+          summary: "{{ $labels.instance }}, a port for forced transactions, does not respond"
       - alert: BatonLearnerDown
         expr: up{job="baton"} == 0 and on (instance) baton:learner
         for: 1m

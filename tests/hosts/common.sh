@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2153  # run.sh sets $OWNER
 # Helpers of runbooks.sh and scripts.sh.
 
 # The key of $OWNER.
@@ -36,4 +36,29 @@ END
     # shellcheck disable=SC2034  # for the caller
     thief=$!
     until_true full_node_reports 'signed two chains'
+}
+
+# Sets the variables of docs/operate/deploy.md that run.sh lacks, and makes its certificate.
+prepare_guide() {
+    export ARCHIVE=$STAGE/archive OWNERS=$OWNER ALERTS=http://10.0.0.100:9000/hook
+    mkdir -m 777 "$ARCHIVE"
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=front -addext subjectAltName=IP:10.0.0.10 \
+        -keyout site.key -out site.crt 2>/dev/null
+    cat site.crt site.key >site.pem
+}
+
+# Gives `front` the units of Debian's packages, for the programs in PATH.
+provide_monitoring() {
+    local root=$STAGE/front
+    echo prometheus:x:97: >>"$root/etc/group"
+    # shellcheck disable=SC2016  # systemd's variable
+    unit() { printf '%s\n' "ExecStart=$(command -v "$1") ${*:2}" 'ExecReload=/bin/kill -HUP $MAINPID' >"$root/etc/systemd/system/$1.service"; }
+    unit prometheus --config.file /etc/prometheus/prometheus.yml --storage.tsdb.path /var/lib/prometheus
+    unit prometheus-alertmanager --config.file /etc/prometheus/alertmanager.yml --storage.path /var/lib/alertmanager --cluster.listen-address=
+}
+scrapes() { curl -fsG http://10.0.0.10:9090/api/v1/query --data-urlencode "query=$1" | grep -qF "\"$2\"]"; } # query, value
+# Puts the times that the launch has printed into the plan.
+apply_times() { # output of the launch
+    sed -i '/^raft.heartbeat_timeout:/d' cluster.yaml
+    sed -n 's/^  \(raft\.\)/\1/p' "$1" | grep . >>cluster.yaml
 }

@@ -3,8 +3,8 @@
 # is killed once, and then run again. run.sh sources this file before the guide.
 
 . "$here/common.sh"
-export ARCHIVE=$STAGE/archive
-mkdir -m 777 "$ARCHIVE"
+prepare_guide
+URL=http://10.0.0.10:8545
 if [ -n "${BATON_WEED:-}" ]; then
     echo '{"identities": [{"name": "baton", "credentials": [{"accessKey": "id", "secretKey": "secret"}],
         "actions": ["Read", "Write", "List"]}]}' >"$ARCHIVE/s3.json"
@@ -36,10 +36,17 @@ load() { # rate, time
         --connections 2 --json --rate "$1" --for "$2"
 }
 
-# The guide's plan also gets the payer, a second operator, and the times of the development DA server.
+rpc() { # method, parameters
+    curl -fsS --retry 10 --retry-connrefused -w '\n' --json "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"$1\",\"params\":[${2:-}]}" "$URL"
+}
+
+# The guide's plan also gets the payer, a second operator, and the times of the development DA server. It loses what
+# deploy.sh tests: TLS, forced inclusion and, without $has_monitoring, Prometheus.
 baton() {
     if [ "$*" = 'cluster plan cluster.yaml' ] && [ ! -e cluster ]; then
-        sed -i "s/fund: \[/&$payer=1000000, /; s/^  alice: admin/&\n  bob: admin/; s/^da.block_time: .*/da.block_time: 1s/" cluster.yaml
+        sed -i "s/fund: \[/&$payer=1000000, /; s/^  .alice.: admin/&\n  bob: admin/; s/^  block_time: .*/  block_time: 1s/" cluster.yaml
+        sed -i '/^  certificate:/d; /forced_inclusion_namespace/d; s/ forced_port: 8547,//; s/^  namespace: .*/  namespace: my-chain/' cluster.yaml
+        [ -n "${has_monitoring:-}" ] || sed -i '/^monitor:/,/^  receiver:/d' cluster.yaml
         printf '%s\n' 'da.batching_strategy: immediate' 'da.mempool_ttl: 1' >>cluster.yaml
         set -- "$@" --insecure-fast-kdf
     fi

@@ -249,7 +249,6 @@ theft() {
     printf '%s\n' '  node4: { address: 10.0.0.4, spare: yes }' '  full1: { address: 10.0.0.9, role: full }' 'engine: evm' \
         'balancer: { addresses: [10.0.0.10], hosts: [front] }' >>cluster.yaml
     launch
-    balance
     until_true has_archived
     start_thief node3
 
@@ -262,6 +261,7 @@ theft() {
         --rpc-url http://10.0.0.10:8545 --remote 10.0.0.1:7332 --remote-tls cluster/operators/alice
     wait $!
     grep 'full1 has found a fork' said
+    lacks node3 "$STAGE/front/etc/haproxy/haproxy.cfg"
 
     # A new home follows the right branch, while the thief still signs.
     lose full1
@@ -282,7 +282,6 @@ pruned_members() {
         'eth.namespaces: [eth, net, web3, baton, evolve]' 'balancer: { addresses: [10.0.0.10], hosts: [front] }' \
         'sequencer.replay_window: 10' 'snapshot.interval: 50' 'archive.interval: 1s' 'archive.snapshot_interval: 1s' >>cluster.yaml
     launch
-    balance
     until_true replies 10.0.0.10 eth_blockNumber '' result
     for method in debug_getRawHeader trace_block; do replies 10.0.0.10 $method '"0x1"' -32601; done
     replies 10.0.0.10 txpool_status '' -32601
@@ -295,7 +294,6 @@ pruned_members() {
     script replace
     sed -i 's/hosts: \[front\]/&, role: full/' cluster.yaml
     script upgrade
-    balance
     echo 'node.keep_blocks: 20' >>cluster.yaml
     script upgrade
     for host in 10.0.0.{1..3}; do until_true lacks_receipt "$host" "$hash"; done
@@ -306,7 +304,6 @@ pruned_members() {
         console $host systemctl start baton
     done
 }
-balance() { sh cluster/host.sh front run 'cat >/etc/haproxy/haproxy.cfg && systemctl restart haproxy' <cluster/haproxy.cfg; }
 call() { curl -fsS --json "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"$2\",\"params\":[$3]}" "http://$1:8545"; } # host, method, parameters
 replies() { [[ $(call "${@:1:3}") == *"$4"* ]]; } # the same, and a part of the reply
 lacks_receipt() { replies "$1" eth_getTransactionReceipt "\"$2\"" '"code":4444'; }

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2029,SC2087  # the commands for ssh are meant to be expanded here
+# shellcheck shell=bash disable=SC2029,SC2034  # the commands for ssh are meant to be expanded here
 # Additions to docs/operate/deploy.md for its full test: the events that the guide assumes, checks of what it
 # promises, and a time under load. run.sh sources this file before the guide.
 
@@ -7,16 +7,14 @@
 if [ -e "$STAGE/netem" ]; then
     for host in node{1..7}; do ssh "root@$host" "tc qdisc add dev eth0 $(cat "$STAGE/netem")"; done
 fi
-ssh root@front 'cat >/etc/systemd/system/prometheus.service' <<END
-ExecStart=$(command -v prometheus) --config.file /etc/prometheus/prometheus.yml --storage.tsdb.path /var/lib/prometheus
-END
+has_monitoring=yes
+provide_monitoring
 
-scrapes_all() { curl -fs 'http://10.0.0.10:9090/api/v1/query?query=count(evnode_node_tip_height)' | grep -q '"7"]'; }
 election_timeout() { ssh root@node6 baton config show --home /var/lib/baton "$@" | grep -Eo 'raft.election_timeout_max[^0-9]*[0-9][0-9a-z.]*' | tr -d ' '; }
 
 section() {
     case $1 in
-        *Timing) until_true scrapes_all ;;
+        *Change*) until_true scrapes 'count(evnode_node_tip_height)' 7 && apply_times launch.out ;;
     esac
 }
 
@@ -24,9 +22,9 @@ finish() {
     other_days
     # The members use the proposed times, and the delay is in effect.
     local proposed
-    proposed=$(sed -n 's/^ *election_timeout_max: *\([0-9a-z.]*\).*/\1/p' timing.yaml)
+    proposed=$(sed -n 's/^raft.election_timeout_max: //p' cluster.yaml)
     [ "$(election_timeout)" = "$(election_timeout "--raft.election_timeout_max=${proposed:?}")" ]
-    awk '/^# node1 / { median = $NF + 0 } END { exit median < 80 }' timing.yaml
+    baton cluster timing | awk '/^# node1 / { median = $NF + 0 } END { exit median < 80 }'
     baton cluster status --json >before.json
     load 20 "${SECONDS_OF_LOAD}s" >load.json
     baton cluster status --json >after.json

@@ -97,7 +97,7 @@ pub(crate) enum ClusterCommand {
     /// Write every host's home, certificates and systemd unit, and the HAProxy and Prometheus configuration, from one file.
     Plan(PlanArgs),
     /// Write the plan of a new Ethereum chain: a commented file from which `baton cluster plan` sets its machines up.
-    New(StarterArgs),
+    New(Box<StarterArgs>),
     /// For rolling restarts: wait until this node has caught up, or can be stopped.
     Wait(WaitArgs),
     /// Show or change the named members, self-repair, preferred leaders and revoked certificates.

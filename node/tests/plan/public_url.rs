@@ -6,14 +6,16 @@ use super::{HEAD, HOSTS, Site};
 
 const GUIDE: &str = include_str!("../../../docs/operate/deploy.md");
 const OWNER: &str = "0x1111111111111111111111111111111111111111";
+const PEM: &str = "-----BEGIN CERTIFICATE-----\n-----BEGIN PRIVATE KEY-----\n";
 const FULL_NODES: &str = "  f: { address: 10.0.0.8, role: full }\n  g: { address: 10.0.0.9, role: full }\n";
 
 /// Returns the plan that the guide's commands write.
 fn guide_plan(site: &Site) -> String {
-    let (_, rest) = GUIDE.split_once("cat > cluster.yaml <<END\n").unwrap();
-    let (text, _) = rest.split_once("\nEND\n").unwrap();
-    let script = format!("OWNER={OWNER} DA=http://DA_NODE ARCHIVE=/mnt/archive\ncat <<END\n{text}\nEND\n");
-    site.run("sh", &["-ec", &script]).unwrap()
+    let (_, rest) = GUIDE.split_once("```sh\nbaton cluster new").unwrap();
+    let (flags, _) = rest.split_once("\nbaton cluster plan").unwrap();
+    fs::write(site.path("site.pem"), PEM).unwrap();
+    let variables = format!("OWNERS={OWNER} DA=http://DA_NODE ARCHIVE=/mnt/archive ALERTS=http://pager/hook");
+    site.run("sh", &["-ec", &format!("{variables}\nbaton cluster new{flags}\ncat cluster.yaml")]).unwrap()
 }
 
 fn ethereum_plan(more: &str) -> String {
@@ -53,6 +55,54 @@ fn the_guide_keeps_all_blocks_and_traces_only_without_the_key() {
 }
 
 #[test]
+fn the_guide_has_tls_alerts_and_a_forced_port() {
+    let site = Site::new();
+    let plan = guide_plan(&site);
+    site.plan(&plan).unwrap();
+    for (file, expected) in [
+        ("haproxy.cfg", "bind \":8545\" ssl crt /etc/haproxy/baton.pem\n"),
+        ("stored-plan.certificate.pem", PEM),
+        ("prometheus.yml", "[\"127.0.0.1:9093\"]"),
+        ("prometheus.yml", "baton-force\n    static_configs: [{ targets: [\"10.0.0.9:8547\"]"),
+        ("alertmanager.yml", "http://pager/hook"),
+        ("hosts/full1/baton-force.service", "--listen 10.0.0.9:8547\n"),
+    ] {
+        let text = fs::read_to_string(site.path("out").join(file)).unwrap();
+        assert!(text.contains(expected), "{file}: {text}");
+    }
+    assert!(warnings(&site, &plan.replace("  receiver:", "  # receiver:")).contains("no alert reaches you"));
+    for (from, to, words) in [
+        ("site.pem", "cluster.yaml", "their private key"),
+        ("site.pem", "none.pem", "balancer.certificate"),
+        ("  receiver:", "  alertmanagers: ['http://a:1']\n  receiver:", "must list host:port"),
+        (
+            "  forced_inclusion_namespace",
+            "  # forced_inclusion_namespace",
+            "needs da.forced_inclusion_namespace",
+        ),
+        ("spare: true", "spare: true, forced_port: 1", "needs a full node"),
+        ("forced_port: 8547", "forced_port: 8547, forced_budget: 0", "positive forced_budget"),
+    ] {
+        site.refuses(&plan.replace(from, to), &[words]);
+    }
+}
+
+#[test]
+fn a_forced_port_has_an_account_without_the_chains_passphrase() {
+    let site = Site::new();
+    let plan =
+        format!("{}da.tx_signer: {{ enabled: true, grpc_address: 'localhost:1' }}\n", guide_plan(&site));
+    let shown = warnings(&site, &plan);
+    let open = "cd out/hosts/full1; set -a; . ./baton-force.env; baton da account show --home home
+                baton da account export --home home --da.tx_signer.passphrase_file $PWD/baton-force.passphrase >/dev/null";
+    let address = site.run("sh", &["-ec", open]).unwrap();
+    assert!(shown.contains(&format!("full1 forces transactions from {}", address.trim())), "{shown}");
+    let passphrase = fs::read(site.path("out/chain/passphrase")).unwrap();
+    assert!(site.files("out/hosts/full1").values().all(|bytes| *bytes != passphrase));
+    assert_eq!(settings(&site, "full1", ["da.tx_signer.enabled"]), ["false"]);
+}
+
+#[test]
 fn a_plan_without_the_keys_has_all_methods_and_its_members_behind_the_url() {
     let more = format!("{FULL_NODES}balancer: {{ addresses: [10.0.0.10] }}\nnode.keep_blocks: 5000\n");
     let site = Site::planned(&ethereum_plan(&more));
@@ -61,6 +111,9 @@ fn a_plan_without_the_keys_has_all_methods_and_its_members_behind_the_url() {
     assert_eq!(settings(&site, "f", keys), ["*", "", "5000", "2000"]);
     let backend = ["balance roundrobin", "server a 10.0.0.1:8545", "server b 10.0.0.2:8545"];
     assert_eq!(backends(&site), backend.repeat(2));
+    assert!(
+        warnings(&site, &ethereum_plan(&more)).contains("receipts and logs that are over 5000 blocks old")
+    );
 }
 
 #[test]
@@ -72,7 +125,10 @@ fn full_nodes_behind_the_url_keep_what_the_members_prune() {
     assert!(warnings(&site, &plan).contains("f cannot get pruned blocks from the members"));
     let plan = format!("{plan}archive.url: /mnt/archive\n");
     let shown = warnings(&site, &plan);
-    assert!(!shown.contains("public URL") && !shown.contains("pruned blocks"), "{shown}");
+    assert!(
+        !shown.contains("public URL") && !shown.contains("4444") && !shown.contains("pruned blocks"),
+        "{shown}"
+    );
 
     let keys = ["eth.proxies", "node.keep_blocks", "node.prune_headers", "snapshot.join_blocks"];
     assert_eq!(settings(&site, "a", keys), ["10.0.0.10", "5000", "true", "100"]);

@@ -42,9 +42,65 @@ fn wrong_arguments_leave_no_plan() {
         (format!("--owner {OWNER} root@a b c"), "without a user"),
         (format!("--owner {} a b c", OWNER.replacen('E', "e", 1)), "checksum"),
         (format!("--owner {OWNER} --ssh-user 'a: b' a b c"), "ssh_user"),
+        ("a b c".to_owned(), "--owner"),
+        (format!("--owner {} a b c", "a1".repeat(32)), "must be an address"),
+        (format!("--owner {OWNER},{OWNER} a b c"), "listed twice"),
+        (format!("--owner {OWNER} --threshold 2 a b c"), "from 1 to 1"),
+        (format!("--owner {OWNER} --supply 0 a b c"), "or `bridge`"),
     ] {
         let shown = write_plan(&site, &words);
         assert!(shown.contains(expected) && !site.path("out.yaml").exists(), "{words}: {shown}");
+        assert!(!shown.contains("a1a1"), "a private key is repeated: {shown}");
+    }
+}
+
+#[test]
+fn a_terminal_is_asked_for_what_a_launch_fixes() {
+    let (site, other) = (Site::new(), format!("0x{}", "12".repeat(20)));
+    let answers = format!("{OWNER} {other}\n3\n\nbridge\nallow\nyes\n");
+    fs::write(site.path("answers"), answers).unwrap();
+    let command = "baton cluster new --da http://127.0.0.1:1 10.0.0.1 10.0.0.2 10.0.0.3";
+    let shown = site.run("sh", &["-c", &format!("script -qec '{command}' /dev/null <answers")]).unwrap();
+    assert!(shown.contains("from 1 to 2") && shown.contains("npm pack"), "{shown}");
+    let plan = fs::read_to_string(site.path("cluster.yaml")).unwrap();
+    let fund = format!("fund: [\"{OWNER}=1\", \"{other}=1\"]");
+    for line in
+        ["safe_threshold: 2", &fund, "mint_admin: safe", "sender_list: allow", "forced_inclusion_namespace"]
+    {
+        assert!(plan.contains(&format!("\n  {line}")), "{line}: {plan}");
+    }
+}
+
+#[test]
+fn a_draft_shows_its_powers_and_who_bypasses_the_safe() {
+    let (site, plan) = drafted();
+    let show = |plan: &str| {
+        site.write(plan);
+        let shown = site.run("sh", &["-c", "baton cluster plan out.yaml --insecure-fast-kdf 2>&1"]).unwrap();
+        shown.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let shown = show(&plan);
+    for row in
+        ["coins at the start 1000000 ", &format!("replace the sequencer key {OWNER}"), "mint coins nobody"]
+    {
+        assert!(shown.contains(row) && !shown.contains("without"), "{row}: {shown}");
+    }
+    assert!(site.operate("launch", "--dry-run").contains("who can:"));
+    assert!(
+        show(&plan.replace("# mint_admin", "mint_admin")).contains("1000000 coins exist without collateral")
+    );
+    site.refuses(&plan.replace("fund: [", "fund: [safe=5, "), &["`safe` needs chain.safe_owners"]);
+
+    // Safe's code is not in the repository, so the genesis only names one.
+    site.plan(&plan).unwrap();
+    let path = site.path("out/chain/config/eth-genesis.json");
+    let mut genesis: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    genesis["config"]["safe"] =
+        serde_json::json!({ "address": format!("0x{}", "12".repeat(20)), "creation": "0x" });
+    fs::write(&path, genesis.to_string()).unwrap();
+    let shown = show(&plan);
+    for power in ["change the fees", "replace the sequencer key", "spend most coins"] {
+        assert!(shown.contains(&format!("warning: {OWNER} can {power} without the Safe")), "{shown}");
     }
 }
 

@@ -13,7 +13,7 @@ pub mod proposer;
 #[cfg(feature = "evm")]
 mod public_keys;
 #[cfg(feature = "evm")]
-pub(crate) mod schedule;
+mod schedule;
 #[cfg(feature = "evm")]
 mod send;
 #[cfg(feature = "evm")]
@@ -315,6 +315,10 @@ pub struct ScheduleArgs {
     #[arg(long, value_name = "FILE", conflicts_with = "height")]
     pub key_file: Option<PathBuf>,
 
+    /// Only deploy the contracts. A plan's script does so on the machine with the key, and schedules on a member.
+    #[arg(long, hide = true, requires = "key_file")]
+    pub contracts_only: bool,
+
     /// The time to wait for each deployment's receipt.
     #[arg(long, value_name = "D", default_value = "60s", value_parser = parse_duration)]
     pub timeout: Duration,
@@ -332,6 +336,7 @@ impl ChainCommand {
     #[must_use]
     pub const fn amend_args(&self) -> Option<&AmendArgs> {
         match self {
+            Self::Schedule(ScheduleArgs { contracts_only: true, .. }) => None,
             Self::Accept(AcceptArgs { amend, .. })
             | Self::Withdraw(WithdrawArgs { amend, .. })
             | Self::Schedule(ScheduleArgs { amend, .. })

@@ -10,7 +10,7 @@
 //! operators/NAME/  a client certificate for the control API
 //! roster           the statements for `baton cluster roster --file`
 //! stored-plan.*    copies of the plan and of the files that it names
-//! haproxy.cfg, prometheus.yml, alerts.yml
+//! haproxy.cfg, prometheus.yml, alerts.yml, alertmanager.yml
 //! launch.sh, …     the commands of [`operations`], host.sh, and renew.sh
 //! ```
 //!
@@ -22,16 +22,19 @@ mod accounts;
 pub(crate) mod amendment;
 mod certificates;
 mod chain;
+mod charter;
 mod draft;
 mod file;
+mod forced;
 mod genesis;
 mod hosts;
 mod listen;
+mod monitor;
 mod nodes;
 pub mod operations;
 mod operators;
 mod revisions;
-mod schedule;
+pub(crate) mod schedule;
 mod secrets;
 mod services;
 mod spelling;
@@ -43,6 +46,7 @@ use std::fmt::Write;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
+use baton_actors::signing::signer::key_file::Kdf;
 use baton_base::exit::ExitError;
 use baton_base::logging::{note, print};
 use baton_ports::signer::files::{self, Overwrite};
@@ -80,8 +84,9 @@ pub struct PlanArgs {
 /// written in the first two cases.
 pub fn run(args: &PlanArgs) -> Result<(), ExitError> {
     let report = write(args)?;
-    report.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
     print(&report.summary)?;
+    report.charter.iter().for_each(|charter| note(charter));
+    report.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
     report.advice.iter().for_each(|advice| note(advice));
     Ok(())
 }
@@ -91,6 +96,8 @@ struct Report {
     warnings: Vec<String>,
     /// One line per directory or file.
     summary: String,
+    /// The values that a launch will fix, and the holders of each power. Only a draft has this text.
+    charter: Option<String>,
     /// The operator's next steps.
     advice: Vec<String>,
 }
@@ -123,6 +130,7 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
     warnings.extend(hosts::check_batching(&nodes)?);
     warnings.extend(accounts::provider_warning(&nodes));
     warnings.extend(services::balancer_warnings(&plan, &nodes));
+    warnings.extend(plan.monitor.warning());
     if chain::exists(&out) {
         warnings.extend(services::history_warnings(&nodes));
     }
@@ -143,11 +151,13 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
         peer_ids.insert(&node.host.name, p2p::peer_id(&keys::node_key(&node.config.files)?).to_string());
     }
     let nodes = nodes::configure(&plan, &out, &peer_ids)?;
+    let kdf = if args.insecure_fast_kdf { Kdf::INSECURE } else { Kdf::EVNODE };
     let mut summary = String::new();
     for node in &nodes {
         warnings.extend(node.warnings.iter().map(|warning| format!("{}: {warning}", node.host.name)));
         let change = hosts::write(node, &chain, &plan.operators.access_file())?;
         let change = change.max(accounts::install(&chain::root(&out), node)?);
+        let change = change.max(forced::write(&plan, &chain::root(&out), node, kdf)?);
         let change = change.max(certificates::list_operators(&out, node, &plan.operators)?);
         let change = change.max(certificates::withdraw_authorities(&out, node)?);
         let change = if renewed.contains(&node.host.name) { change.max(Change::Changed) } else { change };
@@ -188,8 +198,15 @@ fn write(args: &PlanArgs) -> Result<Report, ExitError> {
         );
     }
     advice.extend(accounts::funding(&chain::root(&out), &nodes)?);
+    advice.extend(forced::funding(&plan, &chain::root(&out), &nodes)?);
     advice.push(next_steps(args, &out, &chain));
-    Ok(Report { warnings, summary, advice })
+    let mut charter = None;
+    if draft::is_draft(&out) {
+        let planned = charter::Charter::new(&plan, chain.engine_file.as_deref());
+        warnings.extend(planned.warnings());
+        charter = Some(planned.text());
+    }
+    Ok(Report { warnings, summary, charter, advice })
 }
 
 /// Returns the command line of one of the plan's scripts.

@@ -182,8 +182,8 @@ fn launch_and_run(test: &'static str, stage: fn() -> Stage, command: &str) {
     }
     let stage = stage();
     stage.write("before.sh", &format!(". '{ROOT}/tests/hosts/runbooks.sh'"));
-    stage.write("after.sh", command);
-    let shown = stage.follow("deploy.md", "5. Monitoring");
+    stage.write("after.sh", &format!("rpc eth_getBalance \"\\\"$OWNER\\\", \\\"latest\\\"\"\n{command}"));
+    let shown = stage.follow("deploy.md", "4. Change");
     assert!((1..=6).all(|number| shown.contains(&format!("  10.0.0.{number}:5001  "))), "{shown}");
     assert!(shown.contains(r#""result":"0xd3c21bcecceda1000000""#), "the owner has a million ether: {shown}");
     println!("{shown}");
@@ -216,7 +216,20 @@ fn the_runbook_recovers_from_a_lost_majority() {
     launch_and_run("the_runbook_recovers_from_a_lost_majority", Stage::real, "lost_majority");
 }
 
-/// Needs HAProxy and Prometheus. `BATON_QUIET_SECONDS` sets the time without an election.
+/// Needs HAProxy, Prometheus, Alertmanager, and the package that `scripts/safe.sh --fetch` caches.
+#[test]
+#[ignore = "takes several minutes"]
+fn one_plan_gives_a_safe_tls_and_alerts() {
+    if Apart::of("production::one_plan_gives_a_safe_tls_and_alerts") == Apart::Done {
+        return;
+    }
+    let stage = Stage::new();
+    stage.write("before.sh", &format!(". '{ROOT}/tests/hosts/deploy.sh'"));
+    stage.write("after.sh", "finish");
+    println!("{}", stage.follow("deploy.md", ""));
+}
+
+/// Needs HAProxy, Prometheus and Alertmanager. `BATON_QUIET_SECONDS` sets the time without an election.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes a quarter of an hour"]
 async fn the_whole_guide_runs_with_distant_members() {

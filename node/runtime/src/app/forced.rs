@@ -185,6 +185,10 @@ async fn answer(routes: Routes, request: Request) -> Response {
         ];
         return (StatusCode::NO_CONTENT, allowed).into_response();
     }
+    // Prometheus needs no sample to know that the port is up.
+    if request.method == Method::GET && request.uri.path() == "/metrics" {
+        return ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], "").into_response();
+    }
     if request.method != Method::POST {
         let text = "forced inclusion: POST Ethereum JSON-RPC requests here\n";
         return (StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "POST")], text).into_response();

@@ -2,7 +2,6 @@
 
 use std::convert::Infallible;
 use std::path::Path;
-use std::time::Duration;
 
 use alloy_primitives::{Address, Bytes};
 use baton_base::exit::ExitError;
@@ -17,9 +16,7 @@ use serde_json::Value;
 
 use super::follower::Follower;
 use super::{ChainArgs, ScheduleArgs, Sender, accept, send, set, show};
-
-/// The year 5138 in seconds. Every time in milliseconds since 1974 is higher.
-const MAX_SECONDS: i64 = 100_000_000_000;
+use crate::plan::schedule::parse_date;
 
 pub(super) fn run(chain: &ChainArgs, args: &ScheduleArgs, send: Sender) -> Result<(), ExitError> {
     let date = args
@@ -33,6 +30,9 @@ pub(super) fn run(chain: &ChainArgs, args: &ScheduleArgs, send: Sender) -> Resul
         (None, height) => When::Height(height.expect("the command line has one of them")),
     };
     let amendment = schedule::amendment(&args.names, when).map_err(ExitError::usage)?;
+    if args.contracts_only {
+        return this_thread()?.block_on(provide_contracts(chain, args, &amendment));
+    }
     let target = ChainArgs { rpc_url: None, ..chain.clone() };
     // A full node only copies the cluster's decision, also after its time.
     if let Some(date) = date
@@ -42,46 +42,22 @@ pub(super) fn run(chain: &ChainArgs, args: &ScheduleArgs, send: Sender) -> Resul
             return Err(ExitError::usage(format!("--at: {date} is in the past")));
         }
         let planned = accept::read_plan(&target, &args.amend)?.map(|plan| plan.rpc_url()).transpose()?;
-        let url = chain.rpc_url.clone().or(planned.flatten());
-        let deployer = Deployer {
-            rpc_url: url.as_deref(),
-            home: chain.home.as_deref(),
-            key_file: if args.stdin { Some(Path::new("-")) } else { args.key_file.as_deref() },
-            timeout: args.timeout,
-            is_dry: args.amend.dry_run,
-        };
-        this_thread()?.block_on(provide_contracts(&deployer, &amendment))?;
+        let rpc_url = chain.rpc_url.clone().or(planned.flatten());
+        this_thread()?.block_on(provide_contracts(
+            &ChainArgs { rpc_url, ..chain.clone() },
+            args,
+            &amendment,
+        ))?;
     }
     accept::submit(&target, &args.amend, &amendment.to_string(), send)
 }
 
-/// Parses a time with its zone, a day in UTC, or Unix seconds.
-pub(crate) fn parse_date(text: &str) -> Result<Timestamp, String> {
-    let date = match text.parse::<i64>() {
-        Ok(seconds) if seconds > MAX_SECONDS => return Err("write seconds, not milliseconds".to_owned()),
-        Ok(seconds) => Timestamp::from_second(seconds),
-        Err(_) if text.contains(':') => text.parse(),
-        Err(_) => format!("{text}T00:00Z").parse(),
-    };
-    let date = date.ok().filter(|date| date.as_second() >= 0);
-    date.ok_or_else(|| {
-        "write a day like 2030-03-01, or a time with its zone like 2030-03-01T12:00Z".to_owned()
-    })
-}
-
-/// The node and the account that deploy system contracts.
-pub(crate) struct Deployer<'a> {
-    pub(crate) rpc_url: Option<&'a str>,
-    /// The home whose node is used without `rpc_url`.
-    pub(crate) home: Option<&'a Path>,
-    pub(crate) key_file: Option<&'a Path>,
-    /// The time to wait for each receipt.
-    pub(crate) timeout: Duration,
-    pub(crate) is_dry: bool,
-}
-
 /// Deploys the missing contracts of Amsterdam, and warns of any others.
-pub(crate) async fn provide_contracts(deployer: &Deployer<'_>, amendment: &Value) -> Result<(), ExitError> {
+async fn provide_contracts(
+    chain: &ChainArgs,
+    args: &ScheduleArgs,
+    amendment: &Value,
+) -> Result<(), ExitError> {
     let forks = amendment["config"].as_object().into_iter().flatten();
     let forks = forks.map(|(key, time)| (format!("eth.{key}"), time.as_u64())).collect();
     let rules = Rules { forks, ..Rules::default() };
@@ -90,8 +66,9 @@ pub(crate) async fn provide_contracts(deployer: &Deployer<'_>, amendment: &Value
     if called.is_empty() {
         return Ok(());
     }
-    let node = show::client_at(deployer.rpc_url, deployer.home)?;
-    let key = deployer.key_file.map(set::read_key).transpose()?;
+    let node = show::client(chain)?;
+    let key_file = if args.stdin { Some(Path::new("-")) } else { args.key_file.as_deref() };
+    let key = key_file.map(set::read_key).transpose()?;
     for contract in called {
         if has_code(&node, contract.address).await? {
             continue;
@@ -106,7 +83,7 @@ pub(crate) async fn provide_contracts(deployer: &Deployer<'_>, amendment: &Value
                 "the chain lacks the CREATE2 proxy {factory}, which creates {address}: {REMEDY}"
             )));
         }
-        if deployer.is_dry {
+        if args.amend.dry_run {
             note(&format!("would deploy system contract {address}, which needs --key-file"));
             continue;
         }
@@ -123,7 +100,7 @@ pub(crate) async fn provide_contracts(deployer: &Deployer<'_>, amendment: &Value
             base_fee: report.base_fee,
             shown_by: "baton chain schedule",
         };
-        send::call(&node, target, key, input, deployer.timeout).await?;
+        send::call(&node, target, key, input, args.timeout).await?;
     }
     Ok(())
 }

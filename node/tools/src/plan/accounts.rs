@@ -18,7 +18,7 @@ use baton_runtime::profile::provider;
 use super::file::Role;
 use super::nodes::Node;
 use super::secrets::{self, PASSPHRASE};
-use super::{Change, names_in, update};
+use super::{Change, forced, names_in, update};
 
 const DIRECTORY: &str = "keys";
 
@@ -108,14 +108,23 @@ pub(super) fn funding(chain: &Path, nodes: &[Node<'_>]) -> Result<Vec<String>, E
 /// Returns the instruction for each account of these removed or stolen hosts.
 pub(super) fn withdrawals<'a>(chain: &Path, hosts: impl IntoIterator<Item = &'a String>) -> Vec<String> {
     let hosts: BTreeSet<_> = hosts.into_iter().map(|host| host.to_lowercase()).collect();
-    let instruction = |host: String| {
-        let address = da_account::address(&file(chain, &host))
+    let of_members = owners(chain).into_iter().map(|host| (file(chain, &host), host));
+    let ports = chain.join(forced::DIRECTORY);
+    let of_ports = names_in(&ports)
+        .into_iter()
+        .filter_map(|name| Some((ports.join(&name), name.strip_suffix(".json")?.to_owned())));
+    let instruction = |(path, host): (PathBuf, String)| {
+        let address = da_account::address(&path)
             .map_or_else(|error| format!("({error})"), |address| address.to_string());
         format!(
             "revoke the fee grant of {host}'s Celestia account {address}, and withdraw its funds (docs/operate/stolen-key.md)"
         )
     };
-    owners(chain).into_iter().filter(|host| hosts.contains(&host.to_lowercase())).map(instruction).collect()
+    of_members
+        .chain(of_ports)
+        .filter(|(_, host)| hosts.contains(&host.to_lowercase()))
+        .map(instruction)
+        .collect()
 }
 
 /// Warns of a single provider before a launch, when `baton doctor` has no running member to compare with.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
+use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 
 use baton_base::exit::ExitError;
@@ -16,9 +17,10 @@ use serde::de::DeserializeOwned;
 use serde_yaml_ng::{Mapping, Value as Yaml};
 
 use super::genesis::Chain;
+use super::monitor::Monitor;
 use super::operators::Operators;
 use super::schedule::Entry;
-use super::services::SshName;
+use super::services::{self, SshName};
 use super::{spelling, stored};
 use crate::tls_tool::is_host_name;
 
@@ -26,10 +28,11 @@ use crate::tls_tool::is_host_name;
 const MAX_HOSTS: usize = 64;
 
 /// The keys that are no settings.
-const OWN_KEYS: [&str; 11] = [
+const OWN_KEYS: [&str; 12] = [
     "chain",
     "hosts",
     "balancer",
+    "monitor",
     "operators",
     "revoked",
     "include",
@@ -69,6 +72,7 @@ pub(super) struct Plan {
     /// The hosts, in the order of the file. At least one is a member.
     pub(super) hosts: Vec<Host>,
     pub(super) balancer: Balancer,
+    pub(super) monitor: Monitor,
     pub(super) operators: Operators,
     /// The forks and rules that the scripts put into the log.
     pub(super) schedule: Vec<Entry>,
@@ -113,6 +117,8 @@ pub(super) struct Balancer {
     pub(super) hosts: Vec<SshName>,
     /// The `host:port` that HAProxy binds.
     pub(super) listen: Option<String>,
+    /// A file with the certificates and the private key for TLS.
+    pub(super) certificate: Option<PathBuf>,
     /// The role of the hosts behind the URL: members or full nodes.
     #[serde(default)]
     pub(super) role: Role,
@@ -150,6 +156,10 @@ pub(super) struct Host {
     /// Whether the host starts as a learner.
     pub(super) is_spare: bool,
     priority: u8,
+    /// The TCP port on which a full node takes forced transactions from wallets.
+    pub(super) forced_port: Option<NonZeroU16>,
+    /// The most that this port spends on DA in a day, in TIA.
+    pub(super) forced_budget: Option<f64>,
     /// The login on this host, in place of the plan's.
     pub(super) ssh_user: Option<SshName>,
     /// The settings of this host only.
@@ -169,6 +179,8 @@ struct HostEntry {
     spare: bool,
     #[serde(default)]
     priority: u8,
+    forced_port: Option<NonZeroU16>,
+    forced_budget: Option<f64>,
     ssh_user: Option<SshName>,
     #[serde(default)]
     settings: Yaml,
@@ -192,6 +204,8 @@ impl Plan {
         let (balancer, include) = (take("balancer"), take("include"));
         let (operators, revoked) = (take("operators"), take("revoked"));
         let schedule = take("schedule").map(|yaml| schedule(file, yaml)).transpose()?.unwrap_or_default();
+        let monitor =
+            take("monitor").map(|yaml| typed(file, "monitor", yaml)).transpose()?.unwrap_or_default();
         let ssh_user = take("ssh_user").map(|yaml| typed(file, "ssh_user", yaml)).transpose()?;
         let ssh_by = take("ssh_by").map(|yaml| typed(file, "ssh_by", yaml)).transpose()?.unwrap_or_default();
         let mut statement = |key: &'static str| -> Result<Option<String>, ExitError> {
@@ -250,7 +264,10 @@ impl Plan {
         }
         let hosts: Vec<Host> =
             hosts.into_iter().map(|(name, entry)| host(file, name, entry)).collect::<Result<_, _>>()?;
-        let balancer = balancer.map(|yaml| typed(file, "balancer", yaml)).transpose()?.unwrap_or_default();
+        let mut balancer: Balancer =
+            balancer.map(|yaml| typed(file, "balancer", yaml)).transpose()?.unwrap_or_default();
+        balancer.certificate =
+            balancer.certificate.map(|named| stored::locate(path, &named, stored::CERTIFICATE));
         let operators = operators.map(|yaml| typed(file, "operators", yaml)).transpose()?;
         let revoked = revoked.map(|yaml| typed(file, "revoked", yaml)).transpose()?.unwrap_or_default();
         let operators = Operators::new(operators, revoked)
@@ -262,6 +279,7 @@ impl Plan {
             chain,
             hosts,
             balancer,
+            monitor,
             operators,
             schedule,
             ssh_user,
@@ -278,6 +296,7 @@ impl Plan {
         plan.check_chain(file)?;
         plan.check_hosts(file)?;
         plan.check_balancer(file)?;
+        plan.hosts.iter().try_for_each(|host| plan.check_forced_port(host))?;
         Ok(plan)
     }
 
@@ -331,7 +350,37 @@ impl Plan {
         self.balancer.role == Role::Full && host.role == Role::Full
     }
 
+    /// Returns the names under which `ssh` reaches the machines with HAProxy or Prometheus.
+    pub(super) fn service_hosts(&self) -> impl Iterator<Item = &str> {
+        self.balancer.hosts.iter().chain(&self.monitor.hosts).map(|name| name.0.as_str())
+    }
+
+    fn check_forced_port(&self, host: &Host) -> Result<(), ExitError> {
+        let is_amount = |budget: f64| budget.is_finite() && budget > 0.0;
+        let rule = match host.forced_port {
+            None if host.forced_budget.is_some() => "has a forced_budget, but no forced_port",
+            Some(_) if host.role != Role::Full || !self.is_ethereum() => {
+                "has a forced_port, which needs a full node of an Ethereum chain"
+            }
+            Some(_) if self.settings.non_empty(table::DA_FORCED_INCLUSION_NAMESPACE).is_none() => {
+                "has a forced_port, which needs da.forced_inclusion_namespace"
+            }
+            Some(_) if !host.forced_budget.is_none_or(is_amount) => {
+                "needs a positive forced_budget, such as 0.5"
+            }
+            Some(_) | None => return Ok(()),
+        };
+        Err(host.refused(rule))
+    }
+
     fn check_balancer(&self, file: File<'_>) -> Result<(), ExitError> {
+        let refuse = |key: &str, rule: &str| refused(&file.source(key), key, rule);
+        if let Some(path) = &self.balancer.certificate {
+            services::check_certificate(path).map_err(|rule| refuse("balancer.certificate", &rule))?;
+        }
+        if !self.monitor.alertmanagers.iter().all(|address| !address.contains('/') && is_dialled(address)) {
+            return Err(refuse("monitor.alertmanagers", "must list host:port, like 10.0.0.20:9093"));
+        }
         let rule = match self.balancer.role {
             Role::Member => return Ok(()),
             Role::Witness => "must be member or full, because a witness serves no client",
@@ -341,7 +390,7 @@ impl Plan {
             Role::Full if self.hosts.iter().any(|host| host.role == Role::Full) => return Ok(()),
             Role::Full => "is full, but no host has that role",
         };
-        Err(refused(&file.source("balancer.role"), "balancer.role", rule))
+        Err(refuse("balancer.role", rule))
     }
 
     fn check_chain(&self, file: File<'_>) -> Result<(), ExitError> {
@@ -501,10 +550,11 @@ fn host(file: File<'_>, name: Yaml, entry: Yaml) -> Result<Host, ExitError> {
         let rule = "must be letters, digits, '-', '_' and '.', like a host name";
         return Err(refused(&source, &format!("hosts: the name {name:?}"), rule));
     }
-    let HostEntry { address, role, spare, priority, ssh_user, settings: own } = match entry {
-        Yaml::String(address) => HostEntry { address, ..HostEntry::default() },
-        entry => typed(file, &key, spelling::unquote(entry))?,
-    };
+    let HostEntry { address, role, spare, priority, forced_port, forced_budget, ssh_user, settings: own } =
+        match entry {
+            Yaml::String(address) => HostEntry { address, ..HostEntry::default() },
+            entry => typed(file, &key, spelling::unquote(entry))?,
+        };
     let unbracketed = address.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     let address = match unbracketed.unwrap_or(&address).parse::<IpAddr>() {
         Ok(ip) if !ip.is_unspecified() && !ip.is_multicast() => ip.to_string(),
@@ -523,7 +573,18 @@ fn host(file: File<'_>, name: Yaml, entry: Yaml) -> Result<Host, ExitError> {
         let rule = format!("must be the same on every host: move it from {name} to the top level");
         return Err(setting.bad_value(&rule).into());
     }
-    Ok(Host { name, address, role, is_spare: spare, priority, ssh_user, settings: own, source })
+    Ok(Host {
+        name,
+        address,
+        role,
+        is_spare: spare,
+        priority,
+        forced_port,
+        forced_budget,
+        ssh_user,
+        settings: own,
+        source,
+    })
 }
 
 fn schedule(file: File<'_>, yaml: Yaml) -> Result<Vec<Entry>, ExitError> {

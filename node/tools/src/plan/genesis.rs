@@ -46,8 +46,8 @@ pub(super) struct Chain {
     #[serde(default)]
     pub(super) preinstall: Vec<PathBuf>,
     #[serde(default)]
-    safe_owners: Vec<String>,
-    safe_threshold: Option<usize>,
+    pub(super) safe_owners: Vec<String>,
+    pub(super) safe_threshold: Option<usize>,
     sender_list: Option<String>,
     sender_list_admin: Option<String>,
     #[serde(default)]

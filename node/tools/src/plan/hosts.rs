@@ -144,6 +144,13 @@ fn unit(has_key_file: bool, additions: &str) -> String {
     format!("{GENERATED}[Unit]{}\n{additions}", lines.collect::<Vec<_>>().join("\n"))
 }
 
+/// Returns the lines of `contrib/baton.service` that confine its process.
+pub(super) fn sandbox() -> &'static str {
+    let [start, end] =
+        ["StateDirectory=", "[Install]"].map(|line| UNIT.find(line).expect("the unit has both lines"));
+    &UNIT[start..end]
+}
+
 /// Returns the hosts that have a directory, but are not in the plan.
 pub(super) fn unlisted(out: &Path, nodes: &[Node<'_>]) -> Vec<String> {
     let mut names = names_in(&out.join("hosts"));

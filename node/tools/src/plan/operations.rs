@@ -6,6 +6,7 @@
 //! Every step can be repeated. One that fails with exit code 75 waits for something, and is tried again.
 
 mod args;
+mod closing;
 mod forks;
 mod journal;
 mod perform;
@@ -112,6 +113,7 @@ pub fn run(operation: &Operation) -> Result<(), ExitError> {
                 error.message.replace(&*files.to_string_lossy(), &out.to_string_lossy()),
             )
         })?;
+    report.charter.iter().for_each(|charter| note(charter));
     report.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
     plan.exclude(operation.stolen())?;
     let mut nodes = nodes::configure(&plan, &out, &PeerIds::new())?;
@@ -386,63 +388,5 @@ impl Run<'_> {
             program.and_then(|path| path.metadata().ok()).map(|file| (file.len(), file.modified().ok()));
         let text = format!("{program:?}{}", revisions::digest(&self.files.join("hosts")));
         Hash::of(text.as_bytes()).to_string()
-    }
-
-    /// Returns the lines that show a new chain's URLs, and the command for its status.
-    fn ways_in(&self) -> String {
-        let url = |key| Some(format!("http://{}", self.members().next()?.dial(key)?));
-        let operator = self.plan.operators.roles.keys().next();
-        let status =
-            operator.map(|name| format!(". {}/operators/{name}/env && baton status", self.out.display()));
-        let lines =
-            [("wallets", url(table::ETH_ADDRESS)), ("page", url(table::RPC_ADDRESS)), ("status", status)];
-        lines.into_iter().filter_map(|(name, text)| Some(format!("{name:<8} {}\n", text?))).collect()
-    }
-
-    fn closing_words(&self) -> String {
-        let (out, services) = (self.out.display(), "install haproxy.cfg and prometheus.yml again");
-        let mut words = match self.operation {
-            Operation::Launch(_) => format!("{}the chain runs; update your copies of {out}", self.ways_in()),
-            Operation::Upgrade { moves: true, .. } => {
-                format!("the chain has moved, and posts its stored blocks again; update your copies of {out}")
-            }
-            Operation::Upgrade { moves: false, .. } => {
-                format!("the hosts run this program with the plan's settings; update your copies of {out}")
-            }
-            Operation::Replace { .. } => {
-                format!(
-                    "the cluster has the plan's members; {services}, erase removed disks, and update your copies of {out}"
-                )
-            }
-            Operation::Rotate(_) => {
-                format!("the hosts have the secrets of {}; replace your copies of {out}", self.journal.began)
-            }
-            Operation::Restore { .. } => {
-                format!("the chain is restored; hand out {out}/operators, and replace your copies of {out}")
-            }
-            Operation::Drill { .. } => return "the plan and the archive restore the chain".to_owned(),
-        };
-        if self.journal.is_resumed && matches!(self.operation, Operation::Rotate(_)) {
-            words += &format!(
-                "\nwarning: this run only completed the rotation of {}; after a theft since then, run the command again",
-                self.journal.began
-            );
-        }
-        if !self.operation.stolen().is_empty() {
-            words += &format!(
-                "\nafter the theft of a host, {services}, and replace its credentials for DA and the archive"
-            );
-        }
-        let mut gone = self.operation.stolen();
-        if let Operation::Replace { old, .. } = self.operation {
-            gone.extend(old.iter().cloned());
-        }
-        for step in accounts::withdrawals(&chain::root(&self.out), &gone) {
-            words += &format!("\n{step}");
-        }
-        for name in &self.operation.common().skip {
-            words += &format!("\n{name} was skipped: run replace.sh when it is back");
-        }
-        words
     }
 }

@@ -11,6 +11,8 @@ pub(super) struct Entry {
     /// The arguments of `baton chain schedule`.
     pub(super) words: Vec<String>,
     pub(super) amendment: Value,
+    /// Whether it begins at a time, instead of a height.
+    pub(super) is_fork: bool,
 }
 
 impl Entry {
@@ -25,7 +27,7 @@ impl Entry {
         }
         let (flag, when) = match amendment(&words, When::Height(0)) {
             Err(Error::NeedsTime(_)) => {
-                let date = crate::chain_tool::schedule::parse_date(start)?;
+                let date = parse_date(start)?;
                 ("--at", When::Time(date.as_second().unsigned_abs()))
             }
             Err(error) => return Err(error.to_string()),
@@ -36,7 +38,7 @@ impl Entry {
         };
         let amendment = amendment(&words, when).map_err(|_| "give forks and rules separate entries")?;
         words.extend([flag.to_owned(), start.to_owned()]);
-        Ok(Self { words, amendment })
+        Ok(Self { words, amendment, is_fork: matches!(when, When::Time(_)) })
     }
 
     #[cfg(not(feature = "evm"))]
@@ -63,4 +65,24 @@ impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.words.join(" "))
     }
+}
+
+/// Parses a time with its zone, a day in UTC, or Unix seconds.
+#[cfg(feature = "evm")]
+pub(crate) fn parse_date(text: &str) -> Result<jiff::Timestamp, String> {
+    use jiff::Timestamp;
+
+    /// The year 5138 in seconds. Every time in milliseconds since 1974 is higher.
+    const MAX_SECONDS: i64 = 100_000_000_000;
+
+    let date = match text.parse::<i64>() {
+        Ok(seconds) if seconds > MAX_SECONDS => return Err("write seconds, not milliseconds".to_owned()),
+        Ok(seconds) => Timestamp::from_second(seconds),
+        Err(_) if text.contains(':') => text.parse(),
+        Err(_) => format!("{text}T00:00Z").parse(),
+    };
+    let date = date.ok().filter(|date| date.as_second() >= 0);
+    date.ok_or_else(|| {
+        "write a day like 2030-03-01, or a time with its zone like 2030-03-01T12:00Z".to_owned()
+    })
 }

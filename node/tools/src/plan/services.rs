@@ -1,19 +1,26 @@
-//! Derives the configuration of HAProxy, Prometheus and `ssh`, and provides the script that renews certificates.
+//! Derives the configuration of HAProxy and `ssh`, and lists the files of all services.
 
 use std::fmt::Write;
+use std::net::SocketAddr;
 use std::path::Path;
 
+use baton_ports::signer::files::read_public;
 use baton_runtime::config::table;
 use serde::Deserialize;
 
 use super::draft;
 use super::file::{Host, Plan, Role, SshBy};
 use super::hosts::GENERATED;
+use super::monitor;
 use super::nodes::{ETH_PORT, Node};
 
-const HAPROXY_FILE: &str = "haproxy.cfg";
+pub(super) const HAPROXY_FILE: &str = "haproxy.cfg";
+/// The place of `balancer.certificate` on a balancer. `service.sh` has the same path.
+const CERTIFICATE: &str = "/etc/haproxy/baton.pem";
+const MAX_CERTIFICATE_BYTES: u64 = 1 << 20;
 const HAPROXY: &str = include_str!("../../../../contrib/haproxy.cfg");
 const RENEW: &str = include_str!("../../../../contrib/renew.sh");
+const SERVICE: &str = include_str!("../../../../contrib/service.sh");
 const ALERTS: &str = include_str!("../../../../docs/alerts.yml");
 
 /// Keeps a client on one full node, because full nodes differ in height and share no filters. HAProxy's second pass
@@ -38,14 +45,17 @@ impl TryFrom<String> for SshName {
 }
 
 /// Returns the name and the text of each file.
-pub(super) fn files(plan: &Plan, nodes: &[Node<'_>], out: &Path) -> [(&'static str, String); 5] {
-    [
+pub(super) fn files(plan: &Plan, nodes: &[Node<'_>], out: &Path) -> Vec<(&'static str, String)> {
+    let mut files = vec![
         (HAPROXY_FILE, haproxy(plan, nodes, out)),
-        ("prometheus.yml", prometheus(nodes)),
+        ("prometheus.yml", monitor::prometheus(plan, nodes)),
         ("alerts.yml", ALERTS.to_owned()),
         ("renew.sh", RENEW.to_owned()),
+        ("service.sh", SERVICE.to_owned()),
         ("logins", logins(plan)),
-    ]
+    ];
+    files.extend(plan.monitor.alertmanager().map(|text| ("alertmanager.yml", text)));
+    files
 }
 
 /// Returns the lines `HOST USER [ADDRESS]` for `host.sh`. The host `*` stands for all others.
@@ -59,7 +69,7 @@ fn logins(plan: &Plan) -> String {
             SshBy::Address => text += &format!("{} {} {}\n", host.name, own.unwrap_or(user), host.address),
         }
     }
-    text.extend(plan.balancer.hosts.iter().map(|balancer| format!("{} {user}\n", balancer.0)));
+    text.extend(plan.service_hosts().map(|name| format!("{name} {user}\n")));
     format!("{text}* {user}\n")
 }
 
@@ -77,6 +87,8 @@ fn haproxy(plan: &Plan, nodes: &[Node<'_>], out: &Path) -> String {
             text.push_str(&servers);
         } else if line.trim() == "balance roundrobin" && plan.balancer.role == Role::Full {
             text.push_str(BALANCE_BY_CLIENT);
+        } else if line.trim() == r#"bind "$BATON_LISTEN""# && plan.balancer.certificate.is_some() {
+            let _ = writeln!(text, "    bind \"{listen}\" ssl crt {CERTIFICATE}");
         } else if !line.contains("presetenv") && !line.contains("BATON_MEMBER") && line != ".endif" {
             let _ = writeln!(text, "{}", line.replace("$BATON_LISTEN", &listen));
         }
@@ -84,12 +96,20 @@ fn haproxy(plan: &Plan, nodes: &[Node<'_>], out: &Path) -> String {
     text
 }
 
-/// Returns the ways in which users would notice that full nodes serve the public URL.
+/// Returns the ways in which users would notice which nodes serve the public URL.
 pub(super) fn balancer_warnings(plan: &Plan, nodes: &[Node<'_>]) -> Vec<String> {
     let public: Vec<_> = nodes.iter().filter(|node| plan.is_public_full_node(node.host)).collect();
     let prunes = |node: &Node<'_>| node.config.settings.value(table::NODE_KEEP_BLOCKS) > 0;
     let members_prune = nodes.iter().any(|node| node.host.role == Role::Member && prunes(node));
     let mut warnings = vec![];
+    if plan.is_ethereum() && plan.balancer.role == Role::Member && members_prune {
+        let kept = nodes.iter().filter(|node| node.host.role == Role::Member && prunes(node));
+        let blocks = kept.map(|node| node.config.settings.value(table::NODE_KEEP_BLOCKS)).min().unwrap_or(0);
+        warnings.push(format!(
+            "the members prune, so their users get error 4444 for transactions, receipts and logs that are over {blocks} \
+             blocks old: to keep those, add two full nodes and `balancer.role: full`"
+        ));
+    }
     if let [only] = public[..] {
         let name = &only.host.name;
         warnings.push(format!("the public URL is down whenever {name} is: add a second full node"));
@@ -139,6 +159,29 @@ fn default_listen(plan: &Plan, out: &Path) -> String {
     if has_ipv6 && !keeps_ipv4 { format!("[::]{ipv4}") } else { ipv4 }
 }
 
+/// Returns the URL of the first balancer, if the plan has one.
+pub(super) fn public_url(plan: &Plan) -> Option<String> {
+    let listen = plan.balancer.listen.as_deref();
+    let port = listen.and_then(|listen| listen.rsplit(':').next()?.parse().ok()).unwrap_or(ETH_PORT);
+    let scheme = if plan.balancer.certificate.is_some() { "https" } else { "http" };
+    Some(format!("{scheme}://{}", SocketAddr::new(*plan.balancer.addresses.first()?, port)))
+}
+
+/// Refuses a `balancer.certificate` that HAProxy could not use.
+pub(super) fn check_certificate(path: &Path) -> Result<(), String> {
+    let bytes =
+        read_public(path, MAX_CERTIFICATE_BYTES).map_err(|error| format!("is unreadable: {error}"))?;
+    let text = String::from_utf8_lossy(&bytes);
+    if text.contains("BEGIN CERTIFICATE-----") && text.contains("PRIVATE KEY-----") {
+        Ok(())
+    } else {
+        Err(format!(
+            "must have the certificates and their private key: `cat fullchain.pem privkey.pem > {}`",
+            path.display()
+        ))
+    }
+}
+
 /// Returns a node's line in a backend, unless clients cannot reach it.
 fn server(plan: &Plan, node: &Node<'_>) -> Option<String> {
     let key = if plan.is_ethereum() { table::ETH_ADDRESS } else { table::KV_LISTEN };
@@ -148,24 +191,4 @@ fn server(plan: &Plan, node: &Node<'_>) -> Option<String> {
         let _ = write!(line, " port {}", node.dial(table::RPC_ADDRESS)?.rsplit(':').next()?);
     }
     Some(line + "\n")
-}
-
-fn prometheus(nodes: &[Node<'_>]) -> String {
-    let mut text = format!(
-        "{GENERATED}global:\n  scrape_interval: 5s\n  evaluation_interval: 5s\nrule_files: [alerts.yml]\n\
-         scrape_configs:\n  - job_name: baton\n    static_configs:\n"
-    );
-    for node in nodes {
-        let key = match node.config.metrics {
-            Some(_) => table::INSTRUMENTATION_PROMETHEUS_LISTEN_ADDR,
-            None => table::RPC_ADDRESS,
-        };
-        if let Some(target) = node.dial(key) {
-            let name = &node.host.name;
-            let full = if node.host.role == Role::Full { ", node_type: full" } else { "" };
-            let _ =
-                writeln!(text, "      - {{ targets: [{target:?}], labels: {{ instance: {name:?}{full} }} }}");
-        }
-    }
-    text
 }

@@ -1,6 +1,8 @@
-//! `baton cluster new`: writes the plan of an Ethereum chain from its members' addresses and its owner.
+//! `baton cluster new`: writes the plan of an Ethereum chain from its machines' addresses and its owners' choices.
 
-use std::fmt::Write;
+mod choices;
+mod text;
+
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs, UdpSocket};
 use std::path::PathBuf;
 
@@ -10,11 +12,15 @@ use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::init::ethereum::random_chain_id;
 use clap::Args;
 
+use self::choices::{ChainArgs, Choices};
 use super::file::Plan;
 use crate::tls_tool::is_host_name;
 
 /// The port of a Celestia node, and of `baton da` in the guides.
 const DA_PORT: u16 = 26658;
+
+/// The heading of the flags for a production cluster in `--help`.
+const PRODUCTION: &str = "Production";
 
 /// Arguments of `cluster new`.
 #[derive(Clone, Debug, Args)]
@@ -22,10 +28,6 @@ pub struct StarterArgs {
     /// The IP addresses or host names of three to seven Linux machines with systemd, which you reach over SSH.
     #[arg(value_name = "ADDRESS", required = true, num_args = 1.., value_delimiter = ',', value_parser = parse_host)]
     members: Vec<String>,
-
-    /// Your wallet's address. It gets all ether and the fees, and can change the fees and replace a stolen key.
-    #[arg(long, value_name = "0xADDRESS", value_parser = parse_owner)]
-    owner: String,
 
     /// The URL of a Celestia node [default: `baton da` on this machine, for a trial].
     #[arg(long, value_name = "URL")]
@@ -38,6 +40,37 @@ pub struct StarterArgs {
     /// The file to create.
     #[arg(short, long, value_name = "FILE", default_value = "cluster.yaml")]
     output: PathBuf,
+
+    #[command(flatten)]
+    chain: ChainArgs,
+
+    /// A machine that replaces a failed member by itself.
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',', value_parser = parse_host, help_heading = PRODUCTION)]
+    spare: Vec<String>,
+
+    /// A full node, which serves traces and takes forced transactions.
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',', value_parser = parse_host, help_heading = PRODUCTION)]
+    full: Vec<String>,
+
+    /// The bucket from which a lost cluster is restored, such as s3://my-bucket/my-chain.
+    #[arg(long, value_name = "URL", help_heading = PRODUCTION)]
+    archive: Option<String>,
+
+    /// A machine that gets HAProxy, for one public URL. The first also gets Prometheus.
+    #[arg(long, value_name = "IP", value_delimiter = ',', help_heading = PRODUCTION)]
+    balancer: Vec<IpAddr>,
+
+    /// A PEM file with that URL's certificates and private key.
+    #[arg(long, value_name = "FILE", requires = "balancer", help_heading = PRODUCTION)]
+    certificate: Option<PathBuf>,
+
+    /// The webhook to which Alertmanager sends the alerts.
+    #[arg(long, value_name = "URL", requires = "balancer", help_heading = PRODUCTION)]
+    alerts: Option<String>,
+
+    /// A person who gets a certificate for commands, with the role admin.
+    #[arg(long, value_name = "NAME", value_delimiter = ',', default_value = "admin", help_heading = PRODUCTION)]
+    operator: Vec<String>,
 }
 
 fn parse_host(text: &str) -> Result<String, &'static str> {
@@ -46,25 +79,6 @@ fn parse_host(text: &str) -> Result<String, &'static str> {
     } else {
         Err("it must be an IP address or a host name, without a user or a port")
     }
-}
-
-#[cfg(feature = "evm")]
-fn parse_owner(text: &str) -> Result<String, String> {
-    let owner = baton_evm_engine::rules::fees::units::parse_address(text);
-    // The parser's error would repeat a private key that was given by mistake.
-    let owner = owner.map_err(|_| "it must be an address: 0x and 40 hex digits, with a valid checksum")?;
-    if owner.is_zero() {
-        Err("nobody has the key of the zero address".to_owned())
-    } else if baton_evm_engine::rules::genesis::has_public_key(owner) {
-        Err("it is a development account, whose key is public: name your own wallet".to_owned())
-    } else {
-        Ok(owner.to_string())
-    }
-}
-
-#[cfg(not(feature = "evm"))]
-fn parse_owner(_: &str) -> Result<String, String> {
-    Err("this build lacks the feature `evm`".to_owned())
 }
 
 /// Writes the plan, and prints the next steps.
@@ -82,7 +96,14 @@ pub fn run(args: &StarterArgs) -> Result<(), ExitError> {
     if path.exists() {
         return Err(ExitError::usage(format!("{} exists: edit it, or set --output", path.display())));
     }
+    // A trial needs no decisions.
+    let choices = Choices::gather(&args.chain, args.da.is_some())?;
     let mut steps = vec![];
+    if choices.has_safe() {
+        steps.push(
+            "npm pack --loglevel error @safe-global/safe-contracts@1.4.1    # beside the plan".to_owned(),
+        );
+    }
     let da = match &args.da {
         Some(url) => url.clone(),
         None => {
@@ -93,7 +114,7 @@ pub fn run(args: &StarterArgs) -> Result<(), ExitError> {
             format!("http://{listen}")
         }
     };
-    let text = text(args, &da, random_chain_id());
+    let text = text::plan(args, &choices, &da, random_chain_id());
     files::write_private(path, text.as_bytes(), Overwrite::Refuse).map_err(ExitError::config)?;
     Plan::read(path).map_err(|error| {
         drop(std::fs::remove_file(path));
@@ -122,42 +143,4 @@ pub(super) fn own_address(host: &str) -> Result<IpAddr, ExitError> {
             "this machine has no route to {host} ({error}): correct the address, or set --da"
         ))
     })
-}
-
-fn text(args: &StarterArgs, da: &str, eth_chain_id: u64) -> String {
-    // A JSON string is also one of YAML.
-    let quoted = |text: &str| serde_json::Value::from(text).to_string();
-    let (owner, da_address, ssh_user) = (&args.owner, quoted(da), quoted(&args.ssh_user));
-    let da_block_time = if args.da.is_some() {
-        "block_time: 2.6s            # Celestia's"
-    } else {
-        "block_time: 1s              # of `baton da`; Celestia has 2.6s\n  \
-         batching_strategy: immediate   # delete this line for Celestia, where it multiplies the cost"
-    };
-    let mut text = format!(
-        r#"# The plan of an Ethereum chain. Any setting of `baton config reference` may be added.
-chain:                        # permanent after the launch
-  id: my-chain
-  eth_chain_id: {eth_chain_id:<10}    # for wallets; no other chain may have it
-  fund: ["{owner}=1000000"]   # ether at the start
-  min_base_fee: 4.5gwei       # covers a transaction's DA cost if your coin is worth one TIA
-  fee_recipient: "{owner}"
-  parameter_admin: "{owner}"  # may change the fees and the gas limit
-  proposer_admin: "{owner}"   # may replace a stolen sequencer key
-engine: evm
-da:                           # the data availability layer, which makes blocks final
-  address: {da_address}
-  namespace: my-chain-{eth_chain_id}
-  {da_block_time}
-node.block_time: 1s
-raft.heartbeat_timeout: 2s    # safe on any network; `baton cluster timing` proposes a faster one
-ssh_user: {ssh_user}
-ssh_by: address               # or `name`, to reach the hosts by their names
-hosts:                        # they need each other's ports 5001 and 7676; you need 7331, 7332 and 8545
-"#
-    );
-    for (number, address) in (1..).zip(&args.members) {
-        let _ = writeln!(text, "  node{number}: {}", quoted(address));
-    }
-    text + "\n# For production, add an archive, a balancer, operators and more hosts: docs/operate/deploy.md\n"
 }

@@ -11,6 +11,7 @@ use super::update;
 /// The copy of the plan. A file that it refers to has the same name, with the key in front of the extension.
 pub(super) const PLAN: &str = "stored-plan.yaml";
 pub(super) const INCLUDE: &str = "stored-plan.include.yaml";
+pub(super) const CERTIFICATE: &str = "stored-plan.certificate.pem";
 pub(super) const ETH_GENESIS: &str = "stored-plan.eth_genesis.json";
 
 /// Returns the path of a file that `plan` names. The stored plan uses the stored `copy`, wherever the original was.
@@ -24,6 +25,7 @@ pub(super) fn write(plan: &Plan, path: &Path, out: &Path) -> Result<(), ExitErro
     let sources = [
         (INCLUDE, plan.include.as_deref()),
         (ETH_GENESIS, plan.chain.eth_genesis.as_deref()),
+        (CERTIFICATE, plan.balancer.certificate.as_deref()),
         (PLAN, Some(path)),
     ];
     for (name, source) in sources {

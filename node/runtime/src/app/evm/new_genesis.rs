@@ -32,7 +32,9 @@ pub(super) const CONTRACTS_FLAG: &str =
 
 /// Returns the genesis that the flags describe, for the chain `id`.
 pub(super) fn text(settings: &Settings, args: &InitArgs, id: u64) -> Result<String, ExitError> {
-    let funds = args.fund.iter().map(|fund| fund.parse::<Fund>()).collect::<Result<Vec<_>, _>>();
+    let (of_safe, of_others): (Vec<_>, Vec<_>) =
+        args.fund.iter().partition(|fund| admins::safe_amount(fund).is_some());
+    let funds = of_others.iter().map(|fund| fund.parse::<Fund>()).collect::<Result<Vec<_>, _>>();
     let mut funds = funds.map_err(invalid("--fund"))?;
     if args.fund_dev_accounts {
         let is_unlisted = |dev: &Fund| funds.iter().all(|fund| fund.address != dev.address);
@@ -59,6 +61,7 @@ pub(super) fn text(settings: &Settings, args: &InitArgs, id: u64) -> Result<Stri
         }
     }
     let safe = admins::preinstall(&mut file["alloc"], id, args)?;
+    admins::fund_safe(&mut file["alloc"], safe.as_ref(), &of_safe)?;
     let mut flags =
         safe.as_ref().map_or_else(|| args.ethereum.clone(), |safe| admins::with_safe(&args.ethereum, safe));
     let configured = configured_recipient(settings).map_err(ExitError::config)?;

@@ -213,7 +213,11 @@ impl Operation {
         let refuse = |text: &str| Err(ExitError::usage(text));
         let host = |name: &str| plan.hosts.iter().find(|host| host.name == name);
         let common = self.common();
-        if let Some(name) = common.skip.iter().find(|name| host(name).is_none()) {
+        if let Some(name) = common
+            .skip
+            .iter()
+            .find(|name| host(name).is_none() && plan.service_hosts().all(|other| other != *name))
+        {
             return refuse(&format!("--skip: the plan has no host {name}"));
         }
         if let Some(file) = self.payer().filter(|file| !file.exists()) {

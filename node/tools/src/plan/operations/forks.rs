@@ -1,13 +1,16 @@
 //! Puts the plan's `schedule` into the cluster's log, and gives it to the plan's full nodes.
 
+use std::process::{Command, Stdio};
+
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_base::logging::{note, print};
 use baton_messages::amendment::Amendments;
 use baton_runtime::amendments;
+use baton_runtime::config::table;
 
 use super::Run;
-use super::reach::{execute, judge};
+use super::reach::output;
 use crate::plan::file::Role;
 use crate::plan::schedule::Entry;
 use crate::plan::{chain, update};
@@ -40,7 +43,6 @@ impl Run<'_> {
 
     fn submit(&self, entry: &Entry) -> Result<(), ExitError> {
         let member = self.status()?.node;
-        #[cfg(feature = "evm")]
         self.deploy_contracts(&member, entry)?;
         let mut words = vec!["baton", "chain", "schedule", "--replace", "--reason", "the plan's schedule"];
         words.extend(entry.words.iter().map(String::as_str));
@@ -51,24 +53,15 @@ impl Run<'_> {
 
     /// Deploys a fork's contracts from this machine, so that no member sees the key. Without a key, the member refuses
     /// a fork that lacks them.
-    #[cfg(feature = "evm")]
     fn deploy_contracts(&self, member: &str, entry: &Entry) -> Result<(), ExitError> {
-        use baton_runtime::config::table;
-
-        use crate::chain_tool::schedule::{Deployer, provide_contracts};
-
-        let Some(key_file) = self.operation.payer() else { return Ok(()) };
+        let Some(key_file) = self.operation.payer().filter(|_| entry.is_fork) else { return Ok(()) };
         let address = self.node(member).dial(table::ETH_ADDRESS);
         let address =
             address.ok_or_else(|| ExitError::config(format!("{member} has no reachable eth.address")))?;
-        let deployer = Deployer {
-            rpc_url: Some(&format!("http://{address}")),
-            home: None,
-            key_file: Some(key_file),
-            timeout: self.operation.common().timeout(),
-            is_dry: false,
-        };
-        baton_runtime::this_thread()?.block_on(provide_contracts(&deployer, &entry.amendment))
+        let mut command = Command::new(std::env::current_exe().map_err(ExitError::other)?);
+        command.args(["chain", "schedule", "--contracts-only", "--rpc-url", &format!("http://{address}")]);
+        command.args(&entry.words).arg("--key-file").arg(key_file).stderr(Stdio::inherit());
+        output("the deployment", &mut command).map(drop)
     }
 
     /// Copies the cluster's list into the plan. A full node takes an amendment only from its own operator, so the list
@@ -94,15 +87,5 @@ impl Run<'_> {
             self.write_plan()?;
         }
         Ok(())
-    }
-
-    /// Like [`on`](Self::on), but shows the command's warnings.
-    pub(super) fn relay(&self, host: &str, words: &[&str]) -> Result<String, ExitError> {
-        let output = execute(&mut self.command(host, words))?;
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        for warning in stderr.lines().filter_map(|line| line.strip_prefix("warning: ")) {
-            note(&format!("  warning: {host}: {warning}"));
-        }
-        judge(host, &output)
     }
 }

@@ -55,6 +55,7 @@ impl Run<'_> {
             }
             (Step::Trust, _) => self.trust_tip(),
             (Step::Schedule(_), _) => self.schedule(),
+            (Step::Serve(service, host), _) => self.serve(service, host),
             (Step::Block, _) => self.await_block(),
             (Step::TryRestore(host), Operation::Drill { flags, .. }) => {
                 self.make_home(host, ["try-restore", &self.archive_url(flags)?], flags)?;
@@ -156,6 +157,26 @@ impl Run<'_> {
         }
         self.start(host)?;
         self.await_node(host, "--caught-up")
+    }
+
+    /// Installs and reloads HAProxy, Prometheus or Alertmanager.
+    fn serve(&self, service: &str, host: &str) -> Result<(), ExitError> {
+        let mut words = vec!["serve", service];
+        if self.operation.common().dry_run {
+            words.push("--check");
+        }
+        match self.relay(host, &words) {
+            Ok(report) => report.lines().try_for_each(|line| print(&format!("  {line}\n"))),
+            // The chain is safe by now, and an emergency must not end with an error.
+            Err(error)
+                if self.operation.common().dry_run
+                    || matches!(self.operation, Operation::Rotate(_) | Operation::Restore { .. }) =>
+            {
+                note(&format!("  warning: {error}; upgrade.sh tries again"));
+                Ok(())
+            }
+            Err(error) => Err(error),
+        }
     }
 
     fn start(&self, host: &str) -> Result<(), ExitError> {

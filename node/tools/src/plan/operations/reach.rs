@@ -27,12 +27,16 @@ pub(super) fn output(place: &str, command: &mut Command) -> Result<String, ExitE
 /// Like [`output`], but prints the other lines of a failed command's stderr.
 pub(super) fn explained_output(place: &str, command: &mut Command) -> Result<String, ExitError> {
     let output = execute(command)?;
+    explain(&output);
+    judge(place, &output)
+}
+
+fn explain(output: &Output) {
     if !matches!(output.status.code(), Some(0 | UNREACHABLE))
         && let Some((details, _)) = String::from_utf8_lossy(&output.stderr).trim_end().rsplit_once('\n')
     {
         note(details);
     }
-    judge(place, &output)
 }
 
 pub(super) fn execute(command: &mut Command) -> Result<Output, ExitError> {
@@ -92,6 +96,19 @@ impl Run<'_> {
     /// Runs a verb of `host.sh`.
     pub(super) fn on(&self, host: &str, words: &[&str]) -> Result<String, ExitError> {
         output(host, &mut self.command(host, words))
+    }
+
+    /// Like [`on`](Self::on), but shows the command's warnings, and the details of its failure.
+    pub(super) fn relay(&self, host: &str, words: &[&str]) -> Result<String, ExitError> {
+        let output = execute(&mut self.command(host, words))?;
+        explain(&output);
+        let report = judge(host, &output)?;
+        for warning in
+            String::from_utf8_lossy(&output.stderr).lines().filter_map(|line| line.strip_prefix("warning: "))
+        {
+            note(&format!("  warning: {host}: {warning}"));
+        }
+        Ok(report)
     }
 
     /// Runs `baton` on a host.

@@ -14,9 +14,8 @@ use baton_web::admin::keys::KeysStatus;
 use super::Run;
 use super::args::RotateArgs;
 use super::reach::{awaiting_da, later, output};
-use crate::plan::nodes::ETH_PORT;
 use crate::plan::secrets::{self, NEXT_PASSPHRASE, PASSPHRASE, STOLEN, WITHDRAWN};
-use crate::plan::{accounts, chain, names_in, update};
+use crate::plan::{accounts, chain, names_in, services, update};
 
 /// Returns `baton keys WORDS` for this machine.
 fn local_keys(words: &[&str]) -> Result<Command, ExitError> {
@@ -178,15 +177,12 @@ impl Run<'_> {
 
     /// Sends the call from this machine, so that no member sees the admin's key.
     fn send(&self, address: &str, key_file: &Path, args: &RotateArgs) -> Result<(), ExitError> {
-        let (member, balancer) = (self.node(&self.status()?.node), &self.plan.balancer);
-        let port = balancer.listen.as_ref().and_then(|listen| listen.rsplit(':').next()?.parse().ok());
-        let front =
-            balancer.addresses.first().map(|ip| std::net::SocketAddr::new(*ip, port.unwrap_or(ETH_PORT)));
-        let eth = match front {
-            Some(front) if self.is_balancer_safe.get() => Some(front.to_string()),
-            Some(_) | None => member.dial(table::ETH_ADDRESS),
-        };
-        let url = args.rpc_url.clone().or(eth.map(|eth| format!("http://{eth}")));
+        let member = self.node(&self.status()?.node);
+        // A certificate is for the balancer's name, which the plan lacks.
+        let is_usable = self.is_balancer_safe.get() && self.plan.balancer.certificate.is_none();
+        let front = services::public_url(self.plan).filter(|_| is_usable);
+        let own = member.dial(table::ETH_ADDRESS).map(|address| format!("http://{address}"));
+        let url = args.rpc_url.clone().or(front).or(own);
         let admins = self.plan.operators.roles.iter().filter(|(_, role)| **role >= AccessRole::Admin);
         let tls = admins
             .map(|(name, _)| self.out.join("operators").join(name))

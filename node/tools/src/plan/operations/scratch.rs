@@ -9,6 +9,7 @@ use baton_runtime::backup::failed;
 use uuid::Uuid;
 
 use crate::plan::names_in;
+use crate::plan::services::HAPROXY_FILE;
 
 const PREFIX: &str = ".baton-run-";
 
@@ -31,7 +32,7 @@ impl Scratch {
     /// Copies a plan's directory to [`Self::plan`]. The secrets stay on their file system, unless it is read-only.
     pub(super) fn copy_of(out: &Path) -> Result<Self, ExitError> {
         let scratch = Self::new(out).or_else(|_| Self::new(&std::env::temp_dir()))?;
-        for name in ["chain", "ca", "ca.next", "hosts", "operators"] {
+        for name in ["chain", "ca", "ca.next", "hosts", "operators", HAPROXY_FILE] {
             copy(&out.join(name), &scratch.plan().join(name))?;
         }
         Ok(scratch)

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Operation, seats};
 use crate::plan::file::{Host, Plan, Role};
+use crate::plan::services::SshName;
 
 /// One step, with the name of its host. `Display` describes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,17 +43,19 @@ pub(super) enum Step {
     Block,
     /// Has the plan's entries, as text.
     Schedule(String),
+    /// Has the name of a service in `service.sh`, and its host.
+    Serve(String, String),
 }
 
 impl Step {
-    /// Returns whether the step only reads, so that a dry run can take it.
+    /// Returns whether a dry run can take the step, because it then only reads.
     pub(super) const fn is_check(&self) -> bool {
-        matches!(self, Self::CheckKey | Self::CheckRotation | Self::Replay)
+        matches!(self, Self::CheckKey | Self::CheckRotation | Self::Replay | Self::Serve(..))
     }
 
     /// Returns whether a continued run repeats the step, because it only warns of a failure, or finds out what is left to do.
     pub(super) const fn is_always_due(&self) -> bool {
-        matches!(self, Self::Balancer | Self::Divert(_) | Self::Schedule(_))
+        matches!(self, Self::Balancer | Self::Divert(_) | Self::Schedule(_) | Self::Serve(..))
     }
 
     /// Returns whether no later run reverses the step.
@@ -115,6 +118,7 @@ impl fmt::Display for Step {
             Self::Divert(host) => write!(f, "stop {host} from forwarding transactions to stolen hosts"),
             Self::Trust => write!(f, "store a final block of the new key in the plan"),
             Self::Schedule(entries) => write!(f, "schedule {entries}, unless the chain has that"),
+            Self::Serve(service, host) => write!(f, "update {service} on {host}"),
             Self::Block => write!(f, "wait for a new block"),
             Self::Drill(host) => write!(f, "restore the archive into a scratch directory on {host}"),
         }
@@ -203,6 +207,27 @@ pub(super) fn list(
 
 /// Adds the steps for the parts of a plan that are not files of its nodes.
 pub(super) fn complete(steps: &mut Vec<Step>, operation: &Operation, plan: &Plan) {
+    if matches!(operation, Operation::Drill { .. }) {
+        return;
+    }
+    let serve = |service: &str, hosts: &[SshName]| -> Vec<Step> {
+        let hosts = hosts.iter().filter(|SshName(host)| {
+            !operation.common().skip.contains(host) && !plan.stolen.contains(&host.to_lowercase())
+        });
+        hosts.map(|host| Step::Serve(service.to_owned(), host.0.clone())).collect()
+    };
+    let balancers = serve("haproxy", &plan.balancer.hosts);
+    // The balancers learn of new members before the old ones leave.
+    if matches!(operation, Operation::Replace { old, .. } if !old.is_empty())
+        && let Some(seats) = steps.iter().position(|step| *step == Step::Seats)
+    {
+        steps.splice(seats..seats, balancers.clone());
+    }
+    steps.extend(balancers);
+    if plan.monitor.receiver.is_some() {
+        steps.extend(serve("alertmanager", &plan.monitor.hosts));
+    }
+    steps.extend(serve("prometheus", &plan.monitor.hosts));
     if matches!(operation, Operation::Launch(_) | Operation::Upgrade { .. }) && !plan.schedule.is_empty() {
         let entries: Vec<_> = plan.schedule.iter().map(ToString::to_string).collect();
         steps.push(Step::Schedule(entries.join(", ")));

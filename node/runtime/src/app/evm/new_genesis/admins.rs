@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use alloy_primitives::Address;
 use baton_base::exit::ExitError;
 use baton_base::logging::note;
-use baton_evm_engine::rules::genesis::has_public_key;
 use baton_evm_engine::rules::genesis::preinstalled::{Error, Preinstalled};
 use baton_evm_engine::rules::genesis::safe::NewSafe;
+use baton_evm_engine::rules::genesis::{Fund, has_public_key};
 use serde_json::{Value, json};
 
 use super::{account, install, invalid, read_package};
@@ -94,6 +94,31 @@ pub(super) fn with_safe(args: &EthereumArgs, safe: &NewSafe) -> EthereumArgs {
         base_fee_sink: resolved(&args.base_fee_sink),
         ..args.clone()
     }
+}
+
+/// Returns the amount of a `--fund safe=ETHER`.
+pub(super) fn safe_amount(fund: &str) -> Option<&str> {
+    let (account, amount) = fund.split_once('=')?;
+    account.trim().eq_ignore_ascii_case(SAFE).then_some(amount)
+}
+
+/// Gives the Safe its balance. Its creation in block 1 keeps that.
+pub(super) fn fund_safe(
+    alloc: &mut Value,
+    safe: Option<&NewSafe>,
+    funds: &[&String],
+) -> Result<(), ExitError> {
+    let refuse = invalid("--fund");
+    let (fund, safe) = match (funds, safe) {
+        ([], _) => return Ok(()),
+        (_, None) => return Err(refuse("`safe` needs --safe-owners".to_owned())),
+        ([fund], Some(safe)) if alloc.get(safe.address.to_string()).is_none() => (fund, safe),
+        (_, Some(_)) => return Err(refuse("the Safe is listed twice: give it one amount".to_owned())),
+    };
+    let fund: Fund =
+        format!("{}={}", safe.address, safe_amount(fund).unwrap_or_default()).parse().map_err(refuse)?;
+    alloc[safe.address.to_string()] = json!({ "balance": fund.balance });
+    Ok(())
 }
 
 fn resolve(text: &str, safe: &NewSafe) -> String {
