@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Tests Ethereum tools, each against its own devnet of three members that loses its leader.
+# Tests Ethereum tools, each against its own devnet of three members, which loses its leader or is forked.
 #
-#   scripts/tools.sh [foundry] [ignition] [ponder] [alto] [watchers]    default: all
+#   scripts/tools.sh [foundry] [ignition] [ponder] [alto] [watchers] [fork]    default: all
 #
 # The devnets run $BATON_BIN (default: the build of `make test`) on 100 ports from $BASE_PORT (default: 28700).
 # With PRIVATE_POOL=true, they have `eth.private_pool`. With AMSTERDAM=true, they have that fork.
@@ -11,7 +11,7 @@ set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
 from=$root/tests/tools
-all=(foundry ignition ponder alto watchers)
+all=(foundry ignition ponder alto watchers fork)
 (($# > 0)) || set -- "${all[@]}"
 for tool; do
     [[ $tool =~ ^[a-z]+$ && -d $from/$tool ]] || die "unknown tool \"$tool\": choose from ${all[*]}"
@@ -48,7 +48,7 @@ for tool; do
 
     # The tools write into their project, so they run in a copy.
     work=$(mktemp -d)
-    cp -r "$from/$tool" "$from/common.mjs" "$work"
+    cp -rL "$from/$tool" "$from/common.mjs" "$work"
     mkdir -p "$work/$tool/contracts"
     cp "$root"/tests/clients/Box.{sol,json} "$work/$tool/contracts"
     ln -s "$place/node_modules" "$work/$tool/node_modules"

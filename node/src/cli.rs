@@ -200,7 +200,10 @@ fn run(cli: Cli) -> Result<(), ExitError> {
         Command::Da(args) => serve_da(args),
         Command::Devnet(args) => {
             log_from_env()?;
-            block_on(devnet::run(args, &baton_runtime::engines::names()))
+            match args.fork.clone() {
+                Some(source) => run_fork(source, args),
+                None => block_on(devnet::run(args, &baton_runtime::engines::names())),
+            }
         }
         Command::Load(args) => {
             log_from_env()?;
@@ -328,6 +331,24 @@ fn serve_da(args: DaArgs) -> Result<(), ExitError> {
         server.serve(stop).await;
         Ok(())
     })
+}
+
+#[cfg(feature = "evm")]
+fn run_fork(source: String, args: devnet::Args) -> Result<(), ExitError> {
+    use baton_tools::fork::{Fork, Options};
+
+    let devnet::Args { home, base_port, eth_chain_id: chain_id, reset, json, run_for, .. } = args;
+    let port = base_port.checked_add(1).ok_or_else(|| ExitError::usage("--base-port must be below 65535"))?;
+    let fork = Fork::open(Options { source, home, port, chain_id, reset, json })?;
+    block_on(async {
+        let (signal, limit) = (stop_signal()?, run_for.unwrap_or(std::time::Duration::MAX));
+        fork.serve(async { drop(tokio::time::timeout(limit, signal).await) }).await
+    })
+}
+
+#[cfg(not(feature = "evm"))]
+fn run_fork(_: String, _: devnet::Args) -> Result<(), ExitError> {
+    Err(ExitError::usage("--fork needs a build with the feature `evm`"))
 }
 
 fn run_signer(args: &SignerArgs) -> Result<(), ExitError> {

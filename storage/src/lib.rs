@@ -74,6 +74,7 @@ pub use raft_types::TypeConfig;
 pub use reader::Reader;
 pub use records::{LogIdRecord, MembersRecord, VoteRecord};
 pub use recover::{RecoverError, SurvivorState};
+pub use rehearsal::{ForkedStore, Savepoint};
 pub use replicated::Replicated;
 pub use shared_queue::{FIRST_SHARED, MAX_SHARED_BYTES, SharedChange, SharedTx};
 pub use signers::MAX_SIGNERS;

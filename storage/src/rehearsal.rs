@@ -1,5 +1,6 @@
 //! Stores for checks. They run the code of a start or a restore, but keep all writes in memory.
 
+mod forked;
 mod overlay;
 
 use std::ops::{Bound, ControlFlow};
@@ -11,6 +12,7 @@ use baton_messages::types::{Hash, Height};
 use bytes::Bytes;
 use uuid::Uuid;
 
+pub use self::forked::{ForkedStore, Savepoint};
 use self::overlay::Overlay;
 use crate::backend::{Direction, Family, StoreError};
 use crate::log::block_of;

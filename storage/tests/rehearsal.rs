@@ -3,7 +3,7 @@
 
 use std::ops::{Bound, ControlFlow};
 
-use baton_storage::{Backend, Batch, Completion, Direction, Family, OpenOptions, Store};
+use baton_storage::{Backend, Batch, Completion, Direction, Family, ForkedStore, OpenOptions, Store};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
@@ -52,4 +52,32 @@ fn a_rehearsal_reads_its_writes_and_stores_none() {
     rehearsed.put_large(FAMILY, "only".into(), "rehearsed".into()).unwrap();
     rehearsed.sync().unwrap();
     assert_eq!(contents(&*rehearse()), contents(&*real));
+}
+
+#[test]
+fn a_forked_store_goes_back_to_each_savepoint() {
+    let directory = tempfile::tempdir().unwrap();
+    let options = OpenOptions { path: directory.path().to_owned(), ..options(Completion::Thread) };
+    let real = Store::create(options, STORAGE).unwrap().backend();
+    let mut batch = Batch::default();
+    (0..200_u8).for_each(|key| batch.put(FAMILY, vec![key], "old"));
+    real.write(batch).unwrap();
+    let forked = ForkedStore::open(directory.path()).unwrap();
+    let backend = forked.store().backend();
+    let (mut random, mut saved) = (SmallRng::seed_from_u64(2), vec![]);
+    for step in 0..150_u8 {
+        saved.push((forked.save(), contents(&*backend)));
+        let (key, mut batch) = (random.random_range(0..220_u8), Batch::default());
+        batch.delete_range(FAMILY, vec![key], vec![key + step % 4]);
+        batch.put(FAMILY, vec![key + 1], vec![step]);
+        batch.delete(FAMILY, vec![key / 2]);
+        backend.write(batch).unwrap();
+    }
+    for (savepoint, expected) in saved.iter().rev() {
+        let generation = backend.generation();
+        forked.restore(savepoint);
+        assert_eq!(contents(&*backend), *expected);
+        assert_ne!(backend.generation(), generation);
+    }
+    assert_eq!(contents(&*backend), contents(&*real));
 }

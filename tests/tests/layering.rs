@@ -22,7 +22,8 @@ const PACKAGES: &[(&str, &[&str])] = &[
     ("node/devtools", &["node/base", "node/celestia", "node/evm/engine"]),
     ("node/wiring", &["actors", "node/evm/engine"]),
     ("node/runtime", &["node/wiring", "node/celestia", "node/signers", "node/eth-rpc"]),
-    ("node/tools", &["node/runtime"]),
+    ("node/sandbox", &["node/web", "node/eth-rpc"]),
+    ("node/tools", &["node/runtime", "node/sandbox"]),
     ("node", &["node/tools", "node/devtools"]),
     ("tests", &["node/wiring", "node/transport", "node/web"]),
 ];
@@ -196,6 +197,25 @@ fn packages_depend_only_on_lower_layers() {
                 FIXTURES.contains(&other) || is_above(package, other),
                 "{package} must not depend on {other}"
             );
+        }
+    }
+}
+
+#[test]
+fn a_sandbox_and_a_sequencer_cannot_reach_each_other() {
+    // These have the signers, Raft, the DA clients, the archiver and gossip.
+    for package in
+        ["actors", "node/celestia", "node/signers", "node/transport", "node/wiring", "node/runtime"]
+    {
+        assert!(!is_above("node/sandbox", package), "a sandbox could construct a part of {package}");
+        assert!(!is_above(package, "node/sandbox"), "`baton start` could reach a sandbox through {package}");
+    }
+    // The packages of a node provide a sandbox's powers, but do not use them.
+    for package in ["actors", "node/eth-rpc", "node/evm/engine", "node/runtime", "node/web", "node/wiring"] {
+        for Source { module, code } in read_modules(package, "") {
+            for power in [".with_methods(", ".overwrite(", ".forked(", "ForkedStore"] {
+                assert!(!code.contains(power), "{package}/src/{module}.rs uses {power}");
+            }
         }
     }
 }

@@ -94,11 +94,11 @@ export async function rpc(url, method, ...params) {
     return result;
 }
 
-async function startCluster() {
+async function startCluster(flags) {
     const devnet = start("devnet", process.env.BATON_BIN, [
         ...["devnet", "--engine", "evm", "--nodes", 3, "--json", "--home", resolve("../net"), "--base-port", basePort],
         ...(isAmsterdam ? ["--amsterdam"] : []),
-        ...["--block-time", "500ms", "--", `--eth.private_pool=${isPrivate}`],
+        ...["--block-time", "500ms", "--", `--eth.private_pool=${isPrivate}`, ...flags],
     ]);
     const lines = () => devnet.stdout.split("\n").slice(0, -1).map((line) => JSON.parse(line));
     const events = (kind) => lines().filter(({ event }) => event === kind);
@@ -140,14 +140,14 @@ async function startCluster() {
     };
 }
 
-/** Runs a test against a new cluster, stops all processes, and exits. */
-export async function run(test) {
+/** Runs a test against a new cluster whose members have these flags, stops all processes, and exits. */
+export async function run(test, flags = []) {
     const aborted = new Promise((_, reject) => {
         for (const event of ["SIGINT", "SIGTERM", "SIGHUP", "uncaughtException"]) process.on(event, reject);
         setTimeout(reject, TEST_MS, "the test timed out");
     });
     try {
-        await Promise.race([startCluster().then(test), aborted]);
+        await Promise.race([startCluster(flags).then(test), aborted]);
     } catch (error) {
         console.error(error);
         process.exitCode = 1;

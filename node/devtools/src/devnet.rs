@@ -58,7 +58,7 @@ pub struct Args {
     #[arg(long, value_name = "TEXT")]
     pub engine_options: Vec<String>,
 
-    /// With `--engine evm`: the Ethereum chain id of a new devnet [default: 31337].
+    /// With `--engine evm` or `--fork`: the Ethereum chain id of a new devnet [default: 31337].
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
     pub eth_chain_id: Option<u64>,
 
@@ -110,10 +110,29 @@ pub struct Args {
     #[arg(long)]
     pub reset: bool,
 
+    /// Run a sandbox with anvil's methods on a copy of an Ethereum chain: a plan, an archive, a backup, a peer's address, or a genesis file. Its --home is ~/.baton-fork, and --reset copies the source again.
+    #[arg(long, value_name = "SOURCE", conflicts_with_all = NODE_ARGUMENTS)]
+    pub fork: Option<String>,
+
     /// Flags for every node, after `--`.
     #[arg(last = true, value_name = "NODE FLAGS")]
     pub node_flags: Vec<String>,
 }
+
+/// The ids of the arguments that concern nodes or the DA server. A sandbox has neither.
+const NODE_ARGUMENTS: [&str; 11] = [
+    "nodes",
+    "engine",
+    "engine_options",
+    "standard_contracts",
+    "proposer_admin",
+    "tls",
+    "block_time",
+    "da_block_time",
+    "sample",
+    "amsterdam",
+    "node_flags",
+];
 
 impl Args {
     fn engine(&self) -> &str {

@@ -49,7 +49,7 @@ impl RpcError {
     }
 
     /// Creates the error for invalid parameters.
-    pub(crate) fn params(message: impl Into<String>) -> Self {
+    pub fn params(message: impl Into<String>) -> Self {
         Self::new(-32602, message)
     }
 
@@ -96,7 +96,7 @@ impl RpcError {
 
     /// Creates the error for an unknown method.
     #[must_use]
-    pub(crate) fn no_method(name: &str) -> Self {
+    pub fn no_method(name: &str) -> Self {
         let truncated: String = name.chars().take(100).collect();
         Self::new(-32601, format!("the method {truncated} does not exist/is not available"))
     }

@@ -45,7 +45,10 @@ impl Api {
             )));
         }
         let last = stored + u64::from(pending.is_some());
-        let available = if newest.is_earliest() { 1 } else { last + 1 };
+        // A sandbox's copy may have only its last few blocks, and tools cannot send without a history.
+        let first = self.extension.as_ref().map(|_| self.first_body()).transpose()?;
+        let first = first.filter(|first| *first > 1 && *first <= last + 1).unwrap_or(0);
+        let available = if newest.is_earliest() { 1 } else { last + 1 - first };
         let count = count.min(MAX_BLOCKS).min(available);
         let mut history = FeeHistory { oldest_block: last + 1 - count, ..FeeHistory::default() };
         if count == 0 {

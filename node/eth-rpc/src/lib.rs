@@ -31,6 +31,7 @@ mod cursor;
 mod elections;
 pub mod error;
 mod estimate;
+mod extension;
 mod faults;
 mod fee_summary;
 mod feed;
@@ -115,9 +116,11 @@ pub use self::budget::Limits as CallLimits;
 use self::capacity::{Capacity, Cost, Slots};
 use self::clients::ClientLimits;
 use self::error::RpcError;
+pub use self::extension::Extension;
 use self::forward::Forward;
 use self::gateway::Gateway;
 pub use self::metrics::Metrics;
+pub use self::params::{Number, Params};
 pub use self::privacy::{SharedVisibility, Visibility};
 
 /// Limits and access rules of the JSON-RPC server.
@@ -213,6 +216,7 @@ pub struct Api {
     backend: Arc<dyn Backend>,
     reader: Reader,
     submission: Arc<Submission>,
+    extension: Option<Arc<dyn Extension>>,
     visibility: SharedVisibility,
     next_block: Arc<next_block::Latest>,
     tips: Arc<oracle::Samples>,
@@ -256,6 +260,7 @@ impl Api {
             backend,
             reader,
             submission: Arc::new(submission),
+            extension: None,
             visibility: Visibility::Public.into(),
             next_block: Arc::default(),
             tips: Arc::default(),

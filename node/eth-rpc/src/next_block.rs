@@ -47,6 +47,12 @@ pub(super) struct Latest {
     built: Mutex<Option<Built>>,
 }
 
+impl Latest {
+    pub(super) fn clear(&self) {
+        *self.built.lock() = None;
+    }
+}
+
 #[derive(Debug)]
 struct Built {
     block: Arc<NextBlock>,

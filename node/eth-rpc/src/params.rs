@@ -18,7 +18,8 @@ const MAX_OBJECTS: usize = 50_000;
 const MAX_ELEMENTS: usize = 250_000;
 
 /// An integer parameter, given either as a JSON number or as a hex quantity.
-pub(super) struct Number(pub(super) u64);
+#[derive(Clone, Copy, Debug)]
+pub struct Number(pub u64);
 
 impl<'de> serde::Deserialize<'de> for Number {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -73,7 +74,7 @@ fn missing(index: usize) -> RpcError {
 
 /// A cursor over a request's parameters.
 #[derive(Debug)]
-pub(crate) struct Params {
+pub struct Params {
     left: std::vec::IntoIter<Value>,
     taken: usize,
 }
@@ -112,7 +113,7 @@ impl Params {
     /// # Errors
     ///
     /// Returns an error if the parameter is required and missing, or has the wrong type.
-    pub(crate) fn argument<T: DeserializeOwned>(&mut self) -> Result<T, RpcError> {
+    pub fn argument<T: DeserializeOwned>(&mut self) -> Result<T, RpcError> {
         let index = self.taken;
         self.optional()?.map_or_else(|| serde_json::from_value(Value::Null).map_err(|_| missing(index)), Ok)
     }
@@ -151,7 +152,7 @@ impl Params {
     /// # Errors
     ///
     /// Returns an error if any parameter is left.
-    pub(crate) fn end(&self) -> Result<(), RpcError> {
+    pub fn end(&self) -> Result<(), RpcError> {
         match self.left.len() {
             0 => Ok(()),
             _ => Err(RpcError::params(format!("too many arguments, want at most {}", self.taken))),

@@ -21,7 +21,7 @@ use super::metrics::OTHER_METHOD;
 use super::params::{Params, respelled};
 use super::socket::Subscriptions;
 use super::table::{Answer, Handler, Local, Shared};
-use super::{Api, Server, body, lookups, methods};
+use super::{Api, Extension, Server, body, extension, lookups, methods};
 
 /// Time after which a batch releases its slot, so that other requests can run.
 const TIME_SLICE: Duration = Duration::from_millis(10);
@@ -33,6 +33,7 @@ const MAX_TXS_PER_WRITE: usize = 100;
 enum Route<'a> {
     Local(&'a Api, Local),
     Shared(Shared),
+    Extension(&'a dyn Extension),
     /// The request is passed to the external Ethereum client.
     External(&'a Gateway),
 }
@@ -110,7 +111,9 @@ impl Server {
                     // The future is large, and would be part of every other request's.
                     self.respond_to_poll(&request, left.len(), &mut out).boxed().await;
                 }
-                (_, "eth_sendRawTransaction", _) => self.respond_to_sends(request, &mut left, &mut out).await,
+                (_, method @ "eth_sendRawTransaction", _) if self.extension_for(method).is_none() => {
+                    self.respond_to_sends(request, &mut left, &mut out).await;
+                }
                 (_, method, socket) => match self.route(method, params) {
                     Ok((Cost::Memory, Route::Local(api, handler)))
                         if Cost::of_parsing(request.params_bytes()) == Cost::Memory =>
@@ -191,6 +194,9 @@ impl Server {
     }
 
     fn route(&self, method: &str, params: Option<&RawValue>) -> Result<(Cost, Route<'_>), RpcError> {
+        if let Some(extension) = self.extension_for(method) {
+            return Ok((Cost::Submit, Route::Extension(extension)));
+        }
         match (methods::find(method).map(|method| (method.cost, method.handler)), self) {
             (Some((cost, Handler::Shared(handler))), _) => Ok((cost, Route::Shared(handler))),
             (Some((cost, _)), Self::Embedded(api)) if api.awaits_receipt(method) => {
@@ -222,6 +228,7 @@ impl Server {
                     .await?
                     .await
             }
+            (_, Route::Extension(extension)) => extension::call(extension, method, params).await,
             (cost, Route::External(gateway)) => {
                 let params = params.unwrap_or(no_params());
                 if methods::find(method).is_none() || !params.get().contains('{') {

@@ -144,7 +144,11 @@ impl Api {
             return Ok((View::pending(self, block, budget), env));
         }
         let (header, _) = self.header_with_state(id)?;
-        Ok((View::after(self, header.number, budget), self.shared.chain().env_of(&header)))
+        let chain = self.shared.chain();
+        let mut env = chain.env_of(&header);
+        // A sandbox's calls have its own id, also on the blocks of its source.
+        env.cfg_env.chain_id = chain.id();
+        Ok((View::after(self, header.number, budget), env))
     }
 }
 

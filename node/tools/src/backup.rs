@@ -29,7 +29,15 @@ use baton_base::exit::ExitError;
 use baton_runtime::place::NodeArgs;
 use clap::{Args, Subcommand};
 
+#[cfg(feature = "evm")]
+pub(crate) use self::archived::url as archive_url;
 pub use self::download::download;
+
+/// Returns whether a directory is a finished backup.
+#[cfg(feature = "evm")]
+pub(crate) fn is_backup(directory: &std::path::Path) -> bool {
+    directory.join(manifest::MANIFEST).is_file()
+}
 
 /// Arguments of `backup`.
 #[derive(Clone, Debug, Args)]

@@ -8,6 +8,8 @@ pub mod chain_tool;
 pub mod check;
 mod da_probe;
 pub mod doctor;
+#[cfg(feature = "evm")]
+pub mod fork;
 mod git;
 pub mod import;
 pub mod init;

@@ -33,6 +33,8 @@ mod monitor;
 mod nodes;
 pub mod operations;
 mod operators;
+#[cfg(feature = "evm")]
+pub(crate) mod origin;
 mod revisions;
 pub(crate) mod schedule;
 mod secrets;

@@ -49,6 +49,7 @@ use tower_http::timeout::TimeoutLayer;
 pub use self::about::{About, ProfileSource};
 pub(crate) use self::health::is_eligible;
 pub use self::health::{Condition, NO_QUORUM, Report};
+pub use self::page::with_explorer;
 pub use self::serve::{BindError, Limits};
 pub use self::service::Chain;
 use crate::da_limit::Meter;

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use baton_messages::sync::Mutex;
+use baton_messages::sync::RwLock;
 use bytes::Bytes;
 
 use crate::backend::{Backend, Batch, Direction, Family, Operation, ReadView, StoreError, View, Visit};
@@ -19,43 +20,135 @@ type Keys<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 #[derive(Clone, Default)]
 struct Changes {
     written: BTreeMap<Bytes, Bytes>,
-    /// The keys of the base that are deleted.
-    deleted: Vec<Range<Bytes>>,
+    /// The deleted ranges of the base, from start to end. They neither overlap nor touch.
+    deleted: BTreeMap<Bytes, Bytes>,
 }
 
 impl Changes {
-    fn delete(&mut self, range: Range<Bytes>) {
-        self.written.retain(|key, _| !range.contains(key));
-        self.deleted.push(range);
+    fn deletion_of(&self, key: &[u8]) -> Option<Range<&Bytes>> {
+        let (start, end) =
+            self.deleted.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()?;
+        (*key < end[..]).then_some(start..end)
     }
 
-    fn deletion_of(&self, key: &[u8]) -> Option<&Range<Bytes>> {
-        self.deleted.iter().find(|range| range.start[..] <= *key && *key < range.end[..])
+    /// Returns a key's value, or `None` if the base decides it.
+    fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
+        match self.written.get(key) {
+            None if self.deletion_of(key).is_none() => None,
+            written => Some(written.cloned()),
+        }
     }
 }
+
+/// One of the maps of [`Changes`].
+#[derive(Clone, Copy)]
+enum Map {
+    Written,
+    Deleted,
+}
+
+/// An entry of a map, or its absence.
+struct Entry {
+    family: Family,
+    map: Map,
+    key: Bytes,
+    value: Option<Bytes>,
+}
+
+#[derive(Default)]
+struct State {
+    families: [Arc<Changes>; Family::ALL.len()],
+    /// The replaced entries, oldest first. `None` before the first mark.
+    undo_log: Option<Vec<Entry>>,
+}
+
+impl State {
+    /// Stores an entry, and returns the one that it replaces.
+    fn swap(&mut self, entry: Entry) -> Entry {
+        let changes = Arc::make_mut(&mut self.families[entry.family as usize]);
+        let map = match entry.map {
+            Map::Written => &mut changes.written,
+            Map::Deleted => &mut changes.deleted,
+        };
+        let value = match entry.value {
+            Some(value) => map.insert(entry.key.clone(), value),
+            None => map.remove(&entry.key),
+        };
+        Entry { value, ..entry }
+    }
+
+    fn set(&mut self, family: Family, map: Map, key: Bytes, value: Option<Bytes>) {
+        let replaced = self.swap(Entry { family, map, key, value });
+        if let Some(undo_log) = &mut self.undo_log {
+            undo_log.push(replaced);
+        }
+    }
+
+    fn delete(&mut self, family: Family, mut range: Range<Bytes>) {
+        if range.is_empty() {
+            return;
+        }
+        let Changes { written, deleted } = &*self.families[family as usize];
+        let written: Vec<Bytes> = written.range(range.clone()).map(|(key, _)| key.clone()).collect();
+        let touching = deleted.range(..=range.end.clone()).rev().take_while(|(_, end)| **end >= range.start);
+        let touching: Vec<Range<Bytes>> = touching.map(|(start, end)| start.clone()..end.clone()).collect();
+        for key in written {
+            self.set(family, Map::Written, key, None);
+        }
+        for other in touching {
+            self.set(family, Map::Deleted, other.start.clone(), None);
+            range = range.start.min(other.start)..range.end.max(other.end);
+        }
+        self.set(family, Map::Deleted, range.start, Some(range.end));
+    }
+}
+
+/// A point in the sequence of an overlay's writes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Mark(usize);
 
 /// The base must not change. It stays open until the overlay is dropped.
 pub(super) struct Overlay {
     base: Arc<dyn Backend>,
-    changes: Mutex<[Arc<Changes>; Family::ALL.len()]>,
+    state: RwLock<State>,
+    /// Number of calls of [`Overlay::undo`].
+    generation: AtomicU64,
 }
 
 impl Overlay {
     pub(super) fn new(base: impl Backend) -> Self {
-        Self { base: Arc::new(base), changes: Mutex::default() }
+        Self { base: Arc::new(base), state: RwLock::default(), generation: AtomicU64::default() }
     }
 
-    fn changes(&self, family: Family) -> Arc<Changes> {
-        self.changes.lock()[family as usize].clone()
+    pub(super) fn mark(&self) -> Mark {
+        Mark(self.state.write().undo_log.get_or_insert_default().len())
+    }
+
+    /// Undoes the writes since `mark`, which invalidates all later marks.
+    pub(super) fn undo(&self, mark: Mark) {
+        let mut state = self.state.write();
+        let undone = state.undo_log.get_or_insert_default().split_off(mark.0);
+        for entry in undone.into_iter().rev() {
+            state.swap(entry);
+        }
+        self.generation.fetch_add(1, Ordering::SeqCst);
+    }
+
+    fn changed(&self, family: Family, key: &[u8]) -> Option<Option<Bytes>> {
+        self.state.read().families[family as usize].get(key)
     }
 }
 
 impl Backend for Overlay {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let changes = self.changes(family);
-        match changes.written.get(key) {
-            None if changes.deletion_of(key).is_none() => self.base.get(family, key),
-            written => Ok(written.cloned()),
+        self.changed(family, key).map_or_else(|| self.base.get(family, key), Ok)
+    }
+
+    fn get_from_memory(&self, family: Family, key: &[u8], max_bytes: usize) -> Option<Option<Bytes>> {
+        match self.changed(family, key) {
+            Some(Some(value)) if value.len() > max_bytes => None,
+            Some(value) => Some(value),
+            None => self.base.get_from_memory(family, key, max_bytes),
         }
     }
 
@@ -69,7 +162,8 @@ impl Backend for Overlay {
         if is_empty(&range) {
             return Ok(vec![]);
         }
-        let changes = self.changes(family);
+        let state = self.state.read();
+        let changes = &state.families[family as usize];
         let mut found = BTreeMap::new();
         let mut rest = range;
         loop {
@@ -82,28 +176,30 @@ impl Backend for Overlay {
                 Direction::Reverse => rest.1 = Bound::Excluded(&deletion.start[..]),
             }
         }
-        found
-            .extend(changes.written.range::<[u8], _>(range).map(|(key, value)| (key.clone(), value.clone())));
+        let written =
+            changes.written.range::<[u8], _>(range).map(|(key, value)| (key.clone(), value.clone()));
         Ok(match direction {
-            Direction::Forward => found.into_iter().take(limit).collect(),
-            Direction::Reverse => found.into_iter().rev().take(limit).collect(),
+            Direction::Forward => {
+                found.extend(written.take(limit));
+                found.into_iter().take(limit).collect()
+            }
+            Direction::Reverse => {
+                found.extend(written.rev().take(limit));
+                found.into_iter().rev().take(limit).collect()
+            }
         })
     }
 
     fn write(&self, batch: Batch) -> Result<(), StoreError> {
-        let mut families = self.changes.lock();
+        let mut state = self.state.write();
         for operation in batch.operations {
             match operation {
-                Operation::Put(family, key, value) => {
-                    Arc::make_mut(&mut families[family as usize]).written.insert(key, value);
-                }
+                Operation::Put(family, key, value) => state.set(family, Map::Written, key, Some(value)),
                 Operation::Delete(family, key) => {
                     let successor = Bytes::from([&key[..], &[0]].concat());
-                    Arc::make_mut(&mut families[family as usize]).delete(key..successor);
+                    state.delete(family, key..successor);
                 }
-                Operation::DeleteRange(family, from, to) => {
-                    Arc::make_mut(&mut families[family as usize]).delete(from..to)
-                }
+                Operation::DeleteRange(family, from, to) => state.delete(family, from..to),
             }
         }
         Ok(())
@@ -114,8 +210,12 @@ impl Backend for Overlay {
     }
 
     fn freeze(&self, read: &mut ReadView<'_>) -> Result<(), StoreError> {
-        let changes = self.changes.lock().clone();
-        read(&Self { base: self.base.clone(), changes: Mutex::new(changes) })
+        let state = State { families: self.state.read().families.clone(), undo_log: None };
+        read(&Self { base: self.base.clone(), state: RwLock::new(state), generation: AtomicU64::default() })
+    }
+
+    fn generation(&self) -> u64 {
+        self.generation.load(Ordering::SeqCst)
     }
 }
 

@@ -51,6 +51,7 @@ mod follow_p2p;
 mod follow_snapshot;
 mod forced;
 mod forced_port;
+mod fork;
 mod former_defaults;
 mod gateway_old_disk;
 mod go_client;

@@ -10,6 +10,7 @@
 
 mod admit;
 mod backlog;
+mod direct;
 mod encoding;
 mod entry;
 mod fate;

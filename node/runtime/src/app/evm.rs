@@ -24,7 +24,8 @@ use baton_evm_engine::state::checkpoints;
 use baton_evm_engine::{Config, Evm, EvmHandle, OpenError, WrongRules, embedded};
 use baton_messages::types::Tx;
 use baton_ports::world::World;
-use baton_storage::Backend;
+use baton_storage::{Backend, Reader};
+use baton_web::explorer::Explorer;
 
 use self::explorer::{Accounts, Network};
 pub use self::member::try_forwarding;
@@ -270,6 +271,21 @@ impl App for EvmApp {
 /// Returns an error if the file is missing or invalid.
 pub fn chain_of(files: &Home, settings: &Settings) -> Result<baton_evm_engine::Chain, ExitError> {
     genesis::read(&genesis::path(files, settings))
+}
+
+/// Reads an Ethereum genesis as a node with this store does.
+///
+/// # Errors
+///
+/// Returns an error if the file is missing or invalid.
+pub fn load_chain(path: &Path, store: &dyn Backend) -> Result<baton_evm_engine::Chain, ExitError> {
+    genesis::load(path, store)
+}
+
+/// Returns the explorer for a server with a public pool.
+#[must_use]
+pub fn explorer_of(api: Api, reader: Reader, chain_id: u64, settings: &Settings) -> Arc<dyn Explorer> {
+    Arc::new(Accounts::new(api, reader, Network::of(chain_id, settings, rpc::Visibility::Public.into())))
 }
 
 fn amended(file: &Arc<baton_evm_engine::Chain>, site: &Site<'_>) -> Result<LiveChain, ExitError> {

@@ -46,7 +46,7 @@ const MAX_PASSES: usize = 5;
 const LONGEST_WATCH: Duration = Duration::from_secs(10);
 
 /// Returns the value of `archive.url` if `place` is an archive, and not a backup.
-pub(super) fn url(place: &Path) -> Option<String> {
+pub(crate) fn url(place: &Path) -> Option<String> {
     match place.to_str()? {
         text if text.contains("://") => Some(text.to_owned()),
         _ if [HEAD, HEAD_COPY, PROFILE].iter().any(|name| place.join(name).exists()) => {

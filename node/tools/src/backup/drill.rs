@@ -5,6 +5,9 @@
 //! That node has no key, DA address or peer, so it cannot sign or post, and the archive is its only source. It stores a
 //! header only if its own state root equals the one in it.
 
+#[cfg(feature = "evm")]
+mod copy;
+
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -33,6 +36,8 @@ use serde_with::base64::Base64;
 use serde_with::{DisplayFromStr, serde_as};
 use tokio::time::{Instant, sleep};
 
+#[cfg(feature = "evm")]
+pub(crate) use self::copy::copy;
 use super::{archived, transfer, trial};
 
 /// The file with the seconds that the drill has run. It also marks the directory as a drill's.
@@ -133,9 +138,19 @@ fn check_engine(live: &Settings, given: &Flags) -> Result<(), ExitError> {
     Ok(())
 }
 
-/// Returns the settings of a full node that shares only the archive with the `live` node.
+/// Returns the settings of a drill's node.
 fn isolated(live: &Settings, given: &Flags) -> Result<Flags, ExitError> {
     check_engine(live, given)?;
+    let flags = keyless(live, given);
+    if flags.0.contains_key(table::ARCHIVE_URL.name) {
+        Ok(flags)
+    } else {
+        Err(ExitError::config("a drill needs archive.url; for a backup, use `baton backup verify`"))
+    }
+}
+
+/// Returns the settings of a full node that shares only the archive with the `live` node.
+fn keyless(live: &Settings, given: &Flags) -> Flags {
     let is_kept = |name: &str| {
         let is_shared = KEYS.iter().any(|key| key.name == name) && !name.starts_with("signer.");
         is_shared
@@ -152,11 +167,7 @@ fn isolated(live: &Settings, given: &Flags) -> Result<Flags, ExitError> {
         flags.0.insert(key.name, String::new());
     }
     flags.0.insert(table::NODE_AGGREGATOR.name, "false".to_owned());
-    if flags.0.contains_key(table::ARCHIVE_URL.name) {
-        Ok(flags)
-    } else {
-        Err(ExitError::config("a drill needs archive.url; for a backup, use `baton backup verify`"))
-    }
+    flags
 }
 
 /// Restores with the files of `source`, and compares the result with the node at `rpc`.
@@ -191,7 +202,7 @@ async fn rehearse(
         flags.0.insert(table::SNAPSHOT_JOIN_BLOCKS.name, "0".to_owned());
     }
     note(&format!("executing the archive's blocks {first} to {last}"));
-    let mut node = ScratchNode::start(&args.scratch, source, flags)?;
+    let mut node = ScratchNode::start(&args.scratch, Files::Of(source), flags)?;
     node.reach(last, &watch, args.timeout).await?;
     if find_header(&node.rpc, expected.height).await?.is_none() {
         // The archive has got a later snapshot meanwhile, and the node has skipped that block with it.
@@ -304,6 +315,14 @@ impl Stopwatch {
     }
 }
 
+/// The source of a scratch node's genesis files.
+enum Files<'a> {
+    Of(&'a StoppedNode),
+    /// The profile with this hash, from the node's archive or peers.
+    #[cfg_attr(not(feature = "evm"), allow(dead_code, reason = "only a sandbox uses it"))]
+    Profile(Hash),
+}
+
 /// The process that restores the chain. It ends with this one.
 struct ScratchNode {
     child: Child,
@@ -312,20 +331,30 @@ struct ScratchNode {
 }
 
 impl ScratchNode {
-    fn start(scratch: &Path, live: &StoppedNode, mut flags: Flags) -> Result<Self, ExitError> {
+    fn start(scratch: &Path, files: Files<'_>, mut flags: Flags) -> Result<Self, ExitError> {
         let (home, log) = (Home::new(scratch.join("home")), scratch.join(LOG));
         let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|port| port.local_addr());
         let rpc = port.map_err(ExitError::other)?.to_string();
         flags.0.insert(table::RPC_ADDRESS.name, rpc.clone());
         let secret = flags.0.remove(table::ARCHIVE_SECRET_ACCESS_KEY.name).unwrap_or_default();
         let settings = Settings::gather(None, &flags, &Env::default())?;
-        write(&home.config(), template(&settings).as_bytes())?;
-        let engine = app::find(&settings.value(table::ENGINE_KIND)).and_then(app::App::chain_file);
-        let engine = engine.map(|file| (file.path(&live.files, &live.settings), file.path(&home, &settings)));
-        for (from, to) in engine.into_iter().chain([(live.files.genesis(), home.genesis())]) {
-            fs::copy(&from, to).map_err(failed("copy", &from))?;
+        let mut init = vec!["init".to_owned()];
+        match files {
+            Files::Of(live) => {
+                write(&home.config(), template(&settings).as_bytes())?;
+                let engine = app::find(&settings.value(table::ENGINE_KIND)).and_then(app::App::chain_file);
+                let engine =
+                    engine.map(|file| (file.path(&live.files, &live.settings), file.path(&home, &settings)));
+                for (from, to) in engine.into_iter().chain([(live.files.genesis(), home.genesis())]) {
+                    fs::copy(&from, to).map_err(failed("copy", &from))?;
+                }
+            }
+            Files::Profile(hash) => {
+                init.push(format!("--profile-hash={hash}"));
+                init.extend(flags.0.iter().map(|(name, value)| format!("--{name}={value}")));
+            }
         }
-        let spawn = |verb: &str| {
+        let spawn = |words: &[String]| {
             let (mut command, output) = (Command::new(std::env::current_exe()?), File::create(&log)?);
             // The variables may name the live node's store, DA node or key.
             for name in Env::of_process().0.keys() {
@@ -333,16 +362,19 @@ impl ScratchNode {
             }
             command.env(settings.setting(table::ARCHIVE_SECRET_ACCESS_KEY).key.env(), &secret);
             command.env("BATON_DIE_WITH_PARENT", std::process::id().to_string());
-            command.args([verb, "--home"]).arg(home.root());
+            command.args(words).arg("--home").arg(home.root());
             command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).spawn()
         };
         if !home.root().join(DRILL_MARK).exists() {
-            if !spawn("init").and_then(|mut init| init.wait()).map_err(ExitError::other)?.success() {
+            if !spawn(&init).and_then(|mut init| init.wait()).map_err(ExitError::other)?.success() {
                 return Err(ExitError::config(failure("cannot make the scratch home", &log)));
             }
-            write(&home.root().join(DRILL_MARK), b"")?;
+            // With the mark, the node acts as a restored sequencer, which takes no snapshot from a peer.
+            if settings.archive_url().is_some() {
+                write(&home.root().join(DRILL_MARK), b"")?;
+            }
         }
-        Ok(Self { child: spawn("start").map_err(ExitError::other)?, rpc, log })
+        Ok(Self { child: spawn(&["start".to_owned()]).map_err(ExitError::other)?, rpc, log })
     }
 
     async fn reach(&mut self, goal: Height, watch: &Stopwatch, patience: Duration) -> Result<(), ExitError> {

@@ -11,6 +11,7 @@ use std::time::Duration;
 use actix::Recipient;
 use baton_messages::control::{Options, Principal};
 use baton_messages::status::GetNodeStatus;
+use futures::future::BoxFuture;
 use prometheus_client::metrics::counter::Counter;
 use rustix::fs::{Mode, OFlags};
 use serde_json::Value;
@@ -76,11 +77,15 @@ pub struct BindError {
     pub source: io::Error,
 }
 
+/// A function that carries out commands.
+pub type Handler = Arc<dyn Fn(Command) -> BoxFuture<'static, Answer> + Send + Sync>;
+
 /// The receiver of a socket's commands.
 #[derive(Clone)]
 enum Service {
     Member(Arc<AdminService>),
     Restoring(Recipient<GetNodeStatus>),
+    Sandbox(Handler),
 }
 
 impl Service {
@@ -91,6 +96,7 @@ impl Service {
                 diagnostics::report().await.map_or_else(Answer::Refused, Answer::Diagnostics)
             }
             Self::Restoring(board) => Answer::Refused(restoring::refusal(board).await),
+            Self::Sandbox(handler) => handler(call.command).await,
         }
     }
 }
@@ -126,6 +132,11 @@ impl Admin {
     /// Like [`Self::serve`], for a restored sequencer that is catching up. Every reply is a refusal with its progress.
     pub async fn serve_progress(self, board: Recipient<GetNodeStatus>, closed: impl Future<Output = ()>) {
         self.accept(Service::Restoring(board), closed).await;
+    }
+
+    /// Like [`Self::serve`], for a sandbox, which has no actors.
+    pub async fn serve_sandbox(self, handler: Handler, closed: impl Future<Output = ()>) {
+        self.accept(Service::Sandbox(handler), closed).await;
     }
 
     async fn accept(self, service: Service, closed: impl Future<Output = ()>) {

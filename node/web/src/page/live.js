@@ -39,10 +39,10 @@ function take(status) {
   node.now = status.now / 1e6;
   node.at = moment();
   known.failures = 0;
-  known.submissions = status.da.submissions ?? known.submissions;
+  known.submissions = status.da?.submissions ?? known.submissions;
   known.events = merged(status);
   known.status = status;
-  chart();
+  if (!status.sandbox) chart();
 }
 
 /** One failed or late request is no outage. */
@@ -78,7 +78,8 @@ function render() {
   $('to-wallet').hidden = !s.wallet;
   $('sender-list').hidden = !s.sender_list;
   if (s.sender_list) put($('sender-list'), `From block ${s.sender_list.from}, an admin's ${s.sender_list.mode} list decides who may send, also through DA.`);
-  if (isOld()) return;
+  document.body.classList.toggle('sandbox', Boolean(s.sandbox));
+  if (isOld() || s.sandbox) return;
   listProblems(s);
   leads(s);
   spare(s);
@@ -92,6 +93,7 @@ function render() {
 
 function sentence(s) {
   if (!s) return { level: 'wait', before: known.failures > 0 ? 'The node does not answer' : 'Asking the node…', spoken: '' };
+  if (s.sandbox && !isOld()) return { level: 'good', before: `${s.sandbox}, now at `, height: s.tip.height, after: '', spoken: 'Sandbox' };
   // A late reply must not make the last block look overdue.
   if (!isOld()) return judge(s, Math.min(nodeNow(), node.now + POLL) - s.tip.time / 1e6);
   const before = `${s.node_id} has not answered for ${span(since(node.at))}. Last known: `;

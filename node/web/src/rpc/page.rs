@@ -4,7 +4,7 @@
 //! the page's own script and style, which are identified by their hashes. The policy also restricts the
 //! page's requests to the node that serves it.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use axum::Router;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
@@ -13,6 +13,9 @@ use axum::routing::get;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use baton_messages::types::Hash;
+use baton_storage::Reader;
+
+use crate::explorer::{self, Explorer, Source};
 
 const DOCUMENT: &str = include_str!("../page/index.html");
 const STYLE: &str = include_str!("../page/style.css");
@@ -69,6 +72,11 @@ static PAGE: LazyLock<Page> = LazyLock::new(|| {
 pub(super) fn router() -> Router {
     let paths = ["/", "/tx/{*hash}", "/address/{*address}", "/token/{*address}", "/block/{*block}"];
     paths.into_iter().fold(Router::new(), |routes, path| routes.route(path, get(page)))
+}
+
+/// Builds the routes of the page and the explorer alone, for a sandbox. The caller adds `/status`.
+pub fn with_explorer(reader: Reader, app: Arc<dyn Explorer>) -> Router {
+    router().merge(explorer::router(Source { reader, position: None, queue: None, app: Some(app) }))
 }
 
 async fn page() -> Response {

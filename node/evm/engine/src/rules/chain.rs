@@ -12,6 +12,7 @@ pub mod extensions;
 mod fees;
 mod file;
 mod fingerprint;
+mod forked;
 mod import;
 mod json;
 mod public_keys;
@@ -94,6 +95,8 @@ pub struct Chain {
     extensions: Option<Arc<Extensions>>,
     /// Set if `genesis` no longer has all accounts.
     released: Option<Arc<allocation::Released>>,
+    /// Set in a sandbox.
+    forked: Option<forked::Forked>,
 }
 
 impl Chain {
@@ -159,7 +162,14 @@ impl Chain {
             );
         }
         let blobs = config.blob_schedule_blob_params();
-        Ok(Self { fingerprint: fingerprint::of(&genesis), blobs, genesis, extensions, released: None })
+        Ok(Self {
+            fingerprint: fingerprint::of(&genesis),
+            blobs,
+            genesis,
+            extensions,
+            released: None,
+            forked: None,
+        })
     }
 
     /// Returns the hash of the genesis without its config. A different fingerprint means a different chain.
@@ -204,7 +214,7 @@ impl Chain {
             config.bpo4_time,
             config.bpo5_time,
         ];
-        let mut rules = self.id().to_be_bytes().to_vec();
+        let mut rules = config.chain_id.to_be_bytes().to_vec();
         for fork in forks {
             rules.extend(fork.filter(|fork| *fork <= time).unwrap_or(u64::MAX).to_be_bytes());
         }
@@ -249,7 +259,10 @@ impl Chain {
     /// Returns the EIP-155 chain id.
     #[must_use]
     pub const fn id(&self) -> u64 {
-        self.genesis.config.chain_id
+        match self.forked {
+            Some(forked) => forked.id,
+            None => self.genesis.config.chain_id,
+        }
     }
 
     #[must_use]
@@ -333,7 +346,7 @@ impl Chain {
         let blobs = Some(self.blob_params(attributes.timestamp));
         let base_fee = self.next_base_fee(parent);
         let env = EvmEnv::for_eth_next_block(parent, attributes, base_fee, self, self.id(), blobs);
-        self.with_byte_price(self.extended(env), parent)
+        self.with_byte_price(self.extended(self.with_fork(env)), parent)
     }
 
     /// Returns the EVM environment of an existing block, for calls on the state after it. Bytes therefore have the
@@ -341,7 +354,8 @@ impl Chain {
     #[must_use]
     pub fn env_of(&self, header: &Header) -> EvmEnv {
         let blobs = Some(self.blob_params(header.timestamp()));
-        self.with_byte_price(self.extended(EvmEnv::for_eth_block(header, self, self.id(), blobs)), header)
+        let env = EvmEnv::for_eth_block(header, self, self.id(), blobs);
+        self.with_byte_price(self.extended(self.with_fork(env)), header)
     }
 }
 

@@ -39,7 +39,7 @@ pub(super) fn at(chain: &Chain, number: u64) -> Option<(Address, DynPrecompile)>
         is_strict: extensions.is_strict(number),
         needs_proof: chain.has_proven_rotations_at(number),
         has_pending: chain.has_pending_rotations_at(number),
-        chain_id: chain.id(),
+        chain_id: chain.id_at(number),
         fingerprint: chain.fingerprint(),
     };
     let precompile =

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
-use alloy_genesis::GenesisAccount;
+use alloy_genesis::{Genesis, GenesisAccount};
 use alloy_primitives::{Address, B256, keccak256};
 use baton_messages::text::decode;
+use serde::{Deserialize, Serialize};
 
 use super::{Chain, Reading};
 use crate::rules::proposer;
@@ -20,12 +21,20 @@ const LARGE_ENTRIES: usize = 10_000;
 const SYSTEM_ACCOUNTS: [Address; 2] = [HISTORY_STORAGE_ADDRESS, proposer::PRECOMPILE];
 
 /// The remains of released accounts. The lists are sorted by address.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Released {
     file: PathBuf,
     /// The nonces that are not zero.
     nonces: Box<[(Address, u64)]>,
     code_hashes: Box<[(Address, B256)]>,
+}
+
+/// A chain whose accounts are released.
+#[derive(Serialize, Deserialize)]
+struct Outline {
+    genesis: Genesis,
+    fingerprint: B256,
+    released: Arc<Released>,
 }
 
 fn find<T: Copy>(list: &[(Address, T)], address: Address) -> Option<T> {
@@ -62,6 +71,25 @@ impl Chain {
         self.released = Some(Arc::new(released));
         self.genesis.alloc = SYSTEM_ACCOUNTS.iter().filter_map(|address| all.remove_entry(address)).collect();
         self
+    }
+
+    /// Encodes a chain whose accounts are released, so that a cache can spare the reading of its large file.
+    #[must_use]
+    pub fn outline(&self) -> Option<Vec<u8>> {
+        let released = self.released.clone()?;
+        serde_json::to_vec(&Outline {
+            genesis: self.genesis.clone(),
+            fingerprint: self.fingerprint,
+            released,
+        })
+        .ok()
+    }
+
+    /// Decodes an [outline](Self::outline) of the same version. Returns `None` if it is damaged.
+    #[must_use]
+    pub fn from_outline(bytes: &[u8]) -> Option<Self> {
+        let Outline { genesis, fingerprint, released } = serde_json::from_slice(bytes).ok()?;
+        Some(Self { fingerprint, released: Some(released), ..Self::new(genesis).ok()? })
     }
 
     /// Returns this chain with all its accounts, or the reason why its file does not provide them.

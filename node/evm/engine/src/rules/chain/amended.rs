@@ -32,8 +32,12 @@ impl Chain {
             }
             config.extra_fields.insert("evolve".to_owned(), evolve);
         }
-        let mut chain =
-            Self { fingerprint: self.fingerprint, released: self.released.clone(), ..Self::new(genesis)? };
+        let mut chain = Self {
+            fingerprint: self.fingerprint,
+            released: self.released.clone(),
+            forked: self.forked,
+            ..Self::new(genesis)?
+        };
         chain.add_changes(drafts.iter().filter_map(|draft| draft.change.as_ref()))?;
         if drafts.iter().any(|draft| !draft.forks.is_empty()) {
             checks::forks(&chain)?;

@@ -1,0 +1,1 @@
+../foundry/solc.cjs
