@@ -50,6 +50,15 @@ mod tests {
     use super::allows;
 
     #[test]
+    fn a_configured_port_or_url_allows_its_name() {
+        for entry in ["rpc.test:8545", "https://rpc.test/", "http://RPC.test:8545/path"] {
+            let hosts = [entry.to_owned()];
+            assert!(allows(&hosts, "rpc.test:8545") && allows(&hosts, "rpc.test"), "{entry}");
+            assert!(!allows(&hosts, "other.test:8545") && !allows(&hosts, "https"), "{entry}");
+        }
+    }
+
+    #[test]
     fn addresses_localhost_and_configured_names_are_allowed() {
         let hosts = ["rpc.example.com".to_owned()];
         for host in [

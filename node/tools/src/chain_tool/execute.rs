@@ -142,3 +142,37 @@ fn review(
     rows.extend(signed.keys().map(|owner| ("signed by", owner.to_string())));
     rows.iter().map(|(name, value)| format!("{name:<13} {value}")).collect::<Vec<_>>().join("\n")
 }
+
+#[cfg(test)]
+mod tests {
+    use baton_evm_engine::rules::fees::{Change, PRECOMPILE};
+    use serde_json::json;
+
+    use super::*;
+
+    /// Returns the file that sets the minimum base fee.
+    fn file(wei: u64, nonce: u64) -> Value {
+        let data = Change { min_base_fee: Some(wei), ..Change::default() }.calldata().unwrap();
+        let safe =
+            Safe { address: Address::repeat_byte(1), chain_id: 7, owners: vec![], threshold: 1, nonce };
+        let mut file = safe.transaction(&[AdminCall { to: PRECOMPILE, data: data.clone() }]).typed_data();
+        file["meta"] = json!({ "name": "minimum base fee: 5 gwei", "createdFromSafeAddress": safe.address });
+        file["transactions"] = json!([{ "to": PRECOMPILE, "data": data }]);
+        file
+    }
+
+    #[test]
+    fn effects_come_from_the_calls_and_have_units() {
+        let mut file = file(5, 0);
+        assert_eq!(calls_in(&file).unwrap().1, ["minimum base fee: 0.000000005 gwei (5 wei)"]);
+        file["transactions"][0]["to"] = json!(Address::repeat_byte(2));
+        assert!(calls_in(&file).is_err());
+    }
+
+    #[test]
+    fn typed_data_must_be_that_of_the_calls_and_the_next_nonce() {
+        assert_eq!(check_typed_data(&file(5, 1), &file(5, 1)), Ok(()));
+        assert!(check_typed_data(&file(6, 1), &file(5, 1)).unwrap_err().contains("do not sign"));
+        assert!(check_typed_data(&file(5, 0), &file(5, 1)).unwrap_err().contains("nonce 0"));
+    }
+}

@@ -217,6 +217,27 @@ mod tests {
     }
 
     #[test]
+    fn only_a_cut_below_the_cost_of_da_needs_the_flag() {
+        let (usual, floored, free) = (Some((4_500_000_000, 0)), Some((450_000_000, 100)), Some((0, 0)));
+        for (flags, current, is_allowed) in [
+            ("--min-base-fee 5", usual, false),
+            ("--min-base-fee 5", None, false),
+            ("--min-base-fee 0", usual, false),
+            ("--min-base-fee 5 --allow-low-fee", usual, true),
+            ("--min-base-fee 4gwei", usual, true),
+            ("--min-base-fee 0.45gwei --gas-per-byte 100", usual, true),
+            ("--gas-per-byte 0", floored, false),
+            ("--gas-per-byte 0 --min-base-fee 4.5gwei", floored, true),
+            ("--min-base-fee 5", free, true),
+            ("--gas-limit 9000000", free, true),
+            ("--gas-limit 9000000", None, true),
+        ] {
+            let set = Set::parse_from(format!("set {flags}").split(' '));
+            assert_eq!(check_price(&set.args, current).is_ok(), is_allowed, "{flags} after {current:?}");
+        }
+    }
+
+    #[test]
     fn invalid_flags_are_refused_before_any_request() {
         for (flags, reason) in [
             ("--calldata", "--gas-limit"),

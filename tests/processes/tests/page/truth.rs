@@ -1,14 +1,15 @@
 //! Tests that the overview claims only what the node knows, on a devnet that loses nodes.
 
+use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
-use sim::process::Browser;
+use sim::process::{Browser, pid};
 
 use super::{Net, browser, picture, until};
 
-/// Renders the last reply with changes, and returns an expression's value before the next reply replaces it.
+/// Renders a healthy reply with changes, and returns an expression's value before the next reply replaces it.
 async fn with_status(browser: &mut Browser, changes: &str, expression: &str) -> Value {
     let script = format!(
-        "(() => {{ const real = known.status, s = structuredClone(real); {changes};
+        "(() => {{ const real = known.status, s = structuredClone(healthy); {changes};
             Object.assign(known, {{ status: s, failures: 0 }}); node.at = moment(); render();
             const value = {expression}; known.status = real; return value; }})()"
     );
@@ -22,7 +23,9 @@ async fn the_overview_claims_only_what_the_node_knows() {
     let mut browser = Browser::start(&program).await;
     browser.size(390, 844).await;
     browser.open(&net.url("node1", "http")).await;
-    until(&mut browser, "the page loads", "document.getElementById('state')?.className === 'good'").await;
+    let is_healthy = "document.getElementById('state')?.className === 'good'
+        && (window.healthy = known.status).cluster?.members.length === 3";
+    until(&mut browser, "the page loads", is_healthy).await;
 
     // A follower that was frozen for a second has missed heartbeats, but starts no election.
     let healthy = "s.cluster.spare_voters = 1; s.problems = []; s.supervisor = {};
@@ -43,6 +46,9 @@ async fn the_overview_claims_only_what_the_node_knows() {
     let fits = "$('state').innerText.includes('abab') && document.documentElement.scrollWidth <= 390";
     assert_eq!(with_status(&mut browser, &paused, fits).await, true);
 
+    let twice = "s.problems = ['a', 'b'].map((text) => ({ text, remedy: 'Run `start`.' }))";
+    assert_eq!(with_status(&mut browser, twice, "$('problems').querySelectorAll('code').length").await, 1);
+
     // Behind one URL, replies come from changing nodes. The events of each stay.
     let events = "(() => {
         const reply = (node_id, command, time) => ({ node_id, events: [{ event: 'command', command, outcome: 'done', time }] });
@@ -52,13 +58,26 @@ async fn the_overview_claims_only_what_the_node_knows() {
     assert_eq!(browser.evaluate(events).await, expected);
 
     // After a freeze, the reply to a waiting request has no status.
-    let silence = "window.realFetch = fetch; window.fetch = async (url, options) =>
+    let silence = "known.status = healthy; render(); window.realFetch = fetch; window.fetch = async (url, options) =>
         (url.startsWith('/status') ? Response.json({ ...known.status, silent: true, raft: null, cluster: null }) : realFetch(url, options))";
     browser.evaluate(silence).await;
     let is_dimmed = "getComputedStyle($('cluster')).opacity < 1 && $('members').rows.length === 3
         && /Last known: block [1-9]/.test($('state').innerText)";
     until(&mut browser, "the last known data, dimmed", is_dimmed).await;
     browser.evaluate("window.fetch = realFetch; 0").await;
+
+    let watch =
+        "window.sentences = new Set(); new MutationObserver(() => sentences.add($('before').textContent))
+        .observe($('state'), { subtree: true, childList: true }); 0";
+    browser.evaluate(watch).await;
+    until(&mut browser, "the node answers again", "!isOld()").await;
+    kill_process(pid(&net.processes["node1"]), Signal::STOP).expect("it runs");
+    until(&mut browser, "the frozen node is reported", "document.body.classList.contains('old') && isOld()")
+        .await;
+    kill_process(pid(&net.processes["node1"]), Signal::CONT).expect("it runs");
+    until(&mut browser, "the chain after the freeze", "$('state').className === 'good'").await;
+    let sentences = browser.evaluate("[...sentences].join('|')").await.to_string();
+    assert!(sentences.contains("Last known") && !sentences.contains("No blocks yet"), "{sentences}");
 
     let mut commands = vec![];
     for name in ["node2", "node3"] {

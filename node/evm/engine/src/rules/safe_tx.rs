@@ -194,3 +194,41 @@ impl SafeTx {
         call.abi_encode().into()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dev::Key;
+    use crate::rules::sender_list;
+
+    fn safe() -> Safe {
+        let owner = Key::new(B256::repeat_byte(1)).unwrap().address();
+        Safe { address: Address::repeat_byte(0x5a), chain_id: 7, owners: vec![owner], threshold: 1, nonce: 3 }
+    }
+
+    #[test]
+    fn a_signature_from_cast_counts_for_one_nonce_on_one_chain() {
+        let calls =
+            [AdminCall { to: sender_list::PRECOMPILE, data: sender_list::add(Address::repeat_byte(9)) }];
+        // From `cast wallet sign --data` 1.7.1, on this transaction's typed data.
+        let signature: Signature = "0x91235cdb28f8c0ece8a1078233c7c84466fede81e51ecc616130592770b0d3ff3912977ca7e395dd30252e7c722c5ae6d6013f77e0ba090f7713c44036a8c8e31b".parse().unwrap();
+        assert_eq!(safe().transaction(&calls).owner(&signature), Some(safe().owners[0]));
+        for other in
+            [Safe { nonce: 4, ..safe() }, Safe { chain_id: 8, ..safe() }, Safe { owners: vec![], ..safe() }]
+        {
+            assert_eq!(other.transaction(&calls).owner(&signature), None);
+        }
+    }
+
+    #[test]
+    fn a_contract_with_another_domain_is_no_safe() {
+        let safe = safe();
+        let results = |domain: B256| {
+            let words =
+                [domain.abi_encode(), safe.owners.abi_encode(), 1_u64.abi_encode(), 3_u64.abi_encode()];
+            words.map(Bytes::from)
+        };
+        assert_eq!(Safe::decode(safe.address, 7, &results(safe.domain().separator())), Some(safe.clone()));
+        assert_eq!(Safe::decode(safe.address, 7, &results(B256::ZERO)), None);
+    }
+}

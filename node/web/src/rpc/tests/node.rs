@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use actix::{Actor, Context, Handler, MessageResult};
+use actix::{Actor, AsyncContext, Context, Handler, MessageResult};
 use baton_messages::chain::{Block, Data, Header, Metadata, Signer};
 use baton_messages::command::{
     BlockEntry, Command, ForcedPosition, HeaderSignature, Lane, Submitted, Verdict,
@@ -78,6 +78,8 @@ pub(super) struct Setup {
     pub(super) next_proposer: Option<Hash>,
     pub(super) signer: Signer,
     pub(super) limits: Limits,
+    /// Whether the status board has stopped.
+    pub(super) is_silent: bool,
 }
 
 /// A running test node.
@@ -190,17 +192,19 @@ impl Setup {
             next_proposer: None,
             signer: signer(),
             limits: Limits::default(),
+            is_silent: false,
         }
     }
 
     /// Serves the node while `test` runs.
     pub(super) async fn run<F: Future<Output = ()>>(self, test: impl FnOnce(Node) -> F) {
-        let Self { store, status, position, next_proposer, signer, limits } = self;
+        let Self { store, status, position, next_proposer, signer, limits, is_silent } = self;
         LocalSet::new()
             .run_until(async {
                 let actors = FakeActors { status, position, next_proposer }.start();
                 let now = Arc::new(|| Timestamp(NOW));
-                let condition = Condition { node_status: actors.clone().recipient(), now, stale_after: None };
+                let board = if is_silent { Context::<FakeActors>::new().address() } else { actors.clone() };
+                let condition = Condition { node_status: board.recipient(), now, stale_after: None };
                 let counters = Metrics::default();
                 let mut registry = metrics::Builder::new("test-chain", "evnode");
                 counters.register(registry.registry());

@@ -119,6 +119,9 @@ async fn a_search_finds_heights_blocks_and_transactions() {
             let (block, tx) = (blocks()[1].clone(), blocks()[1].txs()[0].hash());
             for (text, found) in [
                 ("2".to_owned(), "block/2"),
+                ("0x2".to_owned(), "block/2"),
+                ("%232".to_owned(), "block/2"),
+                ("Block%200%E2%80%AF002".to_owned(), "block/2"),
                 (block.hash().to_string(), "block/2"),
                 (format!("0x{}", block.hash()), "block/2"),
                 (tx.to_string(), "tx/2/0"),
@@ -127,9 +130,21 @@ async fn a_search_finds_heights_blocks_and_transactions() {
             }
             let nothing = sheet(&node, "find/%3Cb%3E").await;
             assert!(field(&nothing, "Result")["text"].as_str().unwrap().contains("<b>"), "{nothing}");
+            let address = sheet(&node, &format!("find/0x{:040x}", 2)).await;
+            assert!(address["go"].is_null() && address["live"] == true, "{address}");
             let hash = "7".repeat(64);
             let nothing = sheet(&node, &format!("find/{hash}")).await;
             assert!(field(&nothing, "Result")["text"].as_str().unwrap().contains(&hash), "{nothing}");
+        })
+        .await;
+}
+
+#[tokio::test]
+async fn a_node_with_silent_actors_still_knows_its_height() {
+    Setup { is_silent: true, ..Setup::new(log()) }
+        .run(async |node| {
+            let status: Value = serde_json::from_str(&node.get("/status").await.1).unwrap();
+            assert_eq!((&status["silent"], &status["tip"]["height"]), (&json!(true), &json!(3)));
         })
         .await;
 }
