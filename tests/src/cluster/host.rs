@@ -49,6 +49,8 @@ pub(crate) struct Host {
     power: RefCell<Power>,
     node: RefCell<Option<Rc<Node>>>,
     jobs: RefCell<Option<mpsc::UnboundedSender<Job>>>,
+    /// The jobs that were sent since the start, until the node's task first runs.
+    early_jobs: RefCell<Option<mpsc::UnboundedReceiver<Job>>>,
     registered: Cell<bool>,
     up: Cell<bool>,
     /// The last known tip.
@@ -123,6 +125,7 @@ impl Host {
             power: RefCell::default(),
             node: RefCell::default(),
             jobs: RefCell::default(),
+            early_jobs: RefCell::default(),
             registered: Cell::new(false),
             up: Cell::new(false),
             last: Cell::default(),
@@ -222,8 +225,9 @@ impl Host {
         if self.plan.observed {
             *self.image.borrow_mut() = Some(self.machine.borrow().disk.copy());
         }
-        let (jobs, _) = mpsc::unbounded_channel();
+        let (jobs, waiting) = mpsc::unbounded_channel();
         *self.jobs.borrow_mut() = Some(jobs);
+        *self.early_jobs.borrow_mut() = Some(waiting);
         self.up.set(true);
     }
 
@@ -517,8 +521,7 @@ fn announce_damage(node: &Node) {
 
 /// Runs one boot of a node, until it crashes.
 pub(super) async fn run_node(host: Rc<Host>) {
-    let (jobs, mut waiting) = mpsc::unbounded_channel::<Job>();
-    *host.jobs.borrow_mut() = Some(jobs);
+    let mut waiting = host.early_jobs.take().expect("a host is prepared for each start");
     let mut machine = host.machine();
     machine.executions = Some(host.executions.clone());
     host.starts.set(host.starts.get() + 1);
