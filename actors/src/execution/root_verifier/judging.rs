@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::info;
 
+use super::peer::Peer;
 use super::tally::{self, Ballot, Verdict};
 use super::{RootVerifier, comparable};
 
@@ -53,11 +54,6 @@ impl RootVerifier {
             Verdict::Unchecked(root) => (Ruling::Open, Some(root)),
             Verdict::Tie(roots) => (Ruling::Tie(roots), None),
         };
-        if let Some(root) = &decided {
-            for peer in self.peers.values_mut() {
-                peer.on_decision(height, root);
-            }
-        }
         self.on_ruling(height, &ruling);
         self.answer_executor(height, decided.as_ref());
         self.decided = decided.map(|root| (height, root));
@@ -70,12 +66,20 @@ impl RootVerifier {
         let engines = self.peers.values().filter(|peer| peer.has_engine);
         let others = engines.map(|peer| match peer.ballot(height, now, self.config.silent_after) {
             Ballot::Expected | Ballot::Absent if self.has_lost_quorum => Ballot::Expected,
-            Ballot::Expected if is_overdue => Ballot::Absent,
+            Ballot::Expected if is_overdue || self.is_outvoted(peer, height) => Ballot::Absent,
             ballot => ballot,
         });
         let own = self.own.as_ref().filter(|own| own.height == height).map_or(Ballot::Expected, Ballot::Cast);
         let ballots: Vec<_> = others.chain(self.config.executes.then_some(own)).collect();
         tally::decide(&ballots)
+    }
+
+    /// Returns whether a member is held at an earlier block, with a root that the next header contradicts. The chain
+    /// decides this, because a leader that has restarted does not remember who was right.
+    fn is_outvoted(&self, peer: &Peer, height: Height) -> bool {
+        let Some(report) = peer.report_disputed_before(height) else { return false };
+        let Ok(Some(header)) = self.reader.header(report.height.next()) else { return false };
+        comparable(StateRoot(header.app_hash.clone())) != report.root
     }
 
     fn answer_executor(&mut self, height: Height, decided: Option<&StateRoot>) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use baton_messages::cluster::Condition;
 use baton_messages::reason::Kind;
 use baton_messages::roots::RootReport;
-use baton_messages::types::{Height, StateRoot};
+use baton_messages::types::Height;
 use tokio::time::Instant;
 
 use super::tally::Ballot;
@@ -39,8 +39,6 @@ pub(super) struct Peer {
     /// The report that is not sent again before the next tick.
     pub(super) attempted: Option<RootReport>,
     pub(super) is_sending: bool,
-    /// The last block for which the member has reported the decided root.
-    right_at: Option<Height>,
     boot: u64,
     status: Option<Status>,
     /// Whether the member has ended, or was voted out as leader, since its last status report.
@@ -90,10 +88,11 @@ impl Peer {
         self.report = Some(report);
     }
 
-    pub(super) fn on_decision(&mut self, height: Height, root: &StateRoot) {
-        if self.report.as_ref().is_some_and(|report| report.height == height && report.root == *root) {
-            self.right_at = Some(height);
-        }
+    /// Returns the member's last report, if a dispute holds it at a block before `height`.
+    pub(super) fn report_disputed_before(&self, height: Height) -> Option<&RootReport> {
+        self.report
+            .as_ref()
+            .filter(|_| self.status.and_then(|status| status.disputed).is_some_and(|at| at < height))
     }
 
     pub(super) fn is_running(&self, now: Instant, silent_after: Duration) -> bool {
@@ -109,12 +108,9 @@ impl Peer {
         if let Some(report) = self.report.as_ref().filter(|report| report.height == height) {
             return Ballot::Cast(report);
         }
-        let will_report = self.status.is_some_and(|status| match status.disputed {
-            // A failed rollback must not take one side out of a tie. The right side may still be executing the
-            // previous block again, and must check this one.
-            Some(disputed) => disputed >= height || self.right_at == Some(height.previous()),
-            None => status.can_execute,
-        });
+        // A failed rollback must not take one side out of a tie. The right side may still be executing the previous
+        // block again, and must check this one.
+        let will_report = self.status.is_some_and(|status| status.can_execute || status.disputed.is_some());
         if will_report && self.is_running(now, silent_after) && !self.is_late && !self.is_unsupported {
             Ballot::Expected
         } else {
@@ -135,6 +131,8 @@ impl Peer {
 
 #[cfg(test)]
 mod tests {
+    use baton_messages::types::StateRoot;
+
     use super::*;
 
     const SILENCE: Duration = Duration::from_secs(1);
@@ -158,7 +156,7 @@ mod tests {
             (&[Kind::Execution], 8, Ballot::Expected),
             (&[Kind::Engine], 8, Ballot::Absent),
             (&[Kind::Engine, Kind::RootTie], 7, Ballot::Expected),
-            (&[Kind::WrongRoot], 8, Ballot::Absent),
+            (&[Kind::WrongRoot], 8, Ballot::Expected),
         ] {
             assert_eq!(with_reasons(kinds, now).ballot(Height(height), now, SILENCE), ballot, "{kinds:?}");
         }
@@ -166,13 +164,17 @@ mod tests {
     }
 
     #[test]
-    fn only_the_right_side_of_a_tie_is_awaited_for_the_next_block() {
-        let now = Instant::now();
-        for (root, ballot) in [("a", Ballot::Expected), ("b", Ballot::Absent)] {
-            let mut peer = with_reasons(&[Kind::WrongRoot], now);
-            peer.on_report(report(7, root), Height(7));
-            peer.on_decision(Height(7), &report(7, "a").root);
-            assert_eq!(peer.ballot(Height(8), now, SILENCE), ballot, "{root}");
+    fn only_a_dispute_about_an_earlier_block_has_its_report_checked() {
+        for (kinds, height, is_checked) in
+            [(&[Kind::WrongRoot][..], 8, true), (&[Kind::WrongRoot], 7, false), (&[], 8, false)]
+        {
+            let mut peer = with_reasons(kinds, Instant::now());
+            peer.on_report(report(7, "a"), Height(7));
+            assert_eq!(
+                peer.report_disputed_before(Height(height)).is_some(),
+                is_checked,
+                "{kinds:?} {height}"
+            );
         }
     }
 
