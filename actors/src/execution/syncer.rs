@@ -134,7 +134,8 @@ pub enum Error {
     Store(#[from] StoreError),
     #[error(
         "the engine's state root after height {height} is {own}, but the chain's is {chain}: \
-         if this node has missed a fork, correct its genesis; roll the engine back or restore it, then restart the node; \
+         if this node has missed a fork, get it from the chain's operator; roll the engine back or restore it, then \
+         restart the node; \
          if the chain's operator confirms that the chain's root is wrong, set node.wrong_roots \
          (docs/operate/failures.md#a-header-has-a-wrong-root)"
     )]
@@ -145,6 +146,9 @@ pub enum Error {
         /// The root in the next header.
         chain: StateRoot,
     },
+    /// The root differs from the chain's, and a peer has named the probable cause.
+    #[error("the engine's state root after height {height} is not the chain's: {advice}")]
+    LackingRule { height: Height, advice: String },
     /// The engine's state root changed although no block was executed.
     #[error(
         "the engine's state root after height {height} changed from {before} to {now}: \
@@ -206,6 +210,7 @@ impl Error {
     const fn is_integrity(&self) -> bool {
         match self {
             Self::OtherRoot { .. }
+            | Self::LackingRule { .. }
             | Self::ChangedRoot { .. }
             | Self::OtherParent { .. }
             | Self::NotRolledBack { .. } => true,

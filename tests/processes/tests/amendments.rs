@@ -7,7 +7,7 @@ use alloy_primitives::Address;
 use baton_evm_engine::dev::{FIRST_KEY, Key};
 use baton_evm_engine::rules::genesis::AMSTERDAM_CONTRACTS;
 use baton_ports::signer::files::{Overwrite, write_private};
-use serde_json::json;
+use serde_json::{Value, json};
 use sim::process::{Eth, Site, baton, free_ports, quantity};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
@@ -55,18 +55,39 @@ impl Desk {
 
     /// Creates a full node from the sequencer's profile, and starts it.
     async fn full_node(&self, home: &str) -> (Child, Eth) {
+        let eth = self.init_full_node(home, "").await;
+        (self.start(home), eth)
+    }
+
+    async fn init_full_node(&self, home: &str, further_flags: &str) -> Eth {
         let (port, peer, da) = (free_ports(2), self.site.peer_address().await, self.site.da_url());
         let flags = format!(
             "--home {home} --node.aggregator=false --p2p.peers {peer} --da.address {da} --eth.address 127.0.0.1:{port} \
              --rpc.address 127.0.0.1:{} --p2p.listen_address /ip4/127.0.0.1/tcp/0 --kv-endpoint=",
             port + 1
         );
-        self.expect(&format!("init {flags}"), 0, "took the profile").await;
+        self.expect(&format!("init {flags} {further_flags}"), 0, "took the profile").await;
+        Eth::at(([127, 0, 0, 1], port).into())
+    }
+
+    fn start(&self, home: &str) -> Child {
         let log =
             std::fs::File::create(self.path(&format!("{home}.log"))).expect("the directory is writable");
         let mut start = self.command(&format!("start --home {home}"));
-        let node = start.stdout(log.try_clone().expect("a handle")).stderr(log).spawn().expect("it runs");
-        (node, Eth::at(([127, 0, 0, 1], port).into()))
+        start.stdout(log.try_clone().expect("a handle")).stderr(log).spawn().expect("it runs")
+    }
+
+    /// Moves the fork as near as this machine can, and returns the command for another node.
+    async fn schedule_amsterdam_soon(&self) -> String {
+        for margin in 2..30 {
+            let latest = self.eth.get("eth_getBlockByNumber", json!(["latest", false])).await;
+            let line =
+                format!("chain schedule amsterdam --at {}", quantity::<u64>(&latest["timestamp"]) + margin);
+            if self.command(&format!("{line} --replace")).output().await.expect("it runs").status.success() {
+                return line;
+            }
+        }
+        panic!("every time is refused");
     }
 
     async fn until_logged(&self, home: &str, part: &str) {
@@ -124,6 +145,8 @@ async fn every_node_runs_the_last_accepted_change_once() {
     desk.expect("chain accept right.json", 0, "has this already").await;
 
     desk.until_logged("early", &format!("baton chain accept FILE --height {height}")).await;
+    desk.expect(&format!("chain accept wrong.json --height {height} --home early"), 64, "does not announce")
+        .await;
     desk.expect(&format!("chain accept right.json --height {height} --home early"), 64, "--replace").await;
     let replace = format!("chain accept right.json --height {height} --home early --replace");
     assert!(desk.expect(&replace, 0, "accepted").await.contains("the supply rises by 7 wei"));
@@ -143,6 +166,57 @@ async fn every_node_runs_the_last_accepted_change_once() {
     desk.expect(&format!("backup restore backup --home restored {flags}"), 0, "restored chain").await;
     desk.expect(&format!("chain accept right.json --height {height} --home restored"), 0, "has this already")
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_full_node_names_a_fork_that_no_header_announces() {
+    let (port, directory) = (free_ports(1), tempfile::tempdir().expect("a temporary directory"));
+    std::fs::create_dir(directory.path().join("archive")).expect("the directory is writable");
+    let flags = [
+        "--engine.kind=evm",
+        &format!("--eth.address=127.0.0.1:{port}"),
+        &format!("--archive.url={}", directory.path().join("archive").display()),
+        "--evnode.node.block_time=100ms",
+        "--snapshot.interval=5",
+        "--archive.interval=1s",
+        "--archive.idle_interval=1s",
+    ];
+    let site = Site::made_with(&flags, &["--fund-dev-accounts"]).await;
+    let _sequencer = site.started().await;
+    let desk = Desk { site, eth: Eth::at(([127, 0, 0, 1], port).into()), directory };
+    let (mut running, running_eth) = desk.full_node("running").await;
+    desk.init_full_node("joining", "--snapshot.join_blocks=5").await;
+    write_private(&desk.path("payer.key"), FIRST_KEY.to_string().as_bytes(), Overwrite::Refuse)
+        .expect("a new file");
+    desk.expect("chain schedule amsterdam --at 2100-01-01 --key-file payer.key", 0, "accepted").await;
+    let fork = desk.schedule_amsterdam_soon().await;
+
+    // One node executes past the fork, and stops.
+    desk.until_logged("running", "lacks a rule that a peer reports, eth.amsterdamTime").await;
+    assert_eq!(running.wait().await.expect("it ends").code(), Some(70));
+    let advice = desk.expect(&format!("{fork} --home running"), 0, "run `baton rollback").await;
+    let rollback = advice.split('`').find_map(|part| part.strip_prefix("baton ")).expect("a command");
+    desk.expect(&format!("{rollback} --home running"), 0, "").await;
+    let _running = desk.start("running");
+    let height: u64 = quantity(&desk.eth.get("eth_blockNumber", json!([])).await);
+    desk.balances(&running_eth, height + 20).await;
+
+    // The other meets a snapshot that has it.
+    let has_snapshot = || async {
+        desk.site.status().await.is_some_and(|status| status["retention"]["snapshot"].as_u64() > Some(height))
+    };
+    desk.site.until("a snapshot after the fork", has_snapshot).await;
+    let _joining = desk.start("joining");
+    desk.until_logged("joining", "passing over a snapshot").await;
+    desk.until_logged("joining", "lacks a rule that a peer reports, eth.amsterdamTime").await;
+
+    // The archive has the fork, so a drill passes it.
+    let is_archived = || async {
+        let head = std::fs::read(desk.path("archive/head.json")).unwrap_or_default();
+        serde_json::from_slice::<Value>(&head).is_ok_and(|head| head["last"].as_u64() > Some(height + 5))
+    };
+    desk.site.until("the archive to pass the fork", is_archived).await;
+    desk.expect("backup drill scratch", 0, "is the live chain's").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

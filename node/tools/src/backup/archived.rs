@@ -12,6 +12,7 @@ use baton_base::exit::ExitError;
 use baton_base::genesis;
 use baton_base::home::Home;
 use baton_base::logging::{note, print};
+use baton_messages::amendment::Amendments;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{Hash, Height};
 use baton_ports::signer::files;
@@ -93,7 +94,7 @@ pub(super) fn make_home(url: String, args: &RestoreArgs, purpose: Purpose) -> Re
     let plan_keys = planned.map(|from| layout::with_keys_of(&Home::new(&root), from)).transpose()?;
     if let Some(from) = planned {
         head = distrust(head, &mut profile, genesis::load(&from.join(GENESIS))?)?;
-        thread.block_on(check_amendments(from, &archive, &profile))?;
+        thread.block_on(restored_amendments(planned, &archive, &profile))?;
     }
     // `init` would keep another home's settings, and with them could begin a second chain.
     let is_resumed = |file: Settings| {
@@ -203,15 +204,21 @@ fn is_planned(directory: &Path) -> bool {
     directory.join(GENESIS).exists() && directory.join("../../install.sh").exists()
 }
 
-/// Refuses a plan that lacks one of the archive's amendments. The node takes only the plan's, because a writer of the
-/// bucket could have made one up.
-async fn check_amendments(planned: &Path, archive: &Archive, profile: &Fetched) -> Result<(), ExitError> {
-    let Some(digest) = &profile.amendments else { return Ok(()) };
+/// Returns the amendments with which a restore starts: those in the `planned` directory, or else the archive's.
+///
+/// A plan that lacks one of the archive's is refused, because a writer of the bucket could have made that one up.
+pub(super) async fn restored_amendments(
+    planned: Option<&Path>,
+    archive: &Archive,
+    profile: &Fetched,
+) -> Result<Amendments, ExitError> {
+    let own = planned.map(|from| amendments::read(&from.join("amendments.json"))).transpose()?;
+    let Some(digest) = &profile.amendments else { return Ok(own.unwrap_or_default()) };
     let bytes = Session::Archive(archive.clone()).amendments(digest).await.map_err(ExitError::integrity)?;
     let archived = amendments::decode(&bytes).map_err(ExitError::integrity)?;
-    let own = amendments::read(&planned.join("amendments.json"))?;
+    let Some(own) = own else { return Ok(archived) };
     let Some(lacking) = archived.list.iter().find(|amendment| own.get(&amendment.hash).is_none()) else {
-        return Ok(());
+        return Ok(own);
     };
     Err(ExitError::config(format!(
         "nothing was changed: the plan lacks the archive's amendment {} for {}. Read files/{} in the archive, copy it to \

@@ -18,6 +18,7 @@ use baton_actors::support::progress::Progress;
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_base::logging::{note, print};
+use baton_messages::amendment::Amendments;
 use baton_messages::holds::{ImportView, ImportWatch};
 use baton_messages::types::{Hash, Height};
 use baton_ports::signer::files;
@@ -28,7 +29,7 @@ use baton_runtime::config::{Env, Flags, Settings, table};
 use baton_runtime::keys::layout::write;
 use baton_runtime::place::{NodeArgs, StoppedNode};
 use baton_runtime::profile::keys::KEYS;
-use baton_runtime::{app, this_thread};
+use baton_runtime::{amendments, app, this_thread};
 use clap::Args;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -195,6 +196,8 @@ async fn rehearse(
         )));
     }
     let head = archived::distrust(head, &mut profile, source.genesis()?)?;
+    let planned = args.planned.as_ref().map(|home| home.join("config"));
+    let amendments = archived::restored_amendments(planned.as_deref(), &archive, &profile).await?;
     let (mut last, is_own) = (head.last, |key: Hash| newest.proposer_address == key.0);
     // The comparison with the live header detects a replaced snapshot, so a drill needs no pin.
     let (first, _) = archived::choose_start(&archive, head, &profile, &given, &mut flags, is_own).await?;
@@ -202,7 +205,7 @@ async fn rehearse(
         flags.0.insert(table::SNAPSHOT_JOIN_BLOCKS.name, "0".to_owned());
     }
     note(&format!("executing the archive's blocks {first} to {last}"));
-    let mut node = ScratchNode::start(&args.scratch, Files::Of(source), flags)?;
+    let mut node = ScratchNode::start(&args.scratch, Files::Of(source, &amendments), flags)?;
     node.reach(last, &watch, args.timeout).await?;
     if find_header(&node.rpc, expected.height).await?.is_none() {
         // The archive has got a later snapshot meanwhile, and the node has skipped that block with it.
@@ -317,7 +320,7 @@ impl Stopwatch {
 
 /// The source of a scratch node's genesis files.
 enum Files<'a> {
-    Of(&'a StoppedNode),
+    Of(&'a StoppedNode, &'a Amendments),
     /// The profile with this hash, from the node's archive or peers.
     #[cfg_attr(not(feature = "evm"), allow(dead_code, reason = "only a sandbox uses it"))]
     Profile(Hash),
@@ -340,8 +343,9 @@ impl ScratchNode {
         let settings = Settings::gather(None, &flags, &Env::default())?;
         let mut init = vec!["init".to_owned()];
         match files {
-            Files::Of(live) => {
+            Files::Of(live, amendments) => {
                 write(&home.config(), template(&settings).as_bytes())?;
+                write(&home.amendments(), &amendments::encode(amendments))?;
                 let engine = app::find(&settings.value(table::ENGINE_KIND)).and_then(app::App::chain_file);
                 let engine =
                     engine.map(|file| (file.path(&live.files, &live.settings), file.path(&home, &settings)));

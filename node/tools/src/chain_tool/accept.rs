@@ -44,8 +44,27 @@ pub(super) fn submit(
     text: &str,
     send: Sender,
 ) -> Result<(), ExitError> {
-    let (text, replace) = (text.to_owned(), options.replace);
-    request(chain, options, Request::Accept { text, height: None, replace, allow_public_keys: false }, send)
+    request(chain, options, accepting(text, options), send)
+}
+
+/// Fails if the cluster would refuse the amendment in `text`. Changes and prints nothing.
+pub(super) fn check(
+    chain: &ChainArgs,
+    options: &AmendArgs,
+    text: &str,
+    send: Sender,
+) -> Result<(), ExitError> {
+    let command = Command::Amend { request: accepting(text, options), dry_run: true, is_sole_amender: false };
+    send(chain.home.as_deref(), options, command).map(drop)
+}
+
+fn accepting(text: &str, options: &AmendArgs) -> Request {
+    Request::Accept {
+        text: text.to_owned(),
+        height: None,
+        replace: options.replace,
+        allow_public_keys: false,
+    }
 }
 
 /// Returns the height of the change of state in a file, and the hash that its block announces. `next` is the default

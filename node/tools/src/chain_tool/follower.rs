@@ -10,7 +10,8 @@ use baton_evm_engine::EvmHandle;
 use baton_evm_engine::embedded::Reviewer;
 use baton_evm_engine::rules::amendment::Planner;
 use baton_evm_engine::state::records;
-use baton_messages::amendment::{Amender, Amendments, Position, Request};
+use baton_messages::amendment::{Amender, Amendment, Amendments, Position, Request};
+use baton_messages::settings::Rules;
 use baton_messages::types::{Height, Timestamp, Tip};
 use baton_ports::signer::files::{self, Overwrite};
 use baton_runtime::amendments;
@@ -42,6 +43,25 @@ struct Progress {
     executed: Tip,
     /// The oldest block to which the engine can roll back.
     oldest: Height,
+    /// The rules that the next block announces, if the node has that block.
+    next_notice: Option<Vec<String>>,
+}
+
+impl Progress {
+    /// Refuses an amendment with which the engine would refuse the next block.
+    fn check_notice(&self, amendment: &Amendment) -> Result<(), ExitError> {
+        let Some(notice) = &self.next_notice else { return Ok(()) };
+        let height = self.executed.height.next();
+        let own = Rules { forks: amendment.rules.clone(), ..Rules::default() }.announced_at(height);
+        if own.iter().all(|name| notice.contains(name)) {
+            return Ok(());
+        }
+        Err(ExitError::usage(format!(
+            "block {height} does not announce this amendment, whose hash is {}: check the file and the height against \
+             the node's log",
+            amendment.hash
+        )))
+    }
 }
 
 impl Follower {
@@ -93,6 +113,7 @@ impl Follower {
             self.planner.plan(amendments, request, position).map_err(ExitError::usage)?
         };
         let edited = amendments.edited(&plan.edit);
+        edited.get(&plan.hash).map_or(Ok(()), |amendment| self.progress.check_notice(amendment))?;
         let report = Report::from(plan);
         if report.outcome == Outcome::Recorded {
             self.write(&edited, dry_run)?;
@@ -151,6 +172,7 @@ fn progress(node: &StoppedNode, store: &Store) -> Result<Progress, ExitError> {
         progress.executed.height = Height(head.number);
         progress.executed.time = Timestamp(seconds.saturating_mul(1_000_000_000));
         progress.oldest = Height(head.oldest);
+        progress.next_notice = reader.header(Height(head.number + 1))?.as_ref().map(Rules::announced_by);
     }
     Ok(progress)
 }
@@ -193,6 +215,7 @@ mod tests {
         let node = |oldest, amendments| Progress {
             executed: Tip { height: Height(10), ..Tip::default() },
             oldest: Height(oldest),
+            next_notice: None,
             amendments: Arc::new(amendments),
             has_log: false,
         };

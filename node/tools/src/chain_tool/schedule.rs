@@ -42,6 +42,8 @@ pub(super) fn run(chain: &ChainArgs, args: &ScheduleArgs, send: Sender) -> Resul
             return Err(ExitError::usage(format!("--at: {date} is in the past")));
         }
         let planned = accept::read_plan(&target, &args.amend)?.map(|plan| plan.rpc_url()).transpose()?;
+        // The cluster may refuse the role or the amendment, and then nothing should have been paid.
+        accept::check(&target, &args.amend, &amendment.to_string(), send)?;
         let rpc_url = chain.rpc_url.clone().or(planned.flatten());
         this_thread()?.block_on(provide_contracts(
             &ChainArgs { rpc_url, ..chain.clone() },
@@ -92,7 +94,9 @@ async fn provide_contracts(
                 "{contract}: add --key-file with the key of any funded account, which then deploys it"
             )));
         };
-        note(&format!("deploying system contract {address}"));
+        note(&format!(
+            "deploying system contract {address}; a paused chain does that only after `baton resume`"
+        ));
         let report = show::parameters(&node).await?.report;
         let target = send::Target {
             to: factory,

@@ -70,9 +70,8 @@ impl PlannedChain {
             return Ok(());
         }
         Err(ExitError::retry_later(format!(
-            "the cluster is done, but not {}: run `sh {} HOST amend` for each",
-            missed.join(", "),
-            self.out.join("host.sh").display()
+            "the cluster is done, but not {}: repair the SSH connection, and repeat the command",
+            missed.join(", ")
         )))
     }
 }

@@ -341,7 +341,7 @@ impl Syncer {
     pub(super) fn on_store_failure(&mut self, failure: StoreFailure, ctx: &mut Context<Self>) {
         match failure {
             StoreFailure::Root { height, own, chain } => {
-                self.report_error(&Error::OtherRoot { height, own, chain });
+                self.report_other_root(height, Error::OtherRoot { height, own, chain }, ctx);
             }
             StoreFailure::Parent { second, from, tip, reason } => {
                 self.halt_at_fork(&second, &from, tip, reason, ctx);

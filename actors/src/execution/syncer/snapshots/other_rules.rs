@@ -1,9 +1,10 @@
-//! Names the rule that a node lacks, if it cannot reach the header that announces it.
+//! Names the rule that a node lacks, if no header in its reach announces it.
 //!
 //! A snapshot under other rules is usually this node's fault, so it is set aside and no peer is blamed. It has only a
 //! hash of its rules. Their names therefore come from the peers, and serve only as advice to the operator.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::settings::{MAX_SETTING_BYTES, Rules};
@@ -12,8 +13,11 @@ use baton_messages::syncer::ExecutionTrouble;
 use baton_messages::types::{Hash, Height, Timestamp};
 use tracing::warn;
 
-use super::super::Syncer;
+use super::super::{Error, Syncer};
 use super::MAX_REFUSED;
+
+/// Time for which a node with a wrong root waits for its peers' rules, before it stops.
+const LAST_QUESTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct State {
@@ -50,33 +54,55 @@ impl Syncer {
         self.begin_naming_rule(ctx);
     }
 
-    /// Compares a full node's rules with those of its peers.
-    pub(super) fn begin_naming_rule(&mut self, ctx: &mut Context<Self>) {
-        let Some(source) = &self.links.snapshots else { return };
-        let (Some(peers), Some(proofs)) = (source.rules.clone(), self.proofs.clone()) else { return };
-        if std::mem::replace(&mut self.snapshot.other_rules.is_asking, true) {
-            return;
-        }
-        let timeout = source.config.reply_within;
-        let both = async move {
+    /// Returns a future with a full node's rules, and those of its peers.
+    fn fetch_rules(&self, timeout: Duration) -> Option<impl Future<Output = Option<(Rules, Rules)>> + use<>> {
+        let peers = self.links.snapshots.as_ref()?.rules.clone()?;
+        let proofs = self.proofs.clone()?;
+        Some(async move {
             let own = proofs.own_rules().await.filter(|own| !own.forks.is_empty())?;
             Some((own, peers.send(FetchRules).timeout(timeout).await.ok()?))
-        };
-        ctx.spawn(both.into_actor(self).map(|both, this, _| this.end_naming_rule(both)));
+        })
+    }
+
+    fn advice(&self, (own, theirs): &(Rules, Rules)) -> Option<String> {
+        let follow = self.follow.as_ref()?;
+        let rule = lacking(own, theirs, follow.highest_trusted(), follow.wall())?;
+        Some(format!(
+            "this node lacks a rule that a peer reports, {rule}: if the chain's operator confirms it, add it with \
+             `baton chain accept` or `baton chain schedule`"
+        ))
+    }
+
+    pub(super) fn begin_naming_rule(&mut self, ctx: &mut Context<Self>) {
+        let Some(source) = &self.links.snapshots else { return };
+        let Some(both) = self.fetch_rules(source.config.reply_within) else { return };
+        if !std::mem::replace(&mut self.snapshot.other_rules.is_asking, true) {
+            ctx.spawn(both.into_actor(self).map(|both, this, _| this.end_naming_rule(both)));
+        }
     }
 
     fn end_naming_rule(&mut self, both: Option<(Rules, Rules)>) {
         self.snapshot.other_rules.is_asking = false;
-        let (Some((own, theirs)), Some(follow)) = (both, &self.follow) else { return };
-        let Some(rule) = lacking(&own, &theirs, follow.highest_trusted(), follow.wall()) else { return };
-        let advice = format!(
-            "this node lacks a rule that a peer reports, {rule}: get its file from the chain's operator, and run \
-             `baton chain accept FILE`"
-        );
+        let Some(advice) = both.and_then(|both| self.advice(&both)) else { return };
         if self.lacking_rule() != Some(&advice) {
             warn!("{advice}");
         }
         self.snapshot.other_rules.advice = Some((self.executed_height(), advice));
+    }
+
+    /// Stops a full node whose root after `height` is not the chain's. No header announces a fork, so the node first
+    /// asks its peers whether it lacks one, and does nothing else meanwhile.
+    pub(in crate::execution::syncer) fn report_other_root(
+        &mut self,
+        height: Height,
+        error: Error,
+        ctx: &mut Context<Self>,
+    ) {
+        let Some(both) = self.fetch_rules(LAST_QUESTION_TIMEOUT) else { return self.report_error(&error) };
+        ctx.wait(both.into_actor(self).map(move |both, this, _| {
+            let advice = both.and_then(|both| this.advice(&both));
+            this.report_error(&advice.map_or(error, |advice| Error::LackingRule { height, advice }));
+        }));
     }
 
     fn executed_height(&self) -> Option<Height> {
