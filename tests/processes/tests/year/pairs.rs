@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 
 use crate::script::{Script, Slip};
-use crate::steps::{self, FINALIZE, Kind, UPGRADE};
+use crate::steps::{self, AMSTERDAM, CHANGE_STATE, FINALIZE, Kind, UPGRADE};
 
 /// The deployment of the sequences.
 pub const DEPLOYMENT: &str = "three file pruning headers archive accounts forced";
@@ -52,6 +52,15 @@ impl Pair {
     fn must_begin(self) -> bool {
         [UPGRADE, FINALIZE].contains(&self.second)
     }
+
+    fn is_possible(self) -> bool {
+        match self.first {
+            UPGRADE | FINALIZE => self.second != UPGRADE,
+            CHANGE_STATE => !self.must_begin(),
+            AMSTERDAM => !self.must_begin() && self.second != AMSTERDAM,
+            _ => true,
+        }
+    }
 }
 
 impl Display for Pair {
@@ -67,7 +76,7 @@ pub fn all() -> BTreeSet<Pair> {
     for first in paired() {
         for second in paired() {
             let pair = Pair { first: first.name, is_lasting: false, second: second.name };
-            if second.name != UPGRADE || ![UPGRADE, FINALIZE].contains(&first.name) {
+            if pair.is_possible() {
                 pairs.insert(pair);
             }
             if first.kind == Kind::Outage && first.name != second.name {
@@ -86,10 +95,13 @@ pub fn take_sequence(open: &mut BTreeSet<Pair>, bridges: &BTreeSet<Pair>, max_pa
         open.remove(&last);
         sequence.push(last);
         let room = max_pairs.saturating_sub(sequence.len());
-        let followers = open.iter().copied().filter(|pair| room > 0 && last.leads_to(*pair));
+        // A chain forks only once.
+        let has_forked = sequence.iter().any(|pair| pair.matches(AMSTERDAM));
+        let can_follow = |pair: &Pair| last.leads_to(*pair) && !(has_forked && pair.second == AMSTERDAM);
+        let followers = open.iter().copied().filter(|pair| room > 0 && can_follow(pair));
         next = followers.max_by_key(|pair| (pair.is_lasting, exits(open, pair.second))).or_else(|| {
             let usable = |pair: &Pair| {
-                room > 1 && !pair.is_lasting && last.leads_to(*pair) && exits(open, pair.second) > 0
+                room > 1 && !pair.is_lasting && can_follow(pair) && exits(open, pair.second) > 0
             };
             bridges.iter().copied().filter(usable).max_by_key(|pair| exits(open, pair.second))
         });
@@ -119,6 +131,7 @@ fn short_sequences_have_every_pair_in_few_steps() {
             script.steps.iter().skip(2).all(|(step, _)| ![UPGRADE, FINALIZE].contains(&step.name)),
             "{script}"
         );
+        assert!(script.steps.iter().filter(|(step, _)| step.name == AMSTERDAM).count() <= 1, "{script}");
         covered.extend((0..script.steps.len()).filter_map(|index| Pair::at(&script, index)));
         steps += script.steps.len();
     }

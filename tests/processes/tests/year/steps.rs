@@ -2,7 +2,7 @@
 //!
 //! A step begins with a deployment under load, and ends with all hosts of the plan running. The deployment is healthy,
 //! except that a paired step may begin during a lasting outage. A step runs at most once in a seeded year, but only a
-//! paired one must be repeatable. `Year::change` and `Year::skips` give it its slips.
+//! paired one must be repeatable, except the fork. `Year::change` and `Year::skips` give it its slips.
 
 mod backup;
 mod certificates;
@@ -39,6 +39,9 @@ use crate::year::Year;
 pub const UPGRADE: &str = "upgrade";
 /// So does a year with this step. Without the step `upgrade`, it upgrades before its first step.
 pub const FINALIZE: &str = "finalize";
+/// These steps amend the chain, which needs a finalized cluster.
+pub const CHANGE_STATE: &str = "change-state";
+pub const AMSTERDAM: &str = "amsterdam";
 /// A year with this step needs Vault.
 pub const ROTATE_TO_VAULT: &str = "rotate-to-vault";
 
@@ -60,6 +63,8 @@ pub const ALL: &[Step] = &[
     procedure("pause", SHAPES, |year| Box::pin(pause::pause_and_resume(year))).paired(),
     procedure(UPGRADE, SHAPES, |year| Box::pin(upgrade::from_last_release(year))).paired(),
     procedure(FINALIZE, SHAPES, |year| Box::pin(upgrade::finalize(year))).paired(),
+    procedure(CHANGE_STATE, SHAPES, |year| Box::pin(state_change::accept(year))).paired(),
+    procedure(AMSTERDAM, SHAPES, |year| Box::pin(fork::amsterdam(year))).paired(),
     procedure("rotate-key", SHAPES, |year| Box::pin(keys::rotate(year))).paired(),
     procedure("move-namespace", SHAPES, |year| Box::pin(moves::to_namespace(year))).paired(),
     procedure("move-network", CLUSTERS, |year| Box::pin(moves::to_network(year))).paired(),
@@ -91,8 +96,6 @@ pub const ALL: &[Step] = &[
     procedure("renew-certificates", CLUSTERS, |year| Box::pin(certificates::renew(year, ""))),
     procedure("replace-authority", CLUSTERS, |year| Box::pin(certificates::replace_authority(year))),
     procedure("schedule-rule", SHAPES, |year| Box::pin(rule::schedule(year))),
-    procedure("change-state", SHAPES, |year| Box::pin(state_change::accept(year))),
-    procedure("amsterdam", SHAPES, |year| Box::pin(fork::amsterdam(year))),
     procedure("free-gas", SHAPES, |year| Box::pin(fork::free_gas(year))),
     procedure("repost", SHAPES, |year| Box::pin(moves::repost(year))),
     procedure("back-up", SHAPES, |year| Box::pin(backup::take(year))),

@@ -8,7 +8,7 @@ use crate::install::CHAIN;
 use crate::year::Year;
 
 /// The time that one command has until the fork.
-const MARGIN_SECS: u64 = 20;
+const MARGIN_SECS: u64 = 12;
 
 pub async fn amsterdam(year: &mut Year) {
     upgrade::finalize(year).await;
@@ -41,12 +41,13 @@ pub async fn free_gas(year: &mut Year) {
 
 /// Gives the full nodes the schedule, resumes the chain, and waits until each node's last block shows the effect.
 async fn finish(year: &mut Year, schedule: &str, has_effect: impl Fn(&Value) -> bool) {
-    for host in year.present_full_nodes() {
+    let full_nodes = year.present_full_nodes();
+    for host in &full_nodes {
         year.change(&format!("baton chain schedule {schedule} --home {host}")).await;
     }
     let member = year.any_member();
     year.change(&format!("baton resume {}", year.at(member))).await;
-    for host in [year.members(), year.present_full_nodes()].concat() {
+    for host in [year.members(), full_nodes.clone()].concat() {
         let last =
             async || year.network.eth(host).ask("eth_getBlockByNumber", json!(["latest", false])).await;
         year.until(&format!("{schedule} on {host}"), async || {
@@ -55,7 +56,7 @@ async fn finish(year: &mut Year, schedule: &str, has_effect: impl Fn(&Value) -> 
         .await;
     }
     // `--plan` would store this copy, but needs SSH.
-    year.sh.run(&format!("cp {}/config/amendments.json {CHAIN}/", year.full())).await;
+    year.sh.run(&format!("cp {}/config/amendments.json {CHAIN}/", full_nodes[0])).await;
     year.plan().await;
     backup::refresh(year).await;
 }

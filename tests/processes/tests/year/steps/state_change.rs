@@ -11,7 +11,8 @@ const ACCOUNT: &str = "0x3434343434343434343434343434343434343434";
 pub async fn accept(year: &mut Year) {
     upgrade::finalize(year).await;
     let member = year.any_member();
-    for (name, wei) in [("wrong.json", 1), ("change.json", 7)] {
+    let wei = 100 + year.step;
+    for (name, wei) in [("wrong.json", 1), ("change.json", wei)] {
         year.sh.write(name, &json!({ "accounts": { ACCOUNT: { "balance": wei } } }).to_string());
     }
     year.change(&format!("baton pause {}", year.at(member))).await;
@@ -22,9 +23,9 @@ pub async fn accept(year: &mut Year) {
     let height = word_after(&accepted, "from block ");
     let on_full_node = |host| format!("baton chain accept change.json --height {height} --home {host}");
 
-    let mut full_nodes = year.present_full_nodes();
-    let forgotten = if year.skips("one full node") { full_nodes.pop() } else { None };
-    for host in full_nodes {
+    let full_nodes = year.present_full_nodes();
+    let forgotten = if year.skips("one full node") { full_nodes.last().copied() } else { None };
+    for host in full_nodes.iter().copied().filter(|host| Some(*host) != forgotten) {
         year.change(&on_full_node(host)).await;
     }
     year.change(&format!("baton resume {}", year.at(member))).await;
@@ -33,13 +34,13 @@ pub async fn accept(year: &mut Year) {
         year.until(&format!("{host} to name the change"), has_stopped).await;
         year.change(&on_full_node(host)).await;
     }
-    for host in [year.members(), year.present_full_nodes()].concat() {
+    for host in [year.members(), full_nodes.clone()].concat() {
         let balance = async || year.network.eth(host).ask("eth_getBalance", json!([ACCOUNT, "latest"])).await;
-        year.until(&format!("the change on {host}"), async || balance().await.is_ok_and(|wei| wei == "0x7"))
-            .await;
+        let has_changed = async || balance().await.is_ok_and(|balance| balance == format!("{wei:#x}"));
+        year.until(&format!("the change on {host}"), has_changed).await;
     }
     // `--plan` would store this copy, but needs SSH.
-    year.sh.run(&format!("cp {}/config/amendments.json {CHAIN}/", year.full())).await;
+    year.sh.run(&format!("cp {}/config/amendments.json {CHAIN}/", full_nodes[0])).await;
     year.plan().await;
     backup::refresh(year).await;
 }
