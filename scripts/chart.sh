@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tries the Helm chart in a Kubernetes cluster of three nodes on this machine. Needs root on x86-64.
 #
-#   chart.sh [SERIES...]    of scripts/chart/trials.sh: values three two upgrade accounts; by default, all
+#   chart.sh [SERIES...]    of scripts/chart/trials.sh: values three two upgrade accounts exploit; by default, all
 #
 # The image is assembled from the program in BATON_BIN, or is the archive in BATON_IMAGE, or that of `make packages`.
 # The series `upgrade` begins with the program in BATON_OLD and the chart of the commit CHART_FROM.
@@ -46,8 +46,8 @@ containerd_root() {
 has() { type -P "$@" >/dev/null; }
 
 if [ "${1:-}" != --inside ]; then
-    (($# > 0)) || set -- values three two upgrade accounts
-    for name; do [[ $name =~ ^(values|three|two|upgrade|accounts)$ ]] || die "unknown series '$name': use values, three, two, upgrade or accounts"; done
+    (($# > 0)) || set -- values three two upgrade accounts exploit
+    for name; do [[ $name =~ ^(values|three|two|upgrade|accounts|exploit)$ ]] || die "unknown series '$name': use values, three, two, upgrade, accounts or exploit"; done
     isolated=(unshare --net --mount --pid --ipc --uts --cgroup --fork --mount-proc --kill-child)
     [ "$(id -u)" = 0 ] || skip root "the kubelet needs root"
     "${isolated[@]}" true || skip network-namespaces "cannot create namespaces"
@@ -91,6 +91,8 @@ unset HTTP_PROXY HTTPS_PROXY http_proxy https_proxy
 . "$root/scripts/chart/trials.sh"
 # shellcheck source=scripts/chart/upgrade.sh
 . "$root/scripts/chart/upgrade.sh"
+# shellcheck source=scripts/chart/exploit.sh
+. "$root/scripts/chart/exploit.sh"
 
 finish() {
     kubectl get pods,events --output wide --request-timeout 10s >"$work/logs/objects.log" 2>&1 || true

@@ -58,8 +58,9 @@ hidden=$(printf '%s\n' "$shown" | grep -E '^[^ ]+: "(\(secret\)"|.*(…@|/…))'
 
 [ -e "$directory/ca/ca.pem" ] || quietly baton tls ca --out "$directory/ca"
 if [ ! -e "$directory/tls/node.pem" ]; then
-    # The pods of a StatefulSet mount the same Secret, so one certificate names all possible members.
-    set --
+    # The pods of a StatefulSet mount the same Secret, so one certificate names all possible members. Operators
+    # reach it through a forwarded port.
+    set -- --address localhost
     for ordinal in 1 2 3 4 5 6; do set -- "$@" --address "$name-$ordinal"; done
     quietly baton tls node "$name-0" "$@" --ca "$directory/ca" --out "$directory/tls"
 fi
@@ -96,6 +97,7 @@ if [ -e "$ethereum" ] && [ "$(wc -c <"$ethereum")" -gt 1000000 ]; then
 elif [ -e "$ethereum" ]; then
     set -- "$@" --from-file "$ethereum"
 fi
+if [ -e "$config/amendments.json" ]; then set -- "$@" --from-file "$config/amendments.json"; fi
 object=$(manifest configmap "$name-chain" "$@")
 apply "$object"
 

@@ -32,6 +32,8 @@ declare -A series=([values]='
     one_of_two_loses_its_volume
 ' [accounts]='
     members_post_from_their_own_accounts
+' [exploit]='
+    operators_without_the_key_contain_an_exploit
 ' [upgrade]='
     the_previous_release_starts
     a_new_release_fails_no_request
@@ -140,6 +142,9 @@ lease.enabled=true third vote of two members
 apiPort=80 members.service.port sets
 apiPort=7331 uses for status and metrics
 settings.control.address=:8545 uses for apiPort
+apiPort=7332,operators.alice=admin uses for apiPort
+operators.alice=root must be one of
+operators.alice=admin,settings.control.access=roles writes the access file
 apiPort=26660,settings.instrumentation.prometheus=true uses for apiPort
 END
     mentions '"host:5000/a/baton:v1"' "${render[@]}" --set image.repository=host:5000/a/baton,image.tag=v1 \

@@ -42,6 +42,10 @@ settings:
     # Safe on any network. `baton cluster timing` proposes a faster one.
     heartbeat_timeout: 2s
 
+# The holders of the control API's roles, such as { alice: amender, bob: amender }: docs/operate/control-api.md.
+# With any, the members serve it on port 7332. A change restarts them one at a time.
+operators: {}
+
 # The container's port for clients: Ethereum's JSON-RPC, or the HTTP API of another engine.
 # From 1024, except 5001, 7331 and 7676.
 apiPort: 8545

@@ -20,7 +20,7 @@ const OWNER: &str = "0x1111111111111111111111111111111111111111";
 /// Settings that describe the deployment, so that no built-in value can fit: its chain, roles, addresses and files.
 const DEPLOYMENT: &str = "engine.kind da.address da.namespace da.auth_token node.aggregator signer.passphrase_file \
     da.tx_signer.enabled da.tx_signer.keyring_dir da.tx_signer.key_name da.tx_signer.passphrase_file \
-    da.tx_signer.grpc_auth_token rpc.address eth.address eth.forward kv.listen control.address \
+    da.tx_signer.grpc_auth_token rpc.address eth.address eth.forward kv.listen control.address control.access \
     instrumentation.prometheus_listen_addr p2p.listen_address p2p.peers raft.enable raft.node_id raft.witness \
     raft.raft_addr raft.advertise raft.join raft.peers raft.record.url raft.tls.ca raft.tls.cert raft.tls.key";
 

@@ -92,8 +92,9 @@ select_families() {
     esac
 }
 
-# Sets the variables that depend on the network, the engine and the number of members.
+# Writes the access file, and sets the variables that depend on the network, the engine and the number of members.
 configure() {
+    if [ -n "${OPERATORS:-}" ]; then echo "$OPERATORS" >"$BATON_CONTROL_ACCESS"; fi
     settings=$(baton config show)
     select_families
     if echo "$settings" | grep -Eq '^engine\.kind: "(evm|engine-api)"'; then

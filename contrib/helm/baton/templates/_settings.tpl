@@ -43,6 +43,12 @@
     {{- fail (printf "the chart sets %s itself: remove the setting" $key) -}}
   {{- end -}}
 {{- end -}}
+{{- if and $isMember $values.operators -}}
+  {{- if hasKey $given "control.access" -}}
+    {{- fail "the chart writes the access file from `operators`: remove them, or the setting control.access" -}}
+  {{- end -}}
+  {{- $given = merge $given (dict "control.address" ":7332" "control.access" "/tmp/control-access") -}}
+{{- end -}}
 {{- include "baton.checkSettings" (dict "root" .root "settings" $given) -}}
 {{- include "baton.checkSecrets" (dict "root" .root "settings" $given "extraEnv" .group.extraEnv) -}}
 {{- include "baton.checkPorts" (dict "root" .root "settings" $given) -}}
@@ -70,6 +76,13 @@
 - { name: BATON_RAFT_TLS_CA, value: /etc/baton/tls/ca.crt }
 - { name: BATON_RAFT_TLS_CERT, value: /etc/baton/tls/tls.crt }
 - { name: BATON_RAFT_TLS_KEY, value: /etc/baton/tls/tls.key }
+{{- with $values.operators }}
+- name: OPERATORS
+  value: |
+    {{- range $operator, $role := . }}
+    {{ $role }} {{ $operator }}
+    {{- end }}
+{{- end }}
 {{- if $values.existing.daAccounts }}
 {{- if not (get $given "da.tx_signer.grpc_address") }}
   {{- fail "existing.daAccounts needs settings.da.tx_signer.grpc_address: the gRPC endpoint of a Celestia consensus node" }}
