@@ -84,7 +84,11 @@ impl Api {
     /// Returns an error if this node lacks any block in `from..=to`. A block is missing if it was pruned, or
     /// if the node started from a snapshot that did not contain it. Block 0 is always available.
     pub(super) fn expect_kept(&self, from: u64, to: u64) -> Result<(), RpcError> {
-        let first = self.first_block()?;
+        Self::expect_kept_since(self.first_block()?, from, to)
+    }
+
+    /// Like `expect_kept`, for a caller that has read the `first` block.
+    pub(super) fn expect_kept_since(first: u64, from: u64, to: u64) -> Result<(), RpcError> {
         if from.max(1) < first && to > 0 { Err(RpcError::pruned(first)) } else { Ok(()) }
     }
 

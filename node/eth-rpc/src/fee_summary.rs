@@ -112,7 +112,6 @@ impl Api {
         needs_tips: bool,
         budget: &Budget,
     ) -> Result<Vec<Arc<FeeSummary>>, RpcError> {
-        self.expect_kept(*numbers.start(), *numbers.end())?;
         let first_body = self.reader.first_height_with_body().0;
         let mut summaries: Vec<Arc<FeeSummary>> = Vec::new();
         for number in numbers.rev() {

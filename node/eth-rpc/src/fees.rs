@@ -45,16 +45,19 @@ impl Api {
             )));
         }
         let last = stored + u64::from(pending.is_some());
-        // A sandbox's copy may have only its last few blocks, and tools cannot send without a history.
-        let first = self.extension.as_ref().map(|_| self.first_body()).transpose()?;
-        let first = first.filter(|first| *first > 1 && *first <= last + 1).unwrap_or(0);
+        let needs_tips = !percentiles.is_empty();
+        let is_recent = newest.is_latest() || newest.is_pending();
+        // Tools cannot send without a recent history, so it ends where this node's blocks do.
+        let kept = self.first_block()?;
+        let first = if needs_tips { kept.max(self.reader.first_height_with_body().0) } else { kept };
+        let first = if is_recent && first > 1 && first <= last + 1 { first } else { 0 };
         let available = if newest.is_earliest() { 1 } else { last + 1 - first };
         let count = count.min(MAX_BLOCKS).min(available);
         let mut history = FeeHistory { oldest_block: last + 1 - count, ..FeeHistory::default() };
         if count == 0 {
             return Ok(history);
         }
-        let needs_tips = !percentiles.is_empty();
+        Self::expect_kept_since(kept, history.oldest_block, stored)?;
         let mut blocks = self.fee_summaries(history.oldest_block..=stored, needs_tips, &budget)?;
         if let Some(block) = pending {
             let record = self.pending_record(&block)?;
@@ -68,7 +71,7 @@ impl Api {
         history.gas_used_ratio = blocks.iter().map(|block| block.gas_used_ratio).collect();
         history.base_fee_per_blob_gas = vec![1; blocks.len() + 1];
         history.blob_gas_used_ratio = vec![0.0; blocks.len()];
-        let backlog_tip = if newest.is_latest() || newest.is_pending() { self.backlog_tip() } else { 0 };
+        let backlog_tip = if is_recent { self.backlog_tip() } else { 0 };
         let min_tip = self.acceptable_tip(backlog_tip, 0);
         if needs_tips {
             let rewards = history.reward.insert(Vec::new());

@@ -183,7 +183,8 @@ async fn earliest_is_the_first_block_that_a_node_has() {
     for (first, logs) in [("0x0", 4), ("0x4", 1)] {
         let block = api.answer("eth_getBlockByNumber", json!(["earliest", true])).await.unwrap();
         let fees = api.answer("eth_feeHistory", json!(["0x5", "earliest", []])).await.unwrap();
-        assert_eq!([&block["number"], &fees["oldestBlock"]], [first; 2]);
+        let recent = api.answer("eth_feeHistory", json!(["0x200", "latest", []])).await.unwrap();
+        assert_eq!([&block["number"], &fees["oldestBlock"], &recent["oldestBlock"]], [first; 3]);
         let found = api.answer("eth_getLogs", everything.clone()).await.unwrap();
         assert_eq!(found.as_array().unwrap().len(), logs);
         block_on(node.engine.prune(Height(3))).unwrap();
