@@ -130,7 +130,7 @@ impl Cluster {
         connection.oracle.attempt(&tx);
         // Every retry carries the chain's height at the first attempt. A late retry may arrive after the
         // original has left the replay window. The node uses the height to recognise such a retry.
-        let since = Some(self.hosts[index].tip().height);
+        let since = Some(self.highest_tip());
         self.begin(index, move |node| async move {
             let (sequencer, within) = (&node.ports().sequencer, Duration::from_secs(10));
             loop {
