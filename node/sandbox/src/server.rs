@@ -102,7 +102,7 @@ impl Sandbox {
             Command::Amend { request, dry_run, .. } => self.amend(&request, dry_run).await,
             // `--plan` would send the list to the real chain's full nodes.
             Command::Amendments => {
-                Err("a sandbox keeps its amendments to itself: leave out --plan".to_owned())
+                Err("a sandbox does not list its amendments, for `chain amendments` or --plan".to_owned())
             }
             _ => Err("this is a sandbox, which takes only the commands of `baton chain`".to_owned()),
         };
