@@ -1,4 +1,4 @@
-//! Drives a sandbox through its JSON-RPC back end, with a clock that stands still.
+//! Drives a sandbox through its JSON-RPC back end, with a fixed clock.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::sync::Arc;

@@ -23,7 +23,7 @@ pub(super) fn source(args: &CreateArgs, home: Option<&Path>) -> Result<Option<Ru
     Ok(node.client()?.is_some().then_some(node))
 }
 
-/// Fetches the backup. Of several members it prefers the leader, whose blocks and queue are complete.
+/// Fetches the backup. With several URLs it prefers the leader, whose blocks and queue are complete.
 pub(super) fn run(args: &CreateArgs, node: RunningNodeArgs) -> Result<(), ExitError> {
     let runtime = this_thread()?;
     let node = runtime.block_on(members::choose(&node))?.map_or(node, |member| member.node);

@@ -18,7 +18,7 @@ pub(crate) enum Origin {
     Launched { settings: Box<Settings>, genesis: Genesis },
 }
 
-/// Reads the plan with this file or directory. Returns `None` if there is none.
+/// Reads a plan, given its file or its directory. Returns `None` if `path` is neither.
 pub(crate) fn read(path: &Path) -> Result<Option<Origin>, ExitError> {
     let out = if path.is_file() { path.with_extension("") } else { path.to_owned() };
     if !chain::exists(&out) {

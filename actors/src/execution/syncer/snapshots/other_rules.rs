@@ -91,7 +91,7 @@ impl Syncer {
     }
 
     /// Stops a full node whose root after `height` is not the chain's. No header announces a fork, so the node first
-    /// asks its peers whether it lacks one, and does nothing else meanwhile.
+    /// compares its rules with its peers'. The syncer handles no message until they reply, or the timeout ends.
     pub(in crate::execution::syncer) fn report_other_root(
         &mut self,
         height: Height,

@@ -1,4 +1,4 @@
-//! Describes an admin's call of a precompile, for the people who sign it.
+//! Decodes an admin's call of a precompile into the text that a Safe's owners review.
 
 use alloy_primitives::{Address, Bytes, hex};
 use alloy_sol_types::{SolCall, SolInterface};

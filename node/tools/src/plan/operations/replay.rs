@@ -23,7 +23,7 @@ impl Run<'_> {
         let host = idlest.map_or(&status.node, |line| &line.name);
         match self.on(host, &["replay"]) {
             Ok(report) => return report.lines().try_for_each(|line| print(&format!("  {line}\n"))),
-            // The way back to an earlier release must stay open.
+            // A downgrade to 0.6.0 installs a program without this command.
             Err(error) if error.code == ExitCode::Usage => note("  warning: this program has no replay"),
             Err(error) if error.code == ExitCode::RetryLater => note(&format!("  warning: {error}")),
             Err(error) => {

@@ -1,4 +1,4 @@
-//! Tests replays. A chain with other rules stands in for a program that executes differently.
+//! Tests replays. Other rules simulate a program that executes differently.
 
 use super::*;
 use crate::embedded::replay::{Replay, Replayed};
