@@ -8,6 +8,7 @@
 //! `reporting` sends the reports, `judging` counts them by the rules of `tally`, and `dispute` handles a difference.
 //! `vouching` answers the pool. Nothing is stored: after a restart or a failover, the voters report again.
 
+mod allowance;
 mod dispute;
 mod judging;
 mod peer;
@@ -33,6 +34,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use tokio::time::Instant;
 
+use self::allowance::Allowance;
 use self::dispute::Dispute;
 use self::judging::Waiter;
 use self::peer::Peer;
@@ -57,6 +59,7 @@ pub struct Config {
     pub executes: bool,
     /// Time without a status report after which a member is absent.
     pub silent_after: Duration,
+    pub block_time: Duration,
 }
 
 /// The root verifier's outgoing messages. Raft and the syncer connect when they start.
@@ -110,6 +113,7 @@ pub struct RootVerifier {
     /// The block and the root of this node's last count as leader, if that was decisive.
     decided: Option<(Height, StateRoot)>,
     waiter: Option<Waiter>,
+    allowance: Allowance,
     inquiry: Option<Inquiry>,
     is_unchecked: bool,
 }
@@ -138,6 +142,7 @@ impl RootVerifier {
             counting_since: Instant::now(),
             decided: None,
             waiter: None,
+            allowance: Allowance::new(config.block_time),
             inquiry: None,
             is_unchecked: false,
         }
@@ -214,6 +219,7 @@ impl Handler<LeadershipChanged> for RootVerifier {
         self.leader = leader;
         self.has_lost_quorum = false;
         self.waiter = None;
+        self.allowance = Allowance::new(self.config.block_time);
         for peer in self.peers.values_mut() {
             peer.attempted = None;
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use actix::{Context, Handler, ResponseFuture};
+use actix::{AsyncContext, Context, Handler, ResponseFuture};
 use baton_messages::reason::Kind;
 use baton_messages::roots::{ConfirmRoot, RootReported, Ruling, Unconfirmed};
 use baton_messages::types::{Height, StateRoot};
@@ -62,7 +62,8 @@ impl RootVerifier {
 
     fn count(&self, height: Height) -> Verdict {
         let now = Instant::now();
-        let is_overdue = now.saturating_duration_since(self.counting_since) >= REPORT_TIMEOUT;
+        let is_overdue = now.saturating_duration_since(self.counting_since) >= REPORT_TIMEOUT
+            || (self.waiter.is_some() && self.deadline().is_some_and(|deadline| now >= deadline));
         let engines = self.peers.values().filter(|peer| peer.has_engine);
         let others = engines.map(|peer| match peer.ballot(height, now, self.config.silent_after) {
             Ballot::Expected | Ballot::Absent if self.has_lost_quorum => Ballot::Expected,
@@ -72,6 +73,11 @@ impl RootVerifier {
         let own = self.own.as_ref().filter(|own| own.height == height).map_or(Ballot::Expected, Ballot::Cast);
         let ballots: Vec<_> = others.chain(self.config.executes.then_some(own)).collect();
         tally::decide(&ballots)
+    }
+
+    /// Returns the time from which a block does not wait for the only other engine, if that is too slow.
+    fn deadline(&self) -> Option<Instant> {
+        self.allowance.deadline().filter(|_| self.peers.values().filter(|peer| peer.has_engine).count() == 1)
     }
 
     /// Returns whether a member is held at an earlier block, with a root that the next header contradicts. The chain
@@ -95,6 +101,9 @@ impl RootVerifier {
         };
         if let Some(Waiter { since, reply, .. }) = self.waiter.take() {
             self.metrics.wait.observe(since.elapsed().as_secs_f64());
+            if answer.is_ok() {
+                self.allowance.on_confirmed(Instant::now(), since.elapsed(), !self.is_unchecked);
+            }
             // The executor's grant may have ended.
             let _ = reply.send(answer);
         }
@@ -122,6 +131,11 @@ impl Handler<ConfirmRoot> for RootVerifier {
         let (reply, replied) = oneshot::channel();
         self.waiter = Some(Waiter { request, since: Instant::now(), reply });
         self.review(ctx);
+        if let Some(deadline) = self.deadline().filter(|_| self.waiter.is_some()) {
+            ctx.run_later(deadline.saturating_duration_since(Instant::now()), |this, ctx| {
+                drop(this.review(ctx))
+            });
+        }
         Box::pin(async move { replied.await.unwrap_or(Err(outdated)) })
     }
 }

@@ -25,6 +25,7 @@ impl Wiring {
         let config = root_verifier::Config {
             executes: self.settings.syncer.executes,
             silent_after: silent_after(self.settings.supervisor.times.election_max),
+            block_time: self.settings.executor.block_time,
         };
         let recorder = self.root_disputes.clone().map(|journal| {
             let links =
