@@ -4,6 +4,7 @@
 //! or reset of DA is detected when a submission lands at a lower DA height than the previous one, in
 //! either lane.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use baton_messages::command::Lane;
@@ -18,6 +19,8 @@ use super::posting::posted_height;
 const CHECK_INTERVAL_BLOCKS: u32 = 100;
 /// Retry interval for a failed check, in DA block times. New blocks are posted in the meantime.
 const CHECK_RETRY_BLOCKS: u32 = 10;
+/// Maximum number of checks that wait for the pending one.
+const MAX_LATER_CHECKS: usize = 64;
 
 /// A check that DA still has the blobs that it accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +31,13 @@ pub(super) struct LossCheck {
     pub(super) after_rollback: bool,
 }
 
+/// An event in which DA may have lost blobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Incident {
+    Outage,
+    Rollback,
+}
+
 /// The schedule of one lane's checks.
 #[derive(Debug)]
 pub(super) struct LossMonitor {
@@ -35,6 +45,10 @@ pub(super) struct LossMonitor {
     pending: Option<LossCheck>,
     /// The check that was last due. The other lane can change `pending` while it runs.
     started: Option<LossCheck>,
+    /// The checks of blobs that DA accepted after those of `pending`, but before a further incident.
+    later: VecDeque<LossCheck>,
+    /// The worst incident since the lane's last step began. DA may have accepted that step's blobs before it.
+    incident: Option<Incident>,
     next_check_at: Instant,
     /// The DA height before the last rollback, so that the same rollback is not handled twice.
     last_rollback_from: Option<DaHeight>,
@@ -42,7 +56,14 @@ pub(super) struct LossMonitor {
 
 impl LossMonitor {
     fn new(pending: Option<LossCheck>) -> Self {
-        Self { pending, started: None, next_check_at: Instant::now(), last_rollback_from: None }
+        Self {
+            pending,
+            started: None,
+            later: VecDeque::new(),
+            incident: None,
+            next_check_at: Instant::now(),
+            last_rollback_from: None,
+        }
     }
 
     /// Creates the monitor of a new submitter. The previous submitter may have stopped between a rollback and
@@ -52,8 +73,11 @@ impl LossMonitor {
         Self::new(detect_rollback(reader, lane).unwrap_or_default())
     }
 
-    /// Returns the check that is due, if any. `posted_to` is the lane's highest block on DA.
+    /// Returns the check that is due, if any. `posted_to` is the lane's highest block on DA. Call it before each step.
     pub(super) fn due_check(&mut self, posted_to: Height) -> Option<LossCheck> {
+        if let Some(incident) = self.incident.take() {
+            self.add_check(LossCheck { up_to: posted_to, after_rollback: incident == Incident::Rollback });
+        }
         if Instant::now() < self.next_check_at {
             return None;
         }
@@ -67,7 +91,8 @@ impl LossMonitor {
         if self.started.take() != self.pending {
             return;
         }
-        let delay = match self.pending.take() {
+        let delay = match std::mem::replace(&mut self.pending, self.later.pop_front()) {
+            _ if self.pending.is_some() => Duration::ZERO,
             // That check covered only the blocks posted before the rollback, so the newer ones are next.
             Some(check) if check.after_rollback => Duration::ZERO,
             Some(_) | None => block_time * CHECK_INTERVAL_BLOCKS,
@@ -86,6 +111,7 @@ impl LossMonitor {
     pub(super) fn on_outage(&mut self, posted_to: Height, block_time: Duration) {
         if !planted(Mutation::OutageCheckUnbounded) {
             self.ensure_pending(posted_to);
+            self.incident = self.incident.max(Some(Incident::Outage));
         }
         self.next_check_at = self.next_check_at.min(Instant::now() + block_time * CHECK_RETRY_BLOCKS);
     }
@@ -106,7 +132,22 @@ impl LossMonitor {
     pub(super) fn on_rollback_of_other_lane(&mut self, posted_to: Height) {
         let up_to = self.pending.map_or(posted_to, |pending| pending.up_to);
         self.pending = Some(LossCheck { up_to, after_rollback: true });
+        self.incident = Some(Incident::Rollback);
         self.next_check_at = Instant::now();
+    }
+
+    /// Schedules a check after the pending ones, unless the last of them has the same blocks.
+    fn add_check(&mut self, check: LossCheck) {
+        match self.later.back().copied().or(self.pending) {
+            None => {
+                self.pending = Some(check);
+                self.next_check_at = Instant::now();
+            }
+            Some(last) if last.up_to < check.up_to && self.later.len() < MAX_LATER_CHECKS => {
+                self.later.push_back(check);
+            }
+            Some(_) => {}
+        }
     }
 
     /// Creates a check unless one is pending. A pending check keeps its range, because finding a newer blob on DA
@@ -157,6 +198,23 @@ mod tests {
         loss_monitor.on_rollback_of_other_lane(Height(8));
         loss_monitor.check_completed(BLOCK);
         assert_eq!(loss_monitor.due_check(Height(9)), Some(LossCheck { after_rollback: true, ..check }));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_submission_in_flight_and_a_second_outage_get_checks_of_their_own() {
+        let mut loss_monitor = LossMonitor::new(None);
+        loss_monitor.check_completed(BLOCK);
+        loss_monitor.on_outage(Height(4), BLOCK);
+        assert_eq!(loss_monitor.due_check(Height(5)), None);
+        assert_eq!(loss_monitor.due_check(Height(6)), None);
+        loss_monitor.on_outage(Height(7), BLOCK);
+        assert_eq!(loss_monitor.due_check(Height(7)), None);
+        tokio::time::advance(BLOCK * CHECK_RETRY_BLOCKS).await;
+        for up_to in [4, 5, 7] {
+            assert_eq!(loss_monitor.due_check(Height(9)).map(|check| check.up_to), Some(Height(up_to)));
+            loss_monitor.check_completed(BLOCK);
+        }
+        assert_eq!(loss_monitor.due_check(Height(9)), None);
     }
 
     #[tokio::test(start_paused = true)]
