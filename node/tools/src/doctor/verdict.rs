@@ -9,7 +9,7 @@ use baton_runtime::config::{Config, table};
 use baton_runtime::deadlines::sources;
 use baton_web::admin::client;
 use baton_web::admin::protocol::{Answer, Command};
-use baton_web::admin::status::{Behind, Status, behind};
+use baton_web::admin::status::{Behind, behind};
 use baton_web::deadlines::Deadlines;
 use futures::future::join_all;
 use serde_json::Value;
@@ -43,11 +43,9 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
         client::ask(config.files.root(), &config.files.admin_socket(), Command::Status, Options::default())
             .await;
     if let Ok(Answer::Status(status)) = answer {
-        findings.push(match takeover_obstacle(&status) {
-            Some(reason) if matches!(behind(&status), Some(Behind::Unreachable(_))) => {
-                Finding::warning("takeover", reason, CUT_LINK)
-            }
-            Some(reason) => Finding::warning("takeover", reason, "see `baton cluster status`"),
+        findings.push(match behind(&status) {
+            Some(Behind::Unreachable(reason)) => Finding::warning("takeover", reason.to_string(), CUT_LINK),
+            Some(reason) => Finding::warning("takeover", reason.to_string(), "see `baton cluster status`"),
             None => Finding::ok("takeover", "the running node is ready for a failover"),
         });
         let mut running = vec![];
@@ -93,35 +91,4 @@ fn readiness(status: &Value) -> Finding {
     // A healthy node is not ready while it catches up.
     let found = format!("the running node is not ready: {}", reasons.join("; "));
     Finding::warning(CHECK, found, "see docs/operate/full-node.md")
-}
-
-/// Returns the reason why the reporting member could not take over. A leader that has lost its quorum has still
-/// caught up.
-fn takeover_obstacle(status: &Status) -> Option<String> {
-    if let Some(reason) = behind(status) {
-        return Some(reason.to_string());
-    }
-    status.spare_voters.is_none().then(|| "no quorum: most voters are unreachable".to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use baton_web::admin::status::{Leader, Line};
-
-    use super::*;
-
-    #[test]
-    fn a_leader_without_a_quorum_is_not_ready() {
-        let id = "1".to_owned();
-        let mut status = Status {
-            member_id: Some(id.clone()),
-            leader: Some(Leader { id: id.clone(), ..Leader::default() }),
-            members: vec![Line { id, told_ms_ago: Some(0), ..Line::default() }],
-            spare_voters: Some(0),
-            ..Status::default()
-        };
-        assert_eq!(takeover_obstacle(&status), None);
-        status.spare_voters = None;
-        assert_eq!(takeover_obstacle(&status).as_deref(), Some("no quorum: most voters are unreachable"));
-    }
 }

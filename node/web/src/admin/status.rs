@@ -346,6 +346,9 @@ pub enum Behind {
     /// The leader has sent no recent heartbeat, so the node's view may be stale.
     #[error("no heartbeat from the leader {0}")]
     LeaderSilent(String),
+    /// No majority acknowledges the leader, which may be this node. Another one may lead by now.
+    #[error("no quorum: most voters are unreachable")]
+    NoQuorum,
     /// The node is missing this number of blocks.
     #[error("{0} blocks behind")]
     Blocks(u64),
@@ -385,6 +388,9 @@ pub fn behind(status: &Status) -> Option<Behind> {
     let leads = status.members.iter().find(|line| line.id == leader.id);
     if leads.is_none_or(|line| line.told_ms_ago.is_none_or(|ms| ms > SILENT_MS)) {
         return Some(Behind::LeaderSilent(leader.name.clone()));
+    }
+    if status.spare_voters.is_none() {
+        return Some(Behind::NoQuorum);
     }
     let (height, executed, lag) = (own.height.unwrap_or(0), own.executed.unwrap_or(0), own.lag.unwrap_or(0));
     if lag > MAX_CAUGHT_UP_LAG {
@@ -825,7 +831,7 @@ pub(crate) mod tests {
         assert_eq!(behind(&follower), None, "two blocks may be on their way");
         type Change = fn(&mut Status);
         let full = || "disk: full".to_owned();
-        let cases: [(Change, Behind); 6] = [
+        let cases: [(Change, Behind); 7] = [
             (|status| status.members[1].lag = Some(3), Behind::Blocks(3)),
             (|status| status.members[1].executed = Some(2), Behind::Execution { executed: 2, height: 7 }),
             (
@@ -833,6 +839,7 @@ pub(crate) mod tests {
                 Behind::Ineligible(full()),
             ),
             (|status| status.members[0].told_ms_ago = Some(5_000), Behind::LeaderSilent("n1".to_owned())),
+            (|status| status.spare_voters = None, Behind::NoQuorum),
             (|status| status.leader = None, Behind::NoLeader),
             (|status| status.members.clear(), Behind::NoMember),
         ];
