@@ -198,13 +198,17 @@ fn run(cli: Cli) -> Result<(), ExitError> {
             da_account::run(command, before)
         }
         Command::Da(args) => serve_da(args),
-        Command::Devnet(args) => {
-            log_from_env()?;
-            match args.fork.clone() {
-                Some(source) => run_fork(source, args),
-                None => block_on(devnet::run(args, &baton_runtime::engines::names())),
+        Command::Devnet(args) => match args.fork.clone() {
+            Some(source) => {
+                // The engine's notes are about a node's own store, and would mislead on a copy.
+                log_with_default("warn")?;
+                run_fork(source, args)
             }
-        }
+            None => {
+                log_from_env()?;
+                block_on(devnet::run(args, &baton_runtime::engines::names()))
+            }
+        },
         Command::Load(args) => {
             log_from_env()?;
             block_on(load::run(args))
@@ -316,9 +320,14 @@ fn refuse_home(home_given: bool, command: &Command) -> Result<(), ExitError> {
 
 /// Starts logging from the `BATON_LOG_*` environment variables, for commands that have no home.
 fn log_from_env() -> Result<(), ExitError> {
-    let env = Env::of_process();
-    let about_logs = env.0.into_iter().filter(|(name, _)| name.starts_with("BATON_LOG_")).collect();
-    let settings = Settings::gather(None, &Flags::default(), &Env(about_logs))?;
+    log_with_default("info")
+}
+
+fn log_with_default(level: &str) -> Result<(), ExitError> {
+    let mut env = Env::of_process();
+    env.0.retain(|name, _| name.starts_with("BATON_LOG_"));
+    env.0.entry("BATON_LOG_LEVEL".to_owned()).or_insert_with(|| level.to_owned());
+    let settings = Settings::gather(None, &Flags::default(), &env)?;
     logging::start(&settings.log(), None)
 }
 

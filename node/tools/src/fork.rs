@@ -81,7 +81,7 @@ impl Fork {
         if !is_kept {
             write(&root.join(MARK), b"")?;
             remove(&root.join(COPY))?;
-            derive(&source, &root)?;
+            derive(&source, &root).map_err(|error| with_hint(error, &options.source))?;
             write(&root.join(MARK), identity.as_bytes())?;
         }
         let paths = paths(&source, &root);
@@ -151,6 +151,21 @@ impl Fork {
     }
 }
 
+/// Returns whether `home` is a sandbox's directory.
+pub(crate) fn is_sandbox(home: &Path) -> bool {
+    home.join(MARK).is_file()
+}
+
+/// Adds advice for users of anvil, whose source is a node's JSON-RPC.
+fn with_hint(error: ExitError, source: &str) -> ExitError {
+    if !source.starts_with("http") {
+        return error;
+    }
+    let hint =
+        "a URL must be an archive's. For a node, name its address from `baton net-info`, not its JSON-RPC";
+    ExitError::new(error.code, format!("{hint}: {error}"))
+}
+
 /// Creates or recognises the sandbox's directory, and locks it.
 fn claim(options: &Options) -> Result<(PathBuf, File), ExitError> {
     let default = || std::env::home_dir().map(|home| home.join(".baton-fork"));
@@ -164,7 +179,7 @@ fn claim(options: &Options) -> Result<(PathBuf, File), ExitError> {
     if Path::new(&options.source).canonicalize().is_ok_and(|source| existing.starts_with(source)) {
         return Err(ExitError::usage("--home is inside the source, which must not change: choose another"));
     }
-    if !root.join(MARK).is_file() && !names(&root)?.is_empty() {
+    if !is_sandbox(&root) && !names(&root)?.is_empty() {
         return Err(ExitError::usage(format!(
             "{} is not a sandbox's: choose another --home",
             root.display()

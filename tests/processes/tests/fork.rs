@@ -217,6 +217,8 @@ async fn a_sandbox_takes_the_commands_of_the_real_chain() {
     let list =
         admin::client::ask(&home, &socket, admin::protocol::Command::Amendments, Default::default()).await;
     assert!(matches!(list, Ok(admin::protocol::Answer::Refused(_))), "{list:?}");
+    desk.expect("chain schedule freeGas --height 900000 --home fork", 0, "the real chain is unchanged").await;
+    desk.expect("devnet --fork http://127.0.0.1:1 --home other", 75, "not its JSON-RPC").await;
     desk.expect("resume --home fork", 64, "this is a sandbox").await;
     desk.expect("devnet --fork genesis.json --home fork", 75, "a sandbox runs").await;
     fork.kill().await;

@@ -117,7 +117,9 @@ pub(super) fn request(
             other => return Err(unexpected(&other)),
         }
     }
-    if report.outcome == Outcome::Recorded {
+    if chain.home.as_deref().is_some_and(crate::fork::is_sandbox) {
+        note("only the sandbox has this; the real chain is unchanged");
+    } else if report.outcome == Outcome::Recorded {
         let others = if options.plan.is_some() { "full nodes outside the plan" } else { "full nodes" };
         let height = report.start.height.map(|height| format!(", with the height {}", height.0));
         note(&format!("next: the operators of {others} run this command too{}", height.unwrap_or_default()));
