@@ -6,12 +6,14 @@
 prepare_guide
 provide_monitoring
 make_host node7
-export CURL_CA_BUNDLE=$PWD/site.crt
+export CURL_CA_BUNDLE=$PWD/site.crt SSL_CERT_FILE=$PWD/site.crt
 URL=https://10.0.0.10:8545
-OWNERS=$OWNER,0x75E0De31eCa89159a26b09cc3b5eF4736A4f8969,0x52908400098527886E0F7030069857D2E4169EE7
-# scripts/safe.sh --fetch has put it there.
+# scripts/safe.sh --fetch has put this package and `cast` there.
 packages=("${BATON_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/baton}"/safe-*/safe-global-safe-contracts-1.4.1.tgz)
 cp "${packages[0]}" .
+casts=("${packages[0]%/*}"/node_modules/@foundry-rs/cast-linux-*/bin/cast)
+key_of() { printf "$1%.0s" {1..32}; } # byte
+OWNERS=$OWNER,$("${casts[0]}" wallet address "$(key_of b2)"),$("${casts[0]}" wallet address "$(key_of c3)")
 printf '%s\n' 'listen hook' 'mode http' 'log stdout format raw daemon' 'option httplog' 'bind 10.0.0.100:9000' \
     'option http-buffer-request' 'http-request capture req.body len 300' 'http-request return status 200' >hook.cfg
 haproxy -db -f hook.cfg >hooks 2>/dev/null &
@@ -42,6 +44,23 @@ section() {
     grep -E '^  raft.heartbeat_interval: [0-9]+ms' launch.sh.out
 }
 
+change_fee() {
+    local owner
+    baton chain set --min-base-fee 5gwei --rpc-url "$URL" >call.json
+    for owner in b2 c3; do "${casts[0]}" wallet sign --data --from-file call.json --private-key "$(key_of $owner)" >$owner.sig; done
+    refuses 'signatures of 2 owners' baton chain execute call.json b2.sig --calldata --rpc-url "$URL"
+    baton chain execute call.json b2.sig c3.sig --key-file admin.key --rpc-url "$URL"
+    rpc baton_getChainParameters | grep '"minBaseFee":"0x12a05f200"'
+}
+
+# The front machine has only a copy of the operator's directory.
+pause_from_afar() {
+    cp -r cluster/operators/alice "$STAGE/front/run/"
+    console front "cd /run/alice && . ./env && $STAGE/program pause"
+    baton cluster status | grep -i paused
+    baton resume
+}
+
 finish() {
     local safe file=$STAGE/front/etc/haproxy/haproxy.cfg
     grep -E 'replace the sequencer key +the Safe' launch.sh.out
@@ -57,6 +76,8 @@ finish() {
     until_true scrapes 'sum(up)' 8
     curl -fsS http://10.0.0.10:9090/api/v1/alertmanagers | grep -F 127.0.0.1:9093
 
+    change_fee
+    pause_from_afar
     sed -i 's/node5: .*/node7: 10.0.0.7/; s/ forced_port: 8547,//' cluster.yaml
     sh cluster/replace.sh cluster.yaml node5
     console node5 systemctl stop baton

@@ -60,6 +60,7 @@ pub(super) fn plan(args: &StarterArgs, choices: &Choices, da: &str, eth_chain_id
     text.optional(choices.has_forced_inclusion, &forced, "gives users a way around the sequencer");
     if args.da.is_some() {
         text.line("  block_time: 2.6s", "Celestia's");
+        text.optional(false, "  auth_token: TOKEN", "the DA node's; the plan is then a secret");
     } else {
         text.line("  block_time: 1s", "of `baton da`; Celestia has 2.6s");
         text.line(
@@ -131,6 +132,11 @@ fn services(text: &mut Text, args: &StarterArgs) {
     let archive =
         format!("archive.url: {}", quoted(args.archive.as_deref().unwrap_or("s3://my-bucket/my-chain")));
     text.optional(args.archive.is_some(), &archive, "restores the chain after the loss of every machine");
+    if args.archive.as_deref().is_some_and(|url| url.starts_with("s3:")) {
+        text.optional(false, "archive.region: eu-west-1", "");
+        text.optional(false, "archive.access_key_id: ID", "unless the machines have a role");
+        text.optional(false, "archive.secret_access_key: KEY", "the plan is then a secret");
+    }
     if let Some(first) = args.balancer.first() {
         text.line("balancer:", "HAProxy, with the public URL on port 8545");
         text.line(&format!("  addresses: {}", list(&args.balancer)), "as the nodes see them");
