@@ -6,46 +6,71 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The total delay of blocks at which the leader stops waiting beyond the block time.
+/// The delay beyond the tolerance at which the leader stops waiting beyond the block time.
 const MAX_DELAY: Duration = Duration::from_secs(1);
-/// Minimum number of late blocks that reach [`MAX_DELAY`], and the number of timely reports that end it.
-const BLOCKS: u32 = 8;
+/// Minimum number of late blocks in that delay. One hang of an engine does not end the check.
+const MIN_LATE_BLOCKS: u32 = 3;
 /// The chain may lose one part of its time in this many to the wait.
 const TOLERANCE: u32 = 20;
+/// Number of consecutive reports before their block is due, after which the leader waits again.
+const TIMELY_REPORTS: u32 = 8;
 
-/// The delay that waits for reports have caused in one term.
+#[derive(Clone, Copy, Debug)]
+enum State {
+    /// The delay that the tolerance has not yet paid off, and the number of blocks that have caused it.
+    Waiting {
+        delay: Duration,
+        late_blocks: u32,
+    },
+    Spent {
+        timely_reports: u32,
+    },
+}
+
+const FRESH: State = State::Waiting { delay: Duration::ZERO, late_blocks: 0 };
+
+/// The delay that waits for reports have caused, since the term began or the engines last differed.
 #[derive(Debug)]
 pub(super) struct Allowance {
     block_time: Duration,
     last_confirmed: Option<Instant>,
-    delay: Duration,
-    is_spent: bool,
+    state: State,
 }
 
 impl Allowance {
     pub(super) const fn new(block_time: Duration) -> Self {
-        Self { block_time, last_confirmed: None, delay: Duration::ZERO, is_spent: false }
+        Self { block_time, last_confirmed: None, state: FRESH }
     }
 
     /// Returns the time from which the next block waits for no report, or `None` while the other engine keeps up.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.last_confirmed.filter(|_| self.is_spent).map(|last| last + self.block_time)
+        match self.state {
+            State::Waiting { .. } => None,
+            State::Spent { .. } => self.last_confirmed.map(|last| last + self.block_time),
+        }
     }
 
     /// Records that a block may be proposed, after it has `waited` for its root.
     pub(super) fn on_confirmed(&mut self, now: Instant, waited: Duration, is_checked: bool) {
         let Some(last) = self.last_confirmed.replace(now) else { return };
-        let (period, step) = (now.saturating_duration_since(last), MAX_DELAY / BLOCKS);
-        if self.is_spent {
-            self.delay = if is_checked { self.delay.saturating_sub(step) } else { MAX_DELAY };
-            self.is_spent = !self.delay.is_zero();
-        } else {
-            let caused = waited.min(period.saturating_sub(self.block_time));
-            let before = self.delay;
-            self.delay =
-                (before + caused).saturating_sub(period / TOLERANCE).min(before + step).min(MAX_DELAY);
-            self.is_spent = self.delay == MAX_DELAY;
-        }
+        let period = now.saturating_duration_since(last);
+        let (caused, tolerated) = (waited.min(period.saturating_sub(self.block_time)), period / TOLERANCE);
+        self.state = match self.state {
+            State::Waiting { delay, late_blocks } => {
+                let delay = (delay + caused).saturating_sub(tolerated);
+                let late_blocks = late_blocks.saturating_add(u32::from(caused > tolerated));
+                if delay.is_zero() {
+                    FRESH
+                } else if delay >= MAX_DELAY && late_blocks >= MIN_LATE_BLOCKS {
+                    State::Spent { timely_reports: 0 }
+                } else {
+                    State::Waiting { delay, late_blocks }
+                }
+            }
+            State::Spent { .. } if !is_checked => State::Spent { timely_reports: 0 },
+            State::Spent { timely_reports } if timely_reports + 1 == TIMELY_REPORTS => FRESH,
+            State::Spent { timely_reports } => State::Spent { timely_reports: timely_reports + 1 },
+        };
     }
 }
 
@@ -73,8 +98,8 @@ mod tests {
     fn only_a_lasting_delay_by_the_other_engine_ends_the_wait() {
         for (count, times, waits) in [
             (20, (610, 110), false),
-            (9, (2_500, 2_000), false),
-            (7, (2_500, 2_000), true),
+            (4, (2_500, 2_000), false),
+            (3, (2_500, 2_000), true),
             // Blocks that are due at once, a leader that is slow itself, and a delay within the tolerance.
             (1_000, (40, 30), true),
             (1_000, (900, 0), true),
@@ -89,12 +114,24 @@ mod tests {
     }
 
     #[test]
+    fn hangs_add_up_unless_they_are_rare() {
+        for (blocks_between, waits) in [(6, false), (100, true)] {
+            let allowance = &mut Allowance::new(BLOCK_TIME);
+            for _ in 0..3 {
+                waits_after(allowance, blocks_between, (500, 0), true);
+                waits_after(allowance, 1, (2_500, 2_000), false);
+            }
+            assert_eq!(allowance.deadline().is_none(), waits, "{blocks_between}");
+        }
+    }
+
+    #[test]
     fn the_wait_returns_after_a_run_of_timely_reports() {
         let allowance = &mut Allowance::new(BLOCK_TIME);
         assert!(!waits_after(allowance, 9, (2_500, 2_000), true));
-        assert!(!waits_after(allowance, BLOCKS - 1, (500, 0), true));
+        assert!(!waits_after(allowance, TIMELY_REPORTS - 1, (500, 0), true));
         assert!(!waits_after(allowance, 1, (500, 0), false));
-        assert!(!waits_after(allowance, BLOCKS - 1, (500, 0), true));
+        assert!(!waits_after(allowance, TIMELY_REPORTS - 1, (500, 0), true));
         assert!(waits_after(allowance, 1, (500, 0), true));
     }
 }

@@ -18,6 +18,7 @@ use baton_messages::types::{Height, StateRoot};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
+use super::allowance::Allowance;
 use super::{RootVerifier, comparable};
 
 /// Time that the rollback waits for the evidence.
@@ -104,6 +105,8 @@ impl RootVerifier {
         let height = own.height;
         warn!(height = height.0, own = %own.root, ?others, "the engines differ on a state root: executing the block again");
         self.metrics.disputes.inc();
+        // An engine that may be wrong needs its check more than the chain needs its pace.
+        self.allowance = Allowance::new(self.config.block_time);
         self.dispute = Some(Dispute {
             height,
             first: own.root.clone(),
