@@ -247,7 +247,10 @@ case $verb in
         ;;
     serve)
         case ${1:-} in
-            haproxy) files="haproxy.cfg $(cd "$out" && ls stored-plan.certificate.pem 2>/dev/null || true)" ;;
+            haproxy)
+                files=haproxy.cfg
+                if [ -e "$out/stored-plan.certificate.pem" ]; then files="$files stored-plan.certificate.pem"; fi
+                ;;
             prometheus) files='prometheus.yml alerts.yml' ;;
             alertmanager) files=alertmanager.yml ;;
             *) usage ;;

@@ -36,7 +36,8 @@ begin_work
 ln -s "$place/node_modules" .
 cp "$place"/*.tgz "$root/tests/contracts/preinstalled.mjs" .
 # The keystores are in the working directory.
-cast() { HOME=$work "$place"/node_modules/@foundry-rs/cast-linux-*/bin/cast "$@"; }
+casts=("$place"/node_modules/@foundry-rs/cast-linux-*/bin/cast)
+cast() { HOME=$work "${casts[0]}" "$@"; }
 port=${BASE_PORT:-28950}
 export RPC_URL=http://127.0.0.1:$((port + 1)) BATON_HOME=$work/node BATON_SIGNER_PASSPHRASE_FILE=$work/passphrase
 umask 077

@@ -43,6 +43,7 @@ prepare_guide() {
     export ARCHIVE=$STAGE/archive OWNERS=$OWNER ALERTS=http://10.0.0.100:9000/hook
     mkdir -m 777 "$ARCHIVE"
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=front -addext subjectAltName=IP:10.0.0.10 \
+        -addext basicConstraints=critical,CA:FALSE \
         -keyout site.key -out site.crt 2>/dev/null
     cat site.crt site.key >site.pem
 }

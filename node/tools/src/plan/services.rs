@@ -175,10 +175,7 @@ pub(super) fn check_certificate(path: &Path) -> Result<(), String> {
     if text.contains("BEGIN CERTIFICATE-----") && text.contains("PRIVATE KEY-----") {
         Ok(())
     } else {
-        Err(format!(
-            "must have the certificates and their private key: `cat fullchain.pem privkey.pem > {}`",
-            path.display()
-        ))
+        Err("must have the certificates and their private key: join both in a new file".to_owned())
     }
 }
 
