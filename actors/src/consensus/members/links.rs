@@ -294,6 +294,7 @@ impl Links {
     fn outbound_reasons(&self, roles: Roles<'_>, now: Instant) -> Vec<Reason> {
         let mut reasons = vec![];
         let mut voters = vec![];
+        let stalled_inbound = self.links.values().filter(|link| link.is_stalled_inbound(now)).count();
         for (id, link) in &self.links {
             let member = &link.member;
             let is_leader = roles.leader == Some(*id);
@@ -304,6 +305,11 @@ impl Links {
                     let Member { name, address, .. } = member;
                     let text = format!("large messages from {name} at {address} stall; check the MTU");
                     reasons.push(Kind::LeaderLink.because(text));
+                } else if is_leader && stalled_inbound * 2 > self.links.len() {
+                    // A new leader needs a further second to find that out about its own link.
+                    reasons.push(
+                        Kind::LeaderLink.because("large messages from most members stall; check the MTU"),
+                    );
                 }
                 continue;
             };

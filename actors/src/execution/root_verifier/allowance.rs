@@ -42,12 +42,13 @@ impl Allowance {
         Self { block_time, last_confirmed: None, state: FRESH }
     }
 
-    /// Returns the time from which the next block waits for no report, or `None` while the other engine keeps up.
-    pub(super) fn deadline(&self) -> Option<Instant> {
-        match self.state {
-            State::Waiting { .. } => None,
-            State::Spent { .. } => self.last_confirmed.map(|last| last + self.block_time),
-        }
+    pub(super) const fn is_spent(&self) -> bool {
+        matches!(self.state, State::Spent { .. })
+    }
+
+    /// Returns the time at which the next block is due, unless it is the first.
+    pub(super) fn due_at(&self) -> Option<Instant> {
+        self.last_confirmed.map(|last| last + self.block_time)
     }
 
     /// Records that a block may be proposed, after it has `waited` for its root.
@@ -91,7 +92,7 @@ mod tests {
             let now = allowance.last_confirmed.unwrap_or_else(Instant::now) + Duration::from_millis(period);
             allowance.on_confirmed(now, Duration::from_millis(waited), is_checked);
         }
-        allowance.deadline().is_none()
+        !allowance.is_spent()
     }
 
     #[test]
@@ -121,7 +122,7 @@ mod tests {
                 waits_after(allowance, blocks_between, (500, 0), true);
                 waits_after(allowance, 1, (2_500, 2_000), false);
             }
-            assert_eq!(allowance.deadline().is_none(), waits, "{blocks_between}");
+            assert_eq!(!allowance.is_spent(), waits, "{blocks_between}");
         }
     }
 

@@ -75,9 +75,11 @@ impl RootVerifier {
         tally::decide(&ballots)
     }
 
-    /// Returns the time from which a block does not wait for the only other engine, if that is too slow.
+    /// Returns the time from which a block does not wait for the only other engine, if that is too slow or cut off.
     fn deadline(&self) -> Option<Instant> {
-        self.allowance.deadline().filter(|_| self.peers.values().filter(|peer| peer.has_engine).count() == 1)
+        let mut engines = self.peers.values().filter(|peer| peer.has_engine);
+        let (Some(other), None) = (engines.next(), engines.next()) else { return None };
+        self.allowance.due_at().filter(|_| self.allowance.is_spent() || other.lacks_leader)
     }
 
     /// Returns whether a member is held at an earlier block, with a root that the next header contradicts. The chain

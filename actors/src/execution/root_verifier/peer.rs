@@ -34,6 +34,8 @@ pub(super) struct Peer {
     pub(super) is_late: bool,
     /// Whether the running process is of a release without root reports.
     pub(super) is_unsupported: bool,
+    /// Whether the member's last status report names a cut link to the leader.
+    pub(super) lacks_leader: bool,
     /// The last report of this node that the member has answered, or as the leader has settled.
     pub(super) delivered: Option<RootReport>,
     /// The report that is not sent again before the next tick.
@@ -59,6 +61,7 @@ impl Peer {
             self.delivered = None;
         }
         self.is_lost = false;
+        self.lacks_leader = condition.kinds().any(|kind| kind == Kind::LeaderLink);
         let is_disputed = condition.kinds().any(|kind| matches!(kind, Kind::WrongRoot | Kind::RootTie));
         self.status = Some(Status {
             at: now,
