@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn the_wait_returns_after_a_run_of_timely_reports() {
         let allowance = &mut Allowance::new(BLOCK_TIME);
-        assert!(!waits_after(allowance, 9, (2_500, 2_000), true));
+        assert!(!waits_after(allowance, MIN_LATE_BLOCKS + 1, (2_500, 2_000), true));
         assert!(!waits_after(allowance, TIMELY_REPORTS - 1, (500, 0), true));
         assert!(!waits_after(allowance, 1, (500, 0), false));
         assert!(!waits_after(allowance, TIMELY_REPORTS - 1, (500, 0), true));
