@@ -24,6 +24,7 @@ const TRANSIENT: &[&str] = &[
     "in a moment",
     "needs it for",
     "cannot pay a fee",
+    "running with this release",
 ];
 /// A phrase that every refusal contains.
 const ANY_REFUSAL: &[&str] = &[""];

@@ -165,7 +165,10 @@ impl Year {
     /// Waits until no member keeps blocks for a transfer. A restart would prolong that hold.
     pub async fn until_transfers_end(&self) {
         for host in self.members() {
-            self.expect(host, "end the hold of a transfer", |status| transfer_hold(status).is_none()).await;
+            let has_ended = async || transfer_hold(&self.network.status(host).await).is_none().then_some(());
+            if self.poll(MAX_TRANSFER_HOLD, &has_ended).await.is_none() {
+                self.fail(host, "end the hold of a transfer").await;
+            }
         }
     }
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{backup, upgrade};
-use crate::hosts::Port;
+use crate::hosts::{Port, Role};
 use crate::install::CHAIN;
 use crate::year::Year;
 
@@ -42,7 +42,8 @@ pub async fn free_gas(year: &mut Year) {
 /// Gives the full nodes the schedule, resumes the chain, and waits until each node's last block shows the effect.
 async fn finish(year: &mut Year, schedule: &str, has_effect: impl Fn(&Value) -> bool) {
     let full_nodes = year.present_full_nodes();
-    for host in &full_nodes {
+    // A full node that is away gets the schedule before its next start. Otherwise it would miss the fork, and exit.
+    for host in year.planned_hosts().into_iter().filter(|host| host.role == Role::Full) {
         year.change(&format!("baton chain schedule {schedule} --home {host}")).await;
     }
     let member = year.any_member();
