@@ -25,7 +25,7 @@ const { values: options } = parseArgs({
 });
 const [baton, slots, rounds, port] = [resolve(options.baton), +options.slots, +options.rounds, +options["base-port"]];
 assert(slots > 0 && rounds > 0 && port > 0, "--slots, --rounds and --base-port are positive numbers");
-const [daPort, rpcPort, ethPort, forkPort, anvilPort] = [0, 1, 2, 4, 5].map((offset) => port + offset);
+const [daPort, rpcPort, ethPort, forkPort, anvilPort, forkingPort] = [0, 1, 2, 4, 5, 6].map((offset) => port + offset);
 const word = (number) => `0x${hash("sha256", String(number))}`;
 
 function installAnvil() {
@@ -152,18 +152,22 @@ try {
     const [, secondStart] = await startFork();
     const peer = start(anvil, `--port ${anvilPort} --silent`);
     await until(peer, () => rpc(anvilPort, "anvil_setCode", CONTRACT, CODE).then(() => true));
-    const [own, others] = [[], []];
+    const forking = start(anvil, `--port ${forkingPort} --silent --fork-url http://127.0.0.1:${forkPort} --no-rate-limit`);
+    await until(forking, () => hasState(forkingPort));
+    const [own, empty, forked] = [[], [], []];
     for (let number = 0; number < rounds; number++) {
         own.push(await round(forkPort, number));
-        others.push(await round(anvilPort, number));
+        empty.push(await round(anvilPort, number));
+        // With other slots, so that the sandbox has not just read them.
+        forked.push(await round(forkingPort, rounds + number));
     }
     const seconds = (time) => `${(time / 1000).toFixed(2)} s`;
-    console.log(`| ${slots} slots | fork | beside it |
-| --- | --- | --- |
-| first answer, from a backup | ${seconds(firstStart)} | drill: ${seconds(drill)} |
-| first answer, second start | ${seconds(secondStart)} | |
-| transaction with receipt, median of ${rounds} | ${spread(own, "transaction")} | anvil: ${spread(others, "transaction")} |
-| revert | ${spread(own, "revert")} | anvil: ${spread(others, "revert")} |`);
+    console.log(`| ${slots} slots | sandbox | anvil, empty | anvil, forking |
+| --- | --- | --- | --- |
+| first answer, from a backup | ${seconds(firstStart)} (a drill: ${seconds(drill)}) | | |
+| first answer, second start | ${seconds(secondStart)} | | |
+| transaction with receipt, median of ${rounds} | ${spread(own, "transaction")} | ${spread(empty, "transaction")} | ${spread(forked, "transaction")} |
+| revert | ${spread(own, "revert")} | ${spread(empty, "revert")} | ${spread(forked, "revert")} |`);
 } catch (error) {
     console.error(error, `\nthe log is ${work}/log`);
     process.exitCode = 1;

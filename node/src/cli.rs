@@ -349,7 +349,8 @@ fn run_fork(source: String, args: devnet::Args) -> Result<(), ExitError> {
     let devnet::Args { home, base_port, eth_chain_id: chain_id, reset, json, run_for, .. } = args;
     let port = base_port.checked_add(1).ok_or_else(|| ExitError::usage("--base-port must be below 65535"))?;
     let fork = Fork::open(Options { source, home, port, chain_id, reset, json })?;
-    block_on(async {
+    // Changes run one at a time anyway, and waking a second thread would take longer than a revert.
+    this_thread()?.block_on(async {
         let (signal, limit) = (stop_signal()?, run_for.unwrap_or(std::time::Duration::MAX));
         fork.serve(async { drop(tokio::time::timeout(limit, signal).await) }).await
     })

@@ -2,6 +2,7 @@
 
 mod forked;
 mod overlay;
+mod read_cache;
 
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;

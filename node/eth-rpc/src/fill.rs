@@ -12,9 +12,25 @@ use super::unsigned::{unsigned, without_signature};
 use super::{Api, to_json};
 
 impl Api {
-    /// Fills in missing fees, nonce, gas and chain id, and returns the transaction with its unsigned
-    /// encoding.
-    pub(super) fn fill(&self, mut request: TransactionRequest) -> Result<Value, RpcError> {
+    /// Returns the completed transaction with its unsigned encoding.
+    pub(super) fn fill(&self, request: TransactionRequest) -> Result<Value, RpcError> {
+        let filled = unsigned(self.complete(request)?, self.shared.chain().id());
+        let mut tx = to_json(&filled.tx)?;
+        without_signature(&mut tx);
+        for price in ["gasPrice", "maxFeePerGas", "maxPriorityFeePerGas"] {
+            if let Some(fields) = tx.as_object_mut() {
+                fields.entry(price).or_insert(Value::Null);
+            }
+        }
+        Ok(json!({ "raw": filled.raw, "tx": tx }))
+    }
+
+    /// Fills in missing fees, nonce and gas. It estimates on the caller's thread, and no block may be reverted meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// Returns the JSON-RPC error for the client if the fields contradict each other, or if the estimate fails.
+    pub fn complete(&self, mut request: TransactionRequest) -> Result<TransactionRequest, RpcError> {
         let refuse = |reason: &str| Err(RpcError::server(reason));
         if request.blob_versioned_hashes.is_some() || request.sidecar.is_some() {
             return Err(Refusal::Type(3).into());
@@ -51,15 +67,7 @@ impl Api {
         if let Some(have) = request.chain_id.filter(|have| *have != want) {
             return refuse(&format!("chainId does not match node's (have={have}, want={want})"));
         }
-        let filled = unsigned(request, want);
-        let mut tx = to_json(&filled.tx)?;
-        without_signature(&mut tx);
-        for price in ["gasPrice", "maxFeePerGas", "maxPriorityFeePerGas"] {
-            if let Some(fields) = tx.as_object_mut() {
-                fields.entry(price).or_insert(Value::Null);
-            }
-        }
-        Ok(json!({ "raw": filled.raw, "tx": tx }))
+        Ok(request)
     }
 
     /// Validates the fee fields and fills in missing ones.

@@ -92,14 +92,12 @@ impl Methods {
                 let hash = miner.submit(sending::signed(miner.blocks.handle(), params.argument()?)?)?;
                 self.receipt(hash).await?
             }
-            "eth_sendTransaction" => json!(self.send_as_known(miner, params.argument()?).await?),
-            "eth_sendTransactionSync" => {
-                self.receipt(self.send_as_known(miner, params.argument()?).await?).await?
-            }
+            "eth_sendTransaction" => json!(self.send_as_known(miner, params.argument()?)?),
+            "eth_sendTransactionSync" => self.receipt(self.send_as_known(miner, params.argument()?)?).await?,
             "eth_sendUnsignedTransaction" => {
                 let request: TransactionRequest = params.argument()?;
                 let sender = request.from.ok_or_else(|| RpcError::params("the transaction lacks `from`"))?;
-                json!(self.send_as(miner, sender, request).await?)
+                json!(self.send_as(miner, sender, request)?)
             }
             "impersonateAccount" if miner.impersonated.len() >= MAX_IMPERSONATED => {
                 return Err(RpcError::limit(
@@ -206,24 +204,24 @@ impl Methods {
     }
 
     /// Sends in the name of a development account or an impersonated one.
-    async fn send_as_known(&self, miner: &mut Miner, request: TransactionRequest) -> Result<B256, RpcError> {
+    fn send_as_known(&self, miner: &mut Miner, request: TransactionRequest) -> Result<B256, RpcError> {
         let sender = request.from.unwrap_or_else(|| dev_accounts()[0].address);
         if !miner.impersonates_all && !miner.impersonated.contains(&sender) && !is_funded(sender) {
             return Err(RpcError::params(format!(
                 "no signer for {sender}: call anvil_impersonateAccount first"
             )));
         }
-        self.send_as(miner, sender, request).await
+        self.send_as(miner, sender, request)
     }
 
-    async fn send_as(
+    fn send_as(
         &self,
         miner: &mut Miner,
         sender: Address,
         request: TransactionRequest,
     ) -> Result<B256, RpcError> {
         let handle = miner.blocks.handle().clone();
-        miner.submit(sending::unsigned(&self.api, &handle, sender, request).await?)
+        miner.submit(sending::unsigned(&self.api, &handle, sender, request)?)
     }
 
     /// Returns a new transaction's receipt, or EIP-7966's error. No block could be mined during a wait.

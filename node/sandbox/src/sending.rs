@@ -12,7 +12,6 @@ use baton_evm_engine::rules::pending::PendingTx;
 use baton_evm_engine::rules::tx::max_gas_limit;
 use baton_evm_engine::rules::upcoming::Upcoming;
 use baton_messages::types::Tx;
-use serde_json::json;
 
 /// The JSON-RPC error of a call that reverts.
 const REVERTED: i64 = 3;
@@ -22,21 +21,20 @@ pub(crate) fn signed(handle: &EvmHandle, raw: Bytes) -> Result<PendingTx, RpcErr
 }
 
 /// Completes a request of `sender`. The signature is a placeholder, which gives each sender other hashes.
-pub(crate) async fn unsigned(
+pub(crate) fn unsigned(
     api: &Api,
     handle: &EvmHandle,
     sender: Address,
     mut request: TransactionRequest,
 ) -> Result<PendingTx, RpcError> {
     request.from = Some(sender);
-    let mut filled = api.answer("eth_fillTransaction", json!([request])).await;
+    let mut filled = api.complete(request.clone());
     // As in anvil, a transaction that reverts is mined.
     if filled.as_ref().is_err_and(|error| error.code == REVERTED) {
         request.gas = Some(highest_gas_limit(handle));
-        filled = api.answer("eth_fillTransaction", json!([request])).await;
+        filled = api.complete(request.clone());
     }
-    let filled: TransactionRequest =
-        serde_json::from_value(filled?["tx"].take()).map_err(|error| RpcError::internal(&error))?;
+    let filled = filled?;
     if request.gas_price.is_none() {
         request.max_fee_per_gas = filled.max_fee_per_gas;
         request.max_priority_fee_per_gas = filled.max_priority_fee_per_gas;

@@ -161,9 +161,8 @@ fn with_hint(error: ExitError, source: &str) -> ExitError {
     if !source.starts_with("http") {
         return error;
     }
-    let hint =
-        "a URL must be an archive's. For a node, name its address from `baton net-info`, not its JSON-RPC";
-    ExitError::new(error.code, format!("{hint}: {error}"))
+    let hint = "if that URL is a node's, name its address from `baton net-info`, not its JSON-RPC";
+    ExitError::new(error.code, format!("{error}; {hint}"))
 }
 
 /// Creates or recognises the sandbox's directory, and locks it.

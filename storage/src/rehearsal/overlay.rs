@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use baton_messages::sync::RwLock;
 use bytes::Bytes;
 
+use super::read_cache::ReadCache;
 use crate::backend::{Backend, Batch, Direction, Family, Operation, ReadView, StoreError, View, Visit};
 use crate::memory::is_empty;
 
@@ -110,6 +111,8 @@ pub(super) struct Mark(usize);
 /// The base must not change. It stays open until the overlay is dropped.
 pub(super) struct Overlay {
     base: Arc<dyn Backend>,
+    /// Reads of the base. After each revert, an engine reads the same records again.
+    reads: Arc<ReadCache>,
     state: RwLock<State>,
     /// Number of calls of [`Overlay::undo`].
     generation: AtomicU64,
@@ -117,7 +120,12 @@ pub(super) struct Overlay {
 
 impl Overlay {
     pub(super) fn new(base: impl Backend) -> Self {
-        Self { base: Arc::new(base), state: RwLock::default(), generation: AtomicU64::default() }
+        Self {
+            base: Arc::new(base),
+            reads: Arc::default(),
+            state: RwLock::default(),
+            generation: AtomicU64::default(),
+        }
     }
 
     pub(super) fn mark(&self) -> Mark {
@@ -134,21 +142,29 @@ impl Overlay {
         self.generation.fetch_add(1, Ordering::SeqCst);
     }
 
-    fn changed(&self, family: Family, key: &[u8]) -> Option<Option<Bytes>> {
-        self.state.read().families[family as usize].get(key)
+    /// Returns a key's value, or `None` if the base must be read.
+    fn known(&self, family: Family, key: &[u8]) -> Option<Option<Bytes>> {
+        let changed = self.state.read().families[family as usize].get(key);
+        changed.or_else(|| self.reads.get(family, key))
     }
 }
 
 impl Backend for Overlay {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.changed(family, key).map_or_else(|| self.base.get(family, key), Ok)
+        if let Some(value) = self.known(family, key) {
+            return Ok(value);
+        }
+        self.base.get(family, key).inspect(|value| self.reads.put(family, key, value.as_ref()))
     }
 
     fn get_from_memory(&self, family: Family, key: &[u8], max_bytes: usize) -> Option<Option<Bytes>> {
-        match self.changed(family, key) {
+        match self.known(family, key) {
             Some(Some(value)) if value.len() > max_bytes => None,
             Some(value) => Some(value),
-            None => self.base.get_from_memory(family, key, max_bytes),
+            None => {
+                let read = self.base.get_from_memory(family, key, max_bytes);
+                read.inspect(|value| self.reads.put(family, key, value.as_ref()))
+            }
         }
     }
 
@@ -211,7 +227,12 @@ impl Backend for Overlay {
 
     fn freeze(&self, read: &mut ReadView<'_>) -> Result<(), StoreError> {
         let state = State { families: self.state.read().families.clone(), undo_log: None };
-        read(&Self { base: self.base.clone(), state: RwLock::new(state), generation: AtomicU64::default() })
+        read(&Self {
+            base: self.base.clone(),
+            reads: self.reads.clone(),
+            state: RwLock::new(state),
+            generation: AtomicU64::default(),
+        })
     }
 
     fn generation(&self) -> u64 {
