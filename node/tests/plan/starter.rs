@@ -33,6 +33,23 @@ fn a_new_plan_reaches_its_hosts_by_address() {
 }
 
 #[test]
+fn the_commented_credentials_reach_the_hosts() {
+    let site = Site::new();
+    write_plan(&site, &format!("--owner {OWNER} --archive s3://bucket/chain 10.0.0.1 10.0.0.2 10.0.0.3"));
+    let mut plan = fs::read_to_string(site.path("out.yaml")).unwrap();
+    let keys = ["auth_token", "archive.region", "archive.access_key_id", "archive.secret_access_key"];
+    for key in keys {
+        plan = plan.replace(&format!("# {key}:"), &format!("{key}:"));
+    }
+    site.plan(&plan).unwrap();
+    let settings = fs::read_to_string(site.path("out/hosts/node2/home/config/evnode.yaml")).unwrap();
+    let settings: serde_json::Value = serde_yaml_ng::from_str(&settings).unwrap();
+    assert_eq!(settings["da"]["auth_token"], "TOKEN");
+    let archive = ["region", "access_key_id", "secret_access_key"].map(|key| &settings["archive"][key]);
+    assert_eq!(archive, ["eu-west-1", "ID", "KEY"]);
+}
+
+#[test]
 fn wrong_arguments_leave_no_plan() {
     let site = Site::new();
     for (words, expected) in [
