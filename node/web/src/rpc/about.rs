@@ -23,6 +23,30 @@ use crate::spending::SpendingFeed;
 const JOURNAL_REPLIES_WITHIN: Duration = Duration::from_millis(250);
 /// Number of DA submissions in `/status`. `/da/submissions` lists all retained submissions.
 const SUBMISSIONS: usize = 10;
+/// The fields of audit events that `/status` shows. The RPC port has no login, so none may identify a user or a client.
+const PUBLIC_EVENT_FIELDS: &[&str] = &[
+    "event",
+    "height",
+    "hash",
+    "term",
+    "index",
+    "from",
+    "to",
+    "leader",
+    "cause",
+    "version",
+    "joint",
+    "voters",
+    "learners",
+    "command",
+    "via",
+    "outcome",
+    "name",
+    "reason",
+    "own",
+    "others",
+    "difference",
+];
 
 /// Settings and data sources for the status page.
 #[derive(Clone, Default)]
@@ -136,14 +160,11 @@ fn leader(leadership: &Leadership) -> Value {
     })
 }
 
-/// Serialises an audit event without the fields that identify a user or a client.
-///
-/// These fields are private, and the RPC port has no authentication.
+/// Serialises the public fields of an audit event.
 fn event(line: &Line) -> Value {
     let mut event = serde_json::to_value(&line.event).unwrap_or_default();
     if let Some(fields) = event.as_object_mut() {
-        let private = ["uid", "pid", "address", "certificate", "fingerprint", "role", "requester"];
-        private.iter().for_each(|private| drop(fields.remove(*private)));
+        fields.retain(|name, _| PUBLIC_EVENT_FIELDS.contains(&name.as_str()));
         if matches!(&line.event, baton_ports::journal::Event::HandshakeRefused { cause, .. } if cause == baton_ports::journal::DENIAL_CAUSE)
         {
             fields.insert("name".to_owned(), json!(""));
