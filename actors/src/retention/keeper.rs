@@ -93,7 +93,7 @@ impl Handler<SyncReport> for Keeper {
             Occasion::Gap => self.begin_backfill(ctx),
             Occasion::Located => self.begin_asking_holders(ctx),
             Occasion::Final => self.begin_pruning(ctx),
-            Occasion::Archived(limit) => self.holds.archived = Some(limit),
+            Occasion::Archived(limit) => self.holds.archived = holds::Released::UpTo(limit),
             Occasion::Interval => self.review(ctx),
             Occasion::Shutdown => ctx.stop(),
         }

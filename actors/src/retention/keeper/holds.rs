@@ -12,14 +12,34 @@ use futures::future::OptionFuture;
 
 use super::Keeper;
 
+/// The blocks that another party has released for pruning.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Released {
+    /// The party has not replied, so every block stays.
+    Nothing,
+    UpTo(Height),
+    /// The party sets no limit, or does not exist.
+    NoLimit,
+}
+
+impl Released {
+    /// Returns the highest released block, as [`Facts`] has it.
+    const fn limit(self) -> Option<Height> {
+        match self {
+            Self::Nothing => Some(Height(0)),
+            Self::UpTo(height) => Some(height),
+            Self::NoLimit => None,
+        }
+    }
+}
+
 /// The facts that come from other actors.
 #[derive(Debug)]
 pub(super) struct State {
     is_asking: bool,
-    /// The highest block that the archive lets pruning remove.
-    pub(super) archived: Option<Height>,
-    /// The last reply to `GetDurableHeight`, or zero if there was none.
-    durable: Option<Height>,
+    pub(super) archived: Released,
+    /// The last reply to `GetDurableHeight`.
+    durable: Released,
     /// The last result of `executed_after_any_loss`, or zero.
     voter_executed: Height,
 }
@@ -28,8 +48,8 @@ impl State {
     pub(super) fn new(has_archive: bool) -> Self {
         Self {
             is_asking: false,
-            archived: has_archive.then_some(Height(0)),
-            durable: Some(Height(0)),
+            archived: if has_archive { Released::Nothing } else { Released::NoLimit },
+            durable: Released::Nothing,
             voter_executed: Height(0),
         }
     }
@@ -70,7 +90,7 @@ impl Keeper {
         let durable = engine.map(|engine| engine.send(GetDurableHeight).timeout(within));
         let cluster = self.cluster_link().map(|raft| raft.send(GetCluster).timeout(within));
         if durable.is_none() && cluster.is_none() {
-            self.holds.durable = Some(Height(0));
+            self.holds.durable = Released::Nothing;
             return;
         }
         self.holds.is_asking = true;
@@ -78,8 +98,9 @@ impl Keeper {
         ctx.spawn(replies.into_actor(self).map(|(durable, cluster), this, _| {
             this.holds.is_asking = false;
             this.holds.durable = match durable {
-                Some(Ok(Ok(durable))) => durable,
-                _ => Some(Height(0)),
+                Some(Ok(Ok(Some(height)))) => Released::UpTo(height),
+                Some(Ok(Ok(None))) => Released::NoLimit,
+                _ => Released::Nothing,
             };
             this.holds.voter_executed = match cluster {
                 Some(Ok(view)) => voter_executed(&view),
@@ -109,9 +130,12 @@ impl Keeper {
             let newest = links.snapshots.as_ref()?.newest();
             newest.or(links.needs_snapshot.then_some(Height(0)))
         });
-        let durable = match role {
-            Role::External => Some(self.holds.durable.unwrap_or_default()),
-            _ => self.durable_link().and(self.holds.durable),
+        let durable = match (role, self.holds.durable) {
+            // Without snapshots, an engine that names no height can only be rebuilt from all blocks.
+            (Role::External, Released::NoLimit) => Released::Nothing,
+            (Role::External, released) => released,
+            (_, released) if self.durable_link().is_some() => released,
+            _ => Released::NoLimit,
         };
         let mut repost_headers = None;
         if pruning.is_some()
@@ -121,7 +145,11 @@ impl Keeper {
             repost_headers = self.setup.reader.first_lost(Lane::Header)?.map(|(from, _)| from);
         }
         let is_disk_short = self.setup.parts.holds.has_room.as_ref().is_some_and(|has_room| !has_room());
-        let unarchived = self.lacks_archive().then_some(Height(0));
+        let archived = match self.holds.archived {
+            _ if planted(Mutation::PruneUnarchived) => Released::NoLimit,
+            Released::NoLimit if self.lacks_archive() => Released::Nothing,
+            released => released,
+        };
         Ok(Facts {
             role,
             tip: self.setup.reader.tip().height,
@@ -130,14 +158,14 @@ impl Keeper {
                 .map(|links| if planted(Mutation::KeepHalf) { links.keep / 2 } else { links.keep }),
             prunes_headers: self.setup.parts.prunes_headers || planted(Mutation::PruneHeadersUnasked),
             executed: self.sync.executed.unwrap_or_default(),
-            durable,
+            durable: durable.limit(),
             included: self.setup.reader.da_progress().included,
             repost_data: self.first_to_repost(Lane::Data),
             repost_headers,
             queue_checked: queue.map(|queue| queue.needed()).transpose()?.flatten(),
             snapshot,
             transfer: self.lowest_transfer(),
-            archived: self.holds.archived.or(unarchived).filter(|_| !planted(Mutation::PruneUnarchived)),
+            archived: archived.limit(),
             voter_executed: self.cluster_link().map(|_| self.holds.voter_executed),
             is_disk_short,
             unchecked_from: None,
