@@ -58,8 +58,8 @@
 //!
 //! Actors communicate through the typed messages in `baton-messages`, and read the chain from the store through a
 //! `Reader`. An actor's `Links` list the messages that it must be able to send; a core actor's `Setup` adds the rest.
-//! To find a receiver, search for `Handler<ProposeBlock>`, or see the macro in `raft/delegating.rs`. `node/wiring`
-//! connects senders and receivers.
+//! To find a receiver, search for `Handler<ProposeBlock>`, or see the tables in `raft/delegating.rs` and
+//! [`consensus::messenger`], which takes requests to other members. `node/wiring` connects senders and receivers.
 //!
 //! Skip every branch under `planted(…)`. It is a deliberate bug that only the simulation switches on, to test its checks.
 //!

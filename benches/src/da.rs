@@ -4,8 +4,8 @@ use std::cell::Cell;
 
 use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
-use baton_messages::types::{DaHeight, Hash, Timestamp};
-use baton_ports::da::{DaLayer, Proof};
+use baton_messages::types::{DaHeight, Timestamp};
+use baton_ports::da::DaLayer;
 
 /// A DA layer that accepts every submission at once and stores nothing.
 #[derive(Debug, Default)]
@@ -20,18 +20,6 @@ impl DaLayer for Accepting {
 
     async fn get_all(&self, _: DaHeight, _: &[Namespace]) -> Result<Vec<Blob>, DaError> {
         Ok(vec![])
-    }
-
-    async fn get(&self, _: DaHeight, _: Namespace, _: Hash) -> Result<Option<Blob>, DaError> {
-        Ok(None)
-    }
-
-    async fn proof(&self, _: DaHeight, _: Namespace, _: Hash) -> Result<Option<Proof>, DaError> {
-        Ok(None)
-    }
-
-    async fn included(&self, _: DaHeight, _: Namespace, _: &Proof, _: Hash) -> Result<bool, DaError> {
-        Ok(false)
     }
 
     async fn head(&self) -> Result<DaHead, DaError> {

@@ -14,7 +14,7 @@ use crate::types::MemberId;
 
 /// Send a request to another member's server, and reply with that server's response.
 ///
-/// Sent by an app's server to Raft. The sender must bound the requests in flight, because they share a
+/// Sent by an app's server to the messenger. The sender must bound the requests in flight, because they share a
 /// connection with forwarded transactions. After an error, the request may still be executed.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Bytes, AppCallError>")]
@@ -38,7 +38,7 @@ pub type AppHandler = Arc<dyn Fn(Bytes) -> Pin<Box<dyn Future<Output = Option<By
 
 /// Set the handler for the requests that other members delegate to this one.
 ///
-/// Sent once by an app's server to Raft. Until then, such requests are denied.
+/// Sent once by an app's server to the messenger. Until then, such requests are denied.
 #[derive(Clone, Message)]
 #[rtype(result = "()")]
 pub struct ServeApp(pub AppHandler);

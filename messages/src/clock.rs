@@ -32,7 +32,7 @@ impl ClockReading {
 
 /// Read the clocks of the other members.
 ///
-/// Sent by the timekeeper to Raft. Members that reply late are omitted.
+/// Sent by the timekeeper to the messenger. Members that reply late are omitted.
 #[derive(Clone, Copy, Debug, Default, Message)]
 #[rtype(result = "Vec<ClockReading>")]
 pub struct ReadClocks;

@@ -125,7 +125,7 @@ pub struct ConditionReceived {
 
 /// Collect the DA head height that each voter sees, including this node.
 ///
-/// A leader's supervisor sends this to Raft when its blocks do not reach DA. Raft queries the other members.
+/// A leader's supervisor sends this to the messenger when its blocks do not reach DA. That queries the other members.
 /// A voter is missing from the reply in three cases: the voter is unreachable, its DA node does not reply in
 /// time, or its version does not support the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
@@ -225,7 +225,7 @@ pub enum TransferError {
 
 /// Forward transactions to the leader's sequencer.
 ///
-/// Sent by the sequencer to Raft on a node that is not the leader. After a timeout the leader may have queued
+/// Sent by the sequencer to the messenger on a node that is not the leader. After a timeout the leader may have queued
 /// the transactions. Sending them again is safe.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<Vec<Receipt>, ForwardError>")]
@@ -293,7 +293,7 @@ pub struct FetchedBlock {
 
 /// Fetch blocks from another member, in descending order of height.
 ///
-/// Sent by the syncer to Raft when block bodies are missing after a snapshot was installed.
+/// Sent by the syncer to the messenger when block bodies are missing after a snapshot was installed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<Vec<FetchedBlock>, FetchError>")]
 pub struct FetchBlocks {
@@ -563,7 +563,7 @@ pub const VERSION_KEY: &str = "version";
 
 /// Collect the settings of all members, keyed by member name.
 ///
-/// Sent by the admin socket to Raft, which queries the other members. Members that do not reply in time are
+/// Sent by the admin socket to the messenger, which queries the other members. Members that do not reply in time are
 /// omitted.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "BTreeMap<String, MemberSettings>")]

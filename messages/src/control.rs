@@ -255,7 +255,7 @@ pub struct HandOffInTerm {
 
 /// Send a request to another member's admin service, and reply with its response.
 ///
-/// Sent by the admin service to Raft, which treats both as opaque bytes.
+/// Sent by the admin service to the messenger, which treats both as opaque bytes.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Bytes, ControlCallError>")]
 pub struct CallControl {
@@ -275,7 +275,7 @@ pub enum ControlCallError {
     NoReply(String),
 }
 
-/// Set the handler for the requests that other members forward. Sent once by the admin service to Raft.
+/// Set the handler for the requests that other members forward. Sent once by the admin service to the messenger.
 #[derive(Clone, Message)]
 #[rtype(result = "()")]
 pub struct ServeControl(pub AppHandler);

@@ -222,7 +222,8 @@ pub struct AwaitDaBlock {
 
 /// Test whether this member can read DA and, if it cannot, whether the other voters can.
 ///
-/// Sent by the supervisor to Raft. A repeat is harmless. The reply omits members that do not reply or reach no DA node.
+/// Sent by the supervisor to the messenger. A repeat is harmless. The reply omits members that do not reply or
+/// reach no DA node.
 #[derive(Clone, Copy, Debug, Default, Message)]
 #[rtype(result = "BTreeMap<MemberId, DaReading>")]
 pub struct CollectDaReadings {}
@@ -244,7 +245,8 @@ pub struct TryPosting;
 
 /// Send [`TryPosting`] to the other voters.
 ///
-/// Sent to Raft by the supervisor of a leader whose submissions fail. The reply omits members that do not reply.
+/// Sent to the messenger by the supervisor of a leader whose submissions fail. The reply omits members that do not
+/// reply.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "BTreeMap<MemberId, DaTrial>")]
 pub struct CollectDaTrials;

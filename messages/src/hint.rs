@@ -1,7 +1,7 @@
 //! Build hints, which save the followers' engines from rebuilding a committed block.
 //!
 //! An engine that builds a block executes its transactions twice. An engine that only verifies an already
-//! built block executes them once. The leader's engine therefore sends a hint to Raft as soon as it has built
+//! built block executes them once. The leader's engine therefore sends a hint to the messenger as soon as it has built
 //! a block, and Raft forwards the hint to the other members.
 //!
 //! Hints are only an optimisation. If a hint is missing or wrong, the engine builds the block from the
@@ -42,7 +42,7 @@ impl BuildHint {
     }
 }
 
-/// Send a hint to the other members. Sent by the engine to Raft, which drops it unless this node is the
+/// Send a hint to the other members. Sent by the engine to the messenger, which drops it unless this node is the
 /// leader.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]

@@ -170,7 +170,7 @@ impl HistoryItem {
 
 /// Fetch history from the first node that has it. The reply is unverified, and `None` if no node has it.
 ///
-/// The history actor sends this to Raft on a member, and to the peer-to-peer actor on a full node.
+/// The history actor sends this to the messenger on a member, and to the peer-to-peer actor on a full node.
 /// If `wanted` names a piece, the reply is one item, assembled from at most the pieces up to that one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Option<FetchedHistory>")]
@@ -211,7 +211,7 @@ pub struct GetHistoryView;
 
 /// Get the extent of each member's history, by name. Members that do not report one are omitted.
 ///
-/// Sent by the admin socket to Raft.
+/// Sent by the admin socket to the messenger.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "BTreeMap<String, HistoryView>")]
 pub struct CompareHistory;

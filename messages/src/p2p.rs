@@ -197,7 +197,7 @@ pub type Fetched<T> = Vec<FromPeer<T>>;
 /// Exchange peer-to-peer addresses with the other cluster members, so that members connect to each other as
 /// peers.
 ///
-/// Sent by the peer-to-peer actor to Raft every few seconds. The reply has the addresses that the other
+/// Sent by the peer-to-peer actor to the messenger every few seconds. The reply has the addresses that the other
 /// members reported. Each is a multiaddress that ends in `/p2p/<id>` and has at most [`MAX_ADDRESS`] bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Vec<String>")]

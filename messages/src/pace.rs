@@ -74,7 +74,7 @@ impl StepTimes {
 #[rtype(result = "StepTimes")]
 pub struct GetStepTimes {}
 
-/// Collect the times of the other members that have an engine. Sent by the supervisor to Raft.
+/// Collect the times of the other members that have an engine. Sent by the supervisor to the messenger.
 ///
 /// The reply omits members that are unreachable, or whose release measures nothing.
 #[derive(Clone, Copy, Debug, Default, Message)]

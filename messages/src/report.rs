@@ -1,6 +1,6 @@
 //! Reports on the leader's DA submissions, so that every member can display them.
 //!
-//! The DA submitter sends reports to Raft, which forwards them to the other members. Each member's journal
+//! The DA submitter sends reports to the messenger, which forwards them to the other members. Each member's journal
 //! keeps the newest reports. Reports are only informational, so lost ones are not resent. A lasting problem is
 //! repeated.
 

@@ -30,7 +30,7 @@ pub enum Ruling {
     Past,
 }
 
-/// Send this node's root to another member. Sent by the root verifier to Raft. A repeat is harmless.
+/// Send this node's root to another member. Sent by the root verifier to the messenger. A repeat is harmless.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Ruling, ReportError>")]
 pub struct SendRootReport {
@@ -170,11 +170,6 @@ pub enum TrustError {
     #[error("the state root after block {0} is decided against this member (docs/operate/wrong-root.md)")]
     Outvoted(Height),
 }
-
-/// Raft carries root reports. Sent to the root verifier when Raft starts. A replacement need not send it.
-#[derive(Clone, Debug, Message)]
-#[rtype(result = "()")]
-pub struct RaftConnected(pub Recipient<SendRootReport>);
 
 /// The syncer can repeat a block. Sent to the root verifier when the syncer starts. A replacement need not send it.
 #[derive(Clone, Debug, Message)]

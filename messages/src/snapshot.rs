@@ -82,7 +82,7 @@ impl Offer {
 
 /// Find snapshots that other nodes hold.
 ///
-/// A cluster member's syncer sends this to Raft. A full node's syncer sends it to the peer-to-peer actor.
+/// A cluster member's syncer sends this to the messenger. A full node's syncer sends it to the peer-to-peer actor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Vec<Offer>")]
 pub struct FindSnapshots {

@@ -15,7 +15,7 @@ pub const OVERTIME: Duration = Duration::from_secs(6);
 
 /// Let all members measure their round trips and sync times, and reply with the result of each, sorted by name.
 ///
-/// Sent by the admin service to Raft, on any member. It changes nothing, so it can be repeated.
+/// Sent by the admin service to the messenger, on any member. It changes nothing, so it can be repeated.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<Vec<MemberTiming>, TimingError>")]
 pub struct MeasureTiming {

@@ -65,7 +65,7 @@ pub struct GetFreshEvidence {
     pub check: Hash,
 }
 
-/// Have every other member read DA anew. Sent by the leader's tip verifier to Raft.
+/// Have every other member read DA anew. Sent by the leader's tip verifier to the messenger.
 ///
 /// The reply omits the members that cannot be reached. Evidence that is not complete `within` this time is pending.
 #[derive(Clone, Copy, Debug, Message)]
@@ -91,7 +91,8 @@ pub struct CheckResume {
     pub within: Duration,
 }
 
-/// Exchange reports with the other members. Sent by the tip verifier to Raft, which replies `None` while it is stopped.
+/// Exchange reports with the other members. Sent by the tip verifier to the messenger, which replies `None` while
+/// it is stopped.
 #[derive(Clone, Copy, Debug, Default, Message)]
 #[rtype(result = "Option<TipSurvey>")]
 pub struct SurveyTips {

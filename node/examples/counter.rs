@@ -14,8 +14,7 @@ use baton::app::{App, Opened, Site};
 use baton::exit::ExitError;
 use baton::messages::chain::Block;
 use baton::messages::engine::{
-    EngineError, EnginePosition, Executed, ExecutionInfo, FilterStatus, FilterTxs, InitChain, PendingTxs,
-    TxResult,
+    EngineError, EnginePosition, Executed, FilterStatus, FilterTxs, InitChain, TxResult,
 };
 use baton::messages::types::{Hash, Height, StateRoot, Tx};
 use baton::storage::{Backend, Batch, Family, StoreError};
@@ -101,10 +100,6 @@ impl Execution for Sums {
         Ok(Record::default().root())
     }
 
-    async fn pending_txs(&mut self, _: PendingTxs) -> Result<Vec<Tx>, EngineError> {
-        Ok(vec![])
-    }
-
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError> {
         let judge = |tx| if number(tx).is_some() { FilterStatus::Ok } else { FilterStatus::Remove };
         Ok(request.txs.iter().map(judge).collect())
@@ -140,14 +135,6 @@ impl Execution for Sums {
         Ok(Executed { height, hash, root: next.root(), results: Arc::new(results) })
     }
 
-    async fn set_final(&mut self, _: Height) -> Result<(), EngineError> {
-        Ok(())
-    }
-
-    async fn execution_info(&mut self) -> Result<ExecutionInfo, EngineError> {
-        Ok(ExecutionInfo::default())
-    }
-
     async fn position(&mut self) -> Result<EnginePosition, EngineError> {
         let last = last(self.store.as_ref())?;
         let hash = (last.height > 0).then_some(last.hash);
@@ -168,9 +155,5 @@ impl Execution for Sums {
         record.write(&mut batch);
         self.store.write(batch)?;
         self.position().await
-    }
-
-    async fn prune(&mut self, _: Height) -> Result<(), EngineError> {
-        Ok(())
     }
 }

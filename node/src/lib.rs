@@ -3,17 +3,21 @@
 #![warn(unreachable_pub)]
 
 mod cli;
+mod program;
 
 // With these re-exports, an app needs to depend on this crate only.
 pub use baton_base::{exit, home};
+pub use baton_ports::da::DaLayer;
 pub use baton_runtime::{app, config};
 pub use baton_web::explorer;
 pub use baton_wiring::wiring;
 pub use {baton_actors as actors, baton_messages as messages, baton_storage as storage};
 
+pub use self::program::Program;
+
 /// Runs the command line with custom apps in addition to the built-in ones, then exits the process.
 ///
-/// Call this first in `main`.
+/// Call this first in `main`. [`Program`] replaces further parts.
 ///
 /// ```no_run
 /// use baton::app::{App, Opened, Site};
@@ -38,9 +42,5 @@ pub use {baton_actors as actors, baton_messages as messages, baton_storage as st
 /// }
 /// ```
 pub fn run_with(apps: Vec<Box<dyn app::App>>) -> ! {
-    baton_base::memory::tune_allocator();
-    baton_devtools::devnet::die_with_parent();
-    baton_base::failpoints::arm();
-    app::register(apps);
-    exit::leave(cli::main())
+    Program { apps, ..Program::default() }.run()
 }

@@ -28,6 +28,7 @@ use crate::raft_types::{LogId, StoredMembership};
 use crate::records::{OthersSign, SignatureRecord, decode, meta, number_key};
 use crate::replicated::Replicated;
 use crate::store::Inner;
+use crate::{QueueStore, Stats};
 
 /// A read-only handle to this node's applied chain. Cheap to clone.
 ///
@@ -47,6 +48,21 @@ impl std::fmt::Debug for Reader {
 impl Reader {
     pub(crate) fn new(inner: Arc<Inner>) -> Self {
         Self { inner }
+    }
+
+    /// Returns the statistics of the storage jobs.
+    #[must_use]
+    pub fn stats(&self) -> Stats {
+        self.inner.jobs.counters().view()
+    }
+
+    /// Returns [`QueueStore::needed`].
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the device fails or the data is corrupt.
+    pub fn queue_needs(&self) -> Result<Option<Height>, StoreError> {
+        QueueStore::new(self.inner.clone()).needed()
     }
 
     pub(crate) fn chain(&self) -> RwLockReadGuard<'_, Chain> {

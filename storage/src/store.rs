@@ -555,7 +555,7 @@ impl Store {
     /// Returns the statistics of the storage jobs.
     #[must_use]
     pub fn stats(&self) -> Stats {
-        self.inner.jobs.counters().view()
+        self.reader().stats()
     }
 
     /// Returns the statistics of the database.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use baton_messages::da::{Blob, Namespace};
-use baton_messages::types::{Hash, Member, Timestamp};
-use baton_ports::da::{DaLayer, Proof};
+use baton_messages::types::{Member, Timestamp};
+use baton_ports::da::DaLayer;
 use baton_ports::key::{Key, KeyFailure};
 use baton_ports::transport::{CallError, Caller, Class, Serve, Transport};
 use baton_ports::world::{Clock, World};
@@ -67,34 +67,6 @@ impl DaLayer for Layer {
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
         self.0.get_all(height, namespaces).await
-    }
-
-    async fn get(
-        &self,
-        height: DaHeight,
-        namespace: Namespace,
-        commitment: Hash,
-    ) -> Result<Option<Blob>, DaError> {
-        self.0.get(height, namespace, commitment).await
-    }
-
-    async fn proof(
-        &self,
-        height: DaHeight,
-        namespace: Namespace,
-        commitment: Hash,
-    ) -> Result<Option<Proof>, DaError> {
-        self.0.proof(height, namespace, commitment).await
-    }
-
-    async fn included(
-        &self,
-        height: DaHeight,
-        namespace: Namespace,
-        proof: &Proof,
-        commitment: Hash,
-    ) -> Result<bool, DaError> {
-        self.0.included(height, namespace, proof, commitment).await
     }
 
     async fn head(&self) -> Result<DaHead, DaError> {

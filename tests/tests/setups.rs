@@ -42,11 +42,7 @@ type Replace = fn(&mut Wiring, Created);
 /// Replaces each core actor by itself, and checks that its setup has the optional parts.
 const BY_ITSELF: [(&str, Replace); 6] = [
     ("raft", |wiring, created| {
-        wiring.replace_raft(move |setup| {
-            assert!(setup.tip_verifier.is_some() && setup.settings.is_some());
-            assert!(setup.try_posting.is_some() && setup.da_reads.inbox.is_some());
-            created.add(Raft::from_setup(setup))
-        });
+        wiring.replace_raft(move |setup| created.add(Raft::from_setup(setup)));
     }),
     ("supervisor", |wiring, created| {
         wiring.replace_supervisor(move |setup| {

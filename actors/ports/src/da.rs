@@ -9,8 +9,10 @@ use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash};
 
-/// The operations that a sequencer needs from a data availability layer. The node passes an implementation to
-/// `Da::new`.
+/// The operations that a sequencer needs from a data availability layer.
+///
+/// Heights begin at 1, and a block never changes. Return `DaError::FromTheFuture` for a block that does not exist yet,
+/// and `DaError::Unavailable` for a failure that may be temporary.
 ///
 /// The blobs may have been stored even if [`DaLayer::submit`] returns an error (hazard D4).
 #[async_trait(?Send)]
@@ -54,30 +56,37 @@ pub trait DaLayer {
     /// a pruned height, the node finds the oldest block without downloading blobs.
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError>;
 
-    /// Returns the blob with this commitment, or `None` if it is not at that height.
+    /// Returns the blob with this commitment, or `None` if it is not at that height. A node does not call this.
     async fn get(
         &self,
         height: DaHeight,
         namespace: Namespace,
         commitment: Hash,
-    ) -> Result<Option<Blob>, DaError>;
+    ) -> Result<Option<Blob>, DaError> {
+        let blobs = self.get_all(height, &[namespace]).await?;
+        Ok(blobs.into_iter().find(|blob| blob.commitment() == commitment))
+    }
 
-    /// Returns a blob's inclusion proof, or `None` if the blob is not at that height.
+    /// Returns a blob's inclusion proof, or `None` if the blob is not at that height. A node does not call this.
     async fn proof(
         &self,
-        height: DaHeight,
-        namespace: Namespace,
-        commitment: Hash,
-    ) -> Result<Option<Proof>, DaError>;
+        _height: DaHeight,
+        _namespace: Namespace,
+        _commitment: Hash,
+    ) -> Result<Option<Proof>, DaError> {
+        Err(no_proofs())
+    }
 
-    /// Returns whether the DA node accepts an inclusion proof.
+    /// Returns whether the DA node accepts an inclusion proof. A node does not call this.
     async fn included(
         &self,
-        height: DaHeight,
-        namespace: Namespace,
-        proof: &Proof,
-        commitment: Hash,
-    ) -> Result<bool, DaError>;
+        _height: DaHeight,
+        _namespace: Namespace,
+        _proof: &Proof,
+        _commitment: Hash,
+    ) -> Result<bool, DaError> {
+        Err(no_proofs())
+    }
 
     /// Returns the newest block of the DA network.
     async fn head(&self) -> Result<DaHead, DaError>;
@@ -109,6 +118,10 @@ pub trait DaLayer {
     fn network(&self) -> Option<String> {
         None
     }
+}
+
+fn no_proofs() -> DaError {
+    DaError::Other("this DA layer has no inclusion proofs".to_owned())
 }
 
 /// An inclusion proof. Opaque to Baton: only the DA node that issued it interprets it.

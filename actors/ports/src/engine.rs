@@ -39,8 +39,11 @@ pub trait Execution: 'static {
     async fn init_chain(&mut self, genesis: InitChain) -> Result<StateRoot, EngineError>;
 
     /// Lists the transactions in the engine's pool, except those that `request` reports as already in the
-    /// chain. Does not consume the listed transactions.
-    async fn pending_txs(&mut self, request: PendingTxs) -> Result<Vec<Tx>, EngineError>;
+    /// chain. Does not consume the listed transactions. The default suits an engine without a pool.
+    async fn pending_txs(&mut self, request: PendingTxs) -> Result<Vec<Tx>, EngineError> {
+        let _ = request;
+        Ok(vec![])
+    }
 
     /// Classifies transactions for the next block. Returns one status per transaction.
     async fn filter_txs(&mut self, request: FilterTxs) -> Result<Vec<FilterStatus>, EngineError>;
@@ -84,11 +87,17 @@ pub trait Execution: 'static {
         Ok(None)
     }
 
-    /// Marks a height as final. Idempotent; a height below the current final height is ignored.
-    async fn set_final(&mut self, height: Height) -> Result<(), EngineError>;
+    /// Marks a height as final. Idempotent; a height below the current final height is ignored. The default
+    /// does nothing.
+    async fn set_final(&mut self, height: Height) -> Result<(), EngineError> {
+        let _ = height;
+        Ok(())
+    }
 
-    /// Returns the engine's limits for a block.
-    async fn execution_info(&mut self) -> Result<ExecutionInfo, EngineError>;
+    /// Returns the engine's limits for a block. The default has none.
+    async fn execution_info(&mut self) -> Result<ExecutionInfo, EngineError> {
+        Ok(ExecutionInfo::default())
+    }
 
     /// Returns the engine's last executed block and its state root.
     async fn position(&mut self) -> Result<EnginePosition, EngineError>;
@@ -96,8 +105,11 @@ pub trait Execution: 'static {
     /// Reverts the state to the end of block `height`.
     async fn rollback(&mut self, height: Height) -> Result<EnginePosition, EngineError>;
 
-    /// Deletes the data that is only needed to roll back below `height`.
-    async fn prune(&mut self, height: Height) -> Result<(), EngineError>;
+    /// Deletes the data that is only needed to roll back below `height`. The default keeps it.
+    async fn prune(&mut self, height: Height) -> Result<(), EngineError> {
+        let _ = height;
+        Ok(())
+    }
 
     /// Returns the highest final block that an engine outside the node's store would still have after a crash.
     ///

@@ -15,8 +15,8 @@ use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFail
 use baton_messages::da_network::{DaNetworkSeen, MAX_NETWORK_ID_BYTES, Standing};
 use baton_messages::reason::{Kind, ReasonsFound};
 use baton_messages::types::{DaHeight, Hash};
+use baton_ports::da::DaLayer;
 use baton_ports::da::signer::TxTracker;
-use baton_ports::da::{DaLayer, Proof};
 use baton_storage::{Reader, Store, StoreError};
 use futures::future::{FutureExt, LocalBoxFuture, Shared};
 use tokio::time::{Instant, sleep};
@@ -361,24 +361,6 @@ impl DaLayer for Gate {
         let blobs = self.pass(self.layer.get_all(height, namespaces)).await?;
         self.remember_headers(height, &blobs);
         Ok(blobs)
-    }
-
-    async fn get(&self, at: DaHeight, namespace: Namespace, blob: Hash) -> Result<Option<Blob>, DaError> {
-        self.read(self.layer.get(at, namespace, blob)).await
-    }
-
-    async fn proof(&self, at: DaHeight, namespace: Namespace, blob: Hash) -> Result<Option<Proof>, DaError> {
-        self.read(self.layer.proof(at, namespace, blob)).await
-    }
-
-    async fn included(
-        &self,
-        at: DaHeight,
-        namespace: Namespace,
-        proof: &Proof,
-        blob: Hash,
-    ) -> Result<bool, DaError> {
-        self.read(self.layer.included(at, namespace, proof, blob)).await
     }
 
     async fn header(&self, height: DaHeight) -> Result<DaHead, DaError> {

@@ -1,11 +1,12 @@
 //! The protocol between cluster members: wire format, transport, admission, and the state that requests share.
 //!
-//! This module is the layer below the Raft actor and never imports it. A test in `layering.rs` checks this.
+//! This module is the layer below the Raft actor and the messenger, and imports neither. A test in `layering.rs` checks this.
 //! `ask` sends requests, and `raft::serve` dispatches them on the receiver.
 
 pub mod admit;
 pub(crate) mod ask;
 pub(crate) mod awaited;
+pub(crate) mod delegate;
 pub mod denial;
 pub(crate) mod disk_rollback;
 pub(crate) mod disk_space;
@@ -19,7 +20,9 @@ pub mod metrics;
 pub(crate) mod outdated;
 pub(crate) mod pledge;
 pub(crate) mod process_voter;
+pub mod protocol;
 pub(crate) mod question;
+pub mod recipients;
 pub(crate) mod record;
 pub mod removal;
 pub(crate) mod services;

@@ -49,32 +49,22 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-pub use crate::consensus::members::services::roots::RootVerifierLinks;
 use actix::{
     Actor, ActorFutureExt, AsyncContext, Context, Handler, MessageResult, Recipient, ResponseFuture,
     WrapFuture,
 };
 use baton_messages::chain::Block;
-use baton_messages::cluster::{
-    ConditionReceived, ForwardedTxs, MemberSettings, MembersChanged, MembershipDenialChanged,
-};
-use baton_messages::da::GetDaHead;
-use baton_messages::hint::HintShared;
+use baton_messages::cluster::{MemberSettings, MembersChanged, MembershipDenialChanged};
 use baton_messages::raft::{
     Applied, BlocksApplied, GetRaftView, LeadershipChanged, LeaseChanged, RaftHealthChanged, RaftView,
     TermApplied,
 };
-use baton_messages::relay::AdmitPosts;
-use baton_messages::report::DaReported;
-use baton_messages::roots::RaftConnected;
-use baton_messages::sequencer::CountAccepted;
 use baton_messages::supervisor::{IntegrityStop, Shutdown};
 use baton_messages::types::{Hash, LogIndex, Member, MemberId, Term};
 pub use baton_ports::transport;
-use baton_ports::transport::Transport;
 use baton_storage::backend::StoreError;
 use baton_storage::raft_types::TypeConfig;
-use baton_storage::{OpenError, Snapshots, Store};
+use baton_storage::{OpenError, Store};
 pub use bootstrap::{Bootstrap, Peer};
 pub use metrics::Metrics;
 use network::{Network, Pulse};
@@ -82,15 +72,15 @@ use notify::role;
 use opening::{open, released};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
-pub use setup::{DaReads, Setup, TipVerifierLinks};
+pub use setup::Setup;
 pub use silence::silence_limit;
 use tracing::{debug, error, warn};
 use uuid::Uuid;
 
 use crate::consensus::members::process_voter::Calls;
-use crate::consensus::members::record::link::RecordLink;
-use crate::consensus::members::services::{Load, Registered, Services};
-use crate::consensus::members::shared::{ClusterState, Openraft, Times};
+use crate::consensus::members::protocol::Protocol;
+use crate::consensus::members::services::Services;
+use crate::consensus::members::shared::{ClusterState, Openraft};
 pub use crate::consensus::members::{admit, metrics, removal, validate, wire};
 
 /// Raft settings. The node checks that the durations are consistent with each other when it validates its
@@ -139,30 +129,13 @@ pub struct Links {
     pub applied: Vec<Recipient<Applied>>,
     /// Notified when Raft stops or resumes.
     pub health: Recipient<RaftHealthChanged>,
-    /// Receives the status reports of other members.
-    pub told: Recipient<ConditionReceived>,
     /// Notified of membership changes.
     pub members: Vec<Recipient<MembersChanged>>,
     /// Recipients that keep a record of applied blocks, such as the journal. If a recipient's mailbox is
     /// full, the message is dropped, which leaves a gap in that record.
     pub blocks: Vec<Recipient<BlocksApplied>>,
-    /// Receives the transactions that other members forward to this leader.
-    pub forwarded: Recipient<ForwardedTxs>,
-    /// Receives the posts that members relay to this leader.
-    pub admit: Recipient<AdmitPosts>,
-    /// Counts this node's accepted transactions. The leader requests the count before it removes this node.
-    pub accepted: Recipient<CountAccepted>,
     /// Notified when other members start or stop rejecting this node as a non-member.
     pub standing: Vec<Recipient<MembershipDenialChanged>>,
-    /// Provides the current DA height. `None` on a witness.
-    pub da_head: Option<Recipient<GetDaHead>>,
-    /// Recipients of the members' reports about their DA submissions.
-    pub da_reports: Vec<Recipient<DaReported>>,
-    /// Receives hints: the blocks that the leader's engine built. `None` if the local engine does not use
-    /// hints.
-    pub hints: Option<Recipient<HintShared>>,
-    /// The engine state snapshots that this node serves to other members.
-    pub snapshots: Option<Snapshots>,
     /// Ends the process when manual intervention is required.
     pub integrity_stop: Recipient<IntegrityStop>,
 }
@@ -253,50 +226,19 @@ pub struct Raft {
 }
 
 impl Raft {
-    /// Creates the actor from the required parts of a [`Setup`].
-    fn create(
-        config: Config,
-        links: Links,
-        metrics: Metrics,
-        store: Store,
-        transport: Arc<dyn Transport>,
-        registered: Registered,
-    ) -> Self {
-        let (record, record_queue) = RecordLink::new(config.election_timeout_max);
-        let shared = Arc::new(ClusterState::new(
-            config.member.clone(),
-            store.clone(),
-            transport,
-            metrics.clone(),
-            config.bootstrap.names(&config.member.name),
-            Times {
-                heartbeat: config.heartbeat_interval,
-                election_max: config.election_timeout_max,
-                request_timeout: config.question_within,
-            },
-            record,
-        ));
-        let services = Arc::new(Services {
-            cluster: shared.clone(),
-            settings: config.settings.clone(),
-            status: links.told.clone(),
-            forwarded: links.forwarded.clone(),
-            admit: links.admit.clone(),
-            accepted: links.accepted.clone(),
-            da_head: links.da_head.clone(),
-            da_reports: links.da_reports.clone(),
-            hints: links.hints.clone(),
-            snapshots: links.snapshots.clone(),
-            registered,
-            load: Load::default(),
-        });
+    /// Creates the actor. openraft starts when the actor starts.
+    #[must_use]
+    pub fn from_setup(setup: Setup) -> Self {
+        let Setup { config, links, metrics, store, protocol, third_vote } = setup;
+        let Protocol { services, record_jobs } = protocol;
+        let shared = services.cluster.clone();
         let backoff =
             election_backoff::ElectionBackoff::new(config.election_timeout_min, config.election_timeout_max);
         let silence = silence::SilenceWatch::new(&config);
         let finalization =
             finalization::Finalization::new(store.reader().command_version(), config.finalize_after);
         metrics.patience.set(1);
-        Self {
+        let mut raft = Self {
             config,
             links,
             metrics,
@@ -329,7 +271,7 @@ impl Raft {
             reports_in_flight: BTreeSet::new(),
             read_rounds: requests::read_index::ReadRounds::default(),
             settings_recorder: settings_record::SettingsRecorder::default(),
-            record: third_vote::RecordKeeper::new(record_queue),
+            record: third_vote::RecordKeeper::new(record_jobs),
             removal: removal::Removal::default(),
             notified_denial: MembershipDenialChanged { stranger_to: None },
             full: None,
@@ -340,7 +282,9 @@ impl Raft {
             settled: Rc::default(),
             held_records: held_records::HeldRecords::default(),
             closing: false,
-        }
+        };
+        raft.set_third_vote(third_vote);
+        raft
     }
 
     fn begin_open(&mut self, ctx: &mut Context<Self>) {
@@ -496,7 +440,6 @@ impl Actor for Raft {
         self.shared.transport.know(Some(Arc::new(move |storage| shared.upgrade()?.name_of(storage))));
         self.shared.transport.serve(Some(serve::serve(&self.services)));
         self.shared.transport.watch(Some(succession::watch(&self.shared, ctx)));
-        self.services.registered.roots.connected.do_send(RaftConnected(ctx.address().recipient()));
         self.begin_open(ctx);
         ctx.run_interval(self.config.heartbeat_interval, |this, ctx| {
             this.pulse.beat();

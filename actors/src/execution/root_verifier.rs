@@ -24,8 +24,7 @@ use baton_messages::cluster::{ConditionReceived, MembersChanged};
 use baton_messages::raft::{LeadershipChanged, LeaseChanged};
 use baton_messages::reason::{Reason, ReasonsFound};
 use baton_messages::roots::{
-    ExecuteAgain, KeepEvidence, RaftConnected, RootDoubted, RootReport, Ruling, SendRootReport,
-    SyncerConnected,
+    ExecuteAgain, KeepEvidence, RootDoubted, RootReport, Ruling, SendRootReport, SyncerConnected,
 };
 use baton_messages::syncer::ExecutionFollowed;
 use baton_messages::types::{Hash, Height, MemberId, Role, StateRoot, Term};
@@ -62,9 +61,11 @@ pub struct Config {
     pub block_time: Duration,
 }
 
-/// The root verifier's outgoing messages. Raft and the syncer connect when they start.
+/// The root verifier's outgoing messages. The syncer connects when it starts.
 #[derive(Clone, Debug)]
 pub struct Links {
+    /// Takes a report to another member.
+    pub send: Recipient<SendRootReport>,
     /// Receives the reasons `wrong_root`, `root_tie` and `unchecked`.
     pub reasons: Recipient<ReasonsFound>,
     /// Refuses reads during a dispute. `None` if the node reads locally.
@@ -90,7 +91,6 @@ pub struct RootVerifier {
     links: Links,
     metrics: Metrics,
     reader: Reader,
-    raft: Option<Recipient<SendRootReport>>,
     syncer: Option<Recipient<ExecuteAgain>>,
     term: Term,
     role: Role,
@@ -126,7 +126,6 @@ impl RootVerifier {
             links,
             metrics,
             reader,
-            raft: None,
             syncer: None,
             term: Term::default(),
             role: Role::default(),
@@ -279,14 +278,6 @@ impl Handler<ConditionReceived> for RootVerifier {
         if self.waiter.is_some() {
             self.review(ctx);
         }
-    }
-}
-
-impl Handler<RaftConnected> for RootVerifier {
-    type Result = ();
-
-    fn handle(&mut self, RaftConnected(raft): RaftConnected, _: &mut Context<Self>) {
-        self.raft = Some(raft);
     }
 }
 

@@ -164,7 +164,7 @@ impl Sources {
     #[must_use]
     pub fn of(store: &Store, world: World) -> Self {
         let identity = store.identity();
-        let busy = store.clone();
+        let busy = store.reader();
         Self {
             member: MemberId::of(identity.storage),
             boot: identity.boot,
@@ -234,7 +234,8 @@ pub struct Supervisor {
     step_down: step_down::StepDown,
     shutdown: shutdown::ShutdownState,
     roster: roster::RosterState,
-    needs: checks::Needs,
+    /// The number of recent blocks that a leader reads.
+    replay_window: u64,
     duty: duty::Duty,
     da: da::DaHealth,
     settings_check: settings::SettingsCheck,
@@ -256,7 +257,6 @@ impl Supervisor {
             block_time,
             lazy_interval,
             repair_audit,
-            store,
             replay_window,
             hold_queue,
             verifies_tip,
@@ -283,13 +283,13 @@ impl Supervisor {
             step_down: step_down::StepDown::new(config.disk_limit, config.times),
             shutdown: shutdown::ShutdownState::default(),
             roster: roster::RosterState::new(repair_audit),
-            needs: checks::Needs::new(replay_window, store.queue()),
+            replay_window: replay_window as u64,
             duty: duty::Duty::new(&config, block_time, lazy_interval),
             da: da::DaHealth::new(config.da_limit, config.da_every),
             settings_check: settings::SettingsCheck::default(),
             failover: failover_trace::FailoverTrace::new(),
             reporting: report::Reporting::default(),
-            pace: pace::SpeedCheck::new(block_time, config.times, store, survey),
+            pace: pace::SpeedCheck::new(block_time, config.times, survey),
             config,
         };
         if verifies_tip {

@@ -161,7 +161,7 @@ impl Default for BackfillConfig {
 
 #[derive(Clone, Debug)]
 pub struct BackfillLinks {
-    /// Fetches blocks from other members through the Raft actor.
+    /// Fetches blocks from other members through the messenger.
     pub fetch: Recipient<FetchBlocks>,
     /// Stores the fetched blocks.
     pub filler: Filler,

@@ -33,7 +33,6 @@ mod spending;
 pub mod takeover;
 
 use std::mem::ManuallyDrop;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::{Actor, Addr};
@@ -44,7 +43,6 @@ use baton_actors::support::journal::Journal;
 use baton_base::exit::{self, ExitCode, ExitError};
 use baton_base::{failpoints, logging};
 use baton_messages::control::Principal;
-use baton_ports::da::DaLayer;
 use baton_ports::files::ClientFiles;
 use baton_storage::Reader;
 use baton_transport::cluster;
@@ -56,7 +54,7 @@ use baton_web::status::{self, Board};
 use baton_web::versions::Survey;
 use baton_web::{admin, metrics};
 use baton_wiring::wiring::{Node, Parts, Threads, Wiring};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tracing::{error, info};
 
 use self::control::ControlPort;
@@ -69,8 +67,8 @@ use self::settings::settings;
 use self::shutdown::{Alarm, Signals, close, hand_over_and_stop, stop};
 use crate::app::Intake;
 use crate::config::{Config, table};
-use crate::namespaces;
 use crate::start::{Mode, Start};
+use crate::{da, hooks, namespaces};
 
 /// Runs the node until it receives a signal or a stop command.
 ///
@@ -140,7 +138,6 @@ async fn serve(
     signals: Signals,
 ) -> Result<(), ExitError> {
     let Member { keys, da, accounts, begins_after } = member;
-    let da = da.map(Rc::new);
     let (store, world) = (home.store.clone(), home.world.clone());
     let has_engine = !home.config.raft.witness;
     let has_external_key = keys.iter().any(|key| key.is_external());
@@ -170,7 +167,7 @@ async fn serve(
         store: store.clone(),
         transport,
         execution: for_actors.execution,
-        da: da.clone().map(|da| da as Rc<dyn DaLayer>),
+        da: da.as_ref().map(da::Client::layer),
         signer: signer_parts,
         progress: progress(&store.reader())?,
         threads: Threads::Dedicated,
@@ -203,15 +200,26 @@ async fn serve(
     let engine_metrics = wiring.metrics.engine.clone();
     let executed = engine_metrics.height.clone();
     if let Some(da) = &da {
-        actix_rt::spawn(namespaces::signpost::post(config.files.clone(), store.clone(), da.clone()));
+        actix_rt::spawn(namespaces::signpost::post(config.files.clone(), store.clone(), da.layer()));
     }
-    let pricing = da.as_ref().map(|da| da.pricing()).unwrap_or_default();
-    let (spending, balance) = da.map(|da| spending::start(&mut outside, da, executed.clone())).unzip();
+    let pricing = da.as_ref().map(da::Client::pricing).unwrap_or_default();
+    let (spending, balance) = match da {
+        Some(da::Client::Celestia(client)) => {
+            let (spending, balance) = spending::start(&mut outside, client, executed.clone());
+            (Some(spending), Some(balance))
+        }
+        // The periodic check of DA still runs, with unknown funds.
+        Some(da::Client::Own(_)) => (None, Some(watch::channel(None).1)),
+        None => (None, None),
+    };
     let admin_metrics = admin::Metrics::default();
     let socket = bind_admin(&config, admin_metrics.clone(), &mut outside.registry)?;
     let (denials, now) = (journal.clone().recipient(), outside.now.clone());
     let control_port = ControlPort::bind(&config, &mut outside.registry, denials, now).await?;
     let ports = outside.bind().await?;
+    if let Some(change) = hooks::registered().wiring {
+        change(&mut wiring);
+    }
     failpoints::pass("node.before_actors");
     let node = wiring.start();
     outside.meter.0.clone_from(&node.da_limit);

@@ -5,8 +5,6 @@ pub mod assumed;
 use std::path::Path;
 use std::sync::Arc;
 
-use baton_actors::availability::da::accounts;
-use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::signing::signer::key_file::{KeyFileError, Passphrase};
 use baton_base::exit::ExitError;
 use baton_base::failpoints;
@@ -25,7 +23,7 @@ use crate::config::control::Control;
 use crate::config::{BootstrapMode, Config, Env};
 use crate::keys::Keyring;
 use crate::place::{NodeArgs, home, home_to_write};
-use crate::{da_account, keys};
+use crate::{da, da_account, keys};
 
 /// The reason why a node must not produce blocks, although it is configured as a sequencer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -199,7 +197,7 @@ pub fn access_warning(config: &Config) -> Option<String> {
 /// Returns the error with which `baton start` would fail.
 pub fn check_services(config: &Config) -> Result<(), ExitError> {
     check_credentials(config)?;
-    clients(config, accounts::Metrics::default()).map(drop)
+    clients(config).map(drop)
 }
 
 fn check_credentials(config: &Config) -> Result<(), ExitError> {
@@ -209,15 +207,14 @@ fn check_credentials(config: &Config) -> Result<(), ExitError> {
 }
 
 /// Validates the settings of peers and archive, and returns the node's DA client. Sends no request.
-pub(crate) fn clients(config: &Config, accounts: accounts::Metrics) -> Result<Option<Celestia>, ExitError> {
+pub(crate) fn clients(config: &Config) -> Result<Option<da::Client>, ExitError> {
     baton_transport::p2p::Config::of(&config.p2p).map_err(ExitError::config)?;
     config.announced().map_err(ExitError::config)?;
     crate::archive::open(&config.settings)?;
     if config.raft.witness || config.da.address.is_empty() {
         return Ok(None);
     }
-    let settings = crate::config::celestia::celestia_config(config)?;
-    Celestia::counted(settings, accounts).map(Some).map_err(ExitError::config)
+    da::Client::of(config).map(Some)
 }
 
 /// Runs the part of a start that precedes the store. Changes no file, and reads no passphrase from stdin.
@@ -227,7 +224,7 @@ pub(crate) fn clients(config: &Config, accounts: accounts::Metrics) -> Result<Op
 /// Returns the error with which `baton start` would fail.
 pub fn check(config: &Config) -> Result<Genesis, ExitError> {
     let start = read_inputs(config.clone(), &Mode::Rehearsal)?;
-    clients(config, accounts::Metrics::default())?;
+    clients(config)?;
     Ok(start.genesis)
 }
 

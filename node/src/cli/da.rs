@@ -7,7 +7,6 @@ use baton_base::logging::{note, print};
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::da_network::{DaNetworkSeen, Standing, is_far_below};
 use baton_messages::types::DaHeight;
-use baton_ports::da::DaLayer;
 use baton_runtime::config::table;
 use baton_runtime::namespaces::{configured, signpost};
 use baton_runtime::place::{NodeArgs, StoppedNode};
@@ -173,11 +172,14 @@ fn look(
     reader: &Reader,
     headers: &str,
 ) -> Result<(DaHeight, Option<DaNetworkSeen>), ExitError> {
-    let max_answer = celestia::Config::at("").max_answer;
-    let config = celestia::Config { max_answer, ..super::force::config(&place.settings)? };
-    let da = Celestia::new(config).map_err(ExitError::config)?;
+    let client = baton_runtime::da::Client::new(&place.settings, || {
+        let max_answer = celestia::Config::at("").max_answer;
+        let config = celestia::Config { max_answer, ..super::force::config(&place.settings)? };
+        Celestia::new(config).map_err(ExitError::config)
+    })?;
+    let da = client.layer();
     let seen: Result<_, DaError> = this_thread()?.block_on(async {
-        Ok((da.head().await?.height, da_network::judge(&da, reader, Namespace::of(headers)).await?))
+        Ok((da.head().await?.height, da_network::judge(da.as_ref(), reader, Namespace::of(headers)).await?))
     });
     seen.map_err(ExitError::retry_later)
 }

@@ -11,11 +11,11 @@ use baton_base::logging::print;
 use baton_messages::da::{Blob, DaError, Namespace};
 use baton_messages::text::decode;
 use baton_messages::types::{DaHeight, Hash};
-use baton_ports::da::DaLayer;
 use baton_runtime::config::key::TypedKey;
 use baton_runtime::config::rules::submit_options;
 use baton_runtime::config::{Settings, table};
 use baton_runtime::place::{NodeArgs, StoppedNode};
+use baton_runtime::{da, da_account};
 use bytes::Bytes;
 use clap::Args;
 
@@ -49,7 +49,7 @@ pub(crate) struct ForceArgs {
 pub(crate) async fn run(args: ForceArgs) -> Result<(), ExitError> {
     let place = StoppedNode::of(&args.node)?;
     let blobs = blobs(&args, namespace(&place.settings)?)?;
-    let layer = connect(&place)?;
+    let layer = connect(&place)?.layer();
     if let Some((chain, destination)) = network_of_home(&args.node, &place)
         && layer.head().await.is_ok()
         && let Some(id) = layer.network()
@@ -65,9 +65,11 @@ fn namespace(settings: &Settings) -> Result<Namespace, ExitError> {
 }
 
 /// Returns a DA client that pays from the home's account, if the home has one.
-fn connect(place: &StoppedNode) -> Result<Celestia, ExitError> {
-    let layer = Celestia::new(config(&place.settings)?).map_err(ExitError::config)?;
-    baton_runtime::da_account::attach(layer, place.files.root(), &place.settings)
+fn connect(place: &StoppedNode) -> Result<da::Client, ExitError> {
+    da::Client::new(&place.settings, || {
+        let layer = Celestia::new(config(&place.settings)?).map_err(ExitError::config)?;
+        da_account::attach(layer, place.files.root(), &place.settings)
+    })
 }
 
 /// With the namespace as a flag, the default home may belong to another chain.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_reader::DaReader;
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::types::DaHeight;
+use baton_ports::da::DaLayer;
 use baton_runtime::config::Config;
 use tokio::time::{Instant, sleep};
 
@@ -20,7 +20,11 @@ const MAX_WAIT: Duration = Duration::from_secs(10);
 /// # Errors
 ///
 /// Returns the last error if the DA node does not serve the block in time.
-pub(crate) async fn read_blobs(config: &Config, client: &Celestia, height: DaHeight) -> Result<(), DaError> {
+pub(crate) async fn read_blobs(
+    config: &Config,
+    client: &dyn DaLayer,
+    height: DaHeight,
+) -> Result<(), DaError> {
     // A new server for development has no block yet.
     if height == DaHeight(0) {
         return Ok(());

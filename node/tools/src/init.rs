@@ -17,7 +17,6 @@ pub(crate) mod member;
 use std::path::Path;
 use std::time::Duration;
 
-use baton_actors::availability::da::celestia::Celestia;
 use baton_base::engines::KV;
 use baton_base::exit::ExitError;
 use baton_base::genesis;
@@ -26,14 +25,13 @@ use baton_base::logging::{note, print};
 use baton_messages::da::DaError;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Height, Timestamp};
-use baton_ports::da::DaLayer;
 use baton_ports::signer::files::{self, Overwrite};
-use baton_runtime::config::celestia::celestia_config;
 use baton_runtime::config::engine::mark_key_value;
 use baton_runtime::config::settings::{Settings, Source};
 use baton_runtime::config::template::template;
 use baton_runtime::config::value::{Kind, Value};
 use baton_runtime::config::{Config, Env, Flags, config_file, table, text};
+use baton_runtime::da;
 use baton_runtime::init::args::InitArgs;
 use baton_runtime::keys::Keyring;
 use baton_runtime::place::{absolute_paths, home_to_write, open_options};
@@ -327,7 +325,7 @@ fn da_start(config: &Config) -> Result<DaHeight, ExitError> {
         );
         return Ok(DaHeight(0));
     }
-    let da = Celestia::new(celestia_config(config)?).map_err(ExitError::config)?;
+    let da = da::Client::of(config)?.layer();
     let runtime = this_thread()?;
     let reply = runtime.block_on(async { timeout(DA_WITHIN, da.head()).await });
     let why = match reply {

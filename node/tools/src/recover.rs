@@ -13,7 +13,6 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network;
 use baton_actors::leadership::tip_verifier::Source;
 use baton_base::exit::ExitError;
@@ -22,9 +21,9 @@ use baton_base::logging::{note, print};
 use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::{DaHeight, Hash, Height, Member};
-use baton_runtime::config::celestia::celestia_config;
 use baton_runtime::config::cluster::BootstrapMode;
 use baton_runtime::config::{Config, Env};
+use baton_runtime::da;
 use baton_runtime::import::read_guard;
 use baton_runtime::import::record::parse_hash_flag;
 use baton_runtime::place::{NodeArgs, home_to_write, open_options};
@@ -368,8 +367,8 @@ async fn scan_da(
     if config.da.address.is_empty() || config.da.namespace.is_empty() {
         return Ok(Shown::nothing(Gap::NoHead("da.address or da.namespace is not set".to_owned())));
     }
-    let da = Celestia::new(celestia_config(config)?).map_err(ExitError::config)?;
-    let newest = match newest(config, &da).await {
+    let da = da::Client::of(config)?.layer();
+    let newest = match newest(config, da.as_ref()).await {
         Ok(newest) => newest.0,
         Err(why) => return Ok(Shown::nothing(why)),
     };
@@ -377,7 +376,7 @@ async fn scan_da(
     if newest < known {
         return Ok(Shown::nothing(Gap::Behind { head: DaHeight(newest), known: DaHeight(known) }));
     }
-    if let Err(error) = da_network::check(&da, reader, Namespace::of(&config.da.namespace)).await {
+    if let Err(error) = da_network::check(da.as_ref(), reader, Namespace::of(&config.da.namespace)).await {
         return Ok(Shown::nothing(Gap::NoHead(error.to_string())));
     }
     let from = known.saturating_sub(DA_OVERLAP_BLOCKS).max(reader.first_da_height()?.0).max(1);
@@ -385,7 +384,7 @@ async fn scan_da(
     if count > SLOW_SCAN_BLOCKS {
         note(&format!("reading {count} DA blocks, from {from} to {newest}: this takes a while"));
     }
-    Ok(shown_in(config, genesis, &da, from..=newest, proposers).await)
+    Ok(shown_in(config, genesis, da.as_ref(), from..=newest, proposers).await)
 }
 
 #[cfg(test)]

@@ -69,6 +69,7 @@ mod notified_start;
 mod one_url;
 mod open_files;
 mod operator;
+mod own_da;
 mod page;
 mod plan_networks;
 mod production;

@@ -66,7 +66,8 @@ impl Follower {
         Self::init(&baton(), genesis, place, flags).await
     }
 
-    async fn init(program: &Path, genesis: &Path, place: &[(&str, &str)], flags: &[&str]) -> Self {
+    /// Like [`Follower::of`], but `program` initialises and runs the node.
+    pub async fn init(program: &Path, genesis: &Path, place: &[(&str, &str)], flags: &[&str]) -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let place = place.iter().flat_map(|(name, value)| [(*name).to_owned(), (*value).to_owned()]);
         let follower = Self {

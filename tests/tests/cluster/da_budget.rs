@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
-use baton_messages::types::{DaHeight, Hash, Height};
-use baton_ports::da::{DaLayer, Proof};
+use baton_messages::types::{DaHeight, Height};
+use baton_ports::da::DaLayer;
 use baton_wiring::wiring::Wiring;
 use sim::evm::EvmChain;
 use sim::history::History;
@@ -49,24 +49,6 @@ impl DaLayer for Delayed {
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
         self.inner.get_all(height, namespaces).await
-    }
-
-    async fn get(&self, height: DaHeight, space: Namespace, hash: Hash) -> Result<Option<Blob>, DaError> {
-        self.inner.get(height, space, hash).await
-    }
-
-    async fn proof(&self, height: DaHeight, space: Namespace, hash: Hash) -> Result<Option<Proof>, DaError> {
-        self.inner.proof(height, space, hash).await
-    }
-
-    async fn included(
-        &self,
-        at: DaHeight,
-        space: Namespace,
-        proof: &Proof,
-        hash: Hash,
-    ) -> Result<bool, DaError> {
-        self.inner.included(at, space, proof, hash).await
     }
 
     async fn head(&self) -> Result<DaHead, DaError> {

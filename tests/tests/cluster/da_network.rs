@@ -7,8 +7,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use baton_messages::command::{Command, Lane};
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
-use baton_messages::types::{DaHeight, Hash, Height};
-use baton_ports::da::{DaLayer, Proof};
+use baton_messages::types::{DaHeight, Height};
+use baton_ports::da::DaLayer;
 use baton_storage::Reader;
 use futures::executor::block_on;
 use sim::{Cluster, ClusterPlan, FakeDa, FollowPlan, FollowingNode, Ledger, Power, cluster_run, sim_run};
@@ -85,18 +85,6 @@ impl DaLayer for DaNode {
 
     async fn header(&self, height: DaHeight) -> Result<DaHead, DaError> {
         self.layers[self.side()].header(height).await
-    }
-
-    async fn get(&self, _: DaHeight, _: Namespace, _: Hash) -> Result<Option<Blob>, DaError> {
-        panic!("members read whole blocks")
-    }
-
-    async fn proof(&self, _: DaHeight, _: Namespace, _: Hash) -> Result<Option<Proof>, DaError> {
-        panic!("members need no proofs")
-    }
-
-    async fn included(&self, _: DaHeight, _: Namespace, _: &Proof, _: Hash) -> Result<bool, DaError> {
-        panic!("members need no proofs")
     }
 }
 

@@ -4,8 +4,7 @@ use std::cell::{Cell, RefCell};
 
 use async_trait::async_trait;
 use baton_messages::da::{Namespace, TryPosting};
-use baton_messages::types::{Hash, StateRoot, Timestamp, Tx};
-use baton_ports::da::Proof;
+use baton_messages::types::{StateRoot, Timestamp, Tx};
 use baton_ports::da::funds::Budget;
 use baton_ports::da_cost::Pricing;
 use baton_storage::Completion;
@@ -38,18 +37,6 @@ impl DaLayer for Slow {
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
         self.requested.borrow_mut().extend(namespaces);
         Err(DaError::FromTheFuture(height.to_string()))
-    }
-
-    async fn get(&self, _: DaHeight, _: Namespace, _: Hash) -> Result<Option<Blob>, DaError> {
-        Ok(None)
-    }
-
-    async fn proof(&self, _: DaHeight, _: Namespace, _: Hash) -> Result<Option<Proof>, DaError> {
-        Ok(None)
-    }
-
-    async fn included(&self, _: DaHeight, _: Namespace, _: &Proof, _: Hash) -> Result<bool, DaError> {
-        Ok(false)
     }
 
     async fn head(&self) -> Result<DaHead, DaError> {

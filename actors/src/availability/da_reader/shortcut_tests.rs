@@ -1,8 +1,7 @@
 //! Tests the reader with a layer that replies to a request without namespaces by itself.
 
 use async_trait::async_trait;
-use baton_messages::types::{Hash, Timestamp};
-use baton_ports::da::Proof;
+use baton_messages::types::Timestamp;
 
 use super::*;
 
@@ -41,18 +40,6 @@ impl DaLayer for Layer {
 
     async fn submit(&self, _: &[Blob]) -> Result<DaHeight, DaError> {
         panic!("a reader posts nothing")
-    }
-
-    async fn get(&self, _: DaHeight, _: Namespace, _: Hash) -> Result<Option<Blob>, DaError> {
-        panic!("a reader reads whole blocks")
-    }
-
-    async fn proof(&self, _: DaHeight, _: Namespace, _: Hash) -> Result<Option<Proof>, DaError> {
-        panic!("a reader needs no proofs")
-    }
-
-    async fn included(&self, _: DaHeight, _: Namespace, _: &Proof, _: Hash) -> Result<bool, DaError> {
-        panic!("a reader needs no proofs")
     }
 }
 

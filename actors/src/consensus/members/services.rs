@@ -27,63 +27,25 @@ pub(crate) mod tips;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
 
-use actix::Recipient;
 use baton_messages::app_calls::AppHandler;
-use baton_messages::archive::GetArchiveView;
-use baton_messages::cluster::{ConditionReceived, ForwardedTxs, MemberSettings};
-use baton_messages::da::{GetDaHead, TryPosting};
-use baton_messages::hint::HintShared;
-use baton_messages::pace::{GetStepTimes, StepTimed};
-use baton_messages::reason::ReasonsFound;
-use baton_messages::relay::AdmitPosts;
-use baton_messages::report::DaReported;
-use baton_messages::sequencer::CountAccepted;
-use baton_messages::signer::GetSignerView;
+use baton_messages::cluster::MemberSettings;
 use baton_messages::sync::Mutex;
-use baton_messages::tips::{GetDaEvidence, GetFreshEvidence, MemberTip};
-use baton_ports::world::World;
-use baton_storage::{Completion, Snapshots};
+use baton_storage::Completion;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::denial::Denial;
-use super::history::ServedHistory;
+use super::recipients::Recipients;
 use super::shared::ClusterState;
 
-/// The parts of this node that other members can reach. `raft::Links` describes the recipients.
+/// The parts of this node that other members can reach.
 pub(crate) struct Services {
     pub(crate) cluster: Arc<ClusterState>,
     pub(crate) settings: MemberSettings,
-    pub(crate) status: Recipient<ConditionReceived>,
-    pub(crate) forwarded: Recipient<ForwardedTxs>,
-    pub(crate) admit: Recipient<AdmitPosts>,
-    pub(crate) accepted: Recipient<CountAccepted>,
-    pub(crate) da_head: Option<Recipient<GetDaHead>>,
-    pub(crate) da_reports: Vec<Recipient<DaReported>>,
-    pub(crate) hints: Option<Recipient<HintShared>>,
-    pub(crate) snapshots: Option<Snapshots>,
-    pub(crate) registered: Registered,
-    pub(crate) load: Load,
-}
-
-/// The other actors that serve members. `app` and `control` register after the Raft actor's creation.
-pub(crate) struct Registered {
-    pub(crate) history: ServedHistory,
-    pub(crate) archive: Option<Recipient<GetArchiveView>>,
-    /// The value of `archive.ended`.
-    pub(crate) ends_archive: bool,
-    pub(crate) reasons: Recipient<ReasonsFound>,
-    pub(crate) keys: Recipient<GetSignerView>,
-    pub(crate) da_reads: da_reads::Probe,
-    pub(crate) da_trials: Option<Recipient<TryPosting>>,
-    pub(crate) clock: World,
-    pub(crate) tips: Option<Recipient<MemberTip>>,
-    pub(crate) evidence: Option<Recipient<GetDaEvidence>>,
-    pub(crate) fresh_evidence: Option<Recipient<GetFreshEvidence>>,
-    pub(crate) roots: roots::RootVerifierLinks,
-    pub(crate) step_times: Recipient<GetStepTimes>,
-    pub(crate) timed: Recipient<StepTimed>,
+    pub(crate) links: Recipients,
+    /// The handlers of the two servers, which register after the actors have started.
     pub(crate) app: OnceLock<AppHandler>,
     pub(crate) control: OnceLock<AppHandler>,
+    pub(crate) load: Load,
 }
 
 /// The bounds on the work in flight. Work beyond them is denied or dropped.

@@ -104,7 +104,7 @@ impl Raft {
             self.begin_announcing(&view, ctx);
             reporting::repeat_da_error(&self.services, &view);
             if let Some(took) = self.maintenance.round_trips.take(membership.voter_ids()) {
-                Step::Link.report(took, Some(&self.services.registered.timed));
+                Step::Link.report(took, Some(&self.services.links.timed));
             }
             let leads = view.state == ServerState::Leader;
             let unfinished = change::is_joint(&view) || self.shared.has_moved(&view);

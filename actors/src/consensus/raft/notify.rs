@@ -150,7 +150,7 @@ impl Raft {
         }
         if held != self.lease_held {
             self.lease_held = held;
-            self.services.registered.roots.lease.do_send(LeaseChanged { term, held });
+            self.services.links.roots.lease.do_send(LeaseChanged { term, held });
             self.links.lease.do_send(LeaseChanged { term, held });
         }
     }

@@ -158,7 +158,7 @@ impl Raft {
         if before.iter().any(|reason| is_link(&reason)) && !now.iter().any(|reason| is_link(&reason)) {
             info!("no link to a running member is cut any more");
         }
-        let link = &self.services.registered.reasons;
+        let link = &self.services.links.reasons;
         for kind in KINDS {
             let reasons = now.iter().filter(|reason| reason.kind == kind).cloned().collect();
             link.do_send(ReasonsFound { kind, reasons });

@@ -178,11 +178,9 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
             reporting::receive(services, caller.id, &report);
             Ok(Answer::Taken)
         }
-        Request::App(request) => {
-            Ok(Answer::App(app_calls::answer(services.registered.app.get(), request).await?))
-        }
+        Request::App(request) => Ok(Answer::App(app_calls::answer(services.app.get(), request).await?)),
         Request::Control(request) => {
-            Ok(Answer::Control(app_calls::answer(services.registered.control.get(), request).await?))
+            Ok(Answer::Control(app_calls::answer(services.control.get(), request).await?))
         }
         Request::ReadIndex => Ok(read_index::answer(shared, caller.id).await?),
         Request::Timing { millis } => {
@@ -214,7 +212,7 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
             Ok(Answer::Keys { keys, known })
         }
         Request::Accepted => {
-            let count = services.accepted.send(CountAccepted).timeout(shared.times.request_timeout);
+            let count = services.links.accepted.send(CountAccepted).timeout(shared.times.request_timeout);
             Ok(Answer::Accepted(count.await.ok().flatten()))
         }
         Request::Clock => Ok(encoded(&clocks::answer(services))),
@@ -254,8 +252,8 @@ pub(super) fn accept_status(services: &Services, condition: Condition) {
     let leads = shared.is_active_leader(condition.member);
     // A dropped report is harmless, because the next one arrives within two heartbeat intervals.
     let received = ConditionReceived { condition, leads };
-    let _ = services.registered.roots.status.try_send(received.clone());
-    if services.status.try_send(received).is_err() {
+    let _ = services.links.roots.status.try_send(received.clone());
+    if services.links.status.try_send(received).is_err() {
         shared.metrics.conditions_dropped.inc();
     }
 }

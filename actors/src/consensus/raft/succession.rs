@@ -91,8 +91,8 @@ impl Handler<MemberGone> for Raft {
         let condition = Condition { member: gone, has_ended: true, ..Condition::default() };
         // If the mailbox is full, the member's last report ages out instead.
         let ended = ConditionReceived { condition, leads: false };
-        let _ = self.services.registered.roots.status.try_send(ended.clone());
-        let _ = self.links.told.try_send(ended);
+        let _ = self.services.links.roots.status.try_send(ended.clone());
+        let _ = self.services.links.status.try_send(ended);
         self.begin_succession(gone, Loss::Ended, ctx);
     }
 }

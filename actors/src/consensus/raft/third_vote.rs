@@ -262,7 +262,7 @@ impl Raft {
         self.shared.record_status(condition.clone());
         self.metrics.record_contact(RECORD_NAME);
         // A dropped report is harmless, because the next one follows within a heartbeat interval.
-        let _ = self.links.told.try_send(ConditionReceived { condition, leads: false });
+        let _ = self.services.links.status.try_send(ConditionReceived { condition, leads: false });
     }
 }
 

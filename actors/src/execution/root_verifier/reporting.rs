@@ -17,7 +17,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl RootVerifier {
     pub(super) fn begin_reports(&mut self, ctx: &mut Context<Self>) {
-        let (Some(raft), Some(own)) = (&self.raft, &self.own) else { return };
+        let Some(own) = &self.own else { return };
         if !self.is_voter {
             return;
         }
@@ -36,7 +36,8 @@ impl RootVerifier {
             peer.attempted = Some(own.clone());
             let report = own.clone();
             let term = self.term;
-            let reply = raft.send(SendRootReport { to, report: report.clone() }).timeout(SEND_TIMEOUT);
+            let reply =
+                self.links.send.send(SendRootReport { to, report: report.clone() }).timeout(SEND_TIMEOUT);
             let reply = actix::fut::wrap_future::<_, Self>(reply);
             ctx.spawn(reply.map(move |reply, this, ctx| {
                 let reply = reply.unwrap_or(Err(ReportError::Unreachable));

@@ -5,22 +5,8 @@ use baton_messages::mutation::{Mutation, planted};
 use baton_messages::reason::Kind;
 use baton_messages::signer::GetSignerView;
 use baton_ports::health::{NOT_A_VOTER, Part};
-use baton_storage::QueueStore;
 
 use super::Supervisor;
-
-/// What determines the oldest block that a leader reads.
-#[derive(Debug)]
-pub(super) struct Needs {
-    replay_window: u64,
-    queue: QueueStore,
-}
-
-impl Needs {
-    pub(super) fn new(replay_window: usize, queue: QueueStore) -> Self {
-        Self { replay_window: replay_window as u64, queue }
-    }
-}
 
 impl Supervisor {
     pub(super) fn begin_signer_check(&mut self, ctx: &mut Context<Self>) {
@@ -42,14 +28,14 @@ impl Supervisor {
         let reader = &self.sources.reader;
         let (_, missing) = reader.gaps().pop()?;
         let fetching = || format!("fetching old blocks: {} left", reader.bodies_missing());
-        let Ok(checked) = self.needs.queue.needed() else { return Some(fetching()) };
+        let Ok(checked) = reader.queue_needs() else { return Some(fetching()) };
         let may_hold_queued = checked.is_some_and(|checked| checked < missing);
         if may_hold_queued && missing < reader.floor() {
             let reason = "pruned blocks may contain this node's queued transactions: run `baton queue export`, \
                           and replace the member";
             return Some(reason.to_owned());
         }
-        let is_in_window = missing.0.saturating_add(self.needs.replay_window) > reader.tip().height.0;
+        let is_in_window = missing.0.saturating_add(self.replay_window) > reader.tip().height.0;
         (may_hold_queued || is_in_window || missing >= reader.da_progress().included).then(fetching)
     }
 

@@ -13,7 +13,6 @@ use actix::{ActorFutureExt, AsyncContext, Context, Handler, MessageResult, Recip
 use baton_messages::pace::{GetStepTimes, Step, StepTimed, StepTimes, SurveyStepTimes};
 use baton_messages::reason::Kind;
 use baton_messages::types::Height;
-use baton_storage::Store;
 use tracing::debug;
 
 use super::Supervisor;
@@ -169,7 +168,6 @@ impl StepWatch {
 pub(super) struct SpeedCheck {
     watch: StepWatch,
     survey: Recipient<SurveyStepTimes>,
-    store: Store,
     /// The store's number of syncs at the last tick, and the time of that tick.
     last_tick: (u64, Moment),
     next_round: Moment,
@@ -181,16 +179,10 @@ pub(super) struct SpeedCheck {
 baton_ports::debug_with!(SpeedCheck { watch });
 
 impl SpeedCheck {
-    pub(super) fn new(
-        block_time: Duration,
-        raft: Times,
-        store: Store,
-        survey: Recipient<SurveyStepTimes>,
-    ) -> Self {
+    pub(super) fn new(block_time: Duration, raft: Times, survey: Recipient<SurveyStepTimes>) -> Self {
         Self {
             watch: StepWatch { block_time, raft, ..StepWatch::default() },
             survey,
-            store,
             last_tick: (0, Moment::ZERO),
             next_round: Moment::ZERO,
             is_surveying: false,
@@ -214,7 +206,7 @@ impl Supervisor {
         let now = self.now();
         let leads = self.leads().is_some();
         let pace = &mut self.pace;
-        let stats = pace.store.stats();
+        let stats = self.sources.reader.stats();
         let (syncs, ticked_at) = std::mem::replace(&mut pace.last_tick, (stats.fsyncs, now));
         if stats.fsyncs != syncs {
             pace.watch.record(Step::Disk, stats.last_fsync);

@@ -6,7 +6,6 @@ use actix::Recipient;
 use baton_messages::cluster::CommandAudited;
 use baton_messages::control::Principal;
 use baton_messages::relay::HoldQueue;
-use baton_storage::Store;
 
 use super::{Config, Links, Metrics, Producer, Sources};
 
@@ -24,8 +23,6 @@ pub struct Setup {
     pub lazy_interval: Option<Duration>,
     /// The journal of the repairs that a roster requires, and the node's user.
     pub repair_audit: Option<(Recipient<CommandAudited>, Principal)>,
-    /// The source of this member's sync times and of its queue.
-    pub store: Store,
     /// The replay window in blocks. A node can lead while it still fetches final blocks below that window.
     pub replay_window: usize,
     /// Stops the log from growing by queue entries during a hand-off. `None` without the built-in sequencer.

@@ -8,14 +8,12 @@ use axum::Router;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use baton_actors::availability::da::celestia::Celestia;
 use baton_base::body::{Budget, Unread};
 use baton_base::exit::ExitError;
 use baton_eth_rpc::forced::{Options, Payment, Port};
 use baton_evm_engine::Clock;
 use baton_messages::da::{Blob, Namespace};
 use baton_ports::address::Address;
-use baton_ports::da::DaLayer;
 use baton_ports::da_cost::UTIA_PER_TIA;
 use baton_ports::signer::files::{FileError, Overwrite, read_public, write_private};
 use baton_ports::world::Clock as _;
@@ -26,6 +24,7 @@ use super::eth_server;
 use crate::clock::SystemClock;
 use crate::config::table;
 use crate::config::text::bindable;
+use crate::da;
 use crate::init::args::FORCED_INCLUSION_EPOCH;
 use crate::place::StoppedNode;
 
@@ -66,7 +65,7 @@ struct Routes {
 pub async fn serve(
     flags: Flags,
     (place, has_home): (&StoppedNode, bool),
-    (layer, namespace): (&Celestia, Namespace),
+    (client, namespace): (&da::Client, Namespace),
     stop: impl Future<Output = ()>,
 ) -> Result<(), ExitError> {
     let settings = &place.settings;
@@ -88,7 +87,7 @@ pub async fn serve(
         origins: flags.origins,
         clients: eth_server::config(settings)?.clients,
         blob_bytes: usize::try_from(blob_bytes).unwrap_or(usize::MAX),
-        pricing: layer.pricing(),
+        pricing: client.pricing(),
         budget_utia: (flags.budget * UTIA_PER_TIA).round() as u64,
         inclusion_time: inclusion_time.max(MIN_INCLUSION_TIME),
         clock: Clock::new(|| SystemClock(0).now().0 / 1_000_000_000),
@@ -121,7 +120,7 @@ pub async fn serve(
     let router = Router::new().fallback(respond).with_state(routes);
     let submit = async |txs: Vec<Bytes>| {
         let blobs: Vec<Blob> = txs.into_iter().map(|data| Blob { namespace, data }).collect();
-        layer.submit(&blobs).await
+        client.layer().submit(&blobs).await
     };
     tokio::select! {
         biased;

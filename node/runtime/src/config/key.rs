@@ -242,7 +242,7 @@ impl Key {
     fn is_address(&self) -> bool {
         let rule = matches!(
             self.rule,
-            Rule::Listen | Rule::ListenOrOff | Rule::Url | Rule::HttpUrl | Rule::MultiaddrOrOff
+            Rule::Listen | Rule::ListenOrOff | Rule::Url | Rule::DaUrl | Rule::HttpUrl | Rule::MultiaddrOrOff
         );
         rule || self.kind == Kind::List
     }

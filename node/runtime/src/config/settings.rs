@@ -379,7 +379,7 @@ fn is_address(key: &Key, text: &str) -> bool {
     let has_password = |entry: &str| entry.rsplit_once('@').is_some_and(|(user, _)| user.contains(':'));
     let names_address =
         ["address", "addr", "endpoint", "forward"].iter().any(|ending| key.name.ends_with(ending));
-    matches!(key.rule, Rule::Url | Rule::HttpUrl)
+    matches!(key.rule, Rule::Url | Rule::DaUrl | Rule::HttpUrl)
         || key.name == super::table::INSTRUMENTATION_TRACING_ENDPOINT.name
         || (!text.contains("://")
             && (text.split(',').any(has_password) || (names_address && text.contains('@'))))

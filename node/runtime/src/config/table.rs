@@ -141,7 +141,7 @@ settings! {
     NODE_READINESS_MAX_BLOCKS_BEHIND = translated("node.readiness_max_blocks_behind", Count, "15", ONLY_FULL_NODES)
         .doc("Maximum lag of a ready full node.");
     // da
-    DA_ADDRESS = same("da.address", Text, "").rule(Rule::Url).doc("JSON-RPC URL of the DA node. Required.");
+    DA_ADDRESS = same("da.address", Text, "").rule(Rule::DaUrl).doc("JSON-RPC URL of the DA node. Required.");
     DA_AUTH_TOKEN = same("da.auth_token", Text, "").secret().doc("The DA node's bearer token. Prefer the environment to a flag.");
     DA_SUBMIT_OPTIONS = same("da.submit_options", Text, "").rule(Rule::Json).doc("JSON options for submissions, as in celestia-node: `{\"gas_price\":0.02}`, `max_gas_price`, `gas`, `tx_priority`, `key_name`, `signer_address`, `fee_granter_address`.");
     DA_SIGNING_ADDRESSES = same("da.signing_addresses", List, "")

@@ -1,6 +1,7 @@
 //! Setting values: their types, their syntax and their validation rules.
 
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use baton_base::logging::evnode_level;
@@ -11,6 +12,9 @@ use libp2p::multiaddr::Protocol;
 use tracing_subscriber::EnvFilter;
 
 use crate::config::text::tidy;
+
+/// Whether the program has a DA layer of its own, which judges its address itself.
+pub(crate) static HAS_OWN_DA: AtomicBool = AtomicBool::new(false);
 
 /// Maximum duration in a setting: one year. Longer durations can overflow clock arithmetic.
 const MAX_DURATION: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -149,6 +153,8 @@ pub enum Rule {
     ListenOrOff,
     /// An HTTP or WebSocket URL, or empty.
     Url,
+    /// Like `Url`. With a DA layer of the program's own, any URL.
+    DaUrl,
     /// An HTTP URL, or empty.
     HttpUrl,
     /// A list of HTTP URLs, which may be empty.
@@ -179,7 +185,7 @@ impl Rule {
             Self::MetricName => "letters, digits and underscores, no digit first".to_owned(),
             Self::Listen => "host:port".to_owned(),
             Self::ListenOrOff => "host:port or empty".to_owned(),
-            Self::Url => "an http(s):// or ws(s):// URL".to_owned(),
+            Self::Url | Self::DaUrl => "an http(s):// or ws(s):// URL".to_owned(),
             Self::HttpUrl => "an http(s):// URL".to_owned(),
             Self::HttpUrls => "http(s):// URLs".to_owned(),
             Self::Json => "a JSON object or empty".to_owned(),
@@ -229,7 +235,8 @@ impl Rule {
             }
             Self::Listen => is_host_port(text),
             Self::ListenOrOff => text.is_empty() || is_host_port(text),
-            Self::Url => text.is_empty() || is_url(text),
+            Self::DaUrl if HAS_OWN_DA.load(Ordering::Relaxed) => text.is_empty() || text.contains("://"),
+            Self::Url | Self::DaUrl => text.is_empty() || is_url(text),
             Self::HttpUrl => text.is_empty() || (is_url(text) && text.starts_with("http")),
             Self::Json => text.is_empty() || serde_json::from_str::<serde_json::Map<_, _>>(text).is_ok(),
             Self::MultiaddrOrOff => text.is_empty() || text.split(',').map(str::trim).all(is_tcp_multiaddr),

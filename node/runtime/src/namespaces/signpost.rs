@@ -78,7 +78,7 @@ pub(crate) fn restore(home: &Home, archived: &[String], first: Height) -> Result
 }
 
 /// Makes the planned copies, each as soon as its header is on DA.
-pub(crate) async fn post(home: Home, store: Store, da: Rc<impl DaLayer>) {
+pub(crate) async fn post(home: Home, store: Store, da: Rc<dyn DaLayer>) {
     let mut throttle = LogThrottle::default();
     while let Err(error) = post_all(&home, &store, &*da).await {
         if throttle.should_log(&error.to_string()) {
@@ -88,7 +88,7 @@ pub(crate) async fn post(home: Home, store: Store, da: Rc<impl DaLayer>) {
     }
 }
 
-async fn post_all(home: &Home, store: &Store, da: &impl DaLayer) -> Result<(), Box<dyn Error>> {
+async fn post_all(home: &Home, store: &Store, da: &dyn DaLayer) -> Result<(), Box<dyn Error>> {
     let (mut due, reader) = (read(home)?, store.reader());
     while let Some((former, height)) = due.pop() {
         while reader.da_progress().headers.0 < height {

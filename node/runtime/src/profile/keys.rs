@@ -78,7 +78,7 @@ mod tests {
             let key = table::find(name).unwrap();
             let is_address = matches!(
                 key.rule,
-                Rule::Url | Rule::HttpUrl | Rule::HttpUrls | Rule::Listen | Rule::ListenOrOff
+                Rule::Url | Rule::DaUrl | Rule::HttpUrl | Rule::HttpUrls | Rule::Listen | Rule::ListenOrOff
             );
             let is_path = ["path", "file", "dir", "tls", "options"].iter().any(|word| name.contains(word));
             assert!(!key.secret && !is_address && !is_path, "{name}");

@@ -13,7 +13,7 @@ use crate::config::rules::{BLOB_OVERHEAD, TX_FRAME};
 const REPLY_WITHIN: Duration = Duration::from_secs(5);
 
 /// Lowers the sizes of blobs, blocks and transactions to Celestia's limit, unless the DA layer proves to be another.
-pub(super) async fn apply(config: &mut Config, da: &impl DaLayer) {
+pub(super) async fn apply(config: &mut Config, da: &dyn DaLayer) {
     if config.da.max_blob_bytes <= MAX_CELESTIA_BLOB_BYTES {
         return;
     }

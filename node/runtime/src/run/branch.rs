@@ -4,6 +4,7 @@
 //! trusted block's ancestors, which takes 32 bytes for each block that it lacks.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,8 +13,8 @@ use baton_base::exit::ExitError;
 use baton_messages::chain::{DaHeaderEnvelope, Header};
 use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash, Height};
+use baton_ports::da::DaLayer;
 use baton_ports::da::signer::TxTracker;
-use baton_ports::da::{DaLayer, Proof};
 use baton_storage::Reader;
 use futures::StreamExt;
 use tracing::info;
@@ -25,8 +26,8 @@ const LOG_EVERY: u64 = 10_000;
 const REPLY_WITHIN: Duration = Duration::from_secs(600);
 
 /// A DA layer on which, up to the trusted block, only that block's ancestors exist.
-pub(super) struct Branch<L> {
-    layer: L,
+pub(super) struct Branch {
+    layer: Rc<dyn DaLayer>,
     /// The namespace of headers.
     namespace: Namespace,
     reader: Reader,
@@ -35,11 +36,11 @@ pub(super) struct Branch<L> {
     hashes: Vec<Hash>,
 }
 
-impl<L: DaLayer> Branch<L> {
+impl Branch {
     /// Links the trusted block to the stored chain. Fails if DA is away or lacks a link, or if the store has another
     /// branch.
     pub(super) async fn find(
-        layer: L,
+        layer: Rc<dyn DaLayer>,
         namespace: Namespace,
         reader: Reader,
         (top, hash): (Height, Hash),
@@ -52,9 +53,11 @@ impl<L: DaLayer> Branch<L> {
             let known = hashes.len();
             let first = reader.first_da_height()?;
             let Scan { is_pruned, lowest } =
-                add_parents(&layer, namespace, first, top, &mut hashes, count).await.map_err(|error| {
-                    ExitError::retry_later(format!("cannot look for node.trusted_block on DA: {error}"))
-                })?;
+                add_parents(layer.as_ref(), namespace, first, top, &mut hashes, count).await.map_err(
+                    |error| {
+                        ExitError::retry_later(format!("cannot look for node.trusted_block on DA: {error}"))
+                    },
+                )?;
             // Older ancestors come from peers or the archive, and must link to these.
             if hashes.len() == known && known > 1 && is_pruned {
                 return Ok(Self { layer, namespace, reader, top, hashes });
@@ -102,7 +105,7 @@ struct Scan {
 
 /// Reads DA from its head down to `first`, and appends the last hash's parent until block `top` has `count` ancestors.
 async fn add_parents(
-    layer: &impl DaLayer,
+    layer: &dyn DaLayer,
     namespace: Namespace,
     first: DaHeight,
     top: Height,
@@ -143,7 +146,7 @@ async fn add_parents(
 }
 
 #[async_trait(?Send)]
-impl<L: DaLayer> DaLayer for Branch<L> {
+impl DaLayer for Branch {
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
         let mut blobs = self.layer.get_all(height, namespaces).await?;
         blobs.retain(|blob| {
@@ -170,24 +173,6 @@ impl<L: DaLayer> DaLayer for Branch<L> {
         timeout_height: DaHeight,
     ) -> Result<DaReceipt, SubmitFailure> {
         self.layer.submit_until(blobs, timeout_height).await
-    }
-
-    async fn get(&self, at: DaHeight, namespace: Namespace, blob: Hash) -> Result<Option<Blob>, DaError> {
-        self.layer.get(at, namespace, blob).await
-    }
-
-    async fn proof(&self, at: DaHeight, namespace: Namespace, blob: Hash) -> Result<Option<Proof>, DaError> {
-        self.layer.proof(at, namespace, blob).await
-    }
-
-    async fn included(
-        &self,
-        at: DaHeight,
-        namespace: Namespace,
-        proof: &Proof,
-        blob: Hash,
-    ) -> Result<bool, DaError> {
-        self.layer.included(at, namespace, proof, blob).await
     }
 
     async fn head(&self) -> Result<DaHead, DaError> {

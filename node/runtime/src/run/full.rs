@@ -55,11 +55,11 @@ pub(super) async fn serve(
         (Some(da), Some(trusted)) => {
             let namespace = Namespace::of(&config.settings.value(table::DA_NAMESPACE));
             tokio::select! {
-                branch = Branch::find(da, namespace, store.reader(), trusted) => Some(Rc::new(branch?)),
+                branch = Branch::find(da.layer(), namespace, store.reader(), trusted) => Some(Rc::new(branch?)),
                 () = signals.next() => return Ok(false),
             }
         }
-        (da, _) => da.map(|da| Rc::new(da) as _),
+        (da, _) => da.map(|da| da.layer()),
     };
     let (mut outside, for_actors) = Resources::open(home, limits).await?;
     let (alarm, alarmed) = Alarm::new();

@@ -29,12 +29,13 @@ use super::execution::Engine;
 use super::newcomer::Newcomer;
 use super::{archive, blob_limit, catch_up, cluster_settings, signing, snapshots, takeover};
 use crate::clock::SystemClock;
+use crate::config::celestia::celestia_config;
 use crate::config::rules::TX_FRAME;
 use crate::config::{Config, table};
 use crate::place::open_options;
 use crate::profile::publish::Publisher;
 use crate::start::{self, Mode, Start, assumed};
-use crate::{app, import, keys, namespaces};
+use crate::{app, da, da_account, import, keys, namespaces};
 
 /// The opened parts that every kind of node has.
 pub(super) struct OpenHome {
@@ -58,7 +59,7 @@ pub(super) enum Role {
 /// The parts of a cluster member, which may be the only one.
 pub(super) struct Member {
     pub(super) keys: Vec<Box<dyn Key>>,
-    pub(super) da: Option<Celestia>,
+    pub(super) da: Option<da::Client>,
     pub(super) accounts: accounts::Metrics,
     /// The last block of the sequencer whose chain this home has taken over.
     pub(super) begins_after: Option<(Height, Hash)>,
@@ -66,7 +67,7 @@ pub(super) struct Member {
 
 /// The parts of a full node, a light node, or a restored sequencer that catches up.
 pub(super) struct Follower {
-    pub(super) da: Option<Celestia>,
+    pub(super) da: Option<da::Client>,
     pub(super) archive: Option<ReadArchive>,
 }
 
@@ -85,15 +86,15 @@ impl Follower {
 pub(super) async fn open(start: Start, mode: &Mode) -> Result<(OpenHome, Newcomer, Role), ExitError> {
     let Start { mut config, genesis, mut keys } = start;
     let accounts = accounts::Metrics::default();
-    let mut da = start::clients(&config, accounts.clone())?;
+    let mut da = start::clients(&config)?;
     let store = open_store(&config, &genesis, mode)?;
     let mut newcomer = Newcomer::Settled;
     let (role, signer) = if config.node.aggregator && !catch_up::is_due(&config, &store)? {
         if mode.is_real()
-            && let Some(client) = da.take()
+            && let Some(client) = &da
         {
-            blob_limit::apply(&mut config, &client).await;
-            da = Some(crate::da_account::attach(client, config.files.root(), &config.settings)?);
+            blob_limit::apply(&mut config, client.layer().as_ref()).await;
+            da = Some(posting_client(&config, accounts.clone())?);
         }
         let begins_after = check_store(&store, &config).await?;
         store.begin_roster(crate::config::cluster::first_roster(&config.settings)?)?;
@@ -146,6 +147,14 @@ pub(super) async fn open(start: Start, mode: &Mode) -> Result<(OpenHome, Newcome
     let publisher = Publisher::open(&config, &genesis, rules, &store, snapshot_files)?;
     read_network_files(&config, &role, mode)?;
     Ok((OpenHome { config, genesis, store, signer, world, engine, snapshots, publisher }, newcomer, role))
+}
+
+/// Returns a DA client that pays from the member's own account, if it has one.
+fn posting_client(config: &Config, accounts: accounts::Metrics) -> Result<da::Client, ExitError> {
+    da::Client::new(&config.settings, || {
+        let client = Celestia::counted(celestia_config(config)?, accounts).map_err(ExitError::config)?;
+        da_account::attach(client, config.files.root(), &config.settings)
+    })
 }
 
 fn open_store(config: &Config, genesis: &Genesis, mode: &Mode) -> Result<Store, ExitError> {

@@ -34,7 +34,6 @@ fn amount(text: &str) -> Result<f64, &'static str> {
 #[cfg(feature = "evm")]
 pub(in crate::cli) fn run(args: PortArgs, node: &NodeArgs) -> Result<(), ExitError> {
     use baton_ports::address::Address;
-    use baton_ports::da::DaLayer;
     use baton_runtime::app::forced::{Flags, serve};
     use baton_runtime::place::StoppedNode;
 
@@ -51,12 +50,13 @@ pub(in crate::cli) fn run(args: PortArgs, node: &NodeArgs) -> Result<(), ExitErr
     ignore_hangup()?;
     baton_base::logging::start(&place.settings.log(), None)?;
     run_client(async {
-        let layer = super::connect(&place)?;
+        let client = super::connect(&place)?;
+        let layer = client.layer();
         layer.head().await.map_err(|error| ExitError::retry_later(format!("{error}; check da.address")))?;
         if let Some((chain, destination)) = super::network_of_home(node, &place) {
             super::check_network(&layer.network().unwrap_or_default(), &chain, destination.as_deref())?;
         }
-        serve(flags, (&place, super::uses_home(node)), (&layer, namespace), stop_signal()?).await
+        serve(flags, (&place, super::uses_home(node)), (&client, namespace), stop_signal()?).await
     })
 }
 

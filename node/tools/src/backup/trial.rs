@@ -3,12 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
-use baton_actors::availability::da::celestia::Celestia;
 use baton_base::exit::ExitError;
 use baton_base::genesis;
-use baton_ports::da::DaLayer;
-use baton_runtime::config::celestia::celestia_config;
 use baton_runtime::config::{Config, Env, Flags, table};
+use baton_runtime::da;
 use baton_runtime::place::NodeArgs;
 use baton_runtime::run::takeover;
 use baton_runtime::this_thread;
@@ -45,8 +43,8 @@ fn check_start(home: &Path, flags: &Flags) -> Result<(), ExitError> {
     check::check(&config)?;
     let genesis = genesis::load(&config.files.genesis())?;
     this_thread()?.block_on(takeover::network::check(&config, &genesis, None))?;
-    let da = Celestia::new(celestia_config(&config)?).map_err(ExitError::config)?;
-    let read = async { da_probe::read_blobs(&config, &da, da.head().await?.height).await };
+    let da = da::Client::of(&config)?.layer();
+    let read = async { da_probe::read_blobs(&config, da.as_ref(), da.head().await?.height).await };
     let reason = match this_thread()?.block_on(async { tokio::time::timeout(DA_TIMEOUT, read).await }) {
         Ok(Ok(())) => return Ok(()),
         Ok(Err(error)) => error.to_string(),

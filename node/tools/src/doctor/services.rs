@@ -3,13 +3,12 @@
 
 use std::time::Duration;
 
-use baton_actors::availability::da::celestia::Celestia;
 use baton_ports::da::DaLayer;
-use baton_runtime::app;
 use baton_runtime::config::celestia::celestia_config;
 use baton_runtime::config::text::quoted;
 use baton_runtime::config::{Config, table};
 use baton_runtime::profile::Role;
+use baton_runtime::{app, da};
 use tokio::time::timeout;
 
 use super::finding::Finding;
@@ -28,19 +27,17 @@ pub(super) async fn da(config: &Config) -> Vec<Finding> {
     if config.raft.witness || config.da.address.is_empty() {
         return vec![];
     }
-    let connected = celestia_config(config)
-        .ok()
-        .map(|settings| (settings.submit_options.clone(), Celestia::new(settings)));
-    let Some((options, Ok(client))) = connected else {
+    let (Ok(settings), Ok(client)) = (celestia_config(config), da::Client::of(config)) else {
         return vec![Finding::skipped("da", "depends on the failed check: settings")];
     };
+    let layer = client.layer();
     let address = config.settings.setting(table::DA_ADDRESS).shown();
-    match in_time(async { client.head().await.map_err(|error| error.to_string()) }).await {
+    match in_time(async { layer.head().await.map_err(|error| error.to_string()) }).await {
         Ok(head) => {
             let clock = clock::against_da(clock::world().now(), head.time, config.da.block_time);
             let found = format!("{address} is at DA height {}", head.height);
-            let mut findings = Vec::from_iter(other_network(config, &client));
-            match read_blobs(config, &client, head.height).await {
+            let mut findings = Vec::from_iter(other_network(config, layer.as_ref()));
+            match read_blobs(config, layer.as_ref(), head.height).await {
                 Ok(()) if findings.is_empty() => findings.push(Finding::ok("da", found)),
                 Ok(()) => {}
                 Err(error) => findings.push(Finding::failure(
@@ -50,6 +47,7 @@ pub(super) async fn da(config: &Config) -> Vec<Finding> {
                 )),
             }
             findings.push(clock);
+            let da::Client::Celestia(client) = client else { return findings };
             if config.node.aggregator && config.settings.value(table::DA_TX_SIGNER_ENABLED) {
                 let network = client.network().unwrap_or_default();
                 findings.extend(super::tx_signer::check(config, &network, head.height).await);
@@ -58,9 +56,12 @@ pub(super) async fn da(config: &Config) -> Vec<Finding> {
                     vec![Finding::failure(posting::CHECK, "no reply", "check the DA node's consensus node")]
                 };
                 findings.extend(
-                    timeout(TIMEOUT, posting::check(&client, &options, config.max_block_bytes))
-                        .await
-                        .unwrap_or_else(late),
+                    timeout(
+                        TIMEOUT,
+                        posting::check(&client, &settings.submit_options, config.max_block_bytes),
+                    )
+                    .await
+                    .unwrap_or_else(late),
                 );
                 if client.has_mempool() {
                     findings.extend(super::probes::da_node(config).await);
@@ -76,7 +77,7 @@ pub(super) async fn da(config: &Config) -> Vec<Finding> {
 }
 
 /// Compares the network of the client's last head with the store's.
-fn other_network(config: &Config, client: &Celestia) -> Option<Finding> {
+fn other_network(config: &Config, client: &dyn DaLayer) -> Option<Finding> {
     let (id, (chain, allowed)) =
         client.network().zip(baton_storage::Store::peek_da_network(&config.files.store()))?;
     let found = format!("the DA node is on the network {id:?}, but the chain is on {chain:?}");

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::Duration;
 
-use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_reader::DaReader;
 use baton_actors::following::da_retriever::decode::{Decoder, Found};
 use baton_base::exit::ExitError;
@@ -121,7 +120,7 @@ fn causes(error: &reqwest::Error) -> impl Iterator<Item = &(dyn Error + 'static)
 pub(crate) async fn seen_on_da(
     config: &Config,
     genesis: &Genesis,
-    da: &Celestia,
+    da: &dyn DaLayer,
     from: DaHeight,
     proposers: &Proposers,
 ) -> Vec<Seen> {
@@ -143,7 +142,7 @@ fn limit(config: &Config) -> Duration {
 /// # Errors
 ///
 /// Returns `Gap::NoHead` if the DA node fails or does not reply.
-pub(crate) async fn newest(config: &Config, da: &Celestia) -> Result<DaHeight, Gap> {
+pub(crate) async fn newest(config: &Config, da: &dyn DaLayer) -> Result<DaHeight, Gap> {
     let head = tokio::time::timeout(limit(config), da.head()).await;
     let head = head.map_err(|_| Gap::NoHead(NO_REPLY.to_owned()))?;
     Ok(head.map_err(|error| Gap::NoHead(error.to_string()))?.height)
@@ -260,7 +259,7 @@ impl Shown {
 pub(crate) async fn shown_in(
     config: &Config,
     genesis: &Genesis,
-    da: &Celestia,
+    da: &dyn DaLayer,
     blocks: RangeInclusive<u64>,
     proposers: &Proposers,
 ) -> Shown {

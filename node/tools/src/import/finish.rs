@@ -12,7 +12,6 @@
 
 use std::path::{Path, PathBuf};
 
-use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network;
 use baton_base::exit::ExitError;
 use baton_base::genesis;
@@ -22,11 +21,11 @@ use baton_messages::da::Namespace;
 use baton_messages::genesis::Genesis;
 use baton_messages::types::Height;
 use baton_ports::signer::files::{self, Overwrite};
-use baton_runtime::config::celestia::celestia_config;
 use baton_runtime::config::cluster::is_loopback;
 use baton_runtime::config::template::template;
 use baton_runtime::config::value::reachable;
 use baton_runtime::config::{Config, Env, Flags, Settings, config_file, table};
+use baton_runtime::da;
 use baton_runtime::import::check_guard;
 use baton_runtime::import::record::{Finished, Record, parse_hash_flag};
 use baton_runtime::keys::{self, KeysError};
@@ -198,9 +197,9 @@ async fn scan_da(
     if config.da.address.is_empty() {
         return Ok(vec![Seen::Nobody("da.address is not set".to_owned())]);
     }
-    let da = Celestia::new(celestia_config(config)?).map_err(ExitError::config)?;
-    let mut seen = facts::seen_on_da(config, genesis, &da, facts::cursor(reader)?, proposers).await;
-    let checked = da_network::check(&da, reader, Namespace::of(&config.da.namespace)).await;
+    let da = da::Client::of(config)?.layer();
+    let mut seen = facts::seen_on_da(config, genesis, da.as_ref(), facts::cursor(reader)?, proposers).await;
+    let checked = da_network::check(da.as_ref(), reader, Namespace::of(&config.da.namespace)).await;
     seen.extend(checked.err().map(|error| Seen::Silent(error.to_string())));
     Ok(seen)
 }

@@ -5,24 +5,20 @@
 use std::rc::Rc;
 
 use actix::{Actor, Addr, Context, Handler};
-use baton_messages::app_calls::{CallApp, ServeApp};
 use baton_messages::archive::LimitPruning;
-use baton_messages::clock::{ClockHealthChanged, ReadClocks};
+use baton_messages::clock::ClockHealthChanged;
 use baton_messages::cluster::{
-    BroadcastCondition, Campaign, ChangeMembers, CollectDaHeads, CompareSettings, ConditionReceived,
-    FetchBlocks, ForwardTxs, GetCluster, HandOff, Heartbeats, MembersChanged, MembershipDenialChanged, Pause,
-    PlanChange, PrepareStop, Repost, Resume, StartElection, SurveyKeys, TransferLeadership,
+    BroadcastCondition, Campaign, ChangeMembers, ConditionReceived, GetCluster, HandOff, Heartbeats,
+    MembersChanged, MembershipDenialChanged, Pause, PlanChange, PrepareStop, Repost, Resume, StartElection,
+    TransferLeadership,
 };
-use baton_messages::control::{CallControl, HandOffInTerm, PauseInTerm, PlanHandOff, ServeControl, WriteKey};
-use baton_messages::da::{CollectDaReadings, CollectDaTrials, DaStateChanged, MempoolWaitChanged};
+use baton_messages::control::{HandOffInTerm, PauseInTerm, PlanHandOff, WriteKey};
+use baton_messages::da::{DaStateChanged, MempoolWaitChanged};
 use baton_messages::da_network::DaNetworkSeen;
 use baton_messages::engine::{BlockExecuted, EngineHealthChanged, EngineWorked};
 use baton_messages::executor::ProductionChanged;
 use baton_messages::floor::ReviewFloor;
-use baton_messages::hint::ShareHint;
-use baton_messages::history::{CompareHistory, FetchHistory};
-use baton_messages::p2p::ExchangePeerAddresses;
-use baton_messages::pace::{GetStepTimes, StepTimed, SurveyStepTimes};
+use baton_messages::pace::{GetStepTimes, StepTimed};
 use baton_messages::raft::{
     Applied, GetRaftView, LeadershipChanged, LeaseChanged, ProposeBlock, RaftHealthChanged, Record, Settle,
     TermApplied,
@@ -31,13 +27,10 @@ use baton_messages::reads::GetReadIndex;
 use baton_messages::reason::ReasonsFound;
 use baton_messages::relay::{ProposeQueue, SendToLeader};
 use baton_messages::repair::RepairMembers;
-use baton_messages::report::DaReport;
 use baton_messages::settings::AdoptSettings;
-use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::supervisor::{DiskHealthChanged, GetSupervisorView, IntegrityStop, Shutdown};
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
-use baton_messages::timing::MeasureTiming;
-use baton_messages::tips::{CollectFreshEvidence, FinishResume, SupportWitnesses, SurveyTips, TipDoubted};
+use baton_messages::tips::{FinishResume, TipDoubted};
 
 use super::ports::HasPort;
 
@@ -60,13 +53,9 @@ macro_rules! receives {
 receives! {
     /// An actor that can replace the Raft actor.
     RaftActor, HasRaftPorts, RaftAddress {
-        AdoptSettings, BroadcastCondition, CallApp, CallControl, Campaign, ChangeMembers, CollectDaHeads,
-        CollectDaReadings, CollectDaTrials, CollectFreshEvidence, CompareHistory, CompareSettings,
-        DaNetworkSeen, DaReport, ExchangePeerAddresses, FetchBlocks, FetchChunk, FetchHistory,
-        FindSnapshots, FinishResume, ForwardTxs, GetCluster, GetRaftView, GetReadIndex, Heartbeats,
-        MeasureTiming, Pause, PauseInTerm, PlanChange, ProposeBlock, ProposeQueue, ReadClocks, Record,
-        RepairMembers, Repost, Resume, ReviewFloor, SendToLeader, ServeApp, ServeControl, Settle, ShareHint,
-        Shutdown, StartElection, SupportWitnesses, SurveyKeys, SurveyStepTimes, SurveyTips,
+        AdoptSettings, BroadcastCondition, Campaign, ChangeMembers, DaNetworkSeen, FinishResume, GetCluster,
+        GetRaftView, GetReadIndex, Heartbeats, Pause, PauseInTerm, PlanChange, ProposeBlock, ProposeQueue,
+        Record, RepairMembers, Repost, Resume, ReviewFloor, SendToLeader, Settle, Shutdown, StartElection,
         TransferLeadership, WriteKey,
     }
 }

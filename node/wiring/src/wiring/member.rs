@@ -8,6 +8,10 @@ use baton_actors::availability::da::{self, Da};
 use baton_actors::availability::da_network::{self, Gate};
 use baton_actors::availability::da_submitter::Tracking;
 use baton_actors::consensus::members::history::ServedHistory;
+use baton_actors::consensus::members::recipients::{
+    DaReads, Recipients, RootVerifierLinks, TipVerifierLinks,
+};
+use baton_actors::consensus::messenger::Messenger;
 use baton_actors::consensus::raft;
 use baton_actors::execution::barrier::Barrier;
 use baton_actors::execution::engine;
@@ -59,6 +63,7 @@ struct Actors {
     raft: RaftAddress,
     /// The ports of the Raft actor or of its replacement.
     raft_ports: RaftPorts,
+    messenger: Addr<Messenger>,
     supervisor: SupervisorPorts,
     sequencer: SequencerPorts,
     sequencer_events: SequencerEvents,
@@ -117,11 +122,12 @@ impl Wiring {
         let runs_sequencer = self.sequencer.is_none() || self.sequencer_events.is_none();
         let runs_syncer = self.syncer.is_none();
 
-        let sequencer_ctx = context::<Sequencer>();
+        let (sequencer_ctx, messenger_ctx) = (context::<Sequencer>(), context::<Messenger>());
         let mut actors = self.start_dependencies(
             &builder,
             &sequencer_ctx.address(),
             raft_ctx.address(),
+            messenger_ctx.address(),
             &syncer_ctx.address(),
             &supervisor_ctx.address(),
         );
@@ -167,7 +173,10 @@ impl Wiring {
             .map(|(objects, scratch)| self.start_replay(objects, scratch, &actors));
         let history = history_ctx.run(self.history(&actors, reserves));
         let node = self.node(&actors, &producers, &supervisor, &history, archive.clone());
-        raft_ctx.run(self.into_raft_setup(actors, &supervisor, &history, archive, verifier_address.as_ref()));
+        let recipients = self.recipients(&actors, &supervisor, &history, archive, verifier_address.as_ref());
+        let raft = self.into_raft_setup(actors, recipients);
+        messenger_ctx.run(Messenger::new(&raft.protocol));
+        raft_ctx.run(raft);
         node
     }
 
@@ -178,6 +187,7 @@ impl Wiring {
         builder: &Builder,
         sequencer: &Addr<Sequencer>,
         raft: RaftAddress,
+        messenger: Addr<Messenger>,
         syncer: &SyncerAddress,
         supervisor: &SupervisorAddress,
     ) -> Actors {
@@ -185,7 +195,8 @@ impl Wiring {
         let mut sequencer_events =
             self.sequencer_events.take().unwrap_or_else(|| SequencerEvents::of(sequencer));
         let mut sequencer = self.sequencer.take().unwrap_or_else(|| SequencerPorts::of(sequencer));
-        let (pool, relay) = self.start_intake(builder, &raft, &mut sequencer, &mut sequencer_events);
+        let (pool, relay) =
+            self.start_intake(builder, &raft, &messenger, &mut sequencer, &mut sequencer_events);
         let clock_health = port(supervisor);
         let gate_links = da_network::Links { seen: port(&raft), reasons: port(supervisor) };
         let reasons = port(supervisor);
@@ -194,7 +205,7 @@ impl Wiring {
         let barrier = planned.as_ref().map(PlannedBarrier::address);
         let engine = self.start_engine(
             builder,
-            &raft,
+            &messenger,
             &sequencer_events,
             pool.as_ref(),
             &supervisor,
@@ -204,7 +215,7 @@ impl Wiring {
         let tracking = self.key_tracker_config(&key_limits);
         let (signer, prove_key) =
             self.signer.take().map_or_else(|| self.start_signer(builder), |ports| (ports, None));
-        let keys = self.start_key_tracker(tracking, &signer, &engine, &raft);
+        let keys = self.start_key_tracker(tracking, &signer, &engine, &messenger);
         let enforces_timeout = self.parts.da.as_ref().is_some_and(|layer| layer.enforces_timeout());
         let tracks_txs = self.parts.da.as_ref().is_some_and(|layer| layer.tracker().is_some());
         let mut da_actor = None;
@@ -222,20 +233,21 @@ impl Wiring {
             }
             None => DaPorts::of(&Absent.start()),
         });
-        let links = timekeeper::Links::new(port(&raft), reads_da.then(|| da.head.clone()), clock_health);
+        let links = timekeeper::Links::new(port(&messenger), reads_da.then(|| da.head.clone()), clock_health);
         let timekeeper = Timekeeper::new(self.metrics.timekeeper.clone(), builder.world.clone()).comparing(
             links,
             builder.store.reader(),
             self.settings.da.block_time,
         );
         let timekeeper = context::<Timekeeper>().run(timekeeper);
-        let p2p = self.start_p2p(builder, &raft);
+        let p2p = self.start_p2p(builder, &messenger);
         let inbox = if reads_da { self.start_inbox(&da) } else { None };
         let root_verifier =
-            self.start_root_verifier(reasons, barrier.as_ref(), pool.as_ref(), &engine, &raft);
+            self.start_root_verifier(reasons, barrier.as_ref(), pool.as_ref(), &engine, &messenger);
         Actors {
             raft_ports: self.raft.take().unwrap_or_else(|| RaftPorts::at(&raft)),
             raft,
+            messenger,
             supervisor,
             sequencer,
             sequencer_events,
@@ -272,6 +284,7 @@ impl Wiring {
         &mut self,
         builder: &Builder,
         raft: &RaftAddress,
+        messenger: &Addr<Messenger>,
         sequencer: &mut SequencerPorts,
         events: &mut SequencerEvents,
     ) -> (Option<PoolPorts>, Addr<Relay>) {
@@ -280,7 +293,7 @@ impl Wiring {
         let pool = self
             .pool
             .take()
-            .map(|pool| pool.start_before(builder.threads, sequencer, events, &relay, port(raft)));
+            .map(|pool| pool.start_before(builder.threads, sequencer, events, &relay, port(messenger)));
         let links = relay::Links {
             send: port(raft),
             pool: pool.as_ref().map(|pool| pool.admit.clone()),
@@ -306,7 +319,7 @@ impl Wiring {
     fn start_engine(
         &mut self,
         builder: &Builder,
-        raft: &RaftAddress,
+        messenger: &Addr<Messenger>,
         sequencer: &SequencerEvents,
         pool: Option<&PoolPorts>,
         supervisor: &SupervisorPorts,
@@ -322,7 +335,7 @@ impl Wiring {
         let links = engine::Links {
             executed,
             health: supervisor.engine_health.clone(),
-            hints: config.hints.then(|| port(raft)),
+            hints: config.hints.then(|| port(messenger)),
             timed: builder.timed.clone(),
         };
         let mut started = builder.start_engine(self.parts.execution.take(), config, links, metrics);
@@ -363,7 +376,7 @@ impl Wiring {
         config: key_tracker::Config,
         signer: &SignerPorts,
         engine: &StartedEngine,
-        raft: &RaftAddress,
+        messenger: &Addr<Messenger>,
     ) -> Recipient<GetSignerView> {
         if self.settings.supervisor.witness {
             return signer.view.clone();
@@ -371,19 +384,22 @@ impl Wiring {
         let links = key_tracker::Links {
             signer_view: signer.view.clone(),
             next_proposer: engine.actor.as_ref().map(port),
-            survey: port(raft),
+            survey: port(messenger),
         };
         let tracker = KeyTracker::new(config, links, self.parts.store.clone());
         port(&context::<KeyTracker>().run(tracker))
     }
 
-    fn start_p2p(&mut self, builder: &Builder, raft: &RaftAddress) -> Option<Addr<P2p>> {
+    fn start_p2p(&mut self, builder: &Builder, messenger: &Addr<Messenger>) -> Option<Addr<P2p>> {
         let (parts, config) = self.parts.p2p.take().zip(self.settings.p2p.clone())?;
         let config = p2p::Config { snapshots: p2p::snapshots::Config::of_member(), ..config };
         // A member receives blocks only through the Raft log, so it does not pass gossip to the syncer. The
         // p2p actor validates gossip against the store instead.
-        let links =
-            p2p::Links { members: Some(port(raft)), forks: builder.forks.clone(), ..p2p::Links::default() };
+        let links = p2p::Links {
+            members: Some(port(messenger)),
+            forks: builder.forks.clone(),
+            ..p2p::Links::default()
+        };
         Some(builder.start_p2p(parts, config, links, self.metrics.p2p.clone()))
     }
 
@@ -420,10 +436,10 @@ impl Wiring {
             next_proposer: actors.engine.actor.as_ref().map(port),
         };
         let links = tip_verifier::Links {
-            survey: port(&actors.raft),
-            collect_evidence: port(&actors.raft),
+            survey: port(&actors.messenger),
+            collect_evidence: port(&actors.messenger),
             finish_resume: port(&actors.raft),
-            support_witnesses: port(&actors.raft),
+            support_witnesses: port(&actors.messenger),
             doubt: port(supervisor),
             fork: port(supervisor),
             intake: port(sequencer),
@@ -541,7 +557,7 @@ impl Wiring {
             p2p: self.p2p.take().or_else(|| actors.p2p.as_ref().map(P2pPorts::of)),
             supervisor: actors.supervisor.clone(),
             integrity_stop: self.integrity_stop.clone(),
-            report: (!self.da_reports.is_empty()).then(|| port(&actors.raft)),
+            report: (!self.da_reports.is_empty()).then(|| port(&actors.messenger)),
         }
     }
 
@@ -555,7 +571,7 @@ impl Wiring {
     ) -> supervisor::Setup {
         let replacements = [self.da_submitter.take(), self.executor.take(), self.reaper.take()];
         let stages = producers.stages(replacements, make, &self.settings, &self.metrics);
-        let raft = &actors.raft;
+        let Actors { raft, messenger, .. } = actors;
         let links = supervisor::Links {
             integrity_stop: self.integrity_stop.clone(),
             cluster: supervisor::ClusterLinks {
@@ -564,10 +580,10 @@ impl Wiring {
                 stand: port(raft),
                 heartbeats: port(raft),
                 transfer: port(raft),
-                ask_da: port(raft),
-                collect_da_readings: port(raft),
-                collect_da_trials: port(raft),
-                survey_times: port(raft),
+                ask_da: port(messenger),
+                collect_da_readings: port(messenger),
+                collect_da_trials: port(messenger),
+                survey_times: port(messenger),
                 repair: port(raft),
             },
             signer_view: (!self.settings.supervisor.witness).then(|| actors.keys.clone()),
@@ -583,7 +599,6 @@ impl Wiring {
             block_time: executor.block_time,
             lazy_interval: executor.lazy.then_some(executor.lazy_interval),
             repair_audit: verifier.and_then(|setup| setup.audit.clone()),
-            store: self.parts.store.clone(),
             replay_window: self.settings.sequencer.replay_window,
             hold_queue,
             verifies_tip: verifier.is_some() && actors.reads_da,
@@ -603,7 +618,7 @@ impl Wiring {
             da_submitter: producers.da_submitter_links(),
             reaper: producers.reaper_links(),
             sequencer: sequencer::Links {
-                forward: Some(port(&actors.raft)),
+                forward: Some(port(&actors.messenger)),
                 // A witness has no pool, and would admit anything.
                 log: (!self.settings.supervisor.witness).then(|| port(&actors.raft)),
                 pool: actors.pool.as_ref().map(|pool| pool.changed.clone()),
@@ -622,19 +637,24 @@ impl Wiring {
     }
 
     fn syncer_links(&self, builder: &Builder, actors: &Actors) -> syncer::Links {
-        let Actors { raft, supervisor, engine, .. } = actors;
+        let Actors { messenger, supervisor, engine, .. } = actors;
         let followed = [supervisor.followed.clone(), actors.sequencer_events.followed.clone()];
         let followed = followed.into_iter().chain(actors.p2p.as_ref().map(port));
         let followed = followed.chain(actors.barrier.as_ref().map(port));
         let followed = followed.chain([port(&actors.root_verifier)]).collect();
         syncer::Links {
             source: Some(BackfillLinks {
-                fetch: port(raft),
+                fetch: port(messenger),
                 filler: builder.store.filler(),
                 signer: self.settings.da_submitter.signer.clone(),
                 sign_again: actors.signer.sign_again.clone(),
             }),
-            snapshots: builder.snapshot_source(self.settings.snapshots, engine, port(raft), port(raft)),
+            snapshots: builder.snapshot_source(
+                self.settings.snapshots,
+                engine,
+                port(messenger),
+                port(messenger),
+            ),
             pruning: builder.pruning(self.settings.keep_blocks, engine, !self.settings.supervisor.witness),
             ..engine.syncer_links(followed, supervisor.execution_trouble.clone())
         }
@@ -719,7 +739,7 @@ impl Wiring {
         let config = history::Config { keep_blocks: self.settings.keep_blocks, signer, is_restore: false };
         let links = history::Links {
             engine: actors.engine.history_links(),
-            fetch: Some(port(&actors.raft)),
+            fetch: Some(port(&actors.messenger)),
             report: None,
             headers: None,
             reserves,
@@ -736,24 +756,24 @@ impl Wiring {
         history: &Addr<History>,
         archive: Option<Recipient<GetArchiveView>>,
     ) -> Node {
-        let Actors { raft, supervisor, sequencer_events: sequencer, engine, .. } = actors;
+        let Actors { raft, messenger, supervisor, sequencer_events: sequencer, engine, .. } = actors;
         Node {
             raft: actors.raft_ports.clone(),
             app_calls: AppCalls {
                 own: MemberId::of(self.settings.raft.member.storage),
-                send: port(raft),
-                serve: port(raft),
+                send: port(messenger),
+                serve: port(messenger),
             },
             control: ControlPorts {
-                call: port(raft),
-                serve: port(raft),
+                call: port(messenger),
+                serve: port(messenger),
                 write_key: port(raft),
                 pause: port(raft),
                 plan_hand_off: supervisor.plan_hand_off.clone(),
                 hand_off: supervisor.hand_off_in_term.clone(),
             },
             repost: port(raft),
-            cluster: ClusterPorts::at(raft),
+            cluster: ClusterPorts::of(raft, messenger),
             pause: port(raft),
             resume: port(raft),
             sequencer: actors.sequencer.clone(),
@@ -762,9 +782,9 @@ impl Wiring {
             engine: engine.ports.clone(),
             state: engine.state.clone(),
             history: port(history),
-            compare_history: port(raft),
-            timing: port(raft),
-            survey_keys: port(raft),
+            compare_history: port(messenger),
+            timing: port(messenger),
+            survey_keys: port(messenger),
             next_proposer: engine.actor.as_ref().map(port),
             signer: SignerPorts { view: actors.keys.clone(), ..actors.signer.clone() },
             da: actors.da.clone(),
@@ -792,14 +812,49 @@ impl Wiring {
         }
     }
 
-    fn into_raft_setup(
-        self,
-        actors: Actors,
-        supervisor_address: &SupervisorAddress,
+    fn recipients(
+        &mut self,
+        actors: &Actors,
+        supervisor: &SupervisorAddress,
         history: &Addr<History>,
         archive: Option<Recipient<GetArchiveView>>,
         verifier: Option<&Addr<TipVerifier>>,
-    ) -> raft::Setup {
+    ) -> Recipients {
+        let roots = &actors.root_verifier;
+        Recipients {
+            status: self.told.take().unwrap_or_else(|| actors.supervisor.told.clone()),
+            forwarded: actors.sequencer.forwarded.clone(),
+            admit: port(&actors.relay),
+            accepted: actors.sequencer_events.count_accepted.clone(),
+            da_head: actors.reads_da.then(|| actors.da.head.clone()),
+            da_reports: mem::take(&mut self.da_reports),
+            da_reads: DaReads {
+                get: actors.da.get.clone(),
+                namespace: self.settings.da_submitter.header_namespace,
+                inbox: actors.inbox.as_ref().map(|inbox| inbox.next.clone()),
+            },
+            da_trials: actors.try_posting.clone(),
+            hints: actors.engine.actor.as_ref().filter(|_| self.settings.engine.hints).map(port),
+            snapshots: self.parts.snapshots.as_ref().map(|plan| plan.snapshots.clone()),
+            history: ServedHistory { read: port(history), view: port(history) },
+            archive,
+            ends_archive: self.ends_archive,
+            reasons: port(supervisor),
+            keys: actors.keys.clone(),
+            clock: self.parts.world.clone(),
+            tip_verifier: verifier.map(|verifier| TipVerifierLinks {
+                member_tip: port(verifier),
+                evidence: port(verifier),
+                fresh_evidence: port(verifier),
+                check_resume: port(verifier),
+            }),
+            roots: RootVerifierLinks { reported: port(roots), status: port(roots), lease: port(roots) },
+            step_times: port(supervisor),
+            timed: port(supervisor),
+        }
+    }
+
+    fn into_raft_setup(self, actors: Actors, recipients: Recipients) -> raft::Setup {
         let Actors { supervisor, sequencer_events: sequencer, syncer, .. } = actors;
         // A hint is a block that the leader's engine has built and shares with the other members. `hinted` is
         // the engine actor if it uses hints, and otherwise `None`.
@@ -820,58 +875,20 @@ impl Wiring {
                 port(&actors.relay),
             ],
             health: supervisor.raft_health,
-            told: self.told.unwrap_or(supervisor.told),
             members: [vec![port(roots), supervisor.members], self.members].concat(),
             blocks: self.blocks,
-            forwarded: actors.sequencer.forwarded,
-            admit: port(&actors.relay),
-            accepted: sequencer.count_accepted,
             standing: vec![sequencer.standing, supervisor.standing, port(&actors.relay)],
-            da_head: actors.reads_da.then_some(actors.da.head),
-            da_reports: self.da_reports,
-            hints: hinted.map(port),
-            snapshots: self.parts.snapshots.map(|plan| plan.snapshots),
             integrity_stop: self.integrity_stop,
         };
         links.leadership.extend(actors.barrier.as_ref().map(port));
         links.applied.extend(actors.meter.as_ref().map(port));
         links.applied.extend(actors.barrier.as_ref().map(port));
         let supervisor::Config { settings, witness, .. } = self.settings.supervisor;
-        raft::Setup {
-            config: self.settings.raft,
-            links,
-            metrics: self.metrics.raft,
-            store: self.parts.store,
-            transport: self.parts.transport,
-            settings: (!witness).then(|| Arc::new(settings)),
-            third_vote: self.third_vote,
-            world: self.parts.world,
-            history: ServedHistory { read: port(history), view: port(history) },
-            archive,
-            keys: actors.keys,
-            step_times: port(supervisor_address),
-            timed: port(supervisor_address),
-            da_reads: raft::DaReads {
-                get: actors.da.get,
-                namespace: self.settings.da_submitter.header_namespace,
-                inbox: actors.inbox.map(|inbox| inbox.next),
-            },
-            try_posting: actors.try_posting,
-            tip_verifier: verifier.map(|verifier| raft::TipVerifierLinks {
-                member_tip: port(verifier),
-                evidence: port(verifier),
-                fresh_evidence: port(verifier),
-                check_resume: port(verifier),
-            }),
-            root_verifier: raft::RootVerifierLinks {
-                connected: port(roots),
-                reported: port(roots),
-                status: port(roots),
-                lease: port(roots),
-            },
-            reasons: port(supervisor_address),
-            ends_archive: self.ends_archive,
-        }
+        let (config, store, metrics) = (self.settings.raft, self.parts.store, self.metrics.raft);
+        let settings = (!witness).then_some(settings);
+        let protocol =
+            config.protocol(store.clone(), self.parts.transport, metrics.clone(), settings, recipients);
+        raft::Setup { config, links, metrics, store, protocol, third_vote: self.third_vote }
     }
 }
 

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use actix::dev::ToEnvelope;
 use actix::{Actor, Addr, Handler, Message, Recipient};
+use baton_actors::consensus::messenger::Messenger;
 use baton_messages::cluster::{
     BroadcastCondition, Campaign, ChangeMembers, CompareSettings, ConditionReceived, FetchBlocks, ForwardTxs,
     ForwardedTxs, GetCluster, HandOff, Heartbeats, MembersChanged, MembershipDenialChanged, Pause,
@@ -38,6 +39,8 @@ use baton_messages::signer::{
 };
 use baton_messages::supervisor::{DiskHealthChanged, GetSupervisorView, Shutdown};
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
+
+use super::addresses::RaftAddress;
 
 /// Defines a struct with one `Recipient` per message type.
 macro_rules! ports {
@@ -155,23 +158,43 @@ ports! {
     }
 }
 
-ports! {
-    /// The Raft actor's ports for cluster management.
-    ClusterPorts {
-        view: GetCluster,
-        change: ChangeMembers,
-        pause: Pause,
-        resume: Resume,
-        transfer: TransferLeadership,
-        tell: BroadcastCondition,
-        campaign: Campaign,
-        stand: StartElection,
-        heartbeats: Heartbeats,
-        forward: ForwardTxs,
-        fetch: FetchBlocks,
-        plan: PlanChange,
-        settings: CompareSettings,
-        adopt: AdoptSettings,
+/// The ports of the Raft actor and the messenger for cluster management.
+#[derive(Clone, Debug)]
+pub struct ClusterPorts {
+    pub view: Recipient<GetCluster>,
+    pub change: Recipient<ChangeMembers>,
+    pub pause: Recipient<Pause>,
+    pub resume: Recipient<Resume>,
+    pub transfer: Recipient<TransferLeadership>,
+    pub tell: Recipient<BroadcastCondition>,
+    pub campaign: Recipient<Campaign>,
+    pub stand: Recipient<StartElection>,
+    pub heartbeats: Recipient<Heartbeats>,
+    pub forward: Recipient<ForwardTxs>,
+    pub fetch: Recipient<FetchBlocks>,
+    pub plan: Recipient<PlanChange>,
+    pub settings: Recipient<CompareSettings>,
+    pub adopt: Recipient<AdoptSettings>,
+}
+
+impl ClusterPorts {
+    pub(super) fn of(raft: &RaftAddress, messenger: &Addr<Messenger>) -> Self {
+        Self {
+            view: port(raft),
+            change: port(raft),
+            pause: port(raft),
+            resume: port(raft),
+            transfer: port(raft),
+            tell: port(raft),
+            campaign: port(raft),
+            stand: port(raft),
+            heartbeats: port(raft),
+            forward: port(messenger),
+            fetch: port(messenger),
+            plan: port(raft),
+            settings: port(messenger),
+            adopt: port(raft),
+        }
     }
 }
 

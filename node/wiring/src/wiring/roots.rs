@@ -1,6 +1,7 @@
 //! Starts a member's root verifier, and the recorder of its evidence.
 
 use actix::{Addr, Recipient};
+use baton_actors::consensus::messenger::Messenger;
 use baton_actors::execution::barrier::Barrier;
 use baton_actors::execution::root_recorder::{self, RootRecorder};
 use baton_actors::execution::root_verifier::{self, RootVerifier};
@@ -8,7 +9,6 @@ use baton_messages::reason::ReasonsFound;
 use baton_messages::roots::RootVerifierConnected;
 use baton_ports::health::silent_after;
 
-use super::addresses::RaftAddress;
 use super::ports::PoolPorts;
 use super::start::{StartedEngine, context};
 use super::{Wiring, port};
@@ -20,7 +20,7 @@ impl Wiring {
         barrier: Option<&Addr<Barrier>>,
         pool: Option<&PoolPorts>,
         engine: &StartedEngine,
-        raft: &RaftAddress,
+        messenger: &Addr<Messenger>,
     ) -> Addr<RootVerifier> {
         let config = root_verifier::Config {
             executes: self.settings.syncer.executes,
@@ -28,12 +28,19 @@ impl Wiring {
             block_time: self.settings.executor.block_time,
         };
         let recorder = self.root_disputes.clone().map(|journal| {
-            let links =
-                root_recorder::Links { history: engine.actor.as_ref().map(port), fetch: port(raft), journal };
+            let links = root_recorder::Links {
+                history: engine.actor.as_ref().map(port),
+                fetch: port(messenger),
+                journal,
+            };
             context().run(RootRecorder::new(links, self.parts.store.reader()))
         });
-        let links =
-            root_verifier::Links { reasons, reads: barrier.map(port), evidence: recorder.as_ref().map(port) };
+        let links = root_verifier::Links {
+            send: port(messenger),
+            reasons,
+            reads: barrier.map(port),
+            evidence: recorder.as_ref().map(port),
+        };
         let verifier =
             RootVerifier::new(config, links, self.metrics.roots.clone(), self.parts.store.reader());
         let verifier = context().run(verifier);

@@ -8,8 +8,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaHead, DaReceipt, Namespace, SubmitFailure};
 use baton_messages::types::{DaHeight, Hash};
+use baton_ports::da::DaLayer;
 use baton_ports::da::signer::TxTracker;
-use baton_ports::da::{DaLayer, Proof};
 use baton_ports::da_cost::Pricing;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -287,24 +287,6 @@ impl DaLayer for DaNode {
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
         self.read(DaCall::GetAll, height, namespaces).await
-    }
-
-    async fn get(&self, height: DaHeight, of: Namespace, blob: Hash) -> Result<Option<Blob>, DaError> {
-        self.admit_at(DaCall::Get, height).await?.get(height, of, blob).await
-    }
-
-    async fn proof(&self, height: DaHeight, of: Namespace, blob: Hash) -> Result<Option<Proof>, DaError> {
-        self.admit_at(DaCall::Proof, height).await?.proof(height, of, blob).await
-    }
-
-    async fn included(
-        &self,
-        height: DaHeight,
-        of: Namespace,
-        proof: &Proof,
-        blob: Hash,
-    ) -> Result<bool, DaError> {
-        self.admit_at(DaCall::Included, height).await?.included(height, of, proof, blob).await
     }
 
     async fn head(&self) -> Result<DaHead, DaError> {

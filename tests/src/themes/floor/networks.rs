@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use baton_messages::da::{Blob, DaError, DaHead, Namespace};
-use baton_messages::types::{DaHeight, Hash};
-use baton_ports::da::{DaLayer, Proof};
+use baton_messages::types::DaHeight;
+use baton_ports::da::DaLayer;
 use uuid::Uuid;
 
 use crate::{FakeDa, Ledger, Power};
@@ -68,34 +68,6 @@ impl DaLayer for Named {
 
     async fn get_all(&self, height: DaHeight, namespaces: &[Namespace]) -> Result<Vec<Blob>, DaError> {
         self.inner.get_all(height, namespaces).await
-    }
-
-    async fn get(
-        &self,
-        height: DaHeight,
-        namespace: Namespace,
-        commitment: Hash,
-    ) -> Result<Option<Blob>, DaError> {
-        self.inner.get(height, namespace, commitment).await
-    }
-
-    async fn proof(
-        &self,
-        height: DaHeight,
-        namespace: Namespace,
-        commitment: Hash,
-    ) -> Result<Option<Proof>, DaError> {
-        self.inner.proof(height, namespace, commitment).await
-    }
-
-    async fn included(
-        &self,
-        height: DaHeight,
-        namespace: Namespace,
-        proof: &Proof,
-        commitment: Hash,
-    ) -> Result<bool, DaError> {
-        self.inner.included(height, namespace, proof, commitment).await
     }
 
     async fn head(&self) -> Result<DaHead, DaError> {

@@ -161,7 +161,6 @@ impl Rig {
             block_time: Duration::ZERO,
             lazy_interval: None,
             repair_audit: None,
-            store: stage.store.clone(),
             replay_window: 1_000,
             hold_queue: None,
             verifies_tip: false,

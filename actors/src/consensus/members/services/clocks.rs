@@ -12,6 +12,6 @@ pub(crate) async fn collect(shared: &ClusterState) -> Vec<ClockReading> {
 }
 
 pub(crate) fn answer(services: &Services) -> ClockReading {
-    let world = &services.registered.clock;
+    let world = &services.links.clock;
     ClockReading::new(world.wall(), world.is_steady())
 }

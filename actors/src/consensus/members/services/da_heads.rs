@@ -48,5 +48,5 @@ pub(super) async fn own(services: &Services) -> Option<DaHeight> {
 }
 
 async fn own_within(services: &Services, within: Duration) -> Option<DaHeight> {
-    Some(services.da_head.as_ref()?.send(GetDaHead).timeout(within).await.ok()?.ok()?.height)
+    Some(services.links.da_head.as_ref()?.send(GetDaHead).timeout(within).await.ok()?.ok()?.height)
 }

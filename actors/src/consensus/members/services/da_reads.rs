@@ -3,22 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use actix::Recipient;
-use baton_messages::da::{DaError, DaReading, GetBlobs, GetDaHead, Namespace};
+use baton_messages::da::{DaError, DaReading, GetBlobs, GetDaHead};
 use baton_messages::forced::NextForced;
 use baton_messages::types::MemberId;
 use tokio::time::Instant;
 
 use super::{Services, da_heads};
 use crate::consensus::members::question;
-
-/// The parts of this node that the test uses.
-pub(crate) struct Probe {
-    pub(crate) get: Recipient<GetBlobs>,
-    /// The namespace of headers.
-    pub(crate) namespace: Namespace,
-    pub(crate) inbox: Option<Recipient<NextForced>>,
-}
 
 /// Tests this member, and the other voters unless this member passes. Omits those without a result.
 pub(crate) async fn collect(services: &Services) -> BTreeMap<MemberId, DaReading> {
@@ -44,10 +35,10 @@ pub(crate) async fn answer(services: &Services) -> Option<DaReading> {
 
 /// Returns `None` if the DA node reports no head, or the read was not sent.
 async fn test(services: &Services, within: Duration) -> Option<DaReading> {
-    let probe = &services.registered.da_reads;
+    let probe = &services.links.da_reads;
     let began = Instant::now();
     let left = || within.saturating_sub(began.elapsed());
-    let height = services.da_head.as_ref()?.send(GetDaHead).timeout(left()).await.ok()?.ok()?.height;
+    let height = services.links.da_head.as_ref()?.send(GetDaHead).timeout(left()).await.ok()?.ok()?.height;
     let read = probe.get.send(GetBlobs { height, namespaces: vec![probe.namespace] }).timeout(left()).await;
     match read {
         // Behind a load balancer, the head may be another DA node's.

@@ -15,7 +15,7 @@ pub(crate) async fn collect(services: &Services) -> BTreeMap<MemberId, DaTrial> 
 
 /// Serves the leader's request. It does not wait for DA: a later request gets the result.
 pub(crate) async fn answer(services: &Services) -> Option<DaTrial> {
-    let Some(da) = &services.registered.da_trials else { return Some(DaTrial::Untested) };
+    let Some(da) = &services.links.da_trials else { return Some(DaTrial::Untested) };
     let _slot = services.load.da_queries.take()?;
     da.send(TryPosting).timeout(services.cluster.times.request_timeout / 2).await.ok()
 }

@@ -35,7 +35,7 @@ pub(crate) async fn answer(
             .map_or_else(|| "no leader is known".to_owned(), |hint| format!("the leader is {}", hint.name));
         return Err(ForwardError::NoLeader(format!("{} is not the leader: {leader}", shared.own.name)));
     }
-    let taken = services.forwarded.send(batch).timeout(shared.times.request_timeout).await;
+    let taken = services.links.forwarded.send(batch).timeout(shared.times.request_timeout).await;
     let receipts =
         taken.map_err(|error| ForwardError::NoLeader(format!("the leader's sequencer: {error}")))??;
     shared.metrics.forwarded_here.inc_by(count);

@@ -44,6 +44,6 @@ async fn poll(shared: &ClusterState, member: &Member, request: CollectFreshEvide
 }
 
 pub(crate) async fn answer(services: &Services, check: Hash) -> Result<DaEvidence, Denial> {
-    let tip_verifier = services.registered.fresh_evidence.as_ref().ok_or(Denial::Stopped)?;
+    let tip_verifier = &services.links.tip_verifier.as_ref().ok_or(Denial::Stopped)?.fresh_evidence;
     tip_verifier.send(GetFreshEvidence { check }).timeout(REPLY_WITHIN).await.map_err(|_| Denial::Busy)
 }

@@ -38,7 +38,7 @@ pub(crate) fn share(services: &Services, hint: BuildHint) {
 
 /// Forwards a hint to the engine. The hint is dropped if its sender is not the leader or the engine is busy.
 pub(crate) fn receive(services: &Services, by: MemberId, hint: BuildHint) {
-    if let Some(link) = &services.hints
+    if let Some(link) = &services.links.hints
         && services.cluster.is_active_leader(by)
     {
         let _ = link.try_send(HintShared(hint));

@@ -52,11 +52,11 @@ pub(crate) async fn compare(services: &Services) -> BTreeMap<String, HistoryView
 
 /// Returns the extent of this node's history.
 pub(crate) async fn view(services: &Services) -> Option<HistoryView> {
-    services.registered.history.view.send(GetHistoryView).timeout(VIEW_TIMEOUT).await.ok()?
+    services.links.history.view.send(GetHistoryView).timeout(VIEW_TIMEOUT).await.ok()?
 }
 
 /// Serves a request for history.
 pub(crate) async fn read(services: &Services, wanted: ReadHistory) -> Vec<HistoryItem> {
-    let history = &services.registered.history;
+    let history = &services.links.history;
     history.read.send(wanted).timeout(services.cluster.times.request_timeout).await.unwrap_or_default()
 }

@@ -52,7 +52,7 @@ pub(crate) async fn answer(services: &Services) -> (Option<Vec<KeyView>>, Vec<Si
 }
 
 async fn own_keys(services: &Services) -> Option<Vec<KeyView>> {
-    let view = services.registered.keys.send(GetSignerView).timeout(VIEW_TIMEOUT).await.ok()?;
+    let view = services.links.keys.send(GetSignerView).timeout(VIEW_TIMEOUT).await.ok()?;
     // A guard that refuses blocks every key.
     let with_guard = |key: KeyView| KeyView { trouble: key.trouble.or_else(|| view.refusal.clone()), ..key };
     Some(view.keys.into_iter().map(with_guard).collect())

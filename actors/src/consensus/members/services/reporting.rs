@@ -27,7 +27,7 @@ pub(crate) fn broadcast(services: &Services, report: DaReport) {
 /// Forwards a member's report to the local recipients. The report is dropped if a recipient is busy.
 pub(crate) fn receive(services: &Services, by: MemberId, report: &DaReport) {
     services.cluster.set_da_error(by, report.trouble.clone());
-    for link in &services.da_reports {
+    for link in &services.links.da_reports {
         let _ = link.try_send(DaReported { by, report: report.clone() });
     }
 }

@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use actix::Recipient;
-use baton_messages::cluster::ConditionReceived;
-use baton_messages::raft::LeaseChanged;
-use baton_messages::roots::{RaftConnected, ReportError, RootReport, RootReported, Ruling, SendRootReport};
+use baton_messages::roots::{ReportError, RootReport, RootReported, Ruling, SendRootReport};
 use baton_messages::types::MemberId;
 
 use super::Services;
@@ -15,16 +12,6 @@ use crate::consensus::members::{legacy, question};
 
 /// Timeout of a report. A second attempt still fits into the leader's wait.
 const TIMEOUT: Duration = Duration::from_millis(900);
-
-/// The Raft actor's messages to the root verifier.
-#[derive(Clone, Debug)]
-pub struct RootVerifierLinks {
-    pub connected: Recipient<RaftConnected>,
-    pub reported: Recipient<RootReported>,
-    /// Receives the other members' status reports, which show whose engines work.
-    pub status: Recipient<ConditionReceived>,
-    pub lease: Recipient<LeaseChanged>,
-}
 
 pub(crate) async fn send(shared: &ClusterState, message: SendRootReport) -> Result<Ruling, ReportError> {
     let member = shared.reader().member(message.to).ok_or(ReportError::Unreachable)?;
@@ -40,6 +27,6 @@ pub(crate) async fn answer(
     from: MemberId,
     report: RootReport,
 ) -> Result<Ruling, Denial> {
-    let verifier = &services.registered.roots.reported;
+    let verifier = &services.links.roots.reported;
     verifier.send(RootReported { from, report }).timeout(TIMEOUT).await.map_err(|_| Denial::Busy)
 }

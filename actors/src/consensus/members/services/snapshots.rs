@@ -40,7 +40,7 @@ pub(crate) async fn fetch(shared: &ClusterState, message: FetchChunk) -> Result<
 
 /// Serves a request for the list of this node's complete snapshots.
 pub(crate) async fn offers(services: &Services, from: Height) -> Result<Vec<Offer>, Denial> {
-    let Some(snapshots) = services.snapshots.clone() else { return Ok(vec![]) };
+    let Some(snapshots) = services.links.snapshots.clone() else { return Ok(vec![]) };
     Ok(services.read_disk(move || snapshots.serve_offers(from, MAX_OFFERS)).await?.unwrap_or_else(|error| {
         warn!(%error, "cannot read this node's snapshots: offering none");
         vec![]
@@ -54,7 +54,7 @@ pub(crate) async fn chunk(
     index: u32,
     hash: Hash,
 ) -> Result<Option<Bytes>, Denial> {
-    let Some(snapshots) = services.snapshots.clone() else { return Ok(None) };
+    let Some(snapshots) = services.links.snapshots.clone() else { return Ok(None) };
     Ok(services
         .read_disk(move || snapshots.serve_chunk(Receiver::Member, height, index, hash))
         .await?

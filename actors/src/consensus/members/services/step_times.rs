@@ -20,6 +20,6 @@ pub(crate) async fn survey(shared: &ClusterState) -> Vec<StepTimes> {
 }
 
 pub(crate) async fn answer(services: &Services) -> Result<StepTimes, Denial> {
-    let supervisor = &services.registered.step_times;
+    let supervisor = &services.links.step_times;
     supervisor.send(GetStepTimes::default()).timeout(TIMEOUT).await.map_err(|_| Denial::Busy)
 }

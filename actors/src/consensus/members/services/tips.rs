@@ -102,12 +102,12 @@ pub(crate) async fn compare(
     status: MemberStatus,
     report: TipReport,
 ) -> Result<TipReport, Denial> {
-    let tip_verifier = services.registered.tips.as_ref().ok_or(Denial::Stopped)?;
+    let tip_verifier = &services.links.tip_verifier.as_ref().ok_or(Denial::Stopped)?.member_tip;
     tip_verifier.send(member_tip(name, status, report)).timeout(REPLY_WITHIN).await.map_err(|_| Denial::Busy)
 }
 
 pub(crate) async fn evidence(services: &Services) -> Result<DaEvidence, Denial> {
-    let tip_verifier = services.registered.evidence.as_ref().ok_or(Denial::Stopped)?;
+    let tip_verifier = &services.links.tip_verifier.as_ref().ok_or(Denial::Stopped)?.evidence;
     tip_verifier.send(GetDaEvidence).timeout(REPLY_WITHIN).await.map_err(|_| Denial::Busy)
 }
 

@@ -24,14 +24,14 @@ const ENDING: &str = "archive.ended is set: this member prunes again once a memb
 /// Returns an error if the record is not committed.
 pub(super) async fn review(services: &Services) -> Result<(), ChangeError> {
     let shared = &services.cluster;
-    let has_own = services.registered.archive.is_some();
+    let has_own = services.links.archive.is_some();
     let recorded = shared.reader().has_archive();
     let before = std::mem::replace(&mut holdings::state(services).had_archive, recorded);
     if recorded != before && !has_own && !shared.own.witness {
         report(services, recorded);
     }
 
-    let is_ended = services.registered.ends_archive;
+    let is_ended = services.links.ends_archive;
     let has_archive = has_own || (recorded && !is_ended);
     if has_archive == recorded {
         return Ok(());
@@ -46,11 +46,11 @@ pub(super) async fn review(services: &Services) -> Result<(), ChangeError> {
 }
 
 fn report(services: &Services, has_archive: bool) {
-    let cause = if services.registered.ends_archive { ENDING } else { UNREADABLE };
+    let cause = if services.links.ends_archive { ENDING } else { UNREADABLE };
     if has_archive {
         warn!("{cause}");
     } else {
         info!("the chain's archive has ended");
     }
-    services.registered.reasons.do_send(Kind::Archive.found(has_archive.then(|| cause.to_owned())));
+    services.links.reasons.do_send(Kind::Archive.found(has_archive.then(|| cause.to_owned())));
 }

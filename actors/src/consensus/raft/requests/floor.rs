@@ -115,7 +115,7 @@ async fn check_leaver(services: &Services, order: &ChangeMembers) -> Result<(), 
     let record = reader.floor_record();
     let Some(last) = floor::last_copy(&record, &survey, id, tip) else { return Ok(()) };
     let mut archived = None;
-    if let Some(archiver) = &services.registered.archive {
+    if let Some(archiver) = &services.links.archive {
         let archive = archiver.send(GetArchiveView).timeout(shared.times.request_timeout).await;
         archived = Some(archive.ok().and_then(|archive| archive.height).unwrap_or_default());
     }

@@ -121,7 +121,7 @@ pub(crate) async fn admit(services: &Services, posts: AdmitPosts) -> Result<Admi
     if reader.shared_queue_term() != term {
         append(Command::Queue(QueueEntry::default())).await?;
     }
-    let results = services.admit.send(posts).timeout(within).await;
+    let results = services.links.admit.send(posts).timeout(within).await;
     let results = results.map_err(|error| no_leader(format!("the leader's queue: {error}")))?;
     // Without other members, the sequencer writes to its local queue again once it has lost the lead.
     if led_term()? != term {

@@ -1,6 +1,5 @@
 //! What a takeover learns from the archive's head, because neither blocks nor a pruned DA node show it.
 
-use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network;
 use baton_actors::retention::archive::{Error, Head};
 use baton_actors::support::planner;
@@ -9,15 +8,13 @@ use baton_messages::command::{Command, Lane, Submitted};
 use baton_messages::da::{DaError, Namespace};
 use baton_messages::roster::Roster;
 use baton_messages::types::{DaHeight, Hash, Height};
-use baton_ports::da::DaLayer;
 use baton_storage::{Reader, RestorePoint, Store, StoreError};
 
-use crate::archive;
 use crate::config::Config;
-use crate::config::celestia::celestia_config;
 use crate::config::cluster::first_roster;
 use crate::keys::layout;
 use crate::namespaces::signpost;
+use crate::{archive, da};
 
 pub(super) async fn head(config: &Config, store: &Store) -> Result<Head, ExitError> {
     let Some(archive) = archive::open(&config.settings)? else { return Ok(Head::default()) };
@@ -93,12 +90,12 @@ pub(super) async fn adopt_inclusion(
     else {
         return Ok(());
     };
-    let da = Celestia::new(celestia_config(config)?).map_err(ExitError::config)?;
+    let da = da::Client::of(config)?.layer();
     // The cursor alone does not tell, because `da.start_height` moves it past the pruned blocks.
     let unread = record.cursor.min(reader.last_da_height()?.max(reader.first_da_height()?));
     let is_pruned = matches!(da.header(unread.max(DaHeight(1))).await, Err(DaError::Pruned(_)))
         && da.head().await.is_ok()
-        && da_network::check(&da, &reader, Namespace::of(&config.da.namespace)).await.is_ok();
+        && da_network::check(da.as_ref(), &reader, Namespace::of(&config.da.namespace)).await.is_ok();
     let to = if is_pruned { to } else { last_without_key(config, &reader, to)? };
     if to > progress.included {
         let lanes = [(Lane::Header, progress.headers), (Lane::Data, progress.data)].into_iter();

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_reader::DaReader;
 use baton_actors::availability::{da_network, da_tail};
 use baton_actors::production::inbox::stream::Stream;
@@ -18,14 +17,13 @@ use baton_messages::engine::{FilterStatus, FilterTxs};
 use baton_messages::epoch::Epochs;
 use baton_messages::forced::{ForcedTx, OWED_BYTES};
 use baton_messages::types::{DaHeight, Height, Tx};
-use baton_ports::da::DaLayer;
 use baton_storage::{Reader, Store};
 use futures::StreamExt;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::Config;
-use crate::config::celestia::celestia_config;
+use crate::da;
 use crate::run::settings::largest_forced;
 
 /// Number of DA heights that are read concurrently.
@@ -61,8 +59,8 @@ pub(in crate::run) async fn search(
     let Some(namespace) = &config.da.forced_namespace else { return Ok(None) };
     let (namespace, point, reader) =
         (Namespace::of(namespace), super::archived::restore_point(config, store).await?, store.reader());
-    let (da, within) =
-        (&Celestia::new(celestia_config(config)?).map_err(ExitError::config)?, config.da.request_timeout);
+    let layer = da::Client::of(config)?.layer();
+    let (da, within) = (layer.as_ref(), config.da.request_timeout);
     let head = timeout(within, da.head()).await.map_err(unreadable)?.map_err(unreadable)?.height;
     da_network::check(da, &reader, Namespace::of(&config.da.namespace)).await.map_err(unreadable)?;
     let known = reader.last_da_height()?;

@@ -5,21 +5,18 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use baton_actors::availability::da::celestia::Celestia;
 use baton_actors::availability::da_network::may_move;
 use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_messages::da_network::MAX_NETWORK_ID_BYTES;
 use baton_messages::genesis::Genesis;
-use baton_ports::da::DaLayer;
 use baton_ports::signer::files::{Overwrite, read_public, write_private};
 use futures::future::join_all;
 use tokio::time::timeout;
 
-use crate::archive;
 use crate::config::Config;
-use crate::config::celestia::celestia_config;
 use crate::profile::fetch::Route;
+use crate::{archive, da};
 
 /// Time for which each source may delay the check.
 const REPLY_WITHIN: Duration = Duration::from_secs(5);
@@ -76,7 +73,7 @@ fn judge(own: &str, chosen: Option<&str>, named: Vec<(String, String)>) -> Resul
 }
 
 async fn network_of_da_node(config: &Config) -> Option<String> {
-    let da = Celestia::new(celestia_config(config).ok()?).ok()?;
+    let da = da::Client::of(config).ok()?.layer();
     timeout(REPLY_WITHIN, da.head()).await.ok()?.ok()?;
     da.network()
 }
