@@ -100,9 +100,11 @@ pub fn take_sequence(open: &mut BTreeSet<Pair>, bridges: &BTreeSet<Pair>, max_pa
         let can_follow = |pair: &Pair| last.leads_to(*pair) && !(has_forked && pair.second == AMSTERDAM);
         let followers = open.iter().copied().filter(|pair| room > 0 && can_follow(pair));
         next = followers.max_by_key(|pair| (pair.is_lasting, exits(open, pair.second))).or_else(|| {
-            let usable = |pair: &Pair| {
-                room > 1 && !pair.is_lasting && can_follow(pair) && exits(open, pair.second) > 0
+            let leads_on = |bridge: &Pair| {
+                let has_forked = has_forked || bridge.second == AMSTERDAM;
+                open.iter().any(|pair| bridge.leads_to(*pair) && !(has_forked && pair.second == AMSTERDAM))
             };
+            let usable = |pair: &Pair| room > 1 && !pair.is_lasting && can_follow(pair) && leads_on(pair);
             bridges.iter().copied().filter(usable).max_by_key(|pair| exits(open, pair.second))
         });
     }
