@@ -2,9 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::{backup, upgrade};
+use super::{state_change, upgrade};
 use crate::hosts::{Port, Role};
-use crate::install::CHAIN;
 use crate::year::Year;
 
 /// The time that one command has until the fork.
@@ -41,14 +40,13 @@ pub async fn free_gas(year: &mut Year) {
 
 /// Gives the full nodes the schedule, resumes the chain, and waits until each node's last block shows the effect.
 async fn finish(year: &mut Year, schedule: &str, has_effect: impl Fn(&Value) -> bool) {
-    let full_nodes = year.present_full_nodes();
     // A full node that is away gets the schedule before its next start. Otherwise it would miss the fork, and exit.
     for host in year.planned_hosts().into_iter().filter(|host| host.role == Role::Full) {
         year.change(&format!("baton chain schedule {schedule} --home {host}")).await;
     }
     let member = year.any_member();
     year.change(&format!("baton resume {}", year.at(member))).await;
-    for host in [year.members(), full_nodes.clone()].concat() {
+    for host in [year.members(), year.present_full_nodes()].concat() {
         let last =
             async || year.network.eth(host).ask("eth_getBlockByNumber", json!(["latest", false])).await;
         year.until(&format!("{schedule} on {host}"), async || {
@@ -56,8 +54,5 @@ async fn finish(year: &mut Year, schedule: &str, has_effect: impl Fn(&Value) -> 
         })
         .await;
     }
-    // `--plan` would store this copy, but needs SSH.
-    year.sh.run(&format!("cp {}/config/amendments.json {CHAIN}/", full_nodes[0])).await;
-    year.plan().await;
-    backup::refresh(year).await;
+    state_change::save_amendments(year).await;
 }

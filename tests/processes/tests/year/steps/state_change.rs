@@ -34,13 +34,19 @@ pub async fn accept(year: &mut Year) {
         year.until(&format!("{host} to name the change"), has_stopped).await;
         year.change(&on_full_node(host)).await;
     }
-    for host in [year.members(), full_nodes.clone()].concat() {
+    for host in [year.members(), full_nodes].concat() {
         let balance = async || year.network.eth(host).ask("eth_getBalance", json!([ACCOUNT, "latest"])).await;
         let has_changed = async || balance().await.is_ok_and(|balance| balance == format!("{wei:#x}"));
         year.until(&format!("the change on {host}"), has_changed).await;
     }
-    // `--plan` would store this copy, but needs SSH.
-    year.sh.run(&format!("cp {}/config/amendments.json {CHAIN}/", full_nodes[0])).await;
+    save_amendments(year).await;
+}
+
+/// Stores the cluster's list in the plan. `--plan` would do that, but needs SSH.
+pub async fn save_amendments(year: &mut Year) {
+    let member = year.any_member();
+    year.insist(&format!("baton chain amendments --home {member} >amendments.json")).await;
+    year.sh.run(&format!("mv amendments.json {CHAIN}/")).await;
     year.plan().await;
     backup::refresh(year).await;
 }
