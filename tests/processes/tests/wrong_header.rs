@@ -1,5 +1,6 @@
 //! Follows the runbook for a header with a wrong state root, on a single sequencer whose engine has gone wrong.
 
+use std::path::PathBuf;
 use std::process::Output;
 
 use alloy_consensus::TxLegacy;
@@ -77,6 +78,12 @@ async fn header(site: &Site, height: u64) -> Value {
     reply["block"]["header"].clone()
 }
 
+/// Returns the height and the folder of each of the sequencer's snapshots.
+fn snapshots(site: &Site) -> Vec<(u64, PathBuf)> {
+    let entries = std::fs::read_dir(site.home.snapshots()).into_iter().flatten().flatten();
+    entries.filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path()))).collect()
+}
+
 async fn imported_snapshots(full: &Follower) -> u64 {
     let metrics = full.metrics().await;
     let line = metrics.lines().find(|line| line.starts_with("evnode_snapshot_taken_total"));
@@ -90,16 +97,20 @@ async fn a_key_value_chain_continues_after_a_rollback() {
     site.until("readiness", || async { site.unready().await.is_empty() }).await;
     let mut full = Follower::new(&site.home.genesis(), &site.da_url(), &[]).await;
     full.start();
+    site.until("a snapshot of the right state", || async { !snapshots(&site).is_empty() }).await;
     assert_eq!(site.post("lost=1", "executed").await.0, 200);
     let first = height_of_exit(&mut full).await;
     let wrong_snapshot = || async {
-        let mut folders = std::fs::read_dir(site.home.snapshots()).ok()?.flatten().map(|entry| entry.path());
-        folders.find(|folder| {
-            let height = folder.file_name().and_then(|name| name.to_str()?.parse::<u64>().ok());
-            height > Some(first + 5) && folder.join("next").exists()
-        })
+        let mut snapshots = snapshots(&site).into_iter();
+        let (_, folder) =
+            snapshots.find(|(height, folder)| *height > first + 5 && folder.join("next").exists())?;
+        Some(folder)
     };
-    site.until("a snapshot of the wrong state", || async { wrong_snapshot().await.is_some() }).await;
+    // A new node would rightly import a snapshot from before the lost write.
+    site.until("only snapshots of the wrong state", || async {
+        wrong_snapshot().await.is_some() && snapshots(&site).iter().all(|(height, _)| *height >= first)
+    })
+    .await;
     let last = pause(&site).await;
     let (wrong_root, committed) = (root_of_sequencer(&site, last).await, header(&site, last).await);
     let setting = wrong_roots(first, last);
