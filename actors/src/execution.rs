@@ -1,6 +1,7 @@
 //! Executes committed blocks, on every node that has an engine.
 //!
-//! - [`syncer`]: keeps the engine in step with the stored chain. On a full node it also verifies and stores blocks.
+//! - [`syncer`]: has a member's engine execute and finalize the applied blocks.
+//! - [`driver`]: the steps that keep an engine on the stored chain. The syncer and the follower each have one.
 //! - [`engine`]: calls the execution engine, one call at a time, on its own thread.
 //! - `slow_block_monitor`: distinguishes a slow block from an engine that hangs.
 //! - [`root_verifier`]: has the members' engines agree on each state root before it enters a header.
@@ -14,6 +15,7 @@
 //! signs or leads (P5). No single engine decides the state (P17). No stale state is presented as current (P12).
 
 pub mod barrier;
+pub mod driver;
 pub mod engine;
 pub mod root_recorder;
 pub mod root_verifier;

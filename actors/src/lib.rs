@@ -10,9 +10,12 @@
 //! | [`production::reaper`] | moves transactions from the engine's own pool, if it has one, to the queue | the leader |
 //! | [`production::executor`] | builds blocks, and has them committed, executed and signed | the leader |
 //! | [`consensus::raft`] | commits a block once a majority has stored it | every member |
-//! | [`execution::syncer`] | has the engine execute and finalize committed blocks | every node |
+//! | [`execution::syncer`] | has the engine execute and finalize committed blocks | every member |
 //! | [`availability::da_submitter`] | posts blocks to the data availability (DA) layer | the leader |
 //! | [`leadership::supervisor`] | starts and stops the actors that run on the leader, the *producers* | every member |
+//!
+//! A full or light node runs none of these. Its [`following::follower`] verifies, stores and executes the chain. On every
+//! node, [`retention::keeper`] fetches missing blocks and prunes old ones.
 //!
 //! # A block
 //!

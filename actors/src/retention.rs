@@ -1,6 +1,6 @@
 //! Keeps old blocks available after nodes have pruned them.
 //!
-//! - `keeper`: fetches the old blocks that a node lacks, and prunes those that nothing holds. [`keeping`] has its types.
+//! - [`keeper`]: fetches the old blocks that a node lacks, and prunes those that nothing holds. [`keeping`] has its types.
 //! - `old_blocks`: verifies the old blocks that `keeper` and `history` fetch.
 //! - `import`: the steps that replace the engine's state by a snapshot.
 //! - `archiver`: copies blocks and snapshots to an object store, and reads them back.
@@ -16,13 +16,6 @@ pub mod archive;
 pub mod archiver;
 pub mod history;
 pub(crate) mod import;
-mod keeper;
+pub mod keeper;
 pub mod keeping;
 mod old_blocks;
-
-use actix::{Actor, Recipient};
-
-/// Starts a keeper on this thread.
-pub(crate) fn start_keeper(setup: keeping::Setup) -> Recipient<keeping::SyncReport> {
-    keeper::Keeper::new(setup).start().recipient()
-}

@@ -344,9 +344,9 @@ fn settings(store: &Store, signer: &Signer, pace: Pace) -> Settings {
             reply_within: REPLY_TIMEOUT,
             retry_after: Duration::from_millis(250),
             log_every: 1_000,
-            backfill: BackfillConfig::default(),
             executes: true,
         },
+        backfill: BackfillConfig::default(),
         supervisor: supervisor::Config::default(),
         signer: signer::Config {
             chain: ChainId { name: identity.chain_id, genesis: identity.genesis_hash },

@@ -38,7 +38,7 @@ impl ArchiveView {
     }
 }
 
-/// Prune no block above this height. Sent by the archiver to the syncer.
+/// Prune no block above this height. Sent by the archiver to the keeper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct LimitPruning(pub Height);

@@ -293,7 +293,7 @@ pub struct FetchedBlock {
 
 /// Fetch blocks from another member, in descending order of height.
 ///
-/// Sent by the syncer to the messenger when block bodies are missing after a snapshot was installed.
+/// Sent by the keeper to the messenger when block bodies are missing after a snapshot was installed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Result<Vec<FetchedBlock>, FetchError>")]
 pub struct FetchBlocks {

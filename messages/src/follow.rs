@@ -1,7 +1,7 @@
 //! Messages for nodes that follow the chain from DA or from peers, such as full and light nodes.
 //!
-//! The DA retriever and the peer-to-peer actors offer headers and data to the syncer as they find them. These
-//! pieces may be out of order, duplicated or invalid. Only the syncer decides which ones enter the store. The
+//! The DA retriever and the peer-to-peer actors offer headers and data to the follower as they find them. These
+//! pieces may be out of order, duplicated or invalid. Only the follower decides which ones enter the store. The
 //! observer actor collects the node's status.
 
 use std::fmt;
@@ -52,7 +52,7 @@ pub enum Piece {
     /// A header that passed [`CheckHeaders`]: it is well-formed and correctly signed. The signature covers
     /// the current header encoding, not the legacy encoding from before ev-node 1.0.
     ///
-    /// The syncer still has to check that the signer is the chain's proposer.
+    /// The follower still has to check that the signer is the chain's proposer.
     Checked(Arc<SignedHeader>),
     /// A block's data, with metadata. For data from DA, the proposer's signature has been verified.
     Data(Arc<Data>),
@@ -75,7 +75,7 @@ pub struct Candidate {
 /// The progress of reading the DA layer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DaRead {
-    /// The next DA height to read. The pieces from all lower DA heights have been sent to the syncer, in this
+    /// The next DA height to read. The pieces from all lower DA heights have been sent to the follower, in this
     /// `Offer` or an earlier one.
     pub next: DaHeight,
     /// The newest known DA height.
@@ -96,9 +96,9 @@ pub struct DaRead {
 #[rtype(result = "Vec<Result<Payload, Invalid>>")]
 pub struct CheckHeaders(pub Vec<Arc<SignedHeader>>);
 
-/// Offer pieces to the syncer, which replies once it has evaluated them.
+/// Offer pieces to the follower, which replies once it has evaluated them.
 ///
-/// If the syncer's buffer is full and it has blocks to process, it delays the reply until there is room.
+/// If the follower's buffer is full and it has blocks to process, it delays the reply until there is room.
 /// After a timeout, send the same offer again.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Taken")]
@@ -109,20 +109,20 @@ pub struct Offer {
     pub read: Option<DaRead>,
 }
 
-/// The syncer's reply to an `Offer`.
+/// The follower's reply to an `Offer`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Taken {
     /// One result per piece, in order.
     pub judged: Vec<PieceStatus>,
     /// If set, the DA retriever must go back to this DA height instead of continuing at `DaRead::next`.
     ///
-    /// The syncer sets it when it needs a piece that it dropped earlier for lack of room.
+    /// The follower sets it when it needs a piece that it dropped earlier for lack of room.
     pub reread: Option<DaHeight>,
     /// The height of the proposer's highest known header, from any source.
     pub highest: Height,
 }
 
-/// The syncer's decision about one piece.
+/// The follower's decision about one piece.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PieceStatus {
     /// The piece is new, and is buffered until its block can be stored.
@@ -149,12 +149,12 @@ pub struct DaHint(pub DaHeight);
 
 /// The DA node has pruned the next height, so reading continues at this block, its oldest.
 ///
-/// Sent by the DA retriever to the syncer, before it offers any later piece. A duplicate is harmless.
+/// Sent by the DA retriever to the follower, before it offers any later piece. A duplicate is harmless.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct DaPruned(pub crate::da::DaHead);
 
-/// The chain has not been found above DA's pruned blocks, or now has (`None`). Sent by the syncer to the observer.
+/// The chain has not been found above DA's pruned blocks, or now has (`None`). Sent by the follower to the observer.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct DaGapChanged(pub Option<String>);
@@ -167,7 +167,7 @@ pub struct RetrievalChanged {
     pub trouble: Option<String>,
 }
 
-/// The proposer signed two conflicting headers. Sent by the syncer to the observer once both are stored.
+/// The proposer signed two conflicting headers. Sent by the follower to the observer once both are stored.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct ForkFound {
@@ -177,7 +177,7 @@ pub struct ForkFound {
     pub reason: String,
 }
 
-/// Only another key continues a light node's chain. Sent by the syncer to the observer.
+/// Only another key continues a light node's chain. Sent by the follower to the observer.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct RotationSuspected {
@@ -185,9 +185,9 @@ pub struct RotationSuspected {
     pub reason: Option<String>,
 }
 
-/// The proposer omitted forced transactions. Sent by the syncer to the observer.
+/// The proposer omitted forced transactions. Sent by the follower to the observer.
 ///
-/// The syncer accepts no further blocks.
+/// The follower accepts no further blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct ForcedLeftOut {
@@ -195,7 +195,7 @@ pub struct ForcedLeftOut {
     pub reason: String,
 }
 
-/// Later blocks contain the forced transactions that were left out. Sent by the syncer to the observer.
+/// Later blocks contain the forced transactions that were left out. Sent by the follower to the observer.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct ForcedIncluded;
@@ -211,7 +211,7 @@ pub struct ProductionWaits {
     pub reasons: Vec<String>,
 }
 
-/// Get the sync progress from the syncer.
+/// Get the sync progress from the follower.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "SyncView")]
 pub struct GetSyncView;
@@ -279,7 +279,7 @@ pub struct FollowView {
     pub mode: &'static str,
     /// The node's health. `None` if the observer does not reply.
     pub observer: Option<ObserverView>,
-    /// The sync progress. `None` if the syncer does not reply.
+    /// The sync progress. `None` if the follower does not reply.
     pub sync: Option<SyncView>,
     /// The node counts as ready only if it is at most this many blocks behind. Zero allows no lag.
     pub max_behind: u64,

@@ -33,6 +33,7 @@ pub mod genesis;
 pub mod hint;
 pub mod history;
 pub mod holds;
+pub mod keeper;
 pub mod key_proof;
 mod lane;
 pub mod legacy;

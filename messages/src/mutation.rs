@@ -134,7 +134,7 @@ mutations! {
         "The forced-inclusion position is local to the node, and advances before the commit.";
     UnsignedHeaders: "headers unchecked", "C18, P1", "actors/src/following/header_verifier.rs",
         "A full or light node accepts headers from peers without verifying their signatures.";
-    CursorAhead: "cursor ahead of the store", "C18, L1", "actors/src/execution/syncer/follow/cursor.rs",
+    CursorAhead: "cursor ahead of the store", "C18, L1", "actors/src/following/follower/cursor.rs",
         "A full or light node moves its stored DA cursor past blobs that it holds only in memory.";
     LeadWithoutDa: "lead without DA", "S10, L3", "actors/src/leadership/supervisor/da.rs",
         "A leader that has lost its DA connection never requests the other voters' DA heads.";
@@ -238,9 +238,9 @@ mutations! {
         "Every voter counts as caught up when a member checks whether it can stop.";
     SpareWhileBehind: "a voter far behind is spare", "P14", "node/web/src/admin/status.rs",
         "The failure tolerance counts a voter that lacks much of the log.";
-    FinalWhenExecuted: "final when executed", "P7", "actors/src/execution/syncer.rs",
+    FinalWhenExecuted: "final when executed", "P7", "actors/src/execution/driver.rs",
         "The engine finalizes blocks that DA does not have.";
-    TroubleStays: "execution trouble stays", "L1", "actors/src/execution/syncer.rs",
+    TroubleStays: "execution trouble stays", "L1", "actors/src/execution/driver/error.rs",
         "The end of an execution error is not reported.";
     TransferHoldsForEver: "transfer holds for ever", "L1", "actors/src/retention/keeper/transfers.rs",
         "The hold of an ended snapshot transfer never expires.";

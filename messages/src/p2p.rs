@@ -1,6 +1,6 @@
 //! Messages to and from the peer-to-peer actor: gossip, the exchange protocol and peer management.
 //!
-//! The actor passes each gossiped item to the syncer, whose verdict decides whether the item is forwarded and
+//! The actor passes each gossiped item to the follower, whose verdict decides whether the item is forwarded and
 //! how its sender is scored. Fetched items are returned with the peer that sent them, so that the caller can
 //! report invalid ones. The actor also serves the stored chain to other peers.
 
@@ -153,15 +153,15 @@ pub enum Verdict {
     Reject,
 }
 
-/// Validate an item that a peer gossiped. Sent by the peer-to-peer actor to the syncer.
+/// Validate an item that a peer gossiped. Sent by the peer-to-peer actor to the follower.
 ///
 /// The actor has already checked that the item decodes, belongs to this chain, is new, and is not too far in
 /// the future. For a header, it has also verified the signature, but only against the key that the header
-/// itself contains. Anyone could have made that key. The syncer must therefore check that the key is the
-/// proposer's. The syncer must also check the order of items, and everything else that depends on the chain.
+/// itself contains. Anyone could have made that key. The follower must therefore check that the key is the
+/// proposer's. The follower must also check the order of items, and everything else that depends on the chain.
 ///
-/// The syncer must reply quickly. While [`MAX_PENDING_GOSSIP`] requests are pending, further items are
-/// ignored. An item is also ignored if the syncer's reply takes more than a few seconds.
+/// The follower must reply quickly. While [`MAX_PENDING_GOSSIP`] requests are pending, further items are
+/// ignored. An item is also ignored if the follower's reply takes more than a few seconds.
 ///
 /// An honest publisher sends a header before its data, but the messages may arrive in either order.
 #[derive(Clone, Debug, Message)]

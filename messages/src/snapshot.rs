@@ -82,7 +82,7 @@ impl Offer {
 
 /// Find snapshots that other nodes hold.
 ///
-/// A cluster member's syncer sends this to the messenger. A full node's syncer sends it to the peer-to-peer actor.
+/// A cluster member's syncer sends this to the messenger. A follower sends it to the peer-to-peer actor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Vec<Offer>")]
 pub struct FindSnapshots {
@@ -133,7 +133,7 @@ pub struct NoChunk {
 
 /// A snapshot does not match the chain, so the peers that offered it are at fault.
 ///
-/// Sent by the syncer to the peer-to-peer actor on a full node. There is no reply.
+/// Sent by the follower to the peer-to-peer actor on a full node. There is no reply.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct SnapshotRefused {
@@ -145,7 +145,7 @@ pub struct SnapshotRefused {
 
 /// Fetch from some peers the forks that their chain has scheduled. The reply is unverified.
 ///
-/// Sent by the syncer to the peer-to-peer actor on a full node that cannot catch up.
+/// Sent by the follower to the peer-to-peer actor on a full node that cannot catch up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "Rules")]
 pub struct FetchRules;
@@ -204,7 +204,7 @@ pub enum SnapshotAnswer {
 
 /// Import a snapshot into the engine, one step per message.
 ///
-/// The syncer sends the manifest, then every chunk in order, and then repeats [`ImportState::Finish`] until
+/// The syncer or the follower sends the manifest, then every chunk in order, and then repeats [`ImportState::Finish`] until
 /// the reply contains a position. The engine keeps its old state until the new state root is verified. After
 /// an error, start again with `Begin`.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
@@ -220,7 +220,7 @@ pub enum ImportState {
 
 /// Make the import in progress depend on a trial: the block after the snapshot must lead to `root`.
 ///
-/// Sent by a full node's syncer to the engine, after each [`ImportState::Begin`]. `Finish` reports the outcome.
+/// Sent by the follower to the engine, after each [`ImportState::Begin`]. `Finish` reports the outcome.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<(), EngineError>")]
 pub struct RequireTrial {

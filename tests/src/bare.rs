@@ -5,7 +5,7 @@ use std::sync::Arc;
 use baton_actors::availability::da_submitter;
 use baton_actors::execution::syncer;
 use baton_actors::production::executor;
-use baton_actors::retention::keeping::HoldSources;
+use baton_actors::retention::keeping::Retention;
 use baton_actors::support::patience::Patience;
 use baton_messages::chain::Signer;
 use baton_messages::clock::CheckClock;
@@ -68,7 +68,7 @@ pub fn da_submitter(
     }
 }
 
-/// Returns the setup of a member's syncer without a floor, an archive or peers.
+/// Returns the setup of a member's syncer that keeps all blocks.
 #[must_use]
 pub fn syncer(config: syncer::Config, links: syncer::Links, reader: Reader) -> syncer::Setup {
     syncer::Setup {
@@ -78,16 +78,6 @@ pub fn syncer(config: syncer::Config, links: syncer::Links, reader: Reader) -> s
         reader,
         rules: Rules::default(),
         patience: Patience::default(),
-        floor: None,
-        has_archive: false,
-        prunes_headers: false,
-        follow: None,
-        proofs: None,
-        archived_blocks: None,
-        peers: None,
-        reserve: None,
-        restore: None,
-        retention: HoldSources::default(),
-        root_verifier: None,
+        retention: Retention::default(),
     }
 }

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use actix::{Actor, Context, Handler};
 use baton_actors::availability::da;
+use baton_actors::execution::driver::{self, Restore};
 use baton_actors::execution::engine;
-use baton_actors::execution::syncer::follow::forced;
-use baton_actors::execution::syncer::{self, Restore, follow};
 use baton_actors::following::archive_source::Purpose;
 use baton_actors::following::candidates::Limits;
+use baton_actors::following::follower::{self, forced};
 use baton_actors::following::{da_retriever, p2p, peer_sync};
 use baton_actors::retention::keeping::{BackfillConfig, HoldSources};
 use baton_messages::chain::Signer;
@@ -293,26 +293,26 @@ fn settings(plan: &FollowPlan) -> Settings {
             reply_within,
             taken_within: Duration::from_secs(10),
         },
-        syncer: syncer::Config {
+        driver: driver::Config {
             reply_within,
             retry_after: Duration::from_millis(100),
             log_every: 1_000,
-            backfill: BackfillConfig::default(),
             executes: !plan.light,
         },
-        follow: follow::Config {
+        backfill: BackfillConfig::default(),
+        follow: follower::Config {
             limits: plan.limits,
             reopen_after: Duration::from_millis(100),
             headers_only: plan.light,
-            ..follow::Config::default()
+            ..follower::Config::default()
         },
         gatherer: peer_sync::Config { count: 16, ..peer_sync::Config::default() },
         keep_blocks: None,
-        snapshots: plan.snapshots_every.map(|every| syncer::snapshots::Config {
+        snapshots: plan.snapshots_every.map(|every| driver::snapshots::Config {
             min_gain: every / 2,
             look_every: Duration::from_secs(2),
             together: 2,
-            ..syncer::snapshots::Config::default()
+            ..driver::snapshots::Config::default()
         }),
         p2p: match &plan.network {
             Some((_, name)) => {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use baton_actors::availability::da_submitter::batching::Batching;
 use baton_actors::availability::{da, da_submitter};
 use baton_actors::consensus::raft;
-use baton_actors::execution::{engine, syncer};
+use baton_actors::execution::{driver, engine, syncer};
 use baton_actors::leadership::supervisor;
 use baton_actors::leadership::supervisor::peers::Times;
 use baton_actors::production::sequencer::forward;
@@ -58,6 +58,7 @@ impl Rate {
             da,
             da_submitter,
             syncer,
+            backfill,
             supervisor,
             signer,
             p2p,
@@ -75,6 +76,7 @@ impl Rate {
             da: self.da(da),
             da_submitter: self.da_submitter(da_submitter),
             syncer: self.syncer(syncer),
+            backfill: self.backfill(backfill),
             supervisor: self.supervisor(supervisor),
             // The `signer` and `p2p` settings are not scaled. The signer has no timeouts, and the
             // peer-to-peer timers do not affect leadership.
@@ -90,9 +92,9 @@ impl Rate {
         }
     }
 
-    fn snapshots(self, config: syncer::snapshots::Config) -> syncer::snapshots::Config {
-        let syncer::snapshots::Config { min_gain, reply_within, look_every, attempts, together } = config;
-        syncer::snapshots::Config {
+    fn snapshots(self, config: driver::snapshots::Config) -> driver::snapshots::Config {
+        let driver::snapshots::Config { min_gain, reply_within, look_every, attempts, together } = config;
+        driver::snapshots::Config {
             min_gain,
             reply_within: self.takes(reply_within),
             look_every: self.takes(look_every),
@@ -268,23 +270,23 @@ impl Rate {
     }
 
     fn syncer(self, config: syncer::Config) -> syncer::Config {
-        let syncer::Config { reply_within, retry_after, log_every, backfill, executes } = config;
-        let backfill = {
-            let BackfillConfig { max_bytes, reply_within, first_pause, longest_pause, log_every } = backfill;
-            BackfillConfig {
-                max_bytes,
-                reply_within: self.takes(reply_within),
-                first_pause: self.takes(first_pause),
-                longest_pause: self.takes(longest_pause),
-                log_every: self.takes(log_every),
-            }
-        };
+        let syncer::Config { reply_within, retry_after, log_every, executes } = config;
         syncer::Config {
             reply_within: self.takes(reply_within),
             retry_after: self.takes(retry_after),
             log_every,
-            backfill,
             executes,
+        }
+    }
+
+    fn backfill(self, config: BackfillConfig) -> BackfillConfig {
+        let BackfillConfig { max_bytes, reply_within, first_pause, longest_pause, log_every } = config;
+        BackfillConfig {
+            max_bytes,
+            reply_within: self.takes(reply_within),
+            first_pause: self.takes(first_pause),
+            longest_pause: self.takes(longest_pause),
+            log_every: self.takes(log_every),
         }
     }
 

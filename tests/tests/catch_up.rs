@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::execution::syncer::Restore;
+use baton_actors::execution::driver::Restore;
 use baton_actors::signing::signer::MemoryGuard;
 use baton_actors::signing::signer::audit::Event;
 use baton_actors::signing::signer::guard::Guard;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::execution::syncer::follow::forks;
 use baton_actors::following::candidates::Limits;
+use baton_actors::following::follower::forks;
 use baton_actors::following::p2p;
 use baton_messages::chain::{DaHeaderEnvelope, Header, SignedHeader};
 use baton_messages::da::{Blob, Namespace};

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use actix::{Addr, Message, ResponseFuture};
+use actix::{Addr, AsyncContext, Message, ResponseFuture};
 use baton_actors::availability::da_submitter::DaSubmitter;
 use baton_actors::consensus::raft::Raft;
 use baton_actors::execution::syncer::Syncer;
@@ -12,6 +12,7 @@ use baton_actors::leadership::supervisor::Supervisor;
 use baton_actors::production::executor::Executor;
 use baton_actors::production::reaper::{self, Reaper};
 use baton_actors::retention::archiver::Retention;
+use baton_actors::retention::keeper::Keeper;
 use baton_messages::types::Hash;
 use baton_wiring::wiring::Handles;
 use sim::evm::EvmChain;
@@ -53,7 +54,7 @@ const BY_ITSELF: [(&str, Replace); 6] = [
     }),
     ("syncer", |wiring, created| {
         wiring.replace_syncer(move |setup| {
-            assert!(setup.floor.is_some() && setup.has_archive && setup.prunes_headers);
+            assert!(setup.links.reserve.is_some() && setup.links.root_verifier.is_some());
             created.add(Syncer::from_setup(setup))
         });
     }),
@@ -174,7 +175,7 @@ fn an_actor_replaced_by_itself_gives_the_same_digest() {
     }
     let lacking = digest_with_all_features(|wiring| {
         wiring.replace_syncer(|mut setup| {
-            setup.floor = None;
+            setup.links.keeper = Context::<Keeper>::new().address().recipient();
             Syncer::from_setup(setup)
         });
     });

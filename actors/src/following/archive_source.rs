@@ -2,7 +2,7 @@
 //! snapshots there that no other member has.
 //!
 //! The actor stands between the sync and the peer-to-peer actor, and handles the same messages. It asks one source, and
-//! the other if the first fails or is slow. The syncer verifies the replies of both alike.
+//! the other if the first fails or is slow. The follower verifies the replies of both alike.
 
 mod reading;
 

@@ -195,7 +195,7 @@ impl Candidates {
         self.bytes
     }
 
-    /// Returns whether the buffer is at least half full. If so, a busy syncer delays its replies to the
+    /// Returns whether the buffer is at least half full. If so, a busy follower delays its replies to the
     /// actors that send pieces, which slows them down.
     #[must_use]
     pub(crate) fn is_half_full(&self) -> bool {

@@ -2,16 +2,16 @@
 //!
 //! It works in rounds, one at a time:
 //!
-//! - While behind, it reads several DA heights concurrently and sends the headers and data to the syncer in
+//! - While behind, it reads several DA heights concurrently and sends the headers and data to the follower in
 //!   order (`Offer`).
 //! - At the DA head, it waits for the next block announcement. If the DA layer has no announcements, it polls
 //!   the head.
 //! - If a peer reports the DA height of a block (`DaHint`), it reads that height out of order.
-//! - If the DA node has pruned the next height, it tells the syncer (`DaPruned`), and continues at the oldest block.
+//! - If the DA node has pruned the next height, it tells the follower (`DaPruned`), and continues at the oldest block.
 //! - After a failure, or if the DA head moved backwards, it checks that DA still has the newest header found
 //!   so far. If not, DA was reset or rolled back, and the retriever reads the chain again from the start.
 //!
-//! The retriever persists nothing. The start height comes from the store, and the syncer's reply to an offer
+//! The retriever persists nothing. The start height comes from the store, and the follower's reply to an offer
 //! can request a re-read.
 
 pub mod decode;
@@ -40,7 +40,7 @@ use crate::availability::da_reader::{self, DaReader, Gap, Scan};
 #[derive(Clone, Debug)]
 pub struct Config {
     pub chain_id: String,
-    /// The address of the chain's first proposer. The syncer decides which keys count.
+    /// The address of the chain's first proposer. The follower decides which keys count.
     pub proposer: bytes::Bytes,
     /// The namespace of headers.
     pub header_namespace: Namespace,
@@ -58,7 +58,7 @@ pub struct Config {
     pub da_block_time: Duration,
     /// Timeout of a request to the DA layer.
     pub reply_within: Duration,
-    /// Timeout of an offer. The syncer may delay its reply until it has room for the blocks.
+    /// Timeout of an offer. The follower may delay its reply until it has room for the blocks.
     pub taken_within: Duration,
 }
 
@@ -67,7 +67,7 @@ pub struct Config {
 const MAX_HINTS: usize = 1024;
 /// Hints more than this many DA blocks above the known head are ignored.
 const MAX_HINT_AHEAD: u64 = 200;
-/// Pause before blocks are offered again to a syncer that had no room.
+/// Pause before blocks are offered again to a follower that had no room.
 const REREAD_PAUSE: Duration = Duration::from_millis(100);
 /// Number of DA block times without an announcement after which the head is polled.
 const ANNOUNCE_TIMEOUT_BLOCKS: u32 = 3;
@@ -83,9 +83,9 @@ pub struct Links {
     pub header: Recipient<GetDaHeader>,
     /// Waits for the next DA block.
     pub announced: Recipient<AwaitDaBlock>,
-    /// Passes the retrieved headers and data to the syncer.
+    /// Passes the retrieved headers and data to the follower.
     pub offer: Recipient<Offer>,
-    /// Notifies the syncer of blocks that the DA node has pruned, before reading continues above them.
+    /// Notifies the follower of blocks that the DA node has pruned, before reading continues above them.
     pub pruned: Recipient<DaPruned>,
     /// Notified when DA becomes unreadable and when it recovers.
     pub state: Recipient<RetrievalChanged>,
@@ -107,7 +107,7 @@ baton_ports::metrics! {
             pub heights: Counter => "heights", "DA heights read";
             pub blobs: Family<Kind, Counter> => "blobs", "Blobs read, by kind";
             pub failures: Counter => "failures", "Failed attempts to read";
-            /// Reading restarts when the syncer has no room or misses a blob, or when DA has lost blocks.
+            /// Reading restarts when the follower has no room or misses a blob, or when DA has lost blocks.
             pub rereads: Counter => "rereads", "Times that reading restarted from an earlier DA height";
             pub hints: Counter => "hints", "DA heights read out of order, because a peer named them";
         }
@@ -117,8 +117,8 @@ baton_ports::metrics! {
 /// The reason why a round failed.
 #[derive(Debug, thiserror::Error)]
 enum Error {
-    #[error("no reply from the syncer: {0}")]
-    Syncer(#[from] MailboxError),
+    #[error("no reply from the follower: {0}")]
+    Follower(#[from] MailboxError),
     #[error(transparent)]
     Da(#[from] DaError),
 }
@@ -264,7 +264,7 @@ struct Reading {
     metrics: Metrics,
     decoder: Decoder,
     restart: Restart,
-    /// Whether the syncer has yet to learn that old blocks may be only on a former network.
+    /// Whether the follower has yet to learn that old blocks may be only on a former network.
     has_unreported_move: bool,
     /// The chain's first DA height.
     first: DaHeight,
@@ -302,8 +302,8 @@ impl Reading {
     fn fail(&mut self, scan: &mut Scan, error: &Error) -> Duration {
         self.metrics.failures.inc();
         let next = scan.position().0;
-        // The syncer may just be busy, for example with a snapshot.
-        if matches!(error, Error::Syncer(_)) || std::mem::replace(&mut self.failing, true) {
+        // The follower may just be busy, for example with a snapshot.
+        if matches!(error, Error::Follower(_)) || std::mem::replace(&mut self.failing, true) {
             debug!(%error, next, "cannot continue to read DA yet: retrying");
         } else {
             warn!(%error, next, "cannot read DA: retrying");
@@ -403,7 +403,7 @@ impl Reading {
         Ok(Duration::ZERO)
     }
 
-    /// Offers the next `config.together` DA heights to the syncer, in order.
+    /// Offers the next `config.together` DA heights to the follower, in order.
     async fn read(&mut self, scan: &mut Scan, head: DaHeight) -> Result<Duration, Error> {
         let from = scan.position();
         while let Some(block) = scan.read(from.0.saturating_add(self.config.together), head).await {
@@ -431,7 +431,7 @@ impl Reading {
             self.metrics.rereads.inc();
             let lowest = self.first.min(from);
             if reread < lowest {
-                // The DA node may not serve heights below the configured start. The syncer repeats its request
+                // The DA node may not serve heights below the configured start. The follower repeats its request
                 // until the read has been at that height, so report them as empty.
                 scan.seek(lowest);
                 let read = Some(DaRead { next: reread, ..read });
@@ -443,7 +443,7 @@ impl Reading {
                 info!(from = reread.0, was = from.0, "reading DA again from an earlier height");
                 return Ok(REREAD_PAUSE);
             }
-            debug!(from = from.0, "paused at a DA height: the syncer cannot accept its blocks yet");
+            debug!(from = from.0, "paused at a DA height: the follower cannot accept its blocks yet");
             // DA grows during the pause, so request its head again.
             self.head = None;
             return Ok(self.config.da_block_time.max(REREAD_PAUSE));
@@ -466,7 +466,7 @@ impl Reading {
         Ok(())
     }
 
-    /// Continues at the DA node's oldest height, once the syncer knows it.
+    /// Continues at the DA node's oldest height, once the follower knows it.
     async fn skip_pruned(&self, scan: &mut Scan, mut height: DaHeight, head: DaHeight) -> Result<(), Error> {
         let tail = loop {
             let tail = self.links.header.send(GetDaHeader(height)).timeout(self.config.reply_within).await;

@@ -1,7 +1,7 @@
 //! The header verifier checks header signatures on full and light nodes.
 //!
 //! It replies to `CheckHeaders` with one verdict per header. Signature verification is the most expensive
-//! header check, so the verifier runs on its own thread, in parallel with the syncer. It is stateless and has
+//! header check, so the verifier runs on its own thread, in parallel with the follower. It is stateless and has
 //! no access to the chain.
 
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! `HealthObserver` tracks the health of a full or light node, and stops the node when manual intervention is
 //! required.
 //!
-//! It replaces the supervisor on nodes that produce no blocks. The engine, the disk watch, the syncer and the
+//! It replaces the supervisor on nodes that produce no blocks. The engine, the disk watch, the follower and the
 //! DA retriever report failures to it. The health and status endpoints query it with `GetObserverView`.
 
 use std::collections::BTreeMap;
@@ -114,7 +114,7 @@ impl Handler<EngineHealthChanged> for HealthObserver {
 impl Handler<BlockExecuted> for HealthObserver {
     type Result = ();
 
-    /// Ignores the event. The syncer checks each execution result against the chain, and then reports the
+    /// Ignores the event. The follower checks each execution result against the chain, and then reports the
     /// same progress in `ExecutionFollowed`.
     fn handle(&mut self, _: BlockExecuted, _: &mut Context<Self>) {}
 }
@@ -157,7 +157,7 @@ impl Handler<ForkFound> for HealthObserver {
     /// Records the fork, which makes the node unready. Blocks at or above the fork's height never become
     /// final. The node keeps running, because one of the two branches is correct.
     fn handle(&mut self, message: ForkFound, _: &mut Context<Self>) {
-        // The syncer reports a further fork only if it is lower.
+        // The follower reports a further fork only if it is lower.
         self.fork = Some(message.reason);
     }
 }

@@ -2,7 +2,7 @@
 //! gossip, and a request-reply protocol called *exchange*.
 //!
 //! The actor publishes this node's blocks, validates incoming gossip, fetches ranges from several peers in
-//! parallel, serves stored blocks, and scores peers. On full and light nodes, the syncer makes the final
+//! parallel, serves stored blocks, and scores peers. On full and light nodes, the follower makes the final
 //! decision on whether a gossiped item is valid.
 //!
 //! The inputs are network events and requests from other actors (`handlers`). The outputs are network
@@ -70,7 +70,7 @@ pub struct Links {
 
 /// Maximum memory for gossiped block data that arrived before its header, in bytes.
 const MAX_EARLY_BYTES: usize = 16 << 20;
-/// Maximum memory for items that wait for the syncer's verdict, in bytes. A single item may exceed it.
+/// Maximum memory for items that wait for the follower's verdict, in bytes. A single item may exceed it.
 const MAX_JUDGING_BYTES: usize = 64 << 20;
 /// Interval of the periodic check for timeouts and due dials.
 const TICK: Duration = Duration::from_millis(250);
@@ -97,7 +97,7 @@ pub struct P2p {
     snapshots: snapshots::Exchange,
     /// The highest known Raft term.
     term: Term,
-    /// Number of gossiped items that wait for the syncer's verdict.
+    /// Number of gossiped items that wait for the follower's verdict.
     judging: usize,
     /// Memory used by the items that wait for a verdict, in bytes.
     judging_bytes: usize,

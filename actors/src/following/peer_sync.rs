@@ -4,7 +4,7 @@
 //! those that gossip missed. It works in rounds, and each round requests either the peers' newest headers or
 //! one range of blocks.
 //!
-//! The received pieces (headers and block data) are offered to the syncer, which validates and stores them.
+//! The received pieces (headers and block data) are offered to the follower, which validates and stores them.
 //! Peers that sent invalid pieces are reported.
 
 use std::collections::BTreeSet;
@@ -46,7 +46,7 @@ pub struct Config {
     pub pause: Duration,
     /// Timeout for requests to peers and to the header verifier.
     pub reply_within: Duration,
-    /// Timeout for offering pieces to the syncer. The syncer delays its reply while its buffer is full.
+    /// Timeout for offering pieces to the follower. The follower delays its reply while its buffer is full.
     pub taken_within: Duration,
 }
 
@@ -72,7 +72,7 @@ pub struct Links {
     pub data: Option<Recipient<FetchData>>,
     /// Verifies header signatures.
     pub check: Recipient<CheckHeaders>,
-    /// Passes the received pieces to the syncer.
+    /// Passes the received pieces to the follower.
     pub offer: Recipient<Offer>,
     /// Receives reports about peers that sent invalid pieces.
     pub report: Recipient<ReportPeer>,
@@ -194,7 +194,7 @@ enum Round {
     Heads { highest: Height, seen: Height },
     /// The reply to a range request. `headers` is the number of headers received, and `whole` is the number
     /// of complete blocks at the start of the range. `seen` is the height of the highest header that the
-    /// syncer has received from any source. `is_idle` marks a long range without transactions.
+    /// follower has received from any source. `is_idle` marks a long range without transactions.
     Received { from: Height, headers: u64, whole: u64, data: u64, wrong: u64, seen: Height, is_idle: bool },
 }
 
@@ -434,7 +434,7 @@ impl RoundTask {
                 Ok(Payload::Wire | Payload::Custom) => {
                     good.push(Candidate { piece: Piece::Checked(signed), origin });
                 }
-                // Mark these headers as unchecked, so that the syncer checks them itself. In the legacy
+                // Mark these headers as unchecked, so that the follower checks them itself. In the legacy
                 // format, two different encodings of a header may share one valid signature (hazard H21). A
                 // header with a future timestamp may become valid later.
                 Ok(Payload::Legacy) | Err(Invalid::FromTheFuture { .. }) => {
@@ -453,8 +453,8 @@ impl RoundTask {
         self.links.report.do_send(ReportPeer { peer: peer.clone(), offence: Offence::Lie, reason });
     }
 
-    /// Offers pieces to the syncer and reports the senders of invalid ones. Returns the verdicts and the
-    /// height of the highest header that the syncer has received.
+    /// Offers pieces to the follower and reports the senders of invalid ones. Returns the verdicts and the
+    /// height of the highest header that the follower has received.
     async fn offer(&self, candidates: Vec<Candidate>) -> Result<(Vec<PieceStatus>, Height), Error> {
         if candidates.is_empty() {
             return Ok((vec![], Height(0)));
@@ -462,7 +462,7 @@ impl RoundTask {
         let origins: Vec<Origin> = candidates.iter().map(|candidate| candidate.origin.clone()).collect();
         let offer = Offer { candidates, read: None };
         let taken = self.links.offer.send(offer).timeout(self.config.taken_within).await;
-        let taken = taken.map_err(|source| Error::NoReply { callee: "syncer", source })?;
+        let taken = taken.map_err(|source| Error::NoReply { callee: "follower", source })?;
         for (origin, judged) in origins.iter().zip(&taken.judged) {
             if let (Origin::Peer(peer), PieceStatus::Invalid(reason)) = (origin, judged) {
                 self.report(&PeerId(peer.clone()), reason.clone());
@@ -521,8 +521,8 @@ fn height_of(piece: &Piece) -> Option<Height> {
     }
 }
 
-/// Counts the blocks from height `from` up to the first block for which the syncer had no room. Returns
-/// `u64::MAX` if the syncer had room for all blocks. The next range request starts at the first block that
+/// Counts the blocks from height `from` up to the first block for which the follower had no room. Returns
+/// `u64::MAX` if the follower had room for all blocks. The next range request starts at the first block that
 /// did not fit.
 fn count_accepted(from: Height, heights: &[Option<Height>], judged: &[PieceStatus]) -> u64 {
     let ignored = heights.iter().zip(judged).filter(|(_, judged)| **judged == PieceStatus::Ignored);
@@ -625,7 +625,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_the_syncer_had_no_room_for_are_requested_first() {
+    fn blocks_the_follower_had_no_room_for_are_requested_first() {
         let heights = [Some(Height(7)), Some(Height(7)), None, Some(Height(8)), Some(Height(9))];
         let new = PieceStatus::New;
         let ignored = PieceStatus::Ignored;

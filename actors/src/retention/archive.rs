@@ -8,7 +8,7 @@
 //! snapshots/HEIGHT/           a snapshot's folder
 //! ```
 //!
-//! Readers need no listing, and trust nothing: every object has a size limit, and the syncer verifies its content.
+//! Readers need no listing, and trust nothing: every object has a size limit, and the reader verifies its content.
 
 mod check;
 mod later;

@@ -16,7 +16,7 @@
 //! An engine's records of blocks are outside the state root. If a peer sends them, the snapshot must also pass a
 //! *trial*: the next block must lead to the chain's root. See `docs/adr/0023-state-snapshots.md`.
 //!
-//! The syncer runs these steps, because the engine can execute nothing meanwhile.
+//! The engine's driver runs these steps, because the engine can execute nothing meanwhile.
 
 pub(crate) mod progress;
 pub(crate) mod search;

@@ -3,7 +3,7 @@
 //! `wanted - held` is fetched by `backfill`, and `held - wanted` is removed by `pruning`. `holds` collects the facts from
 //! which the wanted blocks follow. `floor` agrees on them with the other members, and `report` shows them.
 //!
-//! The input is the syncer's `SyncReport`. The outputs are `BackfillEvent`, and requests to the sources and the engine.
+//! The inputs are `SyncReport`, from the syncer or the follower, and the archiver's `LimitPruning`. The outputs are `BackfillEvent`, and requests to the sources and the engine.
 
 mod backfill;
 mod floor;
@@ -14,16 +14,20 @@ mod signatures;
 mod sources;
 mod transfers;
 
-use actix::{Actor, ActorContext, AsyncContext, Context, Handler};
+use actix::{Actor, ActorContext, AsyncContext, Context, Handler, Recipient};
+use baton_messages::archive::LimitPruning;
 use baton_messages::holds::Role;
+use baton_messages::keeper::{BackfillEvent, Occasion, SyncReport, SyncState};
 
-use super::keeping::{Occasion, Setup, SyncReport, SyncState};
+use super::keeping::Setup;
 
 #[derive(Debug)]
-pub(super) struct Keeper {
+pub struct Keeper {
     setup: Setup,
-    /// The syncer's last report.
+    /// The last report.
     sync: SyncState,
+    /// The sender of the reports, once it has started.
+    events: Option<Recipient<BackfillEvent>>,
     backfill: backfill::State,
     signature_repair: signatures::SignatureRepair,
     floor: floor::State,
@@ -34,13 +38,15 @@ pub(super) struct Keeper {
 }
 
 impl Keeper {
-    pub(super) fn new(setup: Setup) -> Self {
+    #[must_use]
+    pub fn new(setup: Setup) -> Self {
         Self {
             sync: SyncState::default(),
+            events: None,
             backfill: backfill::State::default(),
             signature_repair: signatures::SignatureRepair::default(),
             floor: floor::State::default(),
-            holds: holds::State::new(setup.parts.has_archive),
+            holds: holds::State::new(setup.archive.is_some()),
             report: report::State::default(),
             is_pruning: false,
             setup,
@@ -53,6 +59,12 @@ impl Keeper {
 
     const fn is_member(&self) -> bool {
         matches!(self.setup.role, Role::Member | Role::External | Role::Witness)
+    }
+
+    fn send_event(&self, event: BackfillEvent) {
+        if let Some(events) = &self.events {
+            events.do_send(event);
+        }
     }
 
     /// Runs at intervals, because the floor also moves while no block becomes final.
@@ -84,16 +96,24 @@ impl Actor for Keeper {
     }
 }
 
+impl Handler<LimitPruning> for Keeper {
+    type Result = ();
+
+    fn handle(&mut self, LimitPruning(limit): LimitPruning, _: &mut Context<Self>) {
+        self.holds.archived = holds::Released::UpTo(limit);
+    }
+}
+
 impl Handler<SyncReport> for Keeper {
     type Result = ();
 
     fn handle(&mut self, SyncReport(occasion, state): SyncReport, ctx: &mut Context<Self>) {
         self.sync = state;
         match occasion {
+            Occasion::Started(events) => self.events = Some(events),
             Occasion::Gap => self.begin_backfill(ctx),
             Occasion::Located => self.begin_asking_holders(ctx),
             Occasion::Final => self.begin_pruning(ctx),
-            Occasion::Archived(limit) => self.holds.archived = holds::Released::UpTo(limit),
             Occasion::Interval => self.review(ctx),
             Occasion::Shutdown => ctx.stop(),
         }

@@ -1,15 +1,15 @@
-//! The keeper's dependencies, and the messages between it and the syncer that starts it.
+//! The keeper's dependencies.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Message, Recipient};
+use actix::Recipient;
 use baton_messages::chain::Signer;
 use baton_messages::cluster::{FetchBlocks, GetCluster};
 use baton_messages::engine::Prune;
-use baton_messages::floor::{GetDurableHeight, ResumeBefore, ReviewFloor};
+use baton_messages::floor::{GetDurableHeight, ReviewFloor};
 use baton_messages::history::GetEngineHistory;
-use baton_messages::holds::{Holder, ImportView, RetentionView, Role};
+use baton_messages::holds::{Holder, RetentionView, Role};
 use baton_messages::signer::SignAgain;
 use baton_messages::types::Height;
 use baton_ports::world::World;
@@ -20,117 +20,77 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::watch;
 
-use crate::support::proofs::Proofs;
+pub use crate::support::proofs::Proofs;
 use crate::support::snapshot_plan::SnapshotPlan;
 
 /// Everything that a keeper needs.
 #[derive(Debug)]
-pub(crate) struct Setup {
-    pub(crate) role: Role,
-    pub(crate) reader: Reader,
-    pub(crate) parts: Parts,
-    pub(crate) config: BackfillConfig,
-    pub(crate) metrics: BackfillMetrics,
+pub struct Setup {
+    pub role: Role,
+    pub reader: Reader,
+    pub config: BackfillConfig,
+    pub metrics: BackfillMetrics,
     /// Timeout for requests to the engine and to Raft.
-    pub(crate) reply_within: Duration,
-    /// The time between two reports of [`Occasion::Interval`].
-    pub(crate) interval: Duration,
+    pub reply_within: Duration,
+    /// The time between two reports of `Occasion::Interval`.
+    pub interval: Duration,
     /// Minimum time for which the hold of a snapshot transfer outlasts its last request.
-    pub(crate) min_lease: Duration,
+    pub min_lease: Duration,
     /// `None` outside a cluster.
-    pub(crate) members: Option<BackfillLinks>,
+    pub members: Option<BackfillLinks>,
+    /// Supplies the blocks that no member has. With it, pruning waits for the first `LimitPruning`.
+    pub archive: Option<Recipient<FetchBlocks>>,
+    /// Supplies the blocks that the archive lacks too.
+    pub peers: Option<Proofs>,
     /// `None` if all blocks are kept.
-    pub(crate) pruning: Option<PruningLinks>,
+    pub pruning: Option<PruningLinks>,
+    pub prunes_headers: bool,
+    /// `None` outside a cluster.
+    pub floor: Option<FloorLinks>,
+    pub holds: HoldSources,
     /// `None` unless this is a restored sequencer with a source of blocks.
-    pub(crate) window: Option<Window>,
+    pub window: Option<Window>,
     /// `None` unless this is a full node that checks forced inclusion.
-    pub(crate) released_by_forced_check: Option<Released>,
-    pub(crate) syncer: Recipient<BackfillEvent>,
+    pub released_by_forced_check: Option<Released>,
 }
 
-/// Returns the highest block, at most the given one, that a check no longer reads.
-pub(crate) type Released = fn(&Reader, Height) -> Result<Height, StoreError>;
-
-/// The optional parts of the syncer's `Setup` that belong to the keeper.
-#[derive(Clone, Debug)]
-pub(crate) struct Parts {
-    pub(crate) floor: Option<FloorLinks>,
-    pub(crate) has_archive: bool,
-    pub(crate) prunes_headers: bool,
-    pub(crate) archive: Option<Recipient<FetchBlocks>>,
-    pub(crate) peers: Option<Proofs>,
-    pub(crate) holds: HoldSources,
-}
-
-impl Parts {
-    /// Returns the ports of a member's external engine.
-    pub(crate) fn external(&self) -> Option<&ExternalEngine> {
-        self.floor.as_ref()?.external.as_ref()
+impl Setup {
+    #[must_use]
+    pub fn retention(&self) -> Retention {
+        Retention {
+            role: self.role,
+            keep_blocks: self.pruning.as_ref().map(|pruning| pruning.keep),
+            has_external_engine: self.holds.durable_height.is_some(),
+            history: self.holds.history.clone(),
+            free_bytes: self.holds.free_bytes.clone(),
+        }
     }
 }
+
+/// The part of the keeper's setup that decides between executing blocks and importing a snapshot.
+#[derive(Clone, Default)]
+pub struct Retention {
+    pub(crate) role: Role,
+    pub(crate) keep_blocks: Option<u64>,
+    pub(crate) has_external_engine: bool,
+    pub(crate) history: Option<Recipient<GetEngineHistory>>,
+    pub(crate) free_bytes: Option<FreeBytes>,
+}
+
+baton_ports::debug_with!(Retention { role, keep_blocks });
+
+/// Returns the highest block, at most the given one, that a check no longer reads.
+pub type Released = fn(&Reader, Height) -> Result<Height, StoreError>;
+
+/// Returns the free space above the disk's minimum, in bytes, if it is measured.
+pub type FreeBytes = Arc<dyn Fn() -> Option<u64> + Send + Sync>;
 
 /// The last blocks, which a restored sequencer must store even below its snapshot. Without them, it could include a
 /// transaction a second time (P3).
 #[derive(Debug)]
-pub(crate) struct Window {
-    pub(crate) blocks: u64,
-    pub(crate) filler: Filler,
-}
-
-/// The syncer's state.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct SyncState {
-    /// The engine's height. `None` until it has been checked against the store.
-    pub(crate) executed: Option<Height>,
-    /// The highest block that the node has seen.
-    pub(crate) highest: Height,
-    pub(crate) has_error: bool,
-    pub(crate) is_busy: bool,
-    /// The height of the snapshot that is being imported.
-    pub(crate) importing: Option<Height>,
-    pub(crate) import: Option<ImportView>,
-    /// The reason why the node cannot catch up.
-    pub(crate) missing: Option<String>,
-}
-
-/// The cause of a [`SyncReport`].
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Occasion {
-    /// The store may lack blocks.
-    Gap,
-    /// The syncer has found the engine's position.
-    Located,
-    /// More blocks are final.
-    Final,
-    /// The archive has set the highest block that pruning may remove.
-    Archived(Height),
-    Interval,
-    Shutdown,
-}
-
-/// Starts the keeper's work for an occasion. Sent by the syncer, so that pruning always begins with a current state.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(crate) struct SyncReport(pub(crate) Occasion, pub(crate) SyncState);
-
-/// The success of the search for a member's missing blocks.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Supply {
-    /// Whether no member has served the last request.
-    pub(crate) members_have_failed: bool,
-    /// Whether the next missing block has repeatedly been unavailable.
-    pub(crate) lacks_source: bool,
-}
-
-/// A change of the backfill. Sent by the keeper to the syncer.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(crate) enum BackfillEvent {
-    Supply(Supply),
-    /// The store has all blocks again.
-    Complete,
-    /// The store contradicts the committed chain.
-    Corrupt(String),
+pub struct Window {
+    pub blocks: u64,
+    pub filler: Filler,
 }
 
 #[derive(Clone, Debug)]
@@ -214,15 +174,6 @@ pub struct FloorLinks {
     pub review: Recipient<ReviewFloor>,
     pub filler: Filler,
     pub queue: QueueStore,
-    /// `None` on a witness, and if the engine has snapshots.
-    pub external: Option<ExternalEngine>,
-}
-
-/// The ports of an engine whose state is outside the store.
-#[derive(Clone, Debug)]
-pub struct ExternalEngine {
-    pub durable_height: Recipient<GetDurableHeight>,
-    pub resume_before: Recipient<ResumeBefore>,
 }
 
 /// The sources of a node's holds beside its store, and the targets of their report.
@@ -233,8 +184,7 @@ pub struct HoldSources {
     pub feed: watch::Sender<RetentionView>,
     /// Returns whether the disk has room for blocks beyond the retention. Without it, the disk always has.
     pub has_room: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
-    /// Returns the free space above the disk's minimum, in bytes, if it is measured.
-    pub free_bytes: Option<Arc<dyn Fn() -> Option<u64> + Send + Sync>>,
+    pub free_bytes: Option<FreeBytes>,
     /// Reports whether a member's engine keeps records of old blocks.
     pub history: Option<Recipient<GetEngineHistory>>,
     /// The lowest block that a restored sequencer needs for its search of forced transactions, if it is not stored.
@@ -247,7 +197,7 @@ pub struct HoldSources {
     pub world: Option<World>,
     /// Reports the voters' executed heights to a witness.
     pub cluster: Option<Recipient<GetCluster>>,
-    /// A full node's engine, if its state is outside the store.
+    /// The engine, if its state is outside the store.
     pub durable_height: Option<Recipient<GetDurableHeight>>,
 }
 

@@ -242,7 +242,7 @@ impl Handler<BlocksApplied> for Journal {
 impl Handler<Applied> for Journal {
     type Result = ();
 
-    /// Records all blocks up to the tip when the syncer of a full or light node reports progress.
+    /// Records all blocks up to the tip when the follower of a full or light node reports progress.
     ///
     /// The blocks are recorded in bulk, because a node that is catching up applies them too fast to record
     /// each one separately.

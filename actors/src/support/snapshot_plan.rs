@@ -1,4 +1,4 @@
-//! Handles to a node's state snapshots. The engine writes the snapshots, the syncer downloads them, and the
+//! Handles to a node's state snapshots. The engine writes the snapshots, its driver downloads them, and the
 //! p2p actor serves them.
 
 use baton_messages::chain::Signer;

@@ -1,7 +1,7 @@
 //! The settings, dependencies and handles of a full or light node. Such a node follows a chain without Raft,
 //! a key or producers.
 //!
-//! The DA retriever and peer sync offer blocks to the syncer, which verifies and stores them. The engine
+//! The DA retriever and peer sync offer blocks to the follower, which verifies and stores them. The engine
 //! executes them, and the observer tracks the node's health. A light node has no engine: it stores headers
 //! and never requests block data.
 //!
@@ -13,14 +13,14 @@ use std::sync::Arc;
 
 use actix::{Actor, Context, Handler, MessageResult, Recipient};
 use baton_actors::availability::da;
+use baton_actors::execution::driver;
 use baton_actors::execution::engine::{self, Execution};
-use baton_actors::execution::syncer::follow::forced;
-use baton_actors::execution::syncer::{self, follow};
 use baton_actors::following::archive_source::Purpose;
+use baton_actors::following::follower::{self, forced};
 use baton_actors::following::{da_retriever, p2p, peer_sync};
 use baton_actors::retention::archive::Archive;
 use baton_actors::retention::history::replay::Scratch;
-use baton_actors::retention::keeping::HoldSources;
+use baton_actors::retention::keeping::{BackfillConfig, BackfillMetrics, HoldSources};
 use baton_messages::engine::GetNextProposer;
 use baton_messages::follow::{DaHint, ForkFound, GetObserverView, GetSyncView, Offer, ProductionWaits};
 use baton_messages::history::GetHistoryView;
@@ -51,10 +51,10 @@ pub struct Settings {
     /// The DA retriever's configuration. Reading starts at the highest of `retriever.from`, the chain's first
     /// DA height and the stored DA position.
     pub retriever: da_retriever::Config,
-    pub syncer: syncer::Config,
-    /// The syncer's additional settings for a node that follows a chain. If `headers_only` is set,
-    /// `syncer.executes` must be `false`.
-    pub follow: follow::Config,
+    pub driver: driver::Config,
+    pub backfill: BackfillConfig,
+    /// If `headers_only` is set, `driver.executes` must be `false`.
+    pub follow: follower::Config,
     /// The configuration of peer sync.
     pub gatherer: peer_sync::Config,
     /// The peer-to-peer actor's configuration, used if [`Parts::p2p`] is set.
@@ -66,7 +66,7 @@ pub struct Settings {
     pub keep_blocks: Option<u64>,
     /// The conditions for downloading a snapshot from a peer; `None` disables downloads. A node that verifies
     /// forced inclusion downloads one only if DA has pruned its next blocks, or to start from an archive.
-    pub snapshots: Option<syncer::snapshots::Config>,
+    pub snapshots: Option<driver::snapshots::Config>,
 }
 
 baton_ports::metrics! {
@@ -76,9 +76,10 @@ baton_ports::metrics! {
             pub engine: engine::Metrics;
             pub da: da::Metrics;
             pub retriever: da_retriever::Metrics;
-            pub syncer: syncer::Metrics;
+            pub driver: driver::Metrics;
+            pub backfill: BackfillMetrics;
             pub history: baton_actors::retention::history::Metrics;
-            pub follow: follow::Metrics;
+            pub follow: follower::Metrics;
             pub gatherer: peer_sync::Metrics;
             pub p2p: p2p::Metrics;
         }
@@ -120,7 +121,7 @@ pub struct Following {
     /// The place in which a full node with an archive rebuilds the history that no peer has.
     pub scratch: Option<Arc<dyn Scratch>>,
     /// The needs of a restored sequencer; `None` on any other node.
-    pub restore: Option<syncer::Restore>,
+    pub restore: Option<driver::Restore>,
     /// The sources of the holds on old data, and the targets of their report.
     pub retention: HoldSources,
     /// The value of `node.prune_headers`.

@@ -174,13 +174,8 @@ impl Options {
                 pool_blocks: self.mempool_ttl.saturating_add(3),
                 gas_price: String::new(),
             },
-            syncer: syncer::Config {
-                reply_within,
-                retry_after,
-                log_every: 1_000,
-                backfill: BackfillConfig::default(),
-                executes: !is_witness,
-            },
+            syncer: syncer::Config { reply_within, retry_after, log_every: 1_000, executes: !is_witness },
+            backfill: BackfillConfig::default(),
             supervisor: supervisor::Config {
                 times: self.times,
                 witness: is_witness,

@@ -27,18 +27,18 @@ use baton_actors::availability::{da, da_submitter};
 use baton_actors::consensus::raft;
 use baton_actors::consensus::raft::transport::Transport;
 use baton_actors::execution::engine::{self, Engine, Execution};
-use baton_actors::execution::{barrier, root_verifier, syncer};
+use baton_actors::execution::{barrier, driver, root_verifier, syncer};
 use baton_actors::following::p2p;
 use baton_actors::leadership::supervisor::{self, Producer};
 use baton_actors::leadership::{timekeeper, tip_verifier};
 use baton_actors::production::{da_meter, executor, inbox, reaper, sequencer};
 use baton_actors::retention::archiver;
 use baton_actors::retention::history::replay::Scratch;
-use baton_actors::retention::keeping::HoldSources;
+use baton_actors::retention::keeping::{BackfillConfig, BackfillMetrics, HoldSources};
 use baton_actors::signing::key_tracker::StoredKeys;
 use baton_actors::signing::signer;
 use baton_messages::app_calls::AppCalls;
-use baton_messages::archive::GetArchiveView;
+use baton_messages::archive::{GetArchiveView, LimitPruning};
 use baton_messages::cluster::{
     ConditionReceived, HandOff, MembersChanged, Pause, PrepareStop, Repost, Resume, SurveyKeys,
 };
@@ -88,6 +88,7 @@ pub struct Settings {
     pub da: da::Config,
     pub da_submitter: da_submitter::Config,
     pub syncer: syncer::Config,
+    pub backfill: BackfillConfig,
     pub supervisor: supervisor::Config,
     pub signer: signer::Config,
     /// The read barrier's configuration; `None` if the node reads locally.
@@ -97,7 +98,7 @@ pub struct Settings {
     /// The configuration of forced inclusion; `None` if the chain does not use it.
     pub inbox: Option<inbox::Config>,
     /// The conditions for downloading a snapshot from another node; `None` disables downloads.
-    pub snapshots: Option<syncer::snapshots::Config>,
+    pub snapshots: Option<driver::snapshots::Config>,
     /// Number of recent blocks to keep; `None` keeps all.
     pub keep_blocks: Option<u64>,
 }
@@ -117,6 +118,7 @@ baton_ports::metrics! {
             pub da_fees: da_submitter::fees::Metrics;
             pub da_meter: da_meter::Metrics;
             pub syncer: syncer::Metrics;
+            pub backfill: BackfillMetrics;
             pub history: baton_actors::retention::history::Metrics;
             pub timekeeper: timekeeper::Metrics;
             pub supervisor: supervisor::Metrics;
@@ -235,6 +237,8 @@ pub struct Wiring {
     /// An interceptor for messages to the supervisor. The supervisor starts the producers based on the messages
     /// that the interceptor lets through.
     pub supervisor: Option<Between<SupervisorPorts>>,
+    /// An interceptor between the archiver and the keeper.
+    pub pruning_limit: Option<Between<Recipient<LimitPruning>>>,
     /// A replacement for the peer-to-peer actor.
     pub p2p: Option<P2pPorts>,
     /// A replacement for the executor.
@@ -356,6 +360,7 @@ impl Wiring {
             da: None,
             syncer: None,
             supervisor: None,
+            pruning_limit: None,
             p2p: None,
             executor: None,
             reaper: None,

@@ -102,7 +102,7 @@ async fn a_full_node_catches_up_1000_blocks_and_reports_its_progress() {
     another.start();
     another.reach(goal).await;
     let is_reported = |fields: &[&str]| {
-        is_logged(&another.log(), "INFO", "baton_actors::execution::syncer::follow::progress", fields)
+        is_logged(&another.log(), "INFO", "baton_actors::following::follower::progress", fields)
     };
     let end = [" blocks=", " spent=", " blocks_per_second="];
     another.until("the end of the catch-up", || async { is_reported(&end) }).await;

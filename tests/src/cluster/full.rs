@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use baton_actors::execution::syncer::Restore;
+use baton_actors::execution::driver::Restore;
 use baton_actors::signing::signer::guard::Guard;
 use baton_messages::types::{Hash, Height, Term, Tip};
 use baton_ports::key::Key;

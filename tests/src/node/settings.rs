@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use baton_actors::availability::da_submitter::batching::Batching;
-use baton_actors::execution::syncer;
+use baton_actors::execution::driver;
 use baton_actors::leadership::supervisor::peers::Times;
 use baton_actors::production::executor;
 use baton_messages::types::{DaHeight, Hash, Height, Member};
@@ -86,7 +86,7 @@ pub(super) fn derive(options: &Options, plan: &Plan, store: &Store) -> Settings 
         settings.supervisor.settings.hash = Hash::of(b"no settings");
     }
     settings.p2p = plan.peering.as_ref().map(|peering| peering.config(plan.machine.own_signer()));
-    settings.snapshots = plan.snapshots_every.map(|every| syncer::snapshots::Config {
+    settings.snapshots = plan.snapshots_every.map(|every| driver::snapshots::Config {
         min_gain: every,
         reply_within: settings.syncer.reply_within,
         look_every: Duration::from_secs(1),

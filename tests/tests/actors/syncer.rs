@@ -1,7 +1,10 @@
-//! Tests the syncer's replay, rollback, finality and backfill against a fake engine.
+//! Tests the syncer's replay, rollback and finality, and the keeper's backfill, against a fake engine.
 
+use actix::{AsyncContext, Context};
 use baton_actors::execution::syncer::{self, Syncer};
-use baton_actors::retention::keeping::{BackfillConfig, BackfillLinks};
+use baton_actors::retention::keeper::Keeper;
+use baton_actors::retention::keeping::{self, BackfillConfig, BackfillLinks, BackfillMetrics, HoldSources};
+use baton_messages::holds;
 use baton_storage::StoreError;
 use baton_storage::memory::Effect;
 
@@ -15,6 +18,7 @@ struct Rig {
     stage: Stage,
     engine: FakeEngine,
     links: syncer::Links,
+    members: Option<BackfillLinks>,
     executed: Probe<ExecuteBlock>,
     rolled_back: Probe<Rollback>,
     made_final: Probe<SetFinal>,
@@ -67,20 +71,42 @@ impl Rig {
             set_final,
             followed: vec![followed_link],
             trouble: trouble_link,
-            source: None,
+            // `start` connects a running keeper.
+            keeper: Context::<Keeper>::new().address().recipient(),
             snapshots: None,
-            pruning: None,
+            reserve: None,
+            resume_before: None,
+            root_verifier: None,
         };
-        Self { stage, engine, links, executed, rolled_back, made_final, followed, trouble }
+        Self { stage, engine, links, members: None, executed, rolled_back, made_final, followed, trouble }
     }
 
     fn start(&self) -> Addr<Syncer> {
         let retry_after = Duration::from_millis(100);
-        let backfill = BackfillConfig::default();
-        let config =
-            syncer::Config { reply_within: REPLY, retry_after, log_every: 1_000, backfill, executes: true };
-        let (links, reader) = (self.links.clone(), self.stage.reader());
-        Syncer::from_setup(bare::syncer(config, links, reader)).start()
+        let config = syncer::Config { reply_within: REPLY, retry_after, log_every: 1_000, executes: true };
+        let keeper = Keeper::new(keeping::Setup {
+            role: holds::Role::Member,
+            reader: self.stage.reader(),
+            config: BackfillConfig::default(),
+            metrics: BackfillMetrics::default(),
+            reply_within: REPLY,
+            interval: config.review_interval(),
+            min_lease: config.min_lease(),
+            members: self.members.clone(),
+            archive: None,
+            peers: None,
+            pruning: None,
+            prunes_headers: false,
+            floor: None,
+            holds: HoldSources::default(),
+            window: None,
+            released_by_forced_check: None,
+        });
+        let keeper_ctx = Context::<Keeper>::new();
+        let links = syncer::Links { keeper: keeper_ctx.address().recipient(), ..self.links.clone() };
+        let syncer = Syncer::from_setup(bare::syncer(config, links, self.stage.reader())).start();
+        keeper_ctx.run(keeper);
+        syncer
     }
 
     fn heights(&self) -> Vec<u64> {
@@ -253,7 +279,7 @@ impl Rig {
         let (filler, signer) = (stage.store.filler(), stage.signer());
         let mut rig = Self::on(stage);
         let sign_again = probe(|_: &SignAgain| Err(SignError::Key("scripted".to_owned()))).0;
-        rig.links.source = Some(BackfillLinks { fetch, filler, signer, sign_again });
+        rig.members = Some(BackfillLinks { fetch, filler, signer, sign_again });
         (rig, asked)
     }
 }
@@ -445,7 +471,7 @@ fn a_signature_that_no_member_has_any_more_is_made_again() {
             assert_eq!(*asked.child.header.last_header_hash, asked.header.hash().0, "the proof");
             Ok(key().sign(&asked.header.encode()).expect("a key in memory"))
         });
-        rig.links.source.as_mut().expect("there").sign_again = sign_again;
+        rig.members.as_mut().expect("there").sign_again = sign_again;
         let _syncer = rig.start();
         pass(60_000).await;
         for height in lost {

@@ -5,17 +5,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, Addr, Context, Handler};
-use baton_actors::execution::syncer::Syncer;
+use actix::{Actor, Context, Handler, Recipient};
 use baton_actors::retention::archive::{HEAD, Head, PROFILE};
 use baton_actors::retention::archiver::{Retention, Setup};
 use baton_messages::archive::LimitPruning;
 use baton_messages::command::Command;
-use baton_messages::raft::{Applied, TermApplied};
 use baton_messages::reason::Kind;
 use baton_messages::types::{Hash, Height};
 use baton_storage::Snapshots;
-use baton_wiring::wiring::Wiring;
+use baton_wiring::wiring::{Between, Wiring};
 use sim::{
     Bucket, Cluster, ClusterPlan, FollowPlan, FollowingNode, Machine, Power, cluster_run, listed_seeds,
     sim_run,
@@ -51,9 +49,9 @@ fn start_with(seed: u64, plan: ClusterPlan, blocks: u64) -> (Cluster, Bucket) {
     (cluster, bucket)
 }
 
-/// A syncer that can ignore the archive's hold, as that of version 0.6.0 does on a low disk.
+/// Makes the keeper ignore the archive's hold, as version 0.6.0 does on a low disk.
 struct Hasty {
-    syncer: Addr<Syncer>,
+    keeper: Recipient<LimitPruning>,
     ignores_hold: Rc<Cell<bool>>,
 }
 
@@ -66,29 +64,14 @@ impl Handler<LimitPruning> for Hasty {
 
     fn handle(&mut self, limit: LimitPruning, _: &mut Context<Self>) {
         let unlimited = LimitPruning(Height(u32::MAX.into()));
-        self.syncer.do_send(if self.ignores_hold.get() { unlimited } else { limit });
-    }
-}
-
-impl Handler<Applied> for Hasty {
-    type Result = ();
-
-    fn handle(&mut self, message: Applied, _: &mut Context<Self>) {
-        self.syncer.do_send(message);
-    }
-}
-
-impl Handler<TermApplied> for Hasty {
-    type Result = ();
-
-    fn handle(&mut self, message: TermApplied, _: &mut Context<Self>) {
-        self.syncer.do_send(message);
+        self.keeper.do_send(if self.ignores_hold.get() { unlimited } else { limit });
     }
 }
 
 /// Makes a member prune blocks that the archive lacks, while `ignores_hold` is set.
 pub(super) fn prune_unarchived(wiring: &mut Wiring, ignores_hold: Rc<Cell<bool>>) {
-    wiring.replace_syncer(move |setup| Hasty { syncer: Syncer::from_setup(setup).start(), ignores_hold });
+    wiring.pruning_limit =
+        Some(Between::new(move |keeper| Hasty { keeper, ignores_hold }.start().recipient()));
 }
 
 /// Starts a cluster that prunes. Its first `count` members ignore the archive's hold once the returned flag is set.

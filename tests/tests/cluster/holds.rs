@@ -5,7 +5,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use baton_actors::execution::syncer::Syncer;
 use baton_actors::retention::archiver::{Retention, Setup};
 use baton_messages::cluster::{ChangeError, MemberChange};
 use baton_messages::holds::{Holder, RetentionView};
@@ -28,11 +27,7 @@ fn a_witness_keeps_the_blocks_that_an_absent_voter_needs() {
             witness: Some(2),
             adjust: Some(Rc::new(move |index, wiring| {
                 if index == 2 {
-                    let feed = feed.clone();
-                    wiring.replace_syncer(move |mut setup| {
-                        setup.retention.feed = feed.clone();
-                        Syncer::from_setup(setup)
-                    });
+                    wiring.retention.feed = feed.clone();
                 }
             })),
             ..plan()

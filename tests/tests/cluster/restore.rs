@@ -37,7 +37,7 @@ pub(super) fn wait_for_restore(cluster: &mut Cluster, tip: Height, window: u64) 
 }
 
 pub(super) fn imports(cluster: &Cluster) -> u64 {
-    cluster.full_node().map_or(0, |node| node.metrics.syncer.snapshot.taken.get())
+    cluster.full_node().map_or(0, |node| node.metrics.driver.snapshot.taken.get())
 }
 
 /// Returns an idle chain, so that DA has no signed data that would prove a link.

@@ -176,7 +176,7 @@ fn beside_a_full_node(seed: u64, blocks: u64, prepare: impl FnOnce(&P2pNet)) -> 
 /// Returns the numbers of snapshots that the full node has installed and refused.
 fn taken_by_full(cluster: &Cluster) -> (u64, u64) {
     let count = |node: std::rc::Rc<sim::FollowingNode>| {
-        let metrics = &node.metrics.syncer.snapshot;
+        let metrics = &node.metrics.driver.snapshot;
         (metrics.taken.get(), metrics.refused.get())
     };
     cluster.full_node().map_or((0, 0), count)

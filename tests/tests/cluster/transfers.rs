@@ -68,11 +68,11 @@ fn a_snapshot_outlives_its_retention_during_a_download() {
                 if index != 3 {
                     return;
                 }
-                let (feed, received) = (feed.clone(), log.clone());
+                wiring.retention.feed = feed.clone();
+                let received = log.clone();
                 wiring.replace_syncer(move |mut setup| {
                     let source = setup.links.snapshots.as_mut().expect("the plan has snapshots");
                     source.fetch = SlowLink { sources: source.fetch.clone(), received }.start().recipient();
-                    setup.retention.feed = feed;
                     Syncer::from_setup(setup)
                 });
             })),
@@ -195,7 +195,7 @@ fn a_node_leaves_a_snapshot_that_is_offered_but_withheld() {
         });
         until_the_full_node_follows(&mut cluster);
         let node = cluster.full_node().expect("it runs");
-        assert_eq!(node.metrics.syncer.snapshot.taken.get(), 1);
+        assert_eq!(node.metrics.driver.snapshot.taken.get(), 1);
         let pruned = node.reader().pruned();
         assert!((1..pruned.0).contains(&withheld.load(Relaxed)), "it began at {pruned}");
     });

@@ -60,7 +60,7 @@ impl Reading {
         FetchError::Failed(error.to_string())
     }
 
-    /// Records that the syncer has refused something from the archive.
+    /// Records that the follower has refused something from the archive.
     pub(super) fn suspect(&self, reason: &str) {
         self.failed(&Error::damaged("a block", reason));
         self.suspected.set(Some(Instant::now()));

@@ -5,7 +5,7 @@
 //! chain, and both cases are treated alike.
 //!
 //! The signatures in a range, and all rules that need the chain's state, are checked later by the header verifier and
-//! the syncer.
+//! the follower.
 
 use std::sync::Arc;
 

@@ -255,7 +255,7 @@ fn within_limit(request: SnapshotRequest, answer: SnapshotAnswer) -> SnapshotAns
     }
 }
 
-/// Checks that a signed header commits to the offered state. The syncer decides whether it trusts the key.
+/// Checks that a signed header commits to the offered state. The follower decides whether it trusts the key.
 fn check(genesis: &Genesis, offer: &Offer) -> Result<(), String> {
     if offer.manifest.genesis != genesis.hash() {
         return Err("a snapshot of another chain".to_owned());

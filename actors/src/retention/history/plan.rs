@@ -22,7 +22,7 @@ pub(super) struct Watermarks {
     pub(super) first_record: Height,
     /// The lowest height from which the store has all bodies.
     pub(super) first_body: Height,
-    /// The height up to which the store lacks bodies that the syncer does not fetch.
+    /// The height up to which the store lacks bodies that the keeper does not fetch.
     pub(super) pruned: Height,
 }
 
@@ -31,7 +31,7 @@ pub(super) fn wanted(floor: Height, tip: Height, keep_blocks: Option<u64>) -> He
     window_below(tip, keep_blocks).max(floor)
 }
 
-/// Returns the next batch, or `None` if the history is complete or the syncer must store blocks first.
+/// Returns the next batch, or `None` if the history is complete or the keeper must store blocks first.
 pub(super) fn next(now: &Watermarks) -> Option<ReadHistory> {
     let from = now.first_record.previous().max(now.pruned);
     // The state root after a block is in the next header.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use actix::Recipient;
+use baton_messages::keeper::Supply;
 use baton_messages::snapshot::{FindSnapshots, Offer, RequireTrial};
 use baton_messages::types::{Hash, Height, StateRoot, Timestamp};
 use baton_storage::Reader;
@@ -10,7 +11,6 @@ use bytes::Bytes;
 use tracing::{debug, info, warn};
 
 use super::step::{Download, StepOutcome};
-use crate::retention::keeping::Supply;
 use crate::support::blocking::blocking;
 use crate::support::planner::{self, Missing, Node, Offers, Role, Snapshot, Source, Way};
 use crate::support::proofs::Proofs;

@@ -67,7 +67,7 @@ pub(crate) struct Download {
     pub(crate) offer: Offer,
     trial: Option<RequireTrial>,
     pub(crate) began: Instant,
-    /// Whether the offer is from the syncer's reserve.
+    /// Whether the offer is from the reserve.
     pub(crate) is_reserve: bool,
     /// The number of leading chunks that are on disk.
     stored: u32,

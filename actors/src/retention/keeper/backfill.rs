@@ -4,6 +4,7 @@
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::cluster::FetchBlocks;
+use baton_messages::keeper::{BackfillEvent, Supply};
 use baton_messages::mutation::{Mutation, planted};
 use baton_messages::types::{Hash, Height};
 use baton_ports::transport::progress::LONGEST_TRANSFER;
@@ -13,7 +14,7 @@ use tracing::{debug, error, info, warn};
 
 use super::Keeper;
 use super::sources::{Batch, Error, Origin, Target};
-use crate::retention::keeping::{BackfillEvent, Cause, Supply};
+use crate::retention::keeping::Cause;
 use crate::retention::old_blocks::parent_hash;
 use crate::support::log_throttle::LogThrottle;
 use crate::support::planner::first_of_last;
@@ -91,7 +92,7 @@ impl Keeper {
         let window = self.setup.window.as_ref()?;
         let end = self.sync.highest.max(reader.tip().height);
         let first = first_of_last(window.blocks, end, reader.initial_height());
-        let first = self.setup.parts.holds.wanted.borrow().map_or(first, |forced| forced.min(first));
+        let first = self.setup.holds.wanted.borrow().map_or(first, |forced| forced.min(first));
         let last = reader.pruned();
         let is_importing = self.sync.importing.is_some() || reader.expected_base().is_some();
         let target = Target::Window(window.filler.clone());
@@ -128,14 +129,14 @@ impl Keeper {
             Target::Gap(_) => (state.supply().lacks_source || state.origin == Origin::Peers)
                 .then(|| first.max(reader.floor())),
         };
-        let (config, parts) = (&self.setup.config, &self.setup.parts);
+        let config = &self.setup.config;
         let reads_archive = last >= self.lowest_from_archive();
         let max_bytes = config.max_bytes;
         let batch = Batch {
             reader,
             target,
-            archive: parts.archive.clone().filter(|_| reads_archive),
-            peers: parts.peers.clone().zip(lowest_from_peers.filter(|lowest| *lowest <= last)),
+            archive: self.setup.archive.clone().filter(|_| reads_archive),
+            peers: self.setup.peers.clone().zip(lowest_from_peers.filter(|lowest| *lowest <= last)),
             request: FetchBlocks { from: last, hash, max_bytes, down_to: first, attempt: state.failures },
             within: config.reply_within + LONGEST_TRANSFER,
         };
@@ -167,7 +168,7 @@ impl Keeper {
         self.report_supply();
         if error.is_integrity() {
             error!(%error, "the store is damaged: cannot add old blocks; manual intervention required");
-            return self.setup.syncer.do_send(BackfillEvent::Corrupt(error.to_string()));
+            return self.send_event(BackfillEvent::Corrupt(error.to_string()));
         }
         self.begin_abandoning(ctx);
         let (failures, lacks_source) = (self.backfill.failures, self.backfill.supply().lacks_source);
@@ -192,7 +193,7 @@ impl Keeper {
     fn report_supply(&mut self) {
         let supply = self.backfill.supply();
         if self.is_member() && std::mem::replace(&mut self.backfill.reported, supply) != supply {
-            self.setup.syncer.do_send(BackfillEvent::Supply(supply));
+            self.send_event(BackfillEvent::Supply(supply));
         }
     }
 
@@ -200,7 +201,7 @@ impl Keeper {
     pub(super) fn end_gaps(&mut self, ctx: &mut Context<Self>) {
         self.signature_repair.restart_scan();
         self.begin_signature_repair(ctx);
-        self.setup.syncer.do_send(BackfillEvent::Complete);
+        self.send_event(BackfillEvent::Complete);
     }
 
     fn show_backfill(&mut self, left: u64) {

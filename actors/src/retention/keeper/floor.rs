@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_messages::floor::{Claim, LostRange, ReviewFloor};
-use baton_messages::holds::{Holds, Need};
+use baton_messages::holds::{Holds, Need, Role};
 use baton_messages::mutation::{Mutation, planted};
 use tracing::{debug, info, warn};
 
@@ -22,10 +22,10 @@ pub(super) struct State {
 
 impl Keeper {
     fn claim(&self) -> Claim {
-        let replays = self.setup.parts.external().is_some();
+        let replays = self.setup.role == Role::External;
         let mut claim = Claim { released: self.setup.reader.pruned(), window: None, replays };
         let Some(links) = &self.setup.pruning else { return claim };
-        if !replays && (self.has_engine() || self.setup.parts.prunes_headers) {
+        if !replays && (self.has_engine() || self.setup.prunes_headers) {
             claim.window = Some(links.keep);
         }
         // The store reports its own failures.
@@ -42,7 +42,7 @@ impl Keeper {
         if self.floor.is_reviewing {
             return;
         }
-        let Some(links) = &self.setup.parts.floor else { return };
+        let Some(links) = &self.setup.floor else { return };
         let review = links.review.send(ReviewFloor(self.claim())).timeout(REVIEW_WITHIN);
         self.floor.is_reviewing = true;
         ctx.spawn(review.into_actor(self).map(|settled, this, _| {
@@ -56,7 +56,7 @@ impl Keeper {
         if self.is_pruning || !self.backfill.has_failed() {
             return;
         }
-        let Some(links) = &self.setup.parts.floor else { return };
+        let Some(links) = &self.setup.floor else { return };
         let Some((_, missing)) = self.setup.reader.gaps().pop() else { return };
         let floor = match self.holds() {
             Ok(holds) => holds.first(Need::Missing).unwrap_or_default(),

@@ -63,20 +63,15 @@ fn voter_executed(view: &ClusterView) -> Height {
 }
 
 impl Keeper {
-    fn durable_link(&self) -> Option<&Recipient<GetDurableHeight>> {
-        let of_member = self.setup.parts.external().map(|engine| &engine.durable_height);
-        of_member.or(self.setup.parts.holds.durable_height.as_ref())
-    }
-
     fn cluster_link(&self) -> Option<&Recipient<GetCluster>> {
-        let is_pruning_witness = self.setup.role == Role::Witness && self.setup.parts.prunes_headers;
-        self.setup.parts.holds.cluster.as_ref().filter(|_| is_pruning_witness)
+        let is_pruning_witness = self.setup.role == Role::Witness && self.setup.prunes_headers;
+        self.setup.holds.cluster.as_ref().filter(|_| is_pruning_witness)
     }
 
     /// Returns whether the chain has an archive that this member cannot read.
     fn lacks_archive(&self) -> bool {
         matches!(self.setup.role, Role::Member | Role::External)
-            && !self.setup.parts.has_archive
+            && self.setup.archive.is_none()
             && self.setup.reader.has_archive()
     }
 
@@ -86,7 +81,7 @@ impl Keeper {
             return;
         }
         let within = self.setup.reply_within;
-        let engine = self.durable_link().filter(|_| !self.sync.has_error);
+        let engine = self.setup.holds.durable_height.as_ref().filter(|_| !self.sync.has_error);
         let durable = engine.map(|engine| engine.send(GetDurableHeight).timeout(within));
         let cluster = self.cluster_link().map(|raft| raft.send(GetCluster).timeout(within));
         if durable.is_none() && cluster.is_none() {
@@ -123,7 +118,7 @@ impl Keeper {
         let last_missing = self.setup.reader.gaps().pop().map(|(_, last)| last);
         let queue = match pruning {
             Some(links) => Some(&links.queue),
-            None if last_missing.is_some() => self.setup.parts.floor.as_ref().map(|links| &links.queue),
+            None if last_missing.is_some() => self.setup.floor.as_ref().map(|links| &links.queue),
             None => None,
         };
         let snapshot = pruning.filter(|_| !planted(Mutation::PruneAboveSnapshot)).and_then(|links| {
@@ -134,17 +129,14 @@ impl Keeper {
             // Without snapshots, an engine that names no height can only be rebuilt from all blocks.
             (Role::External, Released::NoLimit) => Released::Nothing,
             (Role::External, released) => released,
-            (_, released) if self.durable_link().is_some() => released,
+            (_, released) if self.setup.holds.durable_height.is_some() => released,
             _ => Released::NoLimit,
         };
         let mut repost_headers = None;
-        if pruning.is_some()
-            && self.setup.parts.prunes_headers
-            && self.first_to_repost(Lane::Header).is_some()
-        {
+        if pruning.is_some() && self.setup.prunes_headers && self.first_to_repost(Lane::Header).is_some() {
             repost_headers = self.setup.reader.first_lost(Lane::Header)?.map(|(from, _)| from);
         }
-        let is_disk_short = self.setup.parts.holds.has_room.as_ref().is_some_and(|has_room| !has_room());
+        let is_disk_short = self.setup.holds.has_room.as_ref().is_some_and(|has_room| !has_room());
         let archived = match self.holds.archived {
             _ if planted(Mutation::PruneUnarchived) => Released::NoLimit,
             Released::NoLimit if self.lacks_archive() => Released::Nothing,
@@ -156,7 +148,7 @@ impl Keeper {
             pruned: self.setup.reader.pruned(),
             keep_blocks: pruning
                 .map(|links| if planted(Mutation::KeepHalf) { links.keep / 2 } else { links.keep }),
-            prunes_headers: self.setup.parts.prunes_headers || planted(Mutation::PruneHeadersUnasked),
+            prunes_headers: self.setup.prunes_headers || planted(Mutation::PruneHeadersUnasked),
             executed: self.sync.executed.unwrap_or_default(),
             durable: durable.limit(),
             included: self.setup.reader.da_progress().included,

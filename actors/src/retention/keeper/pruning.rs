@@ -37,7 +37,7 @@ impl Keeper {
         let pruned = self.setup.reader.pruned();
         let deleted = self.setup.reader.first_header().previous();
         let within = self.setup.reply_within;
-        let notes_rotations = self.setup.parts.prunes_headers && self.is_member();
+        let notes_rotations = self.setup.prunes_headers && self.is_member();
         let removed = async move {
             if notes_rotations {
                 links.filler.note_rotations().await?;

@@ -54,7 +54,7 @@ impl Keeper {
     pub(super) fn report_retention(&mut self) {
         // The store reports its own failures.
         let Ok(holds) = self.holds() else { return };
-        let plan = self.setup.parts.holds.snapshots.as_ref();
+        let plan = self.setup.holds.snapshots.as_ref();
         let newest = plan.and_then(|plan| plan.snapshots.newest());
         let interval = plan.map_or(0, |plan| plan.every);
         let pruned = self.setup.reader.pruned();
@@ -83,13 +83,13 @@ impl Keeper {
         let is_due = is_pruning_due(&holds, self.setup.reader.tip().height, interval > 0 && !is_late);
         view.pruning_stalled_seconds = state.pruning.seconds(pruned, is_due);
 
-        self.setup.parts.holds.metrics.show(&view);
-        self.setup.parts.holds.feed.send_replace(view);
+        self.setup.holds.metrics.show(&view);
+        self.setup.holds.feed.send_replace(view);
     }
 
     /// Returns `None` while the snapshot's header is not stored.
     fn snapshot_age_seconds(&mut self, height: Height) -> Option<u64> {
-        let now = self.setup.parts.holds.world.as_ref()?.wall();
+        let now = self.setup.holds.world.as_ref()?.wall();
         let time = match self.report.snapshot_time {
             Some((known, time)) if known == height => time,
             _ => self.setup.reader.header(height).ok()??.time,

@@ -11,13 +11,13 @@ use crate::support::blocking::blocking;
 impl Keeper {
     /// Returns the lowest held snapshot whose later blocks are still stored.
     pub(super) fn lowest_transfer(&self) -> Option<Height> {
-        let held = self.setup.parts.holds.snapshots.as_ref()?.snapshots.held_by_transfers();
+        let held = self.setup.holds.snapshots.as_ref()?.snapshots.held_by_transfers();
         held.into_iter().find(|height| *height >= self.setup.reader.pruned())
     }
 
     /// Advances the transfers by one interval, and releases the expired ones.
     pub(super) fn expire_transfers(&mut self, ctx: &mut Context<Self>) {
-        let Some(plan) = &self.setup.parts.holds.snapshots else { return };
+        let Some(plan) = &self.setup.holds.snapshots else { return };
         if planted(Mutation::TransferHoldsForEver) {
             return;
         }

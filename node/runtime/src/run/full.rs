@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use actix::Actor;
 use baton_actors::availability::da;
+use baton_actors::execution::driver;
 use baton_actors::execution::engine;
-use baton_actors::execution::syncer::follow::forced;
-use baton_actors::execution::syncer::{self, follow};
+use baton_actors::following::follower::{self, forced};
 use baton_actors::following::{da_retriever, peer_sync};
 use baton_actors::retention::keeping::{BackfillConfig, HoldSources};
 use baton_base::exit::ExitError;
@@ -193,22 +193,22 @@ fn settings(config: &Config, genesis: &Genesis) -> following::Settings {
             reply_within: config.da.request_timeout + Duration::from_secs(2),
             taken_within: Duration::from_secs(60),
         },
-        syncer: syncer::Config {
+        driver: driver::Config {
             reply_within,
             retry_after: Duration::from_millis(250),
             log_every: 1_000,
-            backfill: BackfillConfig::default(),
             executes: !config.node.light,
         },
-        follow: follow::Config {
+        backfill: BackfillConfig::default(),
+        follow: follower::Config {
             headers_only: config.node.light,
             trusted_proposer: config.snapshot.trusted_proposer,
-            ..follow::Config::default()
+            ..follower::Config::default()
         },
         gatherer: peer_sync::Config::default(),
         keep_blocks: config.node.keep_blocks.filter(|_| !derives_forced),
         snapshots: super::snapshots::config(config, reply_within)
-            .map(|taken| syncer::snapshots::Config { together: 4, ..taken }),
+            .map(|taken| driver::snapshots::Config { together: 4, ..taken }),
         p2p: None,
         // A light node cannot verify forced inclusion, because headers do not list transactions.
         forced: config.da.forced_namespace.as_ref().filter(|_| !config.node.light && !derives_forced).map(

@@ -5,8 +5,8 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use baton_actors::execution::driver::Restore;
 use baton_actors::execution::engine::Execution;
-use baton_actors::execution::syncer::Restore;
 use baton_actors::retention::history::replay::Scratch;
 use baton_actors::support::planner::{self, Offers};
 use baton_base::exit::ExitError;
@@ -30,7 +30,7 @@ pub fn can_rebuild_history(settings: &Settings) -> bool {
     app.is_none_or(|app| app.opens_without_effects() && app.keeps_state_in_store())
 }
 
-/// Returns what the syncer of a restored sequencer, or of its drill, must know. Without an archive, it also makes the
+/// Returns what the follower of a restored sequencer, or of its drill, must know. Without an archive, it also makes the
 /// home's only key the trusted one, because the key of the genesis may be retired and stolen.
 ///
 /// # Errors

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use baton_actors::execution::driver::snapshots;
 use baton_actors::execution::engine::SnapshotPlan;
-use baton_actors::execution::syncer::snapshots;
 use baton_base::exit::ExitError;
 use baton_messages::chain::Signer;
 use baton_messages::genesis::Genesis;

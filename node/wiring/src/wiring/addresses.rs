@@ -5,7 +5,6 @@
 use std::rc::Rc;
 
 use actix::{Actor, Addr, Context, Handler};
-use baton_messages::archive::LimitPruning;
 use baton_messages::clock::ClockHealthChanged;
 use baton_messages::cluster::{
     BroadcastCondition, Campaign, ChangeMembers, ConditionReceived, GetCluster, HandOff, Heartbeats,
@@ -74,6 +73,6 @@ receives! {
 receives! {
     /// An actor that can replace a member's syncer.
     SyncerActor, HasSyncerPorts, SyncerAddress {
-        Applied, LimitPruning, TermApplied,
+        Applied, TermApplied,
     }
 }

@@ -5,19 +5,21 @@ use std::mem;
 use actix::{Actor, Addr, AsyncContext, Recipient};
 use baton_actors::availability::da::Da;
 use baton_actors::availability::da_network::Gate;
-use baton_actors::execution::engine;
-use baton_actors::execution::syncer::follow::forced;
-use baton_actors::execution::syncer::{self, Syncer, follow};
+use baton_actors::execution::{driver, engine};
 use baton_actors::following::archive_source::{ArchiveSource, Peers, Purpose};
 use baton_actors::following::da_retriever::{self, DaRetriever};
+use baton_actors::following::follower::{self, Follower, forced};
 use baton_actors::following::header_verifier::HeaderVerifier;
 use baton_actors::following::health_observer::{self, HealthObserver};
 use baton_actors::following::p2p::{self, P2p};
 use baton_actors::following::peer_sync::{self, PeerSync};
 use baton_actors::retention::history::replay::Replay;
 use baton_actors::retention::history::{self, History};
+use baton_actors::retention::keeper::Keeper;
+use baton_actors::retention::keeping::{self, Proofs, Released, Retention, Window};
 use baton_messages::chain::Signer;
 use baton_messages::follow::DaHint;
+use baton_messages::holds::Role;
 use baton_messages::p2p::FetchHead;
 use baton_messages::settings::Rules;
 use baton_messages::types::{DaHeight, Height};
@@ -30,7 +32,7 @@ use crate::following::{Following, FullNode, ReadArchive};
 /// The addresses of the actors that exist before the engine starts.
 struct Actors {
     observer: Addr<HealthObserver>,
-    syncer: Addr<Syncer>,
+    follower: Addr<Follower>,
     peer_sync: Addr<PeerSync>,
     p2p: Option<Addr<P2p>>,
     archive: Option<Addr<ArchiveSource>>,
@@ -65,11 +67,11 @@ impl Following {
             is_restore: self.restore.is_some(),
         };
         let observer_ctx = context::<HealthObserver>();
-        let syncer_ctx = context::<Syncer>();
+        let follower_ctx = context::<Follower>();
         let peer_sync_ctx = context::<PeerSync>();
-        let (observer, syncer, peer_sync) =
-            (observer_ctx.address(), syncer_ctx.address(), peer_sync_ctx.address());
-        let p2p = self.start_p2p(&builder, &syncer, &peer_sync);
+        let (observer, follower, peer_sync) =
+            (observer_ctx.address(), follower_ctx.address(), peer_sync_ctx.address());
+        let p2p = self.start_p2p(&builder, &follower, &peer_sync);
         let peers = self.parts.peers.take().or_else(|| p2p.as_ref().map(PeerPorts::of));
         let source =
             |read: &ReadArchive, purpose| self.start_source(read, purpose, peers.clone(), p2p.as_ref());
@@ -86,29 +88,33 @@ impl Following {
         let retriever_ctx = da.is_some().then(context::<DaRetriever>);
         let retriever = retriever_ctx.as_ref().map(AsyncContext::address);
         let hint = retriever.as_ref().map(port);
-        let actors = Actors { observer, syncer, peer_sync, p2p, archive, peers, heads, da, retriever, hint };
+        let actors =
+            Actors { observer, follower, peer_sync, p2p, archive, peers, heads, da, retriever, hint };
 
-        let mut following = self.begin_following(&actors).await?;
-        let (cursor, strict_from) = (following.cursor(), following.strict_from());
+        let record = follower::prepare_store(&builder.store, &self.settings.follow).await?;
+        let (cursor, strict_from) = (record.cursor, record.strict_from);
         let engine = self.start_engine(&builder, &actors);
-        if let (Some(actor), Some(runner)) = (&engine.actor, engine.start_runner()) {
-            following.connect_engine(port(actor), port(&runner));
-        }
         let reader = builder.store.reader();
-        let mut left_out = None;
-        if let (Some(config), Some(da)) = (self.settings.forced, &actors.da) {
-            left_out = reader.held_by().map(|left_out| forced::describe(&left_out));
-            following = following.checking(config, forced_links(&actors, da, &engine.ports))?;
-            let retriever = &self.settings.retriever;
-            following.find_later_blocks_in(retriever.header_namespace, retriever.data_namespace);
-        }
+        let links = self.follower_links(&actors, &engine);
+        let forced = self.forced_setup(&actors, &engine.ports);
+        let left_out = reader.held_by().filter(|_| forced.is_some());
+        let keeper_ctx = context::<Keeper>();
+        let keeper = self.keeper_setup(&builder, &engine, links.proofs.as_ref(), forced.is_some());
+        let follower = Follower::from_setup(follower::Setup {
+            config: self.settings.follow.clone(),
+            links,
+            metrics: self.metrics.follow.clone(),
+            world: builder.world.clone(),
+            store: builder.store.clone(),
+            record,
+            driver: self.driver_setup(&builder, &actors, &engine, &keeper_ctx.address(), keeper.retention()),
+            forced,
+            restore: self.restore,
+        })?;
 
-        observer_ctx.run(self.observer(left_out));
-        let mut syncer = self.syncer_setup(&builder, &actors, &engine, following);
-        if let Some(restore) = self.restore {
-            connect_restore(&mut syncer, restore, &actors, &engine);
-        }
-        syncer_ctx.run(Syncer::from_setup(syncer));
+        observer_ctx.run(self.observer(left_out.as_ref().map(forced::describe)));
+        follower_ctx.run(follower);
+        keeper_ctx.run(Keeper::new(keeper));
         if let (Some(ctx), Some(da)) = (retriever_ctx, &actors.da) {
             ctx.run(self.retriever(&actors, da, cursor, strict_from)?);
         }
@@ -151,12 +157,12 @@ impl Following {
     fn start_p2p(
         &mut self,
         builder: &Builder,
-        syncer: &Addr<Syncer>,
+        follower: &Addr<Follower>,
         peer_sync: &Addr<PeerSync>,
     ) -> Option<Addr<P2p>> {
         let (parts, config) = self.parts.p2p.take().zip(self.settings.p2p.clone())?;
         let links = p2p::Links {
-            gossiped: Some(port(syncer)),
+            gossiped: Some(port(follower)),
             peers: vec![port(peer_sync)],
             members: None,
             forks: None,
@@ -184,12 +190,15 @@ impl Following {
         start_blocking(self.parts.threads, move || ArchiveSource::new(archive, purpose, peers, reader))
     }
 
-    /// Prepares the store for following a chain. Returns the state that the syncer keeps while it follows.
-    async fn begin_following(&mut self, actors: &Actors) -> Result<follow::Following, FollowError> {
+    fn follower_links(&mut self, actors: &Actors, engine: &StartedEngine) -> follower::Links {
         let mut forks = mem::take(&mut self.forks);
         forks.push(port(&actors.observer));
         let trusted = actors.archive.iter().map(port).chain(actors.p2p.iter().map(port));
-        let links = follow::Links {
+        let proofs = engine.actor.as_ref().and_then(|engine| match &actors.archive {
+            Some(archive) => Some(Proofs::of(archive, engine)),
+            None => actors.p2p.as_ref().map(|p2p| Proofs::of(p2p, engine)),
+        });
+        follower::Links {
             applied: mem::take(&mut self.applied),
             forks,
             rotation: port(&actors.observer),
@@ -198,10 +207,23 @@ impl Following {
             gaps: port(&actors.observer),
             has_archive: actors.archive.is_some(),
             trusted: self.restore.is_some().then(|| trusted.collect()),
+            proofs,
+            next_proposer: engine.actor.as_ref().map(port),
+            runner: engine.start_runner().as_ref().map(port),
+        }
+    }
+
+    /// Returns the setup of the check of forced inclusion, which needs DA.
+    fn forced_setup(&self, actors: &Actors, engine: &EnginePorts) -> Option<forced::Setup> {
+        let links = forced::Links {
+            get: port(actors.da.as_ref()?),
+            filter: engine.filter.clone(),
+            left_out: port(&actors.observer),
+            included: port(&actors.observer),
         };
-        let (config, metrics) = (self.settings.follow.clone(), self.metrics.follow.clone());
-        follow::Following::begin(config, links, metrics, self.parts.world.clone(), self.parts.store.clone())
-            .await
+        let retriever = &self.settings.retriever;
+        let block_namespaces = [retriever.header_namespace, retriever.data_namespace];
+        Some(forced::Setup { config: self.settings.forced?, links, block_namespaces })
     }
 
     fn start_engine(&mut self, builder: &Builder, actors: &Actors) -> StartedEngine {
@@ -228,7 +250,7 @@ impl Following {
         // its height becomes final.
         let lowest = evidence.iter().min_by_key(|evidence| evidence.height);
         let fork =
-            lowest.map(|evidence| follow::forks::describe(evidence, self.settings.follow.headers_only));
+            lowest.map(|evidence| follower::forks::describe(evidence, self.settings.follow.headers_only));
         HealthObserver::new(
             health_observer::Links { integrity_stop: self.integrity_stop.clone() },
             fork,
@@ -236,59 +258,87 @@ impl Following {
         )
     }
 
-    fn syncer_setup(
+    fn driver_setup(
         &self,
         builder: &Builder,
         actors: &Actors,
         engine: &StartedEngine,
-        following: follow::Following,
-    ) -> syncer::Setup {
+        keeper: &Addr<Keeper>,
+        retention: Retention,
+    ) -> driver::Setup {
         let Actors { observer, p2p, archive, .. } = actors;
-        // With DA, the syncer decides when the check of forced inclusion allows a snapshot.
+        // With DA, the follower decides when the check of forced inclusion allows a snapshot.
         let may_download = self.settings.forced.is_none() || actors.da.is_some() || archive.is_some();
         let downloads = self.settings.snapshots.filter(|_| may_download);
-        let of_peers = p2p.as_ref().map(|p2p| (port(p2p), port(p2p)));
-        let snapshots =
-            archive.as_ref().map(|it| (port(it), port(it))).or(of_peers).and_then(|(find, fetch)| {
-                let source = builder.snapshot_source(downloads, engine, find, fetch)?;
-                Some(syncer::snapshots::Source {
-                    report: p2p.as_ref().map(port),
-                    rules: p2p.as_ref().map(port),
-                    ..source
-                })
-            });
-        let followed = std::iter::once(port(observer)).chain(p2p.as_ref().map(port)).collect();
-        let links = syncer::Links {
-            snapshots,
-            pruning: builder.pruning(self.settings.keep_blocks, engine, false),
-            ..engine.syncer_links(followed, port(observer))
+        // A restored sequencer takes its peers' snapshots only if it trusts them.
+        let trusted_peers = p2p.as_ref().filter(|_| self.restore.is_none_or(|restore| restore.trusts_peers));
+        let source = match archive {
+            Some(archive) => Some((port(archive), port(archive))),
+            None => trusted_peers.map(|p2p| (port(p2p), port(p2p))),
         };
-        let proofs = engine.actor.as_ref().and_then(|engine| match archive {
-            Some(archive) => Some(follow::Proofs::of(archive, engine)),
-            None => p2p.as_ref().map(|p2p| follow::Proofs::of(p2p, engine)),
-        });
-        let mut retention = builder.retention(self.retention.clone());
-        if builder.snapshots.is_none() {
-            retention.durable_height = engine.actor.as_ref().map(port);
-        }
-        syncer::Setup {
-            config: self.settings.syncer.clone(),
+        let snapshots =
+            source.and_then(|(find, fetch)| builder.snapshot_source(downloads, engine, find, fetch));
+        let reserve = trusted_peers.filter(|_| self.restore.is_some() && archive.is_some());
+        let followed = std::iter::once(port(observer)).chain(p2p.as_ref().map(port)).collect();
+        let links = driver::Links {
+            snapshots: snapshots.map(|source| driver::snapshots::Source {
+                report: p2p.as_ref().map(port),
+                rules: p2p.as_ref().map(port),
+                ..source
+            }),
+            reserve: reserve.zip(engine.actor.as_ref()).map(|(p2p, engine)| driver::Reserve {
+                find: port(p2p),
+                fetch: port(p2p),
+                require_trial: port(engine),
+            }),
+            ..engine.driver_links(followed, port(observer), port(keeper))
+        };
+        driver::Setup {
+            config: self.settings.driver.clone(),
             links,
-            metrics: self.metrics.syncer.clone(),
+            metrics: self.metrics.driver.clone(),
             reader: builder.store.reader(),
             rules: Rules::default(),
             patience: engine.patience.clone(),
-            floor: None,
-            has_archive: false,
-            prunes_headers: self.prunes_headers,
-            follow: Some(following),
-            proofs,
-            archived_blocks: None,
-            peers: None,
-            reserve: None,
-            restore: self.restore,
-            root_verifier: None,
             retention,
+        }
+    }
+
+    fn keeper_setup(
+        &self,
+        builder: &Builder,
+        engine: &StartedEngine,
+        proofs: Option<&Proofs>,
+        checks_forced: bool,
+    ) -> keeping::Setup {
+        let driver = &self.settings.driver;
+        let role = if !driver.executes {
+            Role::Light
+        } else if self.retention.is_restoring {
+            Role::Restoring
+        } else {
+            Role::Full
+        };
+        // Only a restored sequencer fetches blocks below its snapshot.
+        let restore = self.restore.zip(proofs);
+        keeping::Setup {
+            role,
+            reader: builder.store.reader(),
+            config: self.settings.backfill.clone(),
+            metrics: self.metrics.backfill.clone(),
+            reply_within: driver.reply_within,
+            interval: driver.review_interval(),
+            min_lease: driver.min_lease(),
+            members: None,
+            archive: None,
+            peers: restore.map(|(_, proofs)| proofs.clone()),
+            pruning: builder.pruning(self.settings.keep_blocks, engine, false),
+            prunes_headers: self.prunes_headers,
+            floor: None,
+            holds: builder.holds(self.retention.clone(), engine),
+            window: restore
+                .map(|(restore, _)| Window { blocks: restore.replay_window, filler: builder.store.filler() }),
+            released_by_forced_check: checks_forced.then_some(forced::released as Released),
         }
     }
 
@@ -308,8 +358,8 @@ impl Following {
             head: port(da),
             header: port(da),
             announced: port(da),
-            offer: port(&actors.syncer),
-            pruned: port(&actors.syncer),
+            offer: port(&actors.follower),
+            pruned: port(&actors.follower),
             state: port(&actors.observer),
         };
         let reader = self.parts.store.reader();
@@ -337,42 +387,12 @@ impl Following {
             headers: peers.headers.clone(),
             data: (!self.settings.follow.headers_only).then(|| peers.data.clone()),
             check: port(&checker),
-            offer: port(&actors.syncer),
+            offer: port(&actors.follower),
             report: peers.report.clone(),
             hint: actors.hint.clone(),
         };
         let (config, metrics) = (self.settings.gatherer.clone(), self.metrics.gatherer.clone());
         PeerSync::new(config, links, metrics, self.parts.store.reader())
-    }
-}
-
-/// Gives a restored sequencer its peers' snapshots, if it trusts them: as the only source, or behind the archive.
-fn connect_restore(
-    setup: &mut syncer::Setup,
-    restore: syncer::Restore,
-    actors: &Actors,
-    engine: &StartedEngine,
-) {
-    match (&actors.archive, restore.trusts_peers) {
-        (None, false) => setup.links.snapshots = None,
-        (Some(_), true) => {
-            let both = actors.p2p.as_ref().zip(engine.actor.as_ref());
-            setup.reserve = both.map(|(p2p, engine)| syncer::Reserve {
-                find: port(p2p),
-                fetch: port(p2p),
-                require_trial: port(engine),
-            });
-        }
-        (None, true) | (Some(_), false) => {}
-    }
-}
-
-fn forced_links(actors: &Actors, da: &Addr<Da>, engine: &EnginePorts) -> forced::Links {
-    forced::Links {
-        get: port(da),
-        filter: engine.filter.clone(),
-        left_out: port(&actors.observer),
-        included: port(&actors.observer),
     }
 }
 
@@ -383,15 +403,15 @@ fn newest_on_da(reader: &Reader) -> Result<Option<da_retriever::Held>, StoreErro
 }
 
 fn full_node(actors: Actors, engine: StartedEngine, history: &Addr<History>, reader: Reader) -> FullNode {
-    let Actors { observer, syncer, peer_sync, p2p, peers, heads, retriever, hint, .. } = actors;
+    let Actors { observer, follower, peer_sync, p2p, peers, heads, retriever, hint, .. } = actors;
     FullNode {
         engine: engine.ports,
         next_proposer: engine.actor.as_ref().map(port),
         observer: port(&observer),
-        sync: port(&syncer),
+        sync: port(&follower),
         history: port(history),
-        offer: port(&syncer),
-        gossiped: port(&syncer),
+        offer: port(&follower),
+        gossiped: port(&follower),
         peers: peers.is_some().then(|| port(&peer_sync)),
         net_info: p2p.as_ref().map(port),
         heads,
@@ -400,7 +420,7 @@ fn full_node(actors: Actors, engine: StartedEngine, history: &Addr<History>, rea
         disk: vec![port(&observer), port(history)],
         shutdown: [
             retriever.as_ref().map(port),
-            Some(port(&syncer)),
+            Some(port(&follower)),
             p2p.as_ref().map(port),
             engine.actor.as_ref().map(port),
         ]

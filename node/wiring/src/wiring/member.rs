@@ -1,5 +1,7 @@
 //! Starts the actors of a cluster member.
 
+mod syncing;
+
 use std::mem;
 use std::sync::Arc;
 
@@ -16,8 +18,7 @@ use baton_actors::consensus::raft;
 use baton_actors::execution::barrier::Barrier;
 use baton_actors::execution::engine;
 use baton_actors::execution::root_verifier::RootVerifier;
-use baton_actors::execution::syncer::{self, follow};
-use baton_actors::following::archive_source::{ArchiveSource, Purpose};
+use baton_actors::execution::syncer;
 use baton_actors::following::p2p::{self, P2p};
 use baton_actors::leadership::supervisor;
 use baton_actors::leadership::timekeeper::{self, Timekeeper};
@@ -31,7 +32,7 @@ use baton_actors::retention::archive::Archive;
 use baton_actors::retention::archiver::{self, Archiver};
 use baton_actors::retention::history::replay::{Replay, Scratch};
 use baton_actors::retention::history::{self, History};
-use baton_actors::retention::keeping::{BackfillLinks, ExternalEngine, FloorLinks, HoldSources};
+use baton_actors::retention::keeper::Keeper;
 use baton_actors::signing::key_tracker::{self, KeyTracker};
 use baton_actors::signing::signature_tracker::{self, SignatureTracker};
 use baton_actors::signing::signer::Signer;
@@ -141,8 +142,9 @@ impl Wiring {
         let supervisor = supervisor_ctx.run(supervisor);
         let archiver = self.archiver.take();
         let objects = archiver.as_ref().map(|setup| setup.archive.clone());
-        let archive =
-            archiver.map(|setup| self.start_archiver(setup, &actors, &supervisor, &syncer_ctx.address()));
+        let keeper_ctx = context::<Keeper>();
+        let keeper = keeper_ctx.address();
+        let archive = archiver.map(|setup| self.start_archiver(setup, &actors, &supervisor, &keeper));
         if let Some((setup, ctx)) = verifier {
             ctx.run(self.create_tip_verifier(
                 setup,
@@ -154,11 +156,10 @@ impl Wiring {
         }
         self.start_signature_tracker(&actors);
 
-        let mut links = self.links(&builder, &actors, &producers);
-        let floor = self.floor_links(&actors);
-        if self.prunes_headers && floor.external.is_some() {
-            links.syncer.pruning = builder.pruning(self.settings.keep_blocks, &actors.engine, false);
-        }
+        let source = objects.clone().map(|objects| syncing::start_archive_source(&builder, objects));
+        let keeper_setup = self.keeper_setup(&builder, &actors, source.as_ref());
+        let syncer_links = self.syncer_links(&builder, &actors, source.as_ref(), &keeper);
+        let links = self.links(&actors, &producers, syncer_links);
         for connect in mem::take(&mut self.connects) {
             connect(&links);
         }
@@ -166,8 +167,10 @@ impl Wiring {
             sequencer_ctx.run(self.sequencer(links.sequencer));
         }
         if runs_syncer {
-            syncer_ctx.run(self.syncer_setup(&builder, &actors, links.syncer, floor, objects.clone()));
+            syncer_ctx.run(self.syncer_setup(&actors, links.syncer, keeper_setup.retention()));
         }
+        // The keeper starts after the syncer, whose first report must arrive before the keeper has an event.
+        keeper_ctx.run(Keeper::new(keeper_setup));
         let reserves = objects
             .zip(self.scratch.take())
             .map(|(objects, scratch)| self.start_replay(objects, scratch, &actors));
@@ -393,7 +396,7 @@ impl Wiring {
     fn start_p2p(&mut self, builder: &Builder, messenger: &Addr<Messenger>) -> Option<Addr<P2p>> {
         let (parts, config) = self.parts.p2p.take().zip(self.settings.p2p.clone())?;
         let config = p2p::Config { snapshots: p2p::snapshots::Config::of_member(), ..config };
-        // A member receives blocks only through the Raft log, so it does not pass gossip to the syncer. The
+        // A member receives blocks only through the Raft log, so it has no follower to pass gossip to. The
         // p2p actor validates gossip against the store instead.
         let links = p2p::Links {
             members: Some(port(messenger)),
@@ -453,16 +456,16 @@ impl Wiring {
     }
 
     fn start_archiver(
-        &self,
+        &mut self,
         setup: archiver::Setup,
         actors: &Actors,
         supervisor: &SupervisorAddress,
-        syncer: &SyncerAddress,
+        keeper: &Addr<Keeper>,
     ) -> Recipient<GetArchiveView> {
         let links = archiver::Links {
             raft: actors.raft_ports.view.clone(),
             supervisor: actors.supervisor.view.clone(),
-            pruning: port(syncer),
+            pruning: between(self.pruning_limit.take(), port(keeper)),
             reasons: port(supervisor),
             cluster: port(&actors.raft),
         };
@@ -612,7 +615,7 @@ impl Wiring {
     }
 
     /// Returns the outgoing links of each actor that a test can replace.
-    fn links(&self, builder: &Builder, actors: &Actors, producers: &Producers) -> Links {
+    fn links(&self, actors: &Actors, producers: &Producers, syncer: syncer::Links) -> Links {
         Links {
             executor: producers.executor_links(),
             da_submitter: producers.da_submitter_links(),
@@ -629,93 +632,10 @@ impl Wiring {
                     block_bytes: self.settings.executor.max_bytes,
                 },
             },
-            syncer: self.syncer_links(builder, actors),
+            syncer,
             engine_health: actors.supervisor.engine_health.clone(),
             raft: RaftPorts::at(&actors.raft),
             p2p: actors.p2p.as_ref().map(P2pPorts::of),
-        }
-    }
-
-    fn syncer_links(&self, builder: &Builder, actors: &Actors) -> syncer::Links {
-        let Actors { messenger, supervisor, engine, .. } = actors;
-        let followed = [supervisor.followed.clone(), actors.sequencer_events.followed.clone()];
-        let followed = followed.into_iter().chain(actors.p2p.as_ref().map(port));
-        let followed = followed.chain(actors.barrier.as_ref().map(port));
-        let followed = followed.chain([port(&actors.root_verifier)]).collect();
-        syncer::Links {
-            source: Some(BackfillLinks {
-                fetch: port(messenger),
-                filler: builder.store.filler(),
-                signer: self.settings.da_submitter.signer.clone(),
-                sign_again: actors.signer.sign_again.clone(),
-            }),
-            snapshots: builder.snapshot_source(
-                self.settings.snapshots,
-                engine,
-                port(messenger),
-                port(messenger),
-            ),
-            pruning: builder.pruning(self.settings.keep_blocks, engine, !self.settings.supervisor.witness),
-            ..engine.syncer_links(followed, supervisor.execution_trouble.clone())
-        }
-    }
-
-    fn floor_links(&self, actors: &Actors) -> FloorLinks {
-        let external = match (&actors.engine.actor, &self.parts.snapshots) {
-            (Some(engine), None) => {
-                Some(ExternalEngine { durable_height: port(engine), resume_before: port(engine) })
-            }
-            _ => None,
-        };
-        let store = &self.parts.store;
-        FloorLinks { review: port(&actors.raft), filler: store.filler(), queue: store.queue(), external }
-    }
-
-    /// Returns the syncer's setup. With an `archive`, starts the reader of the blocks and snapshots that only it has.
-    fn syncer_setup(
-        &self,
-        builder: &Builder,
-        actors: &Actors,
-        links: syncer::Links,
-        floor: FloorLinks,
-        archive: Option<Archive>,
-    ) -> syncer::Setup {
-        let engine = actors.engine.actor.as_ref();
-        let source = archive.map(|archive| {
-            let reader = builder.store.reader();
-            start_blocking(builder.threads, move || {
-                ArchiveSource::new(archive, Purpose::Follow, None, reader)
-            })
-        });
-        syncer::Setup {
-            config: self.settings.syncer.clone(),
-            links,
-            metrics: self.metrics.syncer.clone(),
-            reader: builder.store.reader(),
-            rules: self.settings.supervisor.settings.rules.clone(),
-            patience: actors.engine.patience.clone(),
-            floor: Some(floor),
-            has_archive: source.is_some(),
-            prunes_headers: self.prunes_headers,
-            follow: None,
-            proofs: None,
-            archived_blocks: source.as_ref().map(port),
-            peers: actors.p2p.as_ref().zip(engine).map(|(p2p, engine)| follow::Proofs::of(p2p, engine)),
-            reserve: source.as_ref().zip(engine).map(|(source, engine)| syncer::Reserve {
-                find: port(source),
-                fetch: port(source),
-                require_trial: port(engine),
-            }),
-            restore: None,
-            retention: HoldSources {
-                cluster: Some(port(&actors.raft)),
-                history: engine.map(port),
-                ..builder.retention(self.retention.clone())
-            },
-            root_verifier: Some(syncer::RootVerifierLinks {
-                connected: port(&actors.root_verifier),
-                contradicted: port(&actors.root_verifier),
-            }),
         }
     }
 

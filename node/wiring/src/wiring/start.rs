@@ -1,17 +1,18 @@
-//! Builds the parts that every kind of node has: the engine actor, the DA adapter, the peer-to-peer actor and
-//! the syncer's links.
+//! Builds the parts that every kind of node has: the engine actor, the peer-to-peer actor, and the links of the keeper
+//! and of the engine's driver.
 
 use actix::{Actor, Addr, Context, Recipient};
 use actix_rt::{Arbiter, ArbiterHandle};
+use baton_actors::execution::driver::{self, snapshots};
 use baton_actors::execution::engine::{self, Activity, Engine, Execution, SnapshotPlan};
 use baton_actors::execution::slow_block_monitor::SlowBlockMonitor;
-use baton_actors::execution::syncer::follow::runner::Runner;
-use baton_actors::execution::syncer::{self, snapshots};
+use baton_actors::following::follower::runner::Runner;
 use baton_actors::following::p2p::{self, P2p};
 use baton_actors::retention::history::{self, History};
 use baton_actors::retention::keeping::{HoldSources, PruningLinks};
 use baton_actors::support::patience::Patience;
 use baton_messages::engine::EngineWorked;
+use baton_messages::keeper::SyncReport;
 use baton_messages::pace::StepTimed;
 use baton_messages::snapshot::{FetchChunk, FindSnapshots};
 use baton_messages::syncer::{ExecutionFollowed, ExecutionTrouble};
@@ -91,7 +92,7 @@ impl Builder {
         start_blocking(self.threads, move || P2p::new(config, links, metrics, world, reader, parts, host))
     }
 
-    /// Returns the syncer's source of snapshots, or `None` if downloads are disabled or the engine cannot
+    /// Returns the source of snapshots, or `None` if downloads are disabled or the engine cannot
     /// import a snapshot.
     pub(super) fn snapshot_source(
         &self,
@@ -104,14 +105,20 @@ impl Builder {
         Some(snapshots::Source::of(config?, self.snapshots.as_ref()?, find, fetch, import))
     }
 
-    /// Adds the snapshots and the clock to the sources of the keeper's holds.
-    pub(super) fn retention(&self, mut setup: HoldSources) -> HoldSources {
+    /// Returns the engine actor if the engine's state is outside the store, so that it has no snapshots.
+    pub(super) fn external<'a>(&self, engine: &'a StartedEngine) -> Option<&'a Addr<Engine>> {
+        engine.actor.as_ref().filter(|_| self.snapshots.is_none())
+    }
+
+    /// Adds the snapshots, the clock and an external engine to the sources of the keeper's holds.
+    pub(super) fn holds(&self, mut setup: HoldSources, engine: &StartedEngine) -> HoldSources {
+        setup.durable_height = self.external(engine).map(port);
         setup.snapshots.clone_from(&self.snapshots);
         setup.world = Some(self.world.clone());
         setup
     }
 
-    /// Returns the syncer's links for pruning, or `None` if the node keeps all blocks.
+    /// Returns the keeper's links for pruning, or `None` if the node keeps all blocks.
     ///
     /// If `needs_snapshot` is true, a block is removed only if a state snapshot of a later block exists. If
     /// it is false, pruning also works without snapshots.
@@ -151,7 +158,7 @@ pub(super) struct StartedEngine {
 }
 
 impl StartedEngine {
-    /// Starts the runner of a full node's syncer on the engine's thread.
+    /// Starts the follower's runner on the engine's thread.
     pub(super) fn start_runner(&self) -> Option<Addr<Runner>> {
         let engine = self.actor.clone()?;
         let make = move || Runner::new(port(&engine), port(&engine));
@@ -171,13 +178,14 @@ impl StartedEngine {
         self.actor.as_ref().map(|engine| history::EngineLinks { get: port(engine), store: port(engine) })
     }
 
-    /// Returns the links of a syncer that drives this engine, without backfill, snapshots and pruning.
-    pub(super) fn syncer_links(
+    /// Returns the links of this engine's driver, without the optional ones.
+    pub(super) fn driver_links(
         &self,
         followed: Vec<Recipient<ExecutionFollowed>>,
         trouble: Recipient<ExecutionTrouble>,
-    ) -> syncer::Links {
-        syncer::Links {
+        keeper: Recipient<SyncReport>,
+    ) -> driver::Links {
+        driver::Links {
             init_chain: self.ports.init_chain.clone(),
             position: self.ports.position.clone(),
             execute: self.ports.execute.clone(),
@@ -185,9 +193,11 @@ impl StartedEngine {
             set_final: self.ports.set_final.clone(),
             followed,
             trouble,
-            source: None,
+            keeper,
             snapshots: None,
-            pruning: None,
+            reserve: None,
+            resume_before: None,
+            root_verifier: None,
         }
     }
 }

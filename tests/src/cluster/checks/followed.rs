@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use baton_actors::execution::syncer::follow::{Refused, Source};
+use baton_actors::following::follower::{Refused, Source};
 use baton_messages::types::{Hash, Height};
 
 use super::notes::Recorder;

@@ -37,7 +37,7 @@ async fn after_skipping(chain: &Chain, heights: &[u64]) -> (FollowingNode, P2pNe
         }
     }
     net.connect("node", "peer");
-    node.until("a snapshot", |node| node.metrics.syncer.snapshot.taken.get() > 0).await;
+    node.until("a snapshot", |node| node.metrics.driver.snapshot.taken.get() > 0).await;
     net.set_away("peer", true);
     plan.da_cut.store(false, Ordering::Relaxed);
     (node, net)

@@ -66,7 +66,7 @@ fn is_refused(forge: fn(&mut Header), has_txs: bool) {
         cluster.add_full(Sources { peers: true, da: false }, false);
         cluster.start_full();
         cluster.until("the full node", |cluster| cluster.full_is_level(Height(HEIGHT.0 + 20)));
-        let metrics = cluster.full_node().expect("it runs").metrics.syncer.snapshot.clone();
+        let metrics = cluster.full_node().expect("it runs").metrics.driver.snapshot.clone();
         assert!(metrics.refused.get() == 1 && metrics.taken.get() > 0, "{metrics:?}");
         let banned: Vec<_> = net.bans().into_iter().map(|(_, peer)| peer.to_string()).collect();
         assert_eq!(banned, [name(0), name(1)]);
@@ -110,10 +110,10 @@ fn a_full_node_executes_the_blocks_after_its_only_snapshot_is_refused() {
         cluster.add_full(Sources { peers: true, da: false }, false);
         cluster.start_full();
         cluster.until("execution past the snapshot", |cluster| {
-            cluster.full_node().is_some_and(|node| node.metrics.syncer.height.get() > HEIGHT.0.cast_signed())
+            cluster.full_node().is_some_and(|node| node.metrics.driver.height.get() > HEIGHT.0.cast_signed())
         });
         let node = cluster.full_node().expect("it runs");
-        let metrics = &node.metrics.syncer.snapshot;
+        let metrics = &node.metrics.driver.snapshot;
         assert_eq!((metrics.refused.get(), metrics.taken.get(), node.reader().pruned()), (1, 0, Height(0)));
     });
 }
@@ -143,6 +143,6 @@ fn a_snapshot_without_a_trial_gives_way_to_an_older_one() {
         cluster.until("the full node", |cluster| cluster.full_is_level(Height(2 * HEIGHT.0 + 15)));
         let metrics = cluster.full_node().expect("it runs").metrics.clone();
         assert!(metrics.engine.blocks.get() > HEIGHT.0 + 10);
-        assert_eq!((metrics.syncer.snapshot.taken.get(), net.bans()), (1, vec![]));
+        assert_eq!((metrics.driver.snapshot.taken.get(), net.bans()), (1, vec![]));
     });
 }

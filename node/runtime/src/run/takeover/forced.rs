@@ -49,7 +49,7 @@ pub async fn forced_position(
     search(config, store, None, filter).await
 }
 
-/// Like [`forced_position`]. A running syncer fetches the blocks from the height in `wanted` on.
+/// Like [`forced_position`]. A running keeper fetches the blocks from the height in `wanted` on.
 pub(in crate::run) async fn search(
     config: &Config,
     store: &Store,
@@ -268,7 +268,7 @@ impl Cursor<'_> {
         Ok(false)
     }
 
-    /// Returns the current block. If a snapshot has skipped it, waits while the syncer fetches blocks towards it.
+    /// Returns the current block. If a snapshot has skipped it, waits while the keeper fetches blocks towards it.
     async fn block(&self) -> Result<Arc<Block>, ExitError> {
         let (mut lacking, mut since) = (self.reader.pruned(), Instant::now());
         loop {
