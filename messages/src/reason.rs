@@ -63,7 +63,7 @@ pub enum Ends {
 }
 
 /// The weight with which the status and the page show a problem.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
     /// Everything works, but an operator should check the cause.

@@ -19,7 +19,7 @@ const PACKAGES: &[(&str, &[&str])] = &[
     ("node/signers", &["node/transport", "node/web"]),
     ("node/evm/engine", &["actors/ports"]),
     ("node/eth-rpc", &["node/evm/engine"]),
-    ("node/devtools", &["node/base", "node/celestia", "node/evm/engine"]),
+    ("node/devtools", &["node/web", "node/celestia", "node/evm/engine"]),
     ("node/wiring", &["actors", "node/evm/engine"]),
     ("node/runtime", &["node/wiring", "node/celestia", "node/signers", "node/eth-rpc"]),
     ("node/sandbox", &["node/web", "node/eth-rpc"]),

@@ -12,9 +12,9 @@ use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use serde_json::{Value, json};
 use tracing::{info, warn};
 
+use crate::public_status;
 use crate::units::time_left;
 
 const HOUR: i64 = 3_600;
@@ -182,11 +182,14 @@ impl Deadlines {
     }
 
     /// Returns the list for `/status`.
-    pub(crate) fn to_json(&self) -> Value {
+    pub(crate) fn public(&self) -> Vec<public_status::Deadline> {
         let entries = self.entries();
-        let lines = entries.iter().map(|((kind, subject), Entry { left, urgency, text, .. })| {
-            let (kind, urgency) = (kind.name(), urgency.name());
-            json!({ "kind": kind, "subject": subject, "seconds_left": left, "urgency": urgency, "text": text })
+        let lines = entries.iter().map(|((kind, subject), entry)| public_status::Deadline {
+            kind: kind.name().to_owned(),
+            subject: subject.to_string(),
+            seconds_left: entry.left,
+            urgency: entry.urgency.name().to_owned(),
+            text: entry.text.clone(),
         });
         lines.collect()
     }

@@ -22,7 +22,7 @@ use baton_storage::Reader;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 pub use chain::TXS;
 pub use chain::reading;
@@ -84,7 +84,7 @@ pub enum Located {
 }
 
 /// The chain's settings for an Ethereum wallet (EIP-3085).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wallet {
     /// The chain id in hex, because it may exceed the integers of JavaScript.
     pub chain_id: String,

@@ -10,6 +10,7 @@ pub mod explorer;
 pub mod kv_http;
 pub mod metrics;
 pub mod pool;
+pub mod public_status;
 pub mod reports;
 pub mod rpc;
 pub mod service;

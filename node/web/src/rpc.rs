@@ -42,7 +42,6 @@ use baton_ports::barrier::Reads;
 use connectrpc::{CompressionPolicy, ConnectError, ConnectRpcService, DeadlinePolicy, Protocol};
 use http_body_util::{BodyExt, Full};
 use serde::Deserialize;
-use serde_json::json;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tower_http::timeout::TimeoutLayer;
 
@@ -443,23 +442,17 @@ async fn status(
     let is_silent = report.is_none();
     let Report { status, reasons } = report.unwrap_or_else(|| plain.silent_report());
     let mut body = health::status(&plain.chain_id, &plain.node, &status, &reasons);
-    body["silent"] = json!(is_silent);
-    body["silent_after_ms"] = json!(status.cluster.as_ref().map(admin::status::silent_after_ms));
     plain.about.add_to(&mut body, &status, (plain.condition.now)(), recent);
-    body["da"]["limit_bytes_per_second"] = limit.map(|limit| limit.bytes_per_second).into();
-    if let Some(Extension(deadlines)) = deadlines {
-        body["deadlines"] = deadlines.to_json();
+    body.silent = is_silent;
+    body.da.limit_bytes_per_second = limit.map(|limit| limit.bytes_per_second);
+    body.deadlines = deadlines.map(|deadlines| deadlines.public());
+    body.problems = plain.about.problems(&plain.node, &status);
+    if let (Some(survey), Some(view)) = (survey, &status.cluster) {
+        body.versions = Some(survey.versions(view, admin::status::silent_after_ms(view)).await);
     }
-    body["problems"] = json!(plain.about.problems(&plain.node, &status));
-    if let (Some(Extension(survey)), Some(view)) = (survey, &status.cluster) {
-        let versions = survey.versions(view, admin::status::silent_after_ms(view)).await;
-        body["versions"] = json!(versions);
-    }
-    if let Some(Extension(feed)) = retention {
-        body["retention"] = json!(*feed.borrow());
-    }
-    if let (Some(Extension(trouble)), Some(follow)) = (forwarding, body["follow"].as_object_mut()) {
-        follow.insert("forward_trouble".to_owned(), json!(*trouble.0.borrow()));
+    body.retention = retention.map(|feed| feed.borrow().clone());
+    if let (Some(Extension(trouble)), Some(follow)) = (forwarding, &mut body.follow) {
+        follow.forward_trouble.clone_from(&trouble.0.borrow());
     }
     let fresh = (header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     ([fresh], Json(body)).into_response()

@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use baton_ports::http;
+use baton_web::public_status::PublicStatus;
 use serde_json::{Value, json};
 
 use crate::devnet::plan::{Member, http_url};
 
 /// Request timeout. The table shows "no reply" for a node that exceeds it.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+const UNKNOWN_ROLE: &str = "unknown";
 
 /// The fields of a node's status that the devnet uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -63,20 +66,21 @@ impl Probe {
 
 /// Parses the reply of `/status`. If one of the node's components did not reply in time, the node reports
 /// `null` for it. The corresponding fields are then `None`.
-pub fn view(status: &Value) -> NodeView {
-    let number = |pointer: &str| status.pointer(pointer).and_then(Value::as_u64);
-    let role = status.pointer("/raft/role").and_then(Value::as_str).unwrap_or("unknown");
-    let reasons = status.pointer("/reasons").and_then(Value::as_array).cloned().unwrap_or_default();
+pub fn view(reply: &Value) -> NodeView {
+    let Ok(status) = PublicStatus::read(reply) else {
+        return NodeView { role: UNKNOWN_ROLE.to_owned(), ..NodeView::default() };
+    };
+    let raft = status.raft.as_ref();
     NodeView {
-        role: role.to_lowercase(),
-        term: number("/raft/term"),
-        height: number("/tip/height"),
-        tip_term: number("/tip/term"),
-        executed: number("/supervisor/executed"),
-        included: number("/da/included"),
-        queue: number("/queue/txs"),
-        ready: status.pointer("/ready").and_then(Value::as_bool),
-        reasons: reasons.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
+        role: raft.map_or_else(|| UNKNOWN_ROLE.to_owned(), |raft| format!("{:?}", raft.role).to_lowercase()),
+        term: raft.map(|raft| raft.term.0),
+        height: Some(status.tip.height.0),
+        tip_term: Some(status.tip.term.0),
+        executed: status.supervisor.map(|supervisor| supervisor.executed.0),
+        included: Some(status.da.included.0),
+        queue: status.queue.map(|queue| queue.txs as u64),
+        ready: Some(status.ready),
+        reasons: status.reasons,
     }
 }
 
@@ -94,7 +98,7 @@ mod tests {
         let status = json!({
             "ready": false, "reasons": ["not producing: DA backlog"],
             "tip": { "height": 9, "term": 2 }, "da": { "included": 4 }, "supervisor": { "executed": 8 },
-            "raft": { "role": "Leader", "term": 2 }, "queue": null,
+            "raft": { "role": "leader", "term": 2 }, "queue": null,
         });
         let wanted = NodeView {
             role: "leader".to_owned(),

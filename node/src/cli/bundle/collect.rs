@@ -11,6 +11,7 @@ use baton_ports::http::{self, Proxy};
 use baton_runtime::config::table;
 use baton_runtime::config::value::reachable;
 use baton_web::admin::protocol::{Answer, Command};
+use baton_web::public_status::PublicStatus;
 use futures::future::join_all;
 use reqwest::{Client, Url};
 use serde_json::{Value, json};
@@ -203,29 +204,29 @@ impl<'a> Collector<'a> {
         let before = now();
         let reply = self.get(port, "/status").await?;
         let after = now();
-        let status: Value = serde_json::from_slice(&reply).unwrap_or_default();
-        let name =
-            self.secrets.remove_from(status["node_id"].as_str().ok_or("the reply is not from a node")?);
+        let reply: Value = serde_json::from_slice(&reply).unwrap_or_default();
+        let read = |reply: &Value| {
+            PublicStatus::read(reply).map_err(|error| format!("the reply is not from a node: {error}"))
+        };
+        let name = self.secrets.remove_from(&read(&reply)?.node_id);
         // A member may advertise a loopback address, at which this machine has another node.
         if expected.is_some_and(|expected| expected != name) {
             return Err(format!("another node answers there: {name}"));
         }
         node.name = name;
         node.reply_time = Some(Duration::from_nanos(after.saturating_sub(before)));
-        let status = node.add_json("status.json", status, self.secrets);
-        if let Some(theirs) = status["now"].as_u64() {
-            let offset_ms = theirs.saturating_sub(after).max(before.saturating_sub(theirs)) / 1_000_000;
-            if offset_ms > MAX_CLOCK_OFFSET_MS {
-                let side = if theirs > after { "ahead of" } else { "behind" };
-                node.findings
-                    .push(format!("its clock is {offset_ms} ms {side} that of the collecting machine"));
-            }
+        let status = read(&node.add_json("status.json", reply, self.secrets))?;
+        let theirs = status.now.0;
+        let offset_ms = theirs.saturating_sub(after).max(before.saturating_sub(theirs)) / 1_000_000;
+        if offset_ms > MAX_CLOCK_OFFSET_MS {
+            let side = if theirs > after { "ahead of" } else { "behind" };
+            node.findings.push(format!("its clock is {offset_ms} ms {side} that of the collecting machine"));
         }
-        node.version = node.version.take().or_else(|| status["version"].as_str().map(str::to_owned));
-        node.view = node.view.take().or_else(|| serde_json::from_value(status["cluster"].clone()).ok());
-        node.events = status["events"].as_array().cloned().unwrap_or_default();
+        node.version.get_or_insert_with(|| status.version.clone());
+        node.view = node.view.take().or_else(|| status.cluster.clone());
+        node.events = status.events.clone().unwrap_or_default();
         node.events.sort_by_key(|event| event["time"].as_u64());
-        node.status = status;
+        node.status = Some(status);
         match self.get(port, "/metrics").await {
             Ok(metrics) => node.add_text("metrics.txt", &String::from_utf8_lossy(&metrics), self.secrets),
             Err(error) => node.add_gap("metrics", error, self.secrets),

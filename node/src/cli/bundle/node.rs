@@ -7,6 +7,7 @@ use std::time::Duration;
 use baton_base::secrets::{MARK, Secrets, is_secret_name};
 use baton_messages::cluster::MemberSettings;
 use baton_web::admin::status::Status;
+use baton_web::public_status::PublicStatus;
 use serde_json::Value;
 
 /// The result of a collection.
@@ -32,8 +33,7 @@ pub(super) struct Node {
     /// The URL or home from which it was collected.
     pub(super) source: String,
     pub(super) version: Option<String>,
-    /// The reply of `/status`, or `Null`. It stays untyped, because its fields differ between roles and releases.
-    pub(super) status: Value,
+    pub(super) status: Option<PublicStatus>,
     /// The time that `/status` took to arrive.
     pub(super) reply_time: Option<Duration>,
     /// The node's view of the cluster.
@@ -52,7 +52,7 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn is_running(&self) -> bool {
-        self.view.is_some() || !self.status.is_null() || self.files.contains_key("warnings.log")
+        self.view.is_some() || self.status.is_some() || self.files.contains_key("warnings.log")
     }
 
     pub(super) fn add_text(&mut self, file: &'static str, text: &str, secrets: &Secrets) {

@@ -7,8 +7,6 @@ use baton_messages::reason;
 use baton_web::admin::problems::{self, Problem};
 use baton_web::admin::runbooks;
 use baton_web::admin::status::Line;
-use serde::Deserialize;
-use serde_json::Value;
 
 use super::node::Node;
 
@@ -20,8 +18,7 @@ const SLOW_FACTOR: u32 = 4;
 
 const FORWARDING: &str = "docs/ethereum/chain.md#a-public-url-on-a-full-node";
 
-/// An entry of `problems` in `/status`.
-#[derive(Deserialize)]
+/// A problem that a node reports.
 struct Listed {
     text: String,
     runbook: Option<String>,
@@ -45,7 +42,7 @@ pub(super) fn lines(nodes: &[Node]) -> Vec<String> {
     }
     lines.extend(last_reasons(nodes));
     for node in nodes {
-        let reasons = node.status["reasons"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        let reasons = node.status.iter().flat_map(|status| &status.reasons);
         lines.extend(reasons.map(|reason| format!("{} is not ready: {reason}", node.name)));
         lines.extend(node.findings.iter().map(|finding| format!("{}: {finding}", node.name)));
     }
@@ -54,20 +51,16 @@ pub(super) fn lines(nodes: &[Node]) -> Vec<String> {
 
 /// Returns a node's own list. For a node whose `/status` has none, it derives one.
 fn listed_by(node: &Node) -> Vec<Listed> {
-    if let Ok(listed) = Vec::deserialize(&node.status["problems"]) {
-        return listed;
+    let own = node.status.as_ref().and_then(|status| status.problems.clone());
+    if let Some(problems) = own.or_else(|| Some(problems::all(node.view.as_ref()?, SILENT_AFTER_MS))) {
+        return problems.into_iter().map(|Problem { text, runbook, .. }| Listed { text, runbook }).collect();
     }
-    if let Some(view) = &node.view {
-        let listed =
-            |problem: Problem| Listed { text: problem.text, runbook: problem.runbook.map(str::to_owned) };
-        return problems::all(view, SILENT_AFTER_MS).into_iter().map(listed).collect();
-    }
-    let listed = |field: &str, prefix: &str, runbook: &str| {
-        let trouble = node.status["follow"][field].as_str()?;
-        Some(Listed { text: format!("{prefix} {trouble}"), runbook: Some(runbook.to_owned()) })
+    let Some(follow) = node.status.as_ref().and_then(|status| status.follow.as_ref()) else { return vec![] };
+    let listed = |trouble: Option<&String>, prefix: &str, runbook: &str| {
+        Some(Listed { text: format!("{prefix} {}", trouble?), runbook: Some(runbook.to_owned()) })
     };
-    let da = listed("da_trouble", "DA cannot be read:", runbooks::DA);
-    da.into_iter().chain(listed("forward_trouble", "cannot forward to", FORWARDING)).collect()
+    let da = listed(follow.da_trouble.as_ref(), "DA cannot be read:", runbooks::DA);
+    da.into_iter().chain(listed(follow.forward_trouble.as_ref(), "cannot forward to", FORWARDING)).collect()
 }
 
 /// Returns the last reasons of the members that have fallen silent. They often explain the silence.
@@ -115,6 +108,7 @@ fn link_problem(node: &Node, nodes: &[Node]) -> Option<[String; 2]> {
 #[cfg(test)]
 mod tests {
     use baton_web::admin::status::Status;
+    use baton_web::public_status::PublicStatus;
     use serde_json::json;
 
     use super::*;
@@ -125,7 +119,7 @@ mod tests {
             let line = Line { name: "b".into(), told_ms_ago: Some(b_told_ms_ago), ..Line::default() };
             Node {
                 name: name.to_owned(),
-                status: json!({ "problems": [] }),
+                status: Some(PublicStatus { problems: Some(vec![]), ..PublicStatus::default() }),
                 reply_time: Some(Duration::from_millis(reply_ms)),
                 view: Some(Status { members: vec![line], ..Status::default() }),
                 ..Node::default()
@@ -149,7 +143,8 @@ mod tests {
 
     #[test]
     fn a_problem_appears_once_with_its_runbook() {
-        let status = json!({ "problems": [{ "text": "DA is away", "runbook": "page" }] });
+        let problem = json!({ "severity": "failure", "text": "DA is away", "runbook": "page" });
+        let status = PublicStatus::read(&json!({ "ready": true, "problems": [problem] })).ok();
         let nodes =
             ["a", "b"].map(|name| Node { name: name.into(), status: status.clone(), ..Node::default() });
         assert_eq!(lines(&nodes), ["DA is away", "    reported by a b; see page"]);

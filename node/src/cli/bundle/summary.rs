@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use baton_messages::holds::RetentionView;
 use baton_messages::types::Role;
 use baton_web::admin::show;
 use baton_web::admin::status::{Status, differences};
+use baton_web::public_status::PublicStatus;
 use baton_web::{units, versions};
-use serde::Deserialize;
 
 use super::node::{Collection, Node};
 use super::problems;
@@ -50,8 +49,8 @@ pub(super) fn text(now: u64, collection: &Collection, entries: &[Entry]) -> Stri
     }
     if let Some((node, view)) = best_view(nodes) {
         let view = Status { differences: differences(&node.shared_settings), ..view.clone() };
-        let retention = RetentionView::deserialize(&node.status["retention"]).ok();
-        let page = show::page(&view, &versions::of(&node.shared_settings), retention.as_ref());
+        let retention = node.status.as_ref().and_then(|status| status.retention.as_ref());
+        let page = show::page(&view, &versions::of(&node.shared_settings), retention);
         let title = format!("The cluster, as {} sees it", one_line(&node.name));
         section(&mut text, &title, page.lines().map(str::to_owned).collect());
     }
@@ -121,14 +120,17 @@ fn describe(node: &Node) -> String {
         ));
         facts.extend(view.term.map(|term| format!("term {term}")));
     }
-    let tip = &node.status["tip"];
-    if let (Some(height @ 1..), Some(time), Some(now)) =
-        (tip["height"].as_u64(), tip["time"].as_u64(), node.status["now"].as_u64())
-    {
-        facts.push(format!("block {height} is {} s old", now.saturating_sub(time) / 1_000_000_000));
+    if let Some(PublicStatus { tip, now, da, disk, .. }) = &node.status {
+        if tip.height.0 > 0 {
+            facts.push(format!(
+                "block {} is {} s old",
+                tip.height,
+                now.0.saturating_sub(tip.time.0) / 1_000_000_000
+            ));
+        }
+        facts.push(format!("{} blocks wait for DA", da.backlog));
+        facts.push(format!("{} MiB free", disk.free_bytes >> 20));
     }
-    facts.extend(node.status["da"]["backlog"].as_u64().map(|blocks| format!("{blocks} blocks wait for DA")));
-    facts.extend(node.status["disk"]["free_bytes"].as_u64().map(|bytes| format!("{} MiB free", bytes >> 20)));
     format!("{}: {} (from {})", node.name, facts.join(", "), node.source)
 }
 

@@ -60,12 +60,10 @@ pub(super) fn merge(collection: &Collection) -> Vec<Entry> {
             }
         }
         // Every member lists the cluster's submissions, so they are entered under the sender's name.
-        for submission in node.status["da"]["submissions"].as_array().into_iter().flatten() {
-            if let (Some(time), true) = (time_of(&submission["time"]), submission["message"].is_string()) {
-                let sender = submission["by"].as_str().unwrap_or(&node.name).to_owned();
-                let text = format!("da_submission_failed{}", fields(submission, &["time", "by"]));
-                entries.insert(Entry { time, node: sender, text, is_warning: true });
-            }
+        let submissions = node.status.iter().flat_map(|status| &status.da.submissions).flatten();
+        for failed in submissions.filter(|submission| submission.message.is_some()) {
+            let text = format!("da_submission_failed{}", fields(&serde_json::json!(failed), &["time", "by"]));
+            entries.insert(Entry { time: failed.time.0, node: failed.by.clone(), text, is_warning: true });
         }
         entries.extend(node.warnings.iter().filter_map(|line| warning(&node.name, line)));
     }

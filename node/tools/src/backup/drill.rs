@@ -19,7 +19,7 @@ use baton_base::exit::ExitError;
 use baton_base::home::Home;
 use baton_base::logging::{note, print};
 use baton_messages::amendment::Amendments;
-use baton_messages::holds::{ImportView, ImportWatch};
+use baton_messages::holds::ImportWatch;
 use baton_messages::types::{Hash, Height};
 use baton_ports::signer::files;
 use baton_runtime::backup::{DRILL_MARK, failed};
@@ -30,6 +30,7 @@ use baton_runtime::keys::layout::write;
 use baton_runtime::place::{NodeArgs, StoppedNode};
 use baton_runtime::profile::keys::KEYS;
 use baton_runtime::{amendments, app, this_thread};
+use baton_web::public_status::PublicStatus;
 use clap::Args;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -252,17 +253,11 @@ async fn request(rpc: &str, path: &str, body: Option<Value>) -> reqwest::Result<
 }
 
 /// Returns a node's `/status`.
-pub(crate) async fn status(rpc: &str) -> Result<Value, ExitError> {
-    let status = request(rpc, "status", None).await.map_err(ExitError::retry_later)?;
-    if !status["ready"].is_boolean() {
-        return Err(ExitError::retry_later(format!("the reply of {rpc} is not a node's status")));
-    }
-    Ok(status)
-}
-
-/// Returns the running snapshot import in a node's status.
-pub(crate) fn import_in(status: &Value) -> Option<ImportView> {
-    ImportView::deserialize(status.get("retention")?.get("import")?).ok()
+pub(crate) async fn status(rpc: &str) -> Result<PublicStatus, ExitError> {
+    let reply = request(rpc, "status", None).await.map_err(ExitError::retry_later)?;
+    PublicStatus::read(&reply).map_err(|error| {
+        ExitError::retry_later(format!("the reply of {rpc} is not a node's status: {error}"))
+    })
 }
 
 /// Returns a node's header at `height`, or its newest for zero.
@@ -389,10 +384,11 @@ impl ScratchNode {
             sleep(POLL_INTERVAL).await;
             watch.save()?;
             let status = status(&self.rpc).await.unwrap_or_default();
-            if let Some(now) = status["follow"]["executed"].as_u64().filter(|now| *now > executed) {
+            if let Some(now) = status.follow.and_then(|follow| follow.executed).filter(|now| *now > executed)
+            {
                 (executed, advanced) = (now, Instant::now());
             }
-            let import = import_in(&status);
+            let import = status.retention.and_then(|retention| retention.import);
             if import.is_some_and(|import| imports.has_advanced(&import)) {
                 advanced = Instant::now();
             }

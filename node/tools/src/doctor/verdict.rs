@@ -11,8 +11,8 @@ use baton_web::admin::client;
 use baton_web::admin::protocol::{Answer, Command};
 use baton_web::admin::status::{Behind, behind};
 use baton_web::deadlines::Deadlines;
+use baton_web::public_status::PublicStatus;
 use futures::future::join_all;
-use serde_json::Value;
 
 use super::finding::Finding;
 use super::{clock, ports};
@@ -78,17 +78,15 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
 }
 
 /// Judges the status of a running full or light node.
-fn readiness(status: &Value) -> Finding {
+fn readiness(status: &PublicStatus) -> Finding {
     const CHECK: &str = "readiness";
-    if let Some(missing) = status["retention"]["missing"].as_str() {
+    if let Some(missing) = status.retention.as_ref().and_then(|retention| retention.missing.as_ref()) {
         return Finding::warning(CHECK, "the running node cannot catch up", missing);
     }
-    if status["ready"] == true {
+    if status.ready {
         return Finding::ok(CHECK, "the running node is ready");
     }
-    let reasons: Vec<&str> =
-        status["reasons"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     // A healthy node is not ready while it catches up.
-    let found = format!("the running node is not ready: {}", reasons.join("; "));
+    let found = format!("the running node is not ready: {}", status.reasons.join("; "));
     Finding::warning(CHECK, found, "see docs/operate/full-node.md")
 }

@@ -7,14 +7,14 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use baton_messages::reason::{Effect, Kind, Reason, Severity};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::admin::runbooks;
 use crate::admin::show::{Note, cluster_notes, production_notes};
 use crate::admin::status::{Line, Status};
 
 /// One entry of `problems` in `/status`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
     pub severity: Severity,
     /// The id of the member that has the problem. `None` for a problem of the cluster.
@@ -24,7 +24,7 @@ pub struct Problem {
     /// The sentence for an operator.
     pub text: String,
     /// The section of the manual that has the remedy, as in an alert's annotation.
-    pub runbook: Option<&'static str>,
+    pub runbook: Option<String>,
     /// The first step of that section, as a sentence with its command.
     remedy: Option<String>,
 }
@@ -45,7 +45,7 @@ pub fn all(status: &Status, silent_after_ms: u64) -> Vec<Problem> {
         member: None,
         reason: None,
         text: format!("DA takes no blocks: {trouble}"),
-        runbook: Some(runbooks::DA),
+        runbook: Some(runbooks::DA.to_owned()),
         remedy: runbooks::remedy(runbooks::DA).map(str::to_owned),
     }));
     // The vote record has notes of its own.
@@ -60,7 +60,7 @@ pub fn all(status: &Status, silent_after_ms: u64) -> Vec<Problem> {
                 member: Some(line.id.clone()),
                 reason: None,
                 text,
-                runbook: Some(silent_runbook),
+                runbook: Some(silent_runbook.to_owned()),
                 remedy: runbooks::remedy(silent_runbook).map(str::to_owned),
             });
         }
@@ -73,7 +73,7 @@ pub fn all(status: &Status, silent_after_ms: u64) -> Vec<Problem> {
 /// Replaces the remedies that start a service. Each stopped process gets its own command.
 pub(crate) fn adapt_to_devnet(problems: &mut [Problem], status: &Status, commands: &StartCommands) {
     for problem in problems {
-        let name = match problem.runbook {
+        let name = match problem.runbook.as_deref() {
             Some(runbooks::DA) => Some("da"),
             Some(runbooks::SILENT_MEMBER | runbooks::LOST_MAJORITY) => {
                 let line = status.members.iter().find(|line| Some(&line.id) == problem.member.as_ref());
@@ -109,7 +109,7 @@ pub(super) fn of_member(line: &Line) -> Vec<Problem> {
             member: Some(line.id.clone()),
             reason: Some(reason.clone()),
             text,
-            runbook: runbooks::of_reason(kind),
+            runbook: runbooks::of_reason(kind).map(str::to_owned),
             remedy: runbooks::of_reason(kind).and_then(runbooks::remedy).map(str::to_owned),
         })
     };
@@ -123,7 +123,14 @@ fn of_note(note: &Note) -> Problem {
     };
     let runbook = runbooks::of_note(note);
     let remedy = runbook.and_then(runbooks::remedy).map(str::to_owned);
-    Problem { severity, member: None, reason: None, text: note.to_string(), runbook, remedy }
+    Problem {
+        severity,
+        member: None,
+        reason: None,
+        text: note.to_string(),
+        runbook: runbook.map(str::to_owned),
+        remedy,
+    }
 }
 
 #[cfg(test)]
@@ -183,7 +190,7 @@ mod tests {
         view.members[0].told_ms_ago = None;
         let problems = all(&status("n1", &node), SILENT_MS);
         assert!(problems[0].text.starts_with("no quorum"), "{problems:?}");
-        let runbooks: Vec<_> = problems.iter().map(|problem| problem.runbook).collect();
+        let runbooks: Vec<_> = problems.iter().map(|problem| problem.runbook.as_deref()).collect();
         assert_eq!(runbooks, [Some("docs/operate/failures.md#a-majority-fails"); 2]);
     }
 
@@ -193,7 +200,7 @@ mod tests {
         node.cluster.as_mut().unwrap().da_trouble = Some("no funds".to_owned());
         let first = all(&status("n1", &node), SILENT_MS).remove(0);
         assert_eq!(
-            (first.text.as_str(), first.runbook),
+            (first.text.as_str(), first.runbook.as_deref()),
             ("DA takes no blocks: no funds", Some(runbooks::DA))
         );
     }

@@ -10,7 +10,7 @@ use crate::admin::protocol::{Kind, Refusal};
 /// The route on the control API. Every role may use it.
 pub(crate) const PATH: &str = "/retention";
 
-/// The syncer's latest report.
+/// The keeper's latest report.
 pub type RetentionFeed = watch::Receiver<RetentionView>;
 
 /// One member's report.

@@ -14,9 +14,10 @@ use prometheus_client::metrics::gauge::Gauge;
 use serde_json::{Value, json};
 
 use crate::admin::problems::{self, Problem, StartCommands};
-use crate::admin::status::{Status, da_trouble, silent_after_ms, status as cluster_status};
+use crate::admin::status::{Status, silent_after_ms, status as cluster_status};
 use crate::explorer::{Explorer, Queue};
 use crate::pool::PoolGauges;
+use crate::public_status::{self, Certificate, Disk, PublicStatus, SenderList};
 use crate::spending::SpendingFeed;
 
 /// Timeout for the journal's reply. It is needed because the journal may be blocked on disk I/O.
@@ -110,54 +111,43 @@ impl About {
     /// Adds the settings and recent events to the body of `/status`.
     pub(super) fn add_to(
         &self,
-        body: &mut Value,
+        body: &mut PublicStatus,
         status: &NodeStatus,
         now: Timestamp,
         recent: Option<RecentView>,
     ) {
         let RecentView { version, leadership, lists } = recent.unwrap_or_default();
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        body["now"] = json!(now.0);
-        body["app"] = json!(self.app);
-        body["block_time_ms"] = json!(millis(self.block_time));
-        body["lazy_interval_ms"] = json!(self.lazy_interval.map(millis));
+        let explorer = self.explorer.as_ref();
         let is_led = status.raft.as_ref().is_none_or(|raft| raft.leader.is_some());
-        body["leadership"] = json!(leadership.as_ref().filter(|_| is_led).map(leader));
-        body["disk"] = json!({ "free_bytes": self.disk_free.get(), "min_free_bytes": self.disk_min_free });
-        body["certificate"] = match self.certificate.get() {
-            0 => Value::Null,
-            left => json!({ "seconds_left": left }),
-        };
-        body["pool"] = json!(self.pool.as_ref().map(|pool| pool.read(status, self.block_time)));
-        body["spending"] = json!(self.spending.as_ref().map(|feed| feed.borrow().clone()));
-        body["wallet"] = json!(self.explorer.as_ref().and_then(|explorer| explorer.wallet()));
-        if let Some((from, mode)) = self.explorer.as_ref().and_then(|explorer| explorer.sender_list()) {
-            body["sender_list"] = json!({ "mode": mode, "from": from });
-        }
-        body["history"] = json!(status.history);
-        let da = &mut body["da"];
-        da["backlog"] = json!(status.tip.height.0.saturating_sub(status.da.included.0));
-        da["max_backlog"] = json!(self.max_da_backlog);
-        da["trouble"] = json!(da_trouble(status));
-        body["recent"] = json!(version);
+        let seconds_left = self.certificate.get();
+        body.now = now;
+        body.app.clone_from(&self.app);
+        body.block_time_ms = millis(self.block_time);
+        body.lazy_interval_ms = self.lazy_interval.map(millis);
+        body.leadership = leadership.filter(|_| is_led).map(leader);
+        body.disk = Disk { free_bytes: self.disk_free.get(), min_free_bytes: self.disk_min_free };
+        body.certificate = (seconds_left != 0).then_some(Certificate { seconds_left });
+        body.pool = self.pool.as_ref().map(|pool| pool.read(status, self.block_time));
+        body.spending = self.spending.as_ref().map(|feed| feed.borrow().clone());
+        body.wallet = explorer.and_then(|explorer| explorer.wallet());
+        body.sender_list = explorer
+            .and_then(|explorer| explorer.sender_list())
+            .map(|(from, mode)| SenderList { mode, from });
+        body.da.max_backlog = self.max_da_backlog;
+        body.recent = version;
         if let Some(Lists { events, submissions }) = lists {
-            body["da"]["submissions"] = submissions.iter().take(SUBMISSIONS).map(posted).collect();
-            body["events"] = events.iter().map(event).collect();
+            body.da.submissions = Some(submissions.iter().take(SUBMISSIONS).map(posted).collect());
+            body.events = Some(events.iter().map(event).collect());
         }
     }
 }
 
-fn leader(leadership: &Leadership) -> Value {
+fn leader(leadership: Leadership) -> public_status::Leadership {
     let Leadership { term, leader, since, before, cause, takeover } = leadership;
-    json!({
-        "leader": leader,
-        "term": term.0,
-        "since": since.0,
-        "before": before,
-        "cause": cause,
-        "first_block": takeover.map(|takeover| takeover.height.0),
-        "gap_ms": takeover.map(|takeover| takeover.gap_ms),
-    })
+    let first_block = takeover.map(|takeover| takeover.height);
+    let gap_ms = takeover.map(|takeover| takeover.gap_ms);
+    public_status::Leadership { leader, term, since, before, cause, first_block, gap_ms }
 }
 
 /// Serialises the public fields of an audit event.
@@ -174,26 +164,27 @@ fn event(line: &Line) -> Value {
     event
 }
 
-fn posted(posted: &Posted) -> Value {
-    let Submission { time, lane, from, to, blobs, bytes, gas_price, outcome } = &posted.submission;
+fn posted(posted: &Posted) -> public_status::Submission {
+    let Posted { by, submission, attempts } = posted.clone();
+    let Submission { time, lane, from, to, blobs, bytes, gas_price, outcome } = submission;
     let (da_height, reason, message) = match outcome {
-        Outcome::Included { da_height, .. } => (Some(da_height.0), None, None),
+        Outcome::Included { da_height, .. } => (Some(da_height), None, None),
         Outcome::Failed { reason, message } => (None, Some(reason), Some(message)),
     };
-    json!({
-        "time": time.0,
-        "by": posted.by,
-        "lane": lane,
-        "from": from.0,
-        "to": to.0,
-        "blobs": blobs,
-        "bytes": bytes,
-        "gas_price": gas_price,
-        "attempts": posted.attempts,
-        "da_height": da_height,
-        "reason": reason,
-        "message": message,
-    })
+    public_status::Submission {
+        time,
+        by,
+        lane,
+        from,
+        to,
+        blobs,
+        bytes,
+        gas_price,
+        attempts,
+        da_height,
+        reason,
+        message,
+    }
 }
 
 #[cfg(test)]

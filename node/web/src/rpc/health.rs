@@ -4,26 +4,23 @@
 
 mod following;
 mod reason;
+mod sections;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Recipient;
-use baton_messages::cluster::LeaderHint;
-use baton_messages::raft::RaftView;
 use baton_messages::reason::{Effect, Kind, Reason};
 use baton_messages::status::{GetNodeStatus, NodeStatus};
 use baton_messages::supervisor::SupervisorView;
-use baton_messages::types::{Member, MemberId, Role, Timestamp};
-use serde::Serialize;
+use baton_messages::types::{Role, Timestamp};
 use serde_json::{Value, json};
 use tracing::debug;
 
 pub use self::reason::NO_QUORUM;
 use self::reason::{NotLeading, Unready};
-use crate::admin::status::{
-    Acknowledge, MAX_CAUGHT_UP_LAG, leader, lost_quorum, silent_after_ms, status as cluster_status,
-};
+pub(crate) use self::sections::status;
+use crate::admin::status::{MAX_CAUGHT_UP_LAG, leader, lost_quorum, silent_after_ms};
 
 /// Timeout for the reply of the status board, the actor that collects the node's status.
 ///
@@ -204,29 +201,10 @@ fn stale(status: &NodeStatus, now: Timestamp, stale_after: Option<Duration>) -> 
     (age > limit).then_some(Unready::Late(age))
 }
 
-/// A member as shown in `/raft/node` and `/status`.
-#[derive(Debug, Serialize)]
-struct Node<'a> {
-    id: String,
-    name: &'a str,
-    address: &'a str,
-    witness: bool,
-}
-
-impl<'a> From<&'a (MemberId, Member)> for Node<'a> {
-    fn from((id, member): &'a (MemberId, Member)) -> Self {
-        Self { id: id.to_string(), name: &member.name, address: &member.address, witness: member.witness }
-    }
-}
-
 /// Returns whether this node could take over now.
 #[must_use]
 pub(crate) fn is_eligible(supervisor: &SupervisorView) -> bool {
     !supervisor.eligibility.reasons.iter().any(|reason| reason.kind.is_obstacle())
-}
-
-fn nodes(members: &[(MemberId, Member)]) -> Vec<Node<'_>> {
-    members.iter().map(Node::from).collect()
 }
 
 /// Builds the body of `/raft/node`.
@@ -262,7 +240,7 @@ pub(crate) fn raft_node(node: &str, status: &NodeStatus, reasons: &[String]) -> 
         "waits_for": cluster.map(|cluster| cluster.waits_for.clone()),
     });
     if let (Some(raft), Some(body)) = (&status.raft, body.as_object_mut())
-        && let Value::Object(raft) = raft_fields(raft, leader(status).as_ref())
+        && let Value::Object(raft) = json!(sections::raft(raft, leader(status).as_ref()))
     {
         body.extend(raft);
     }
@@ -273,109 +251,16 @@ pub(crate) fn raft_node(node: &str, status: &NodeStatus, reasons: &[String]) -> 
     body
 }
 
-fn raft_fields(raft: &RaftView, hint: Option<&LeaderHint>) -> Value {
-    let leader = raft.leader.as_ref().map(|(id, member)| {
-        json!({
-            "id": id.to_string(),
-            "name": member.name,
-            "address": member.address,
-            "witness": member.witness,
-            "rpc": hint.map(|hint| &hint.rpc),
-            "intake": hint.map(|hint| &hint.intake),
-            "term": raft.term.0,
-        })
-    });
-    json!({
-        "is_leader": raft.leader.as_ref().map_or(raft.role == Role::Leader, |(leader, _)| *leader == raft.id),
-        "member_id": raft.id.to_string(),
-        "role": raft.role,
-        "leader": leader,
-        "term": raft.term.0,
-        "last_log": raft.last_log.0,
-        "committed": raft.committed.0,
-        "applied": raft.applied.0,
-        "voters": nodes(&raft.voters),
-        "learners": nodes(&raft.learners),
-    })
-}
-
-/// Builds the body of `/status` from the status board's reply. If an actor did not reply, its section is
-/// null.
-#[must_use]
-pub(crate) fn status(chain_id: &str, node: &str, status: &NodeStatus, reasons: &[String]) -> Value {
-    json!({
-        "chain_id": chain_id,
-        "node_id": node,
-        "version": env!("CARGO_PKG_VERSION"),
-        "ready": reasons.is_empty(),
-        "reasons": reasons,
-        "tip": {
-            "height": status.tip.height.0,
-            "hash": status.tip.hash.to_string(),
-            "time": status.tip.time.0,
-            "term": status.tip.term.0,
-        },
-        "da": {
-            "headers": status.da.headers.0,
-            "data": status.da.data.0,
-            "included": status.da.included.0,
-            "da_height": status.da.da_height.0,
-        },
-        "storage": { "trouble": status.store_trouble },
-        "reads": status.reads.as_ref().map(|reads| reads.mode),
-        "follow": status.follow.as_ref().map(following::status),
-        "raft": status.raft.as_ref().map(|raft| raft_fields(raft, leader(status).as_ref())),
-        "cluster": status.cluster.as_ref().map(|_| cluster_status(node, status)),
-        "supervisor": status.supervisor.as_ref().map(|supervisor| json!({
-            "grant": supervisor.grant.map(|grant| grant.term.0),
-            "executed": supervisor.executed.0,
-            "eligible": is_eligible(supervisor),
-            "reasons": supervisor.eligibility.reasons,
-            "pause": supervisor.pause,
-            "paused": supervisor.paused,
-            "caretaker": supervisor.caretaker,
-            "silent": supervisor.silent,
-            "hand_over": supervisor.hand_over,
-            "last_failover": supervisor.last_failover.as_ref().map(|failover| json!({
-                "term": failover.term.0,
-                "cause": failover.cause,
-                "took_ms": failover.took_ms,
-            })),
-            "da_trouble": supervisor.da_trouble,
-        })),
-        "queue": status.queue.map(|queue| json!({
-            "txs": queue.txs,
-            "bytes": queue.bytes,
-            "max_txs": queue.max_txs,
-            "max_bytes": queue.max_bytes,
-            "waiting": queue.waiting,
-            "window": queue.window,
-            "acknowledge": Acknowledge::Quorum,
-        })),
-        "signer": status.signer.as_ref().map(|signer| json!({
-            "address": hex::encode(&signer.signer.address),
-            "trouble": signer.key_trouble(),
-            "keys": signer.keys.iter().map(|key| json!({
-                "address": hex::encode(&key.signer.address),
-                "needed": key.needed,
-                "trouble": key.trouble,
-            })).collect::<Vec<_>>(),
-            "guarded": signer.guarded.map(|(height, hash)| json!({
-                "height": height.0,
-                "hash": hash.to_string(),
-            })),
-        })),
-    })
-}
-
 #[cfg(test)]
 mod tests {
-    use baton_messages::cluster::{ClusterView, MemberView};
+    use baton_messages::cluster::{ClusterView, LeaderHint, MemberView};
     use baton_messages::command::DaProgress;
+    use baton_messages::raft::RaftView;
     use baton_messages::supervisor::Eligibility;
-    use baton_messages::types::{Grant, Height, Term, Tip};
+    use baton_messages::types::{Grant, Height, Member, MemberId, Term, Tip};
 
     use super::*;
+    use crate::admin::status::status as cluster_status;
 
     const NOW: Timestamp = Timestamp(100_000_000_000);
     const STALE: Option<Duration> = Some(Duration::from_secs(5));
@@ -427,7 +312,7 @@ mod tests {
         let reads = Some(ReadsView { mode: ReadMode::Consistent, trouble: Some(ReadError::NoQuorum) });
         let failing = NodeStatus { reads, ..follower() };
         assert_eq!(reasons(&failing), [Unready::Reads(ReadError::NoQuorum)]);
-        let body = status("chain", "n2", &failing, &[]);
+        let body = json!(status("chain", "n2", &failing, &[]));
         assert_eq!((&body["reads"], &body["supervisor"]["eligible"]), (&json!("consistent"), &json!(true)));
     }
 
@@ -472,7 +357,7 @@ mod tests {
         status.supervisor.as_mut().unwrap().eligibility.reasons = vec![reason.clone()];
         assert_eq!(reasons(&status), []);
         assert_eq!(raft_node("n2", &status, &[])["eligible"], json!(true));
-        let supervisor = &super::status("c", "n2", &status, &[])["supervisor"];
+        let supervisor = &json!(super::status("c", "n2", &status, &[]).supervisor);
         assert_eq!((&supervisor["eligible"], &supervisor["reasons"]), (&json!(true), &json!([reason])));
     }
 

@@ -1,6 +1,6 @@
 //! The status board of a full or light node: the actor that collects the node's status.
 //!
-//! It replies to `GetNodeStatus` by querying the observer, the syncer and the store.
+//! It replies to `GetNodeStatus` by querying the observer, the follower and the store.
 
 use std::time::Duration;
 
@@ -70,7 +70,7 @@ impl Handler<GetNodeStatus> for Board {
         Box::pin(async move {
             let (observer, sync, history) = futures::join!(
                 ask("observer", &observer, GetObserverView, config.reply_within),
-                ask("syncer", &sync, GetSyncView, config.reply_within),
+                ask("follower", &sync, GetSyncView, config.reply_within),
                 history,
             );
             let Config { mode, max_behind, readiness_window, .. } = config;

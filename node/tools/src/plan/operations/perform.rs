@@ -5,13 +5,15 @@ use std::process::Stdio;
 
 use baton_base::exit::{ExitCode, ExitError};
 use baton_base::logging::{note, print};
-use baton_messages::holds::ImportView;
+use baton_messages::holds::{ImportView, RetentionView};
 use baton_runtime::backup::failed;
 use baton_runtime::config::value::show_duration;
 use baton_runtime::config::{Flags, table};
 use baton_runtime::keys::{Entry, Source, layout};
 use baton_runtime::this_thread;
 use baton_web::admin::status::Status;
+use baton_web::public_status::PublicStatus;
+use serde::Deserialize;
 
 use super::reach::{execute, explained_output, later, output};
 use super::steps::Step;
@@ -21,6 +23,12 @@ use crate::plan::certificates::TLS_DIRECTORY;
 use crate::plan::file::Role;
 use crate::plan::names_in;
 use crate::plan::nodes::Node;
+
+/// A part of the output of `baton cluster status --json`.
+#[derive(Deserialize)]
+struct OwnRetention {
+    retention: RetentionView,
+}
 
 impl Run<'_> {
     pub(super) fn perform(&self, step: &Step) -> Result<(), ExitError> {
@@ -220,13 +228,13 @@ impl Run<'_> {
     /// Returns the snapshot import that runs on a host.
     fn import_on(&self, host: &str) -> Option<ImportView> {
         if self.node(host).host.role == Role::Full {
-            return drill::import_in(&self.public_status(host)?);
+            return self.public_status(host)?.retention?.import;
         }
-        drill::import_in(&self.query::<serde_json::Value>(host, "cluster").ok()?)
+        self.query::<OwnRetention>(host, "cluster").ok()?.retention.import
     }
 
     /// Returns a node's `/status`, unless this machine cannot reach its RPC port.
-    pub(super) fn public_status(&self, host: &str) -> Option<serde_json::Value> {
+    pub(super) fn public_status(&self, host: &str) -> Option<PublicStatus> {
         this_thread().ok()?.block_on(drill::status(&self.node(host).dial(table::RPC_ADDRESS)?)).ok()
     }
 
@@ -258,9 +266,13 @@ impl Run<'_> {
                 return self.wait(host, condition, "0s");
             }
             match self.public_status(host) {
-                Some(status) if status["follow"]["evidence"].as_u64() > Some(0) => self.report_fork(host),
-                Some(status) if status["ready"] == true || self.status()?.paused.is_some() => {}
-                Some(status) => return Err(ExitError::retry_later(format!("{host}: {}", status["reasons"]))),
+                Some(status) if status.follow.as_ref().and_then(|follow| follow.evidence) > Some(0) => {
+                    self.report_fork(host)
+                }
+                Some(status) if status.ready || self.status()?.paused.is_some() => {}
+                Some(status) => {
+                    return Err(ExitError::retry_later(format!("{host}: {}", status.reasons.join("; "))));
+                }
                 None => {
                     note(&format!("  warning: cannot reach the RPC port of {host}: check that it follows"))
                 }

@@ -153,8 +153,8 @@ impl Run<'_> {
                 ))),
             }
         })?;
-        let tip = &self.public_status(&member).unwrap_or_default()["tip"];
-        let block = tip["hash"].as_str().map(|hash| format!(", and its block {}:{hash}", tip["height"]));
+        let tip = self.public_status(&member).map(|status| status.tip);
+        let block = tip.map(|tip| format!(", and its block {}:{}", tip.height, tip.hash));
         print(&format!("  announce the new key {new}{}\n", block.unwrap_or_default()))
     }
 

@@ -47,8 +47,9 @@ impl Run<'_> {
     /// Stores a block of the new key as the trusted one, once DA has it.
     pub(super) fn trust_tip(&self) -> Result<(), ExitError> {
         let member = self.patiently(|| self.status())?.node;
-        let tip = &self.public_status(&member).unwrap_or_default()["tip"];
-        let Some((height, hash)) = tip["height"].as_u64().zip(tip["hash"].as_str()) else {
+        let Some((height, hash)) =
+            self.public_status(&member).map(|status| (status.tip.height.0, status.tip.hash))
+        else {
             note(&format!(
                 "  warning: cannot reach the RPC port of {member}: add a final block of the new key to the plan, as {}",
                 table::NODE_TRUSTED_BLOCK

@@ -6,9 +6,9 @@ use baton_messages::follow::FollowView;
 use baton_messages::status::NodeStatus;
 use baton_messages::types::Timestamp;
 use baton_ports::health::CAUGHT_UP_DA_LAG;
-use serde_json::{Value, json};
 
 use super::reason::Unready;
+use crate::public_status::{CatchUp, Follow};
 
 /// Returns the reasons why the node is not ready. The list is empty if it is ready.
 ///
@@ -27,7 +27,7 @@ pub(super) fn unready(status: &NodeStatus, follow: &FollowView, now: Timestamp) 
         }
     }
     let Some(sync) = &follow.sync else {
-        reasons.push(Unready::NoReply("the syncer"));
+        reasons.push(Unready::NoReply("the follower"));
         return reasons;
     };
     let (tip, highest) = (status.tip.height, sync.highest);
@@ -48,27 +48,30 @@ pub(super) fn unready(status: &NodeStatus, follow: &FollowView, now: Timestamp) 
 }
 
 /// Builds the `follow` section of `/status`.
-pub(super) fn status(follow: &FollowView) -> Value {
-    json!({
-        "mode": follow.mode,
-        "executed": executed(follow),
-        "reasons": follow.observer.as_ref().map(|observer| &observer.reasons),
-        "waits": follow.observer.as_ref().map(|observer| &observer.waits),
-        "da_trouble": follow.observer.as_ref().and_then(|observer| observer.da_trouble.as_ref()),
-        "fork": follow.observer.as_ref().and_then(|observer| observer.fork.as_ref()),
-        "highest": follow.sync.as_ref().map(|sync| sync.highest.0),
-        "pending": follow.sync.as_ref().map(|sync| sync.pending),
-        "pending_bytes": follow.sync.as_ref().map(|sync| sync.pending_bytes),
-        "evidence": follow.sync.as_ref().map(|sync| sync.evidence),
-        "da_next": follow.sync.as_ref().and_then(|sync| sync.read).map(|read| read.next.0),
-        "da_head": follow.sync.as_ref().and_then(|sync| sync.read).map(|read| read.head.0),
-        "catch_up": follow.sync.as_ref().and_then(|sync| sync.catch_up).map(|left| json!({
-            "blocks_left": left.blocks_left,
-            "da_left": left.da_left,
-            "blocks_per_second": thousandths(left.milliblocks_per_second),
-            "seconds_left": left.seconds_left,
-        })),
-    })
+pub(super) fn status(follow: &FollowView) -> Follow {
+    let (observer, sync) = (follow.observer.as_ref(), follow.sync.as_ref());
+    let read = sync.and_then(|sync| sync.read);
+    Follow {
+        mode: follow.mode.to_owned(),
+        executed: executed(follow),
+        reasons: observer.map(|observer| observer.reasons.clone()),
+        waits: observer.map(|observer| observer.waits.clone()),
+        da_trouble: observer.and_then(|observer| observer.da_trouble.clone()),
+        forward_trouble: None,
+        fork: observer.and_then(|observer| observer.fork.clone()),
+        highest: sync.map(|sync| sync.highest),
+        pending: sync.map(|sync| sync.pending),
+        pending_bytes: sync.map(|sync| sync.pending_bytes),
+        evidence: sync.map(|sync| sync.evidence),
+        da_next: read.map(|read| read.next),
+        da_head: read.map(|read| read.head),
+        catch_up: sync.and_then(|sync| sync.catch_up).map(|left| CatchUp {
+            blocks_left: left.blocks_left,
+            da_left: left.da_left,
+            blocks_per_second: thousandths(left.milliblocks_per_second),
+            seconds_left: left.seconds_left,
+        }),
+    }
 }
 
 /// Returns the reasons why a restored sequencer is not producing yet.
@@ -179,6 +182,6 @@ mod tests {
     #[test]
     fn a_full_node_reports_actors_that_do_not_reply() {
         let silent = FollowView { observer: None, sync: None, ..follow() };
-        assert_eq!(reasons(&silent), [Unready::NoReply("the observer"), Unready::NoReply("the syncer")]);
+        assert_eq!(reasons(&silent), [Unready::NoReply("the observer"), Unready::NoReply("the follower")]);
     }
 }
