@@ -94,6 +94,7 @@ fn a_bundle_names_the_cause_and_has_no_secret() {
     let status = json!({
         "node_id": "n2",
         "version": "0.4.0",
+        "ready": false,
         "reasons": [format!("no leader {leak}")],
         "cluster": Status { node: "n2".to_owned(), members, ..Status::default() },
         "events": [{ "time": 1_767_225_602_000_000_000_u64, "event": "fork", "reason": leak }],
@@ -129,6 +130,16 @@ fn a_bundle_names_the_cause_and_has_no_secret() {
     for file in ["1-n1/settings.txt", "1-n1/events.jsonl", "2-n2/status.json", "2-n2/metrics.txt"] {
         assert!(listing.contains(file), "{file} is not in {listing}");
     }
+
+    // A status with fields of another type is still collected.
+    let newer = serve(vec![
+        json!({ "node_id": "n2", "ready": true, "tip": "unheard of" }).to_string(),
+        String::new(),
+    ]);
+    fs::remove_file(root.join("b.tar")).unwrap();
+    let summary = String::from_utf8(bundle(root, &["--rpc", &newer]).stdout).unwrap();
+    assert!(summary.contains("n2: the summary of its status: invalid type"), "{summary}");
+    assert!(fs::read_to_string(root.join("b.tar")).unwrap().contains("unheard of"));
 
     // Settings that cannot be read are a finding, and their secrets are still known.
     write("home/config/evnode.yaml", &format!("da:\n  auth_token: {}\n  typo: 1\n", KNOWN[0]));

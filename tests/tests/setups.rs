@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use actix::{Addr, AsyncContext, Message, ResponseFuture};
+use actix::{Addr, Message, ResponseFuture};
 use baton_actors::availability::da_submitter::DaSubmitter;
 use baton_actors::consensus::raft::Raft;
 use baton_actors::execution::syncer::Syncer;
@@ -12,7 +12,6 @@ use baton_actors::leadership::supervisor::Supervisor;
 use baton_actors::production::executor::Executor;
 use baton_actors::production::reaper::{self, Reaper};
 use baton_actors::retention::archiver::Retention;
-use baton_actors::retention::keeper::Keeper;
 use baton_messages::types::Hash;
 use baton_wiring::wiring::Handles;
 use sim::evm::EvmChain;
@@ -154,7 +153,7 @@ fn digest_of(deployment: Deployment, adjust: impl Fn(&mut Wiring) + Send + 'stat
         cluster.restart(first);
         cluster.reach_everywhere(25);
         cluster.elect(first);
-        // With an archive, pruning waits for the archiver's message to the syncer.
+        // With an archive, pruning waits for the archiver's message to the keeper.
         match deployment {
             Deployment::ThreeMembers => prune_everywhere(&mut cluster, Height(1)),
             Deployment::EthereumWithRecord => cluster.pass(Duration::from_secs(5)),
@@ -173,13 +172,13 @@ fn an_actor_replaced_by_itself_gives_the_same_digest() {
         assert!(created.count() >= 3, "the {name} was created {} times", created.count());
         assert_eq!(digest, built_in, "with a replaced {name}");
     }
-    let lacking = digest_with_all_features(|wiring| {
+    let slower = digest_with_all_features(|wiring| {
         wiring.replace_syncer(|mut setup| {
-            setup.links.keeper = Context::<Keeper>::new().address().recipient();
+            setup.config.retry_after *= 2;
             Syncer::from_setup(setup)
         });
     });
-    assert_ne!(lacking, built_in, "the digest shows a missing part");
+    assert_ne!(slower, built_in, "the digest shows another setup");
 }
 
 #[test]

@@ -26,8 +26,6 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_REPLY_BYTES: usize = 4 << 20;
 /// Maximum number of members that are queried without being given.
 const MAX_FURTHER_MEMBERS: usize = 32;
-/// A clock that differs by more than this misleads the reader of the timeline.
-const MAX_CLOCK_OFFSET_MS: u64 = 1000;
 
 /// Parses `http://host:port` or `host:port`, and returns the base URL.
 pub(super) fn parse_rpc(text: &str) -> Result<String, String> {
@@ -205,28 +203,18 @@ impl<'a> Collector<'a> {
         let reply = self.get(port, "/status").await?;
         let after = now();
         let reply: Value = serde_json::from_slice(&reply).unwrap_or_default();
-        let read = |reply: &Value| {
-            PublicStatus::read(reply).map_err(|error| format!("the reply is not from a node: {error}"))
-        };
-        let name = self.secrets.remove_from(&read(&reply)?.node_id);
+        let name = self.secrets.remove_from(reply["node_id"].as_str().ok_or("the reply is not from a node")?);
         // A member may advertise a loopback address, at which this machine has another node.
         if expected.is_some_and(|expected| expected != name) {
             return Err(format!("another node answers there: {name}"));
         }
         node.name = name;
         node.reply_time = Some(Duration::from_nanos(after.saturating_sub(before)));
-        let status = read(&node.add_json("status.json", reply, self.secrets))?;
-        let theirs = status.now.0;
-        let offset_ms = theirs.saturating_sub(after).max(before.saturating_sub(theirs)) / 1_000_000;
-        if offset_ms > MAX_CLOCK_OFFSET_MS {
-            let side = if theirs > after { "ahead of" } else { "behind" };
-            node.findings.push(format!("its clock is {offset_ms} ms {side} that of the collecting machine"));
+        // The file is kept even if this release cannot read another's fields.
+        match PublicStatus::read(&node.add_json("status.json", reply, self.secrets)) {
+            Ok(status) => node.add_status(status, before..after),
+            Err(error) => node.add_gap("the summary of its status", error, self.secrets),
         }
-        node.version.get_or_insert_with(|| status.version.clone());
-        node.view = node.view.take().or_else(|| status.cluster.clone());
-        node.events = status.events.clone().unwrap_or_default();
-        node.events.sort_by_key(|event| event["time"].as_u64());
-        node.status = Some(status);
         match self.get(port, "/metrics").await {
             Ok(metrics) => node.add_text("metrics.txt", &String::from_utf8_lossy(&metrics), self.secrets),
             Err(error) => node.add_gap("metrics", error, self.secrets),

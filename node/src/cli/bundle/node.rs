@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::ops::Range;
 use std::time::Duration;
 
 use baton_base::secrets::{MARK, Secrets, is_secret_name};
@@ -9,6 +10,9 @@ use baton_messages::cluster::MemberSettings;
 use baton_web::admin::status::Status;
 use baton_web::public_status::PublicStatus;
 use serde_json::Value;
+
+/// A clock that differs by more than this misleads the reader of the timeline.
+const MAX_CLOCK_OFFSET_MS: u64 = 1000;
 
 /// The result of a collection.
 #[derive(Debug, Default)]
@@ -52,7 +56,23 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn is_running(&self) -> bool {
-        self.view.is_some() || self.status.is_some() || self.files.contains_key("warnings.log")
+        self.view.is_some()
+            || ["status.json", "warnings.log"].iter().any(|file| self.files.contains_key(file))
+    }
+
+    /// Adds a status whose request took the period `asked`, in nanoseconds of this machine's clock.
+    pub(super) fn add_status(&mut self, status: PublicStatus, asked: Range<u64>) {
+        let theirs = status.now.0;
+        let offset_ms = theirs.saturating_sub(asked.end).max(asked.start.saturating_sub(theirs)) / 1_000_000;
+        if offset_ms > MAX_CLOCK_OFFSET_MS {
+            let side = if theirs > asked.end { "ahead of" } else { "behind" };
+            self.findings.push(format!("its clock is {offset_ms} ms {side} that of the collecting machine"));
+        }
+        self.version.get_or_insert_with(|| status.version.clone());
+        self.view = self.view.take().or_else(|| status.cluster.clone());
+        self.events = status.events.clone().unwrap_or_default();
+        self.events.sort_by_key(|event| event["time"].as_u64());
+        self.status = Some(status);
     }
 
     pub(super) fn add_text(&mut self, file: &'static str, text: &str, secrets: &Secrets) {
