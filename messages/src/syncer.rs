@@ -1,4 +1,5 @@
-//! Messages from the syncer, the actor that keeps the engine caught up with the stored chain.
+//! Messages from the syncer, which keeps the engine caught up with the stored chain. Outside a cluster, the follower
+//! sends them.
 
 use actix::Message;
 

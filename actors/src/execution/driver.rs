@@ -248,7 +248,7 @@ impl Driver {
             }
             return Effect::Halted;
         }
-        // An engine that tells its position may still fail the next call, so only that call ends an error.
+        // An engine that reports its position may still fail the next call, so only that call ends an error.
         let keeps_error = matches!(&step, Ok(Step::Located(position)) if self.has_work_for(position));
         let mut effect = Effect::Advanced;
         match step {

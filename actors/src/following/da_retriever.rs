@@ -7,7 +7,7 @@
 //! - At the DA head, it waits for the next block announcement. If the DA layer has no announcements, it polls
 //!   the head.
 //! - If a peer reports the DA height of a block (`DaHint`), it reads that height out of order.
-//! - If the DA node has pruned the next height, it tells the follower (`DaPruned`), and continues at the oldest block.
+//! - If the DA node has pruned the next height, it sends `DaPruned` to the follower, and continues at the oldest block.
 //! - After a failure, or if the DA head moved backwards, it checks that DA still has the newest header found
 //!   so far. If not, DA was reset or rolled back, and the retriever reads the chain again from the start.
 //!

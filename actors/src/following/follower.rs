@@ -23,7 +23,7 @@
 //! - `proposer` follows rotations of the proposer's key.
 //! - `forks` handles conflicting headers, and `skipped` those below a snapshot.
 //! - `base_link` fetches what a restored sequencer needs beside its snapshot.
-//! - `lacking_rule` asks the peers why the node cannot catch up.
+//! - `lacking_rule` compares this node's rules with its peers' if it cannot catch up.
 //! - `chain_end` records when a source last confirmed that the tip is the chain's last block.
 //! - `progress` reports the sync state, with the estimates of `catch_up`.
 

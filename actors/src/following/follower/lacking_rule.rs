@@ -18,7 +18,7 @@ use crate::support::planner::Missing;
 const LAST_QUESTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Follower {
-    /// Reports what no source has, and asks whether a rule is the cause.
+    /// Reports the missing data, and requests the peers' rules.
     pub(super) fn report_missing(&mut self, missing: Missing, ctx: &mut Context<Self>) {
         self.driver.report_missing(missing);
         self.begin_naming_rule(ctx);
