@@ -21,6 +21,7 @@ impl Handler<TermApplied> for Supervisor {
         self.review_settings(ctx);
         let actions = self.plan.term_applied(message.term, message.tip.height);
         self.act(actions, ctx);
+        self.review_hand_off(ctx);
         self.report_if_changed();
     }
 }

@@ -105,6 +105,8 @@ pub(crate) struct View<'a> {
     pub now: Moment,
     /// The current term, if this node is the leader.
     pub leads: Option<Term>,
+    /// Whether the first entry of that term is applied. Until then, the log can have blocks above the tip.
+    pub has_applied_term: bool,
     /// Whether the producers are running.
     pub producing: bool,
     /// This node's log position and tip.
@@ -238,6 +240,10 @@ impl HandOffMachine {
 
     fn match_last(&mut self, view: &View<'_>, target: &Condition) -> Vec<Action> {
         self.step = Step::Matching;
+        // An unfit leader may never apply another entry.
+        if !view.has_applied_term && self.why != HandOffCause::Unfit {
+            return vec![];
+        }
         let has_all = view.position.is_matched_by(target) && target.tip >= view.position.tip;
         let has_executed = target.executed >= target.tip || planted(Mutation::HandOffUnexecuted);
         if !has_all || !has_executed || view.now < self.retry_at {
@@ -307,7 +313,14 @@ mod tests {
     }
 
     fn view(now: u64, target: &Condition) -> View<'_> {
-        View { now: at(now), leads: Some(TERM), producing: true, position: position(100), target: Ok(target) }
+        View {
+            now: at(now),
+            leads: Some(TERM),
+            has_applied_term: true,
+            producing: true,
+            position: position(100),
+            target: Ok(target),
+        }
     }
 
     /// Returns a hand-off whose producers stopped at 10 ms.
@@ -343,6 +356,16 @@ mod tests {
         let answer = Some(Ok((Term(2), MemberId(2))));
         let done = HandedOff { to: "member 2".to_owned(), term: Term(2) };
         assert_eq!(hand_off.transferred(at(25), answer, named), [Action::End(Ok(done))]);
+    }
+
+    #[test]
+    fn a_new_leader_learns_its_tip_before_it_hands_over_unless_it_is_unfit() {
+        let target = fit(2, 100);
+        let elected = View { has_applied_term: false, producing: false, ..view(0, &target) };
+        let mut requested = hand_off(HandOffCause::Operator);
+        assert_eq!(requested.look(&elected), [], "F2: both logs may have a block that neither has applied");
+        assert_eq!(requested.look(&View { has_applied_term: true, ..elected }), [TRANSFER]);
+        assert_eq!(hand_off(HandOffCause::Unfit).look(&elected), [TRANSFER]);
     }
 
     #[test]

@@ -169,7 +169,8 @@ impl Supervisor {
             Err(reason) => Err(reason),
         };
         let producing = !self.producers.running().is_empty();
-        let actions = hand_off.look(&View { now, leads, producing, position, target });
+        let has_applied_term = self.plan.has_applied_term();
+        let actions = hand_off.look(&View { now, leads, has_applied_term, producing, position, target });
         self.run_hand_off_actions(actions, ctx);
     }
 

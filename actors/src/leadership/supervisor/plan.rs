@@ -136,6 +136,11 @@ impl Plan {
         self.tip
     }
 
+    /// Returns whether the first entry of the current term is applied on this leader.
+    pub(super) fn has_applied_term(&self) -> bool {
+        self.term_applied == Some(self.term)
+    }
+
     /// Returns whether the previous grant's producers are still stopping.
     #[must_use]
     pub(crate) const fn is_stopping(&self) -> bool {
@@ -217,7 +222,7 @@ impl Plan {
         if self.stopping {
             return Some(Halt::Stopping);
         }
-        if self.term_applied != Some(self.term) {
+        if !self.has_applied_term() {
             return Some(Halt::TermNotApplied(self.term));
         }
         Some(Halt::Behind { executed: self.executed(), tip: self.tip })
@@ -384,7 +389,7 @@ impl Plan {
             && self.handing_over.is_none()
             && !self.is_given_away()
             && self.role == Role::Leader
-            && self.term_applied == Some(self.term)
+            && self.has_applied_term()
             && self.obstacle().is_none()
             && self.backlog() == 0
     }
