@@ -10,6 +10,26 @@ use serde_json::{Value, json};
 use crate::admin::protocol::{Answer, Command, Refusal, Response};
 use crate::admin::{diagnostics, key_proof, retention, roster};
 
+/// The way in which a server recognises and reads one kind of plain request.
+pub(crate) struct Form {
+    /// The field that marks the request on the admin socket.
+    key: &'static str,
+    /// The route on the control API.
+    pub(crate) path: &'static str,
+    pub(crate) parse: fn(&[u8]) -> serde_json::Result<Command>,
+}
+
+pub(crate) static FORMS: [Form; 4] = [
+    Form { key: "roster", path: roster::PATH, parse: command_of::<roster::Request> },
+    Form { key: "prove", path: key_proof::PATH, parse: command_of::<key_proof::Request> },
+    Form { key: "retention", path: retention::PATH, parse: |_| Ok(Command::Retention) },
+    Form { key: "diagnostics", path: diagnostics::PATH, parse: |_| Ok(Command::Diagnostics) },
+];
+
+fn command_of<R: DeserializeOwned + Into<Command>>(request: &[u8]) -> serde_json::Result<Command> {
+    serde_json::from_slice::<R>(request).map(Into::into)
+}
+
 /// Returns the route on the control API and the request, or `None` if the command has no plain form.
 #[must_use]
 pub fn request(command: &Command) -> Option<(&'static str, Value)> {
@@ -28,17 +48,8 @@ pub fn request(command: &Command) -> Option<(&'static str, Value)> {
 
 /// Parses a request on the admin socket. Returns `None` if it has the key of no plain request.
 pub(super) fn parse(request: Value) -> Option<serde_json::Result<Command>> {
-    if request.get("roster").is_some() {
-        Some(serde_json::from_value::<roster::Request>(request).map(Command::from))
-    } else if request.get("prove").is_some() {
-        Some(serde_json::from_value::<key_proof::Request>(request).map(Command::from))
-    } else if request.get("retention").is_some() {
-        Some(Ok(Command::Retention))
-    } else if request.get("diagnostics").is_some() {
-        Some(Ok(Command::Diagnostics))
-    } else {
-        None
-    }
+    let form = FORMS.iter().find(|form| request.get(form.key).is_some())?;
+    Some((form.parse)(request.to_string().as_bytes()))
 }
 
 /// Returns the reply to a plain request.
