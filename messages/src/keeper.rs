@@ -38,7 +38,7 @@ pub enum Occasion {
 
 /// Starts the keeper's work for an occasion. Sent by the syncer or the follower, so that pruning always begins with a
 /// current state. Without these reports, the keeper prunes nothing.
-#[derive(Debug, Message)]
+#[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct SyncReport(pub Occasion, pub SyncState);
 

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use actix::{Addr, Message, ResponseFuture};
+use actix::{Addr, AsyncContext, Message, ResponseFuture};
 use baton_actors::availability::da_submitter::DaSubmitter;
 use baton_actors::consensus::raft::Raft;
 use baton_actors::execution::syncer::Syncer;
@@ -179,6 +179,20 @@ fn an_actor_replaced_by_itself_gives_the_same_digest() {
         });
     });
     assert_ne!(slower, built_in, "the digest shows another setup");
+}
+
+#[test]
+fn a_syncer_behind_its_own_ports_has_the_keeper_and_prunes() {
+    // The run fails unless every member prunes.
+    digest_with_all_features(|wiring| {
+        let mut ctx = Context::<Syncer>::new();
+        ctx.set_mailbox_capacity(1024);
+        let (config, reader) = (wiring.settings.syncer.clone(), wiring.parts.store.reader());
+        wiring.syncer = Some(SyncerPorts::of(&ctx.address()));
+        wiring.on_start(move |links| {
+            ctx.run(Syncer::from_setup(sim::bare::syncer(config, links.syncer.clone(), reader)));
+        });
+    });
 }
 
 #[test]
