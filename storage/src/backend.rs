@@ -284,6 +284,12 @@ pub trait Backend: Send + Sync + 'static {
         None
     }
 
+    /// Returns a number that changes no later than a batch becomes visible. It is far cheaper than a read. The default
+    /// implementation has none.
+    fn version(&self) -> Option<u64> {
+        None
+    }
+
     /// Returns the values of several keys, in the order of `keys`. Cheaper than one `get` per key.
     ///
     /// # Errors

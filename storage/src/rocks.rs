@@ -18,6 +18,7 @@ use baton_messages::sync::{Mutex, RwLock};
 use bytes::Bytes;
 use fail::fail_point;
 use rocksdb::checkpoint::Checkpoint;
+use rocksdb::perf::{PerfStatsLevel, set_perf_stats};
 use rocksdb::{
     Cache, ColumnFamily, DB, Error, ErrorKind, IngestExternalFileOptions, IteratorMode, Options, ReadOptions,
     ReadTier, Snapshot, SstFileWriter, WriteBatch, WriteOptions,
@@ -43,6 +44,22 @@ const INCOMING: &str = "INCOMING";
 
 /// Number of attempts to read a database whose files another process replaces.
 const READ_ATTEMPTS: usize = 8;
+
+/// The width of RocksDB's sequence numbers.
+const SEQUENCE_BITS: u32 = 56;
+
+thread_local! {
+    static FROM_ANYWHERE: ReadOptions = read_options(ReadTier::All);
+    static FROM_MEMORY: ReadOptions = read_options(ReadTier::BlockCache);
+}
+
+/// Returns options for this thread's reads, and switches off its counters of each step, which nothing reads.
+fn read_options(tier: ReadTier) -> ReadOptions {
+    set_perf_stats(PerfStatsLevel::Disable);
+    let mut options = ReadOptions::default();
+    options.set_read_tier(tier);
+    options
+}
 
 /// A RocksDB database in a directory.
 pub struct Rocks {
@@ -259,8 +276,8 @@ pub(crate) fn is_lock_error(error: &StoreError) -> bool {
 }
 
 fn get(db: &DB, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-    let value = db.get_cf(family_handle(db, family), key).map_err(|error| store_error(&error))?;
-    Ok(value.map(Bytes::from))
+    let value = FROM_ANYWHERE.with(|options| db.get_pinned_cf_opt(family_handle(db, family), key, options));
+    Ok(value.map_err(|error| store_error(&error))?.as_deref().map(Bytes::copy_from_slice))
 }
 
 /// Returns an upper bound for an operation's size in a write batch. The bound is used to preallocate the
@@ -286,13 +303,6 @@ impl Backend for Rocks {
     }
 
     fn get_from_memory(&self, family: Family, key: &[u8], max_bytes: usize) -> Option<Option<Bytes>> {
-        thread_local! {
-            static FROM_MEMORY: ReadOptions = {
-                let mut options = ReadOptions::default();
-                options.set_read_tier(ReadTier::BlockCache);
-                options
-            };
-        }
         let db = self.db().ok()?;
         // RocksDB fails with `Incomplete` where it would have to read a file.
         let value = FROM_MEMORY
@@ -302,6 +312,12 @@ impl Backend for Rocks {
             Some(bytes) if bytes.len() > max_bytes => None,
             bytes => Some(bytes.map(Bytes::copy_from_slice)),
         }
+    }
+
+    /// A reopened database can use the sequence numbers of lost writes again.
+    fn version(&self) -> Option<u64> {
+        let db = self.db.read();
+        db.as_ref().map(|db| self.generation() << SEQUENCE_BITS | db.latest_sequence_number())
     }
 
     fn get_many(&self, family: Family, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, StoreError> {

@@ -645,6 +645,10 @@ impl Store {
 struct ReportingBackend(Arc<Inner>);
 
 impl Backend for ReportingBackend {
+    fn version(&self) -> Option<u64> {
+        self.0.backend.version()
+    }
+
     fn get_from_memory(&self, family: Family, key: &[u8], max_bytes: usize) -> Option<Option<Bytes>> {
         self.0.backend.get_from_memory(family, key, max_bytes)
     }

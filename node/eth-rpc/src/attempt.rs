@@ -38,6 +38,10 @@ impl Backend for InMemory {
         self.0.get_from_memory(family, key, MAX_VALUE_BYTES).ok_or_else(StoreError::closed)
     }
 
+    fn version(&self) -> Option<u64> {
+        self.0.version()
+    }
+
     fn scan(
         &self,
         _: Family,
@@ -68,12 +72,14 @@ fn is_attempted(method: &str) -> bool {
         "eth_call"
             | "eth_estimateGas"
             | "eth_feeHistory"
+            | "eth_gasPrice"
             | "eth_getBalance"
             | "eth_getBlockByHash"
             | "eth_getBlockByNumber"
             | "eth_getCode"
             | "eth_getStorageAt"
             | "eth_getTransactionReceipt"
+            | "eth_maxPriorityFeePerGas"
     )
 }
 
@@ -90,17 +96,17 @@ impl Api {
 
     /// Attempts a request, and adds its result to `out`. Returns `false` if the request needs a slot.
     pub(super) fn attempt(&self, request: &Request, handler: Local, out: &mut Outgoing) -> bool {
-        let (Some(id), Some(params)) = (request.id.as_deref(), request.params.as_deref()) else {
-            return false;
-        };
+        let Some(id) = request.id.as_deref() else { return false };
+        let params = request.params.as_deref();
         let share = self.capacity.attempt_share();
         let began = Instant::now();
-        if !is_attempted(&request.method) || !is_plain(params.get()) || !share.has_room(began) {
+        let has_plain_params = params.is_none_or(|params| is_plain(params.get()));
+        if !is_attempted(&request.method) || !has_plain_params || !share.has_room(began) {
             return false;
         }
         let cpu_before = cpu_time();
         let is_answered = out.try_add_with(id, |out, limit| {
-            handler(&self.in_memory(), Params::parse(Some(params))?, out, limit.min(MAX_RESULT_BYTES))
+            handler(&self.in_memory(), Params::parse(params)?, out, limit.min(MAX_RESULT_BYTES))
         });
         let free = if is_answered { FREE_TIME } else { Duration::ZERO };
         if began.elapsed() > free {

@@ -17,7 +17,6 @@ use baton_evm_engine::execution::machine::Machine;
 use baton_evm_engine::execution::receipt::Receipts;
 use baton_evm_engine::execution::{block, state_change};
 use revm::database::State;
-use revm::inspector::NoOpInspector;
 use serde::Serialize;
 
 use super::Api;
@@ -65,7 +64,7 @@ impl Api {
         let view = View::after(self, parent.number, budget);
         let mut state = State::builder().with_database_ref(view).with_bal_builder().build();
         state_change::apply(chain, header.number, &mut state)?;
-        let evm = Machine::inspected(chain, &mut state, env, Metered::new(budget, NoOpInspector));
+        let evm = Machine::inspected(chain, &mut state, env, Metered::untraced(budget));
         let mut executor = EthBlockExecutor::new(evm, block::after(header.parent_hash), chain, Receipts);
         executor.apply_pre_execution_changes().map_err(|error| RpcError::internal(&error))?;
         executor.evm.db_mut().bump_bal_index();

@@ -25,6 +25,15 @@ use super::shapes::{Block, ReceiptBody, Transaction, TransactionReceipt};
 /// The executed transactions of a block, with their senders.
 pub(super) type Bodies = Vec<Sent>;
 
+fn no_header() -> RpcError {
+    RpcError::server("header not found")
+}
+
+/// Returns an error if `id` is a hash, and the block with its number has another one by now.
+fn expect_hash(id: BlockId, stored: B256) -> Result<(), RpcError> {
+    if id.as_block_hash().is_none_or(|hash| hash == stored) { Ok(()) } else { Err(chain_changed()) }
+}
+
 impl Api {
     /// Returns the number of the last executed block.
     pub(super) fn head(&self) -> u64 {
@@ -63,17 +72,19 @@ impl Api {
 
     /// Looks up a block. Returns `None` if it is unknown, and an error if it was pruned.
     pub(super) fn block(&self, id: BlockId) -> Result<Option<BlockRecord>, RpcError> {
+        let Some(number) = self.executed_number(id)? else { return Ok(None) };
+        let block = self.stored_block(number)?;
+        expect_hash(id, block.hash)?;
+        Ok(Some(block))
+    }
+
+    /// Returns the number of a block, or `None` if this node has not executed it.
+    fn executed_number(&self, id: BlockId) -> Result<Option<u64>, RpcError> {
         let number = match id {
             BlockId::Number(tag) => Some(self.number_of(tag)?),
             BlockId::Hash(RpcBlockHash { block_hash, .. }) => self.find_hash(&block_hash)?,
         };
-        let Some(number) = number.filter(|number| *number <= self.head()) else { return Ok(None) };
-        let block = self.stored_block(number)?;
-        if id.as_block_hash().is_none_or(|hash| hash == block.hash) {
-            Ok(Some(block))
-        } else {
-            Err(chain_changed())
-        }
+        Ok(number.filter(|number| *number <= self.head()))
     }
 
     /// Like `block`, but returns `None` for the pending block, which has no receipts and no final header.
@@ -94,13 +105,12 @@ impl Api {
 
     /// Looks up a block, by default the latest, and checks that its state is still available.
     pub(super) fn block_with_state(&self, id: Option<BlockId>) -> Result<BlockRecord, RpcError> {
-        let block =
-            self.block(id.unwrap_or_default())?.ok_or_else(|| RpcError::server("header not found"))?;
+        let block = self.block(id.unwrap_or_default())?.ok_or_else(no_header)?;
         self.open_state(&block.header, block.hash)?;
         Ok(block)
     }
 
-    /// Like `block_with_state`, but does not read the latest block's record, which grows with its transactions.
+    /// Like `block_with_state`, but does not decode the block's record, which grows with its transactions.
     pub(super) fn header_with_state(
         &self,
         id: Option<BlockId>,
@@ -113,8 +123,13 @@ impl Api {
             self.open_state(&header, hash)?;
             return Ok((header, hash));
         }
-        let block = self.block_with_state(id)?;
-        Ok((Arc::new(block.header), block.hash))
+        let id = id.unwrap_or_default();
+        let number = self.executed_number(id)?.ok_or_else(no_header)?;
+        self.expect_verified(number)?;
+        let (header, hash) = self.stored_header(number)?.into_parts();
+        expect_hash(id, hash)?;
+        self.open_state(&header, hash)?;
+        Ok((Arc::new(header), hash))
     }
 
     /// Returns the Baton block from which `block` was executed.

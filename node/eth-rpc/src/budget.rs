@@ -1,7 +1,7 @@
 //! Time and memory budgets of the requests that execute code.
 //!
 //! Each request has one [`Budget`]. The state view, the tracers and the JSON writer charge it, and [`Metered`]
-//! stops the EVM at the next instruction once it is spent. The peak memory of a request is therefore about
+//! stops the EVM once it is spent. The peak memory of a request is therefore about
 //! [`Limits::memory_bytes`] plus [`Limits::trace_bytes`].
 
 mod json;

@@ -23,6 +23,7 @@ pub(super) struct Instruction {
 }
 
 impl Instruction {
+    #[inline]
     pub(super) fn next(interp: &Interpreter) -> Self {
         let op = interp.bytecode.opcode();
         let immediate = matches!(op, opcode::DUPN..=opcode::EXCHANGE).then(|| {

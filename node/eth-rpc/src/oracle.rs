@@ -140,9 +140,9 @@ impl Api {
         Ok(price)
     }
 
-    /// Returns the tip that each recent block needed, newest first. Each block is read only once.
+    /// Returns the tip that each recent block needed, newest first. Only new blocks are read.
     fn needed_tips(&self) -> Result<Vec<u128>, RpcError> {
-        let mut known = self.tips.blocks.lock();
+        let known = self.tips.blocks.lock().clone();
         let (head, mut hash) = self.header_with_state(None)?;
         let mut samples = Vec::new();
         for number in (1..=head.number).rev().take(SAMPLED_BLOCKS) {
@@ -157,14 +157,17 @@ impl Api {
             hash = sample.parent_hash;
             samples.push(sample);
         }
-        *known = samples;
-        Ok(known.iter().map(|sample| sample.tip).collect())
+        let tips = samples.iter().map(|sample| sample.tip).collect();
+        *self.tips.blocks.lock() = samples;
+        Ok(tips)
     }
 
     fn needed_tip(&self, block: &BlockRecord) -> Result<u128, RpcError> {
         if block.header.gas_used <= block.header.gas_limit / 2 {
             return Ok(0);
         }
+        // An attempt could not tell a missing body from one that is only on disk.
+        self.expect_slot()?;
         match self.stored_tips(block) {
             // An equal tip would wait behind all earlier transactions.
             Ok(tips) => Ok(tips.at(LOW_TIP_PERCENTILE).saturating_add(1)),

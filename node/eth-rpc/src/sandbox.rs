@@ -19,7 +19,6 @@ use baton_evm_engine::rules::runnable::Runnable;
 use revm::context::result::{EVMError, ResultAndState};
 use revm::context::{Transaction, TxEnv};
 use revm::database::{AccountState, CacheDB};
-use revm::inspector::NoOpInspector;
 use revm::{DatabaseCommit, DatabaseRef, Inspector};
 
 use super::budget::{Budget, Metered};
@@ -88,7 +87,7 @@ impl<'a> Sandbox<'a> {
     pub(super) fn begin_block(&mut self, parent_hash: B256) -> Result<(), RpcError> {
         state_change::apply(&self.chain, self.env.block_env.number.saturating_to(), &mut self.db)?;
         let budget = Rc::clone(self.budget());
-        let inspector = Metered::new(&budget, NoOpInspector);
+        let inspector = Metered::untraced(&budget);
         let mut evm = Machine::inspected(&self.chain, &mut self.db, self.env.clone(), inspector);
         let mut system = SystemCaller::new(&*self.chain);
         let called = system
@@ -101,7 +100,7 @@ impl<'a> Sandbox<'a> {
     /// Runs the system calls that follow the transactions of a block since Prague.
     pub(super) fn end_block(&mut self) -> Result<(), RpcError> {
         let budget = Rc::clone(self.budget());
-        let inspector = Metered::new(&budget, NoOpInspector);
+        let inspector = Metered::untraced(&budget);
         let mut evm = Machine::inspected(&self.chain, &mut self.db, self.env.clone(), inspector);
         let called = SystemCaller::new(&*self.chain).apply_post_execution_changes(&mut evm);
         budget.result()?;
@@ -110,7 +109,8 @@ impl<'a> Sandbox<'a> {
 
     /// Runs a transaction and returns its state changes without committing them.
     pub(super) fn run(&mut self, tx: &(impl Clone + Into<Runnable>)) -> Result<Outcome, RpcError> {
-        self.transact(tx.clone().into(), NoOpInspector)
+        let meter = Metered::untraced(self.budget());
+        self.transact(tx.clone().into(), meter)
     }
 
     /// Like `run`, for a transaction that is yet to be sent. The pool wants funds for its maximum fee, also where
@@ -131,7 +131,8 @@ impl<'a> Sandbox<'a> {
         I: Inspector<EthEvmContext<&'b mut Scratch<'a>>>,
     {
         let (tx, env): (Runnable, _) = (tx.clone().into(), self.env.clone());
-        self.transact(tx.clone(), inspector)?.map_err(|error| refused(error, &tx, &env))
+        let meter = Metered::new(self.budget(), inspector);
+        self.transact(tx.clone(), meter)?.map_err(|error| refused(error, &tx, &env))
     }
 
     pub(super) fn commit(&mut self, mut done: ResultAndState) {
@@ -153,14 +154,13 @@ impl<'a> Sandbox<'a> {
         self.db.commit(done.state);
     }
 
-    fn transact<'b, I>(&'b mut self, tx: Runnable, inspector: I) -> Result<Outcome, RpcError>
+    fn transact<'b, I>(&'b mut self, tx: Runnable, meter: Metered<I>) -> Result<Outcome, RpcError>
     where
         I: Inspector<EthEvmContext<&'b mut Scratch<'a>>>,
     {
         let budget = Rc::clone(self.budget());
         budget.begin_transaction()?;
-        let inspector = Metered::new(&budget, inspector);
-        let mut evm = Machine::inspected(&self.chain, &mut self.db, self.env.clone(), inspector);
+        let mut evm = Machine::inspected(&self.chain, &mut self.db, self.env.clone(), meter);
         self.replaced.apply(evm.precompiles_mut());
         let outcome = evm.transact_raw(tx);
         budget.result().map(|()| outcome)

@@ -3,13 +3,15 @@
 use std::rc::Rc;
 
 use alloy_primitives::{Address, Log, U256};
+use baton_evm_engine::execution::machine;
 use revm::Inspector;
 use revm::context::{ContextTr, JournalTr, LocalContextTr};
 use revm::context_interface::ContextError;
-use revm::inspector::JournalExt;
-use revm::interpreter::interpreter_types::LoopControl;
+use revm::inspector::{JournalExt, NoOpInspector};
+use revm::interpreter::instructions::{GasTable, gas_table_spec};
+use revm::interpreter::interpreter_types::{LoopControl, RuntimeFlag};
 use revm::interpreter::{
-    CallInputs, CallOutcome, CreateInputs, CreateOutcome, InstructionResult, Interpreter,
+    CallInputs, CallOutcome, CreateInputs, CreateOutcome, Host, InstructionResult, Interpreter,
 };
 
 use super::Budget;
@@ -35,11 +37,77 @@ pub(crate) struct Metered<I> {
     unchecked_gas: u64,
     /// The original gas limit of the running precompile call, if that limit was lowered.
     lowered_from: Option<u64>,
+    /// Whether `inner` must see each instruction.
+    is_traced: bool,
+    /// The fixed gas of each opcode, once an untraced frame has run.
+    gas_table: Option<GasTable>,
+}
+
+impl Metered<NoOpInspector> {
+    /// Creates a meter that runs the instructions itself. revm's loop for inspectors takes twice as long.
+    pub(crate) fn untraced(budget: &Rc<Budget>) -> Self {
+        Self { is_traced: false, ..Self::new(budget, NoOpInspector) }
+    }
 }
 
 impl<I> Metered<I> {
     pub(crate) fn new(budget: &Rc<Budget>, inner: I) -> Self {
-        Self { inner, budget: Rc::clone(budget), gas_before: 0, unchecked_gas: 0, lowered_from: None }
+        Self {
+            inner,
+            budget: Rc::clone(budget),
+            gas_before: 0,
+            unchecked_gas: 0,
+            lowered_from: None,
+            is_traced: true,
+            gas_table: None,
+        }
+    }
+
+    /// Checks the budget if that is due, and halts the EVM once it is spent.
+    #[inline]
+    fn may_continue<CTX>(&mut self, interp: &mut Interpreter, context: &mut CTX) -> bool
+    where
+        CTX: ContextTr<Journal: JournalExt>,
+    {
+        if self.unchecked_gas >= CHECK_INTERVAL_GAS {
+            self.check(context);
+        }
+        if !self.budget.has_failed() {
+            return true;
+        }
+        // The error in the context unwinds all frames. The caller reports the budget's error instead.
+        *context.error() = Err(ContextError::Custom("the budget is spent".to_owned()));
+        interp.bytecode.reset_action();
+        interp.halt_fatal();
+        false
+    }
+
+    /// Runs instructions until a check is due, or the frame calls or ends.
+    fn run_until_check<H: Host>(&mut self, interp: &mut Interpreter, host: &mut H) {
+        let instructions = &const { machine::instructions::<H>() };
+        let gas_table = &*self.gas_table.get_or_insert_with(|| gas_table_spec(interp.runtime_flag.spec_id()));
+        let gas_before = interp.gas.remaining();
+        let check_at = gas_before.saturating_sub(CHECK_INTERVAL_GAS - self.unchecked_gas);
+        let (last, result) = loop {
+            let instruction = Instruction::next(interp);
+            let result = interp.step(instructions, gas_table, host);
+            if result.is_err() || interp.gas.remaining() <= check_at {
+                break (instruction, result);
+            }
+        };
+        if let Err(reason) = result
+            && interp.bytecode.action().is_none()
+        {
+            interp.halt(reason);
+        }
+        self.budget.last_instruction.set(last);
+        self.count_gas_since(gas_before, interp);
+    }
+
+    #[inline]
+    fn count_gas_since(&mut self, gas_before: u64, interp: &Interpreter) {
+        let used = gas_before.saturating_sub(interp.gas.remaining());
+        self.unchecked_gas = self.unchecked_gas.saturating_add(used);
     }
 
     #[cold]
@@ -81,32 +149,27 @@ impl<I> Metered<I> {
     }
 }
 
-impl<CTX: ContextTr<Journal: JournalExt>, I: Inspector<CTX>> Inspector<CTX> for Metered<I> {
+impl<CTX: ContextTr<Journal: JournalExt> + Host, I: Inspector<CTX>> Inspector<CTX> for Metered<I> {
     fn initialize_interp(&mut self, interp: &mut Interpreter, context: &mut CTX) {
         self.inner.initialize_interp(interp, context);
     }
 
     #[inline]
     fn step(&mut self, interp: &mut Interpreter, context: &mut CTX) {
-        if self.unchecked_gas >= CHECK_INTERVAL_GAS {
-            self.check(context);
+        if !self.is_traced {
+            while !interp.bytecode.is_end() && self.may_continue(interp, context) {
+                self.run_until_check(interp, context);
+            }
+        } else if self.may_continue(interp, context) {
+            self.budget.last_instruction.set(Instruction::next(interp));
+            self.gas_before = interp.gas.remaining();
+            self.inner.step(interp, context);
         }
-        if self.budget.has_failed() {
-            // The error in the context unwinds all frames. The caller reports the budget's error instead.
-            *context.error() = Err(ContextError::Custom("the budget is spent".to_owned()));
-            interp.bytecode.reset_action();
-            interp.halt_fatal();
-            return;
-        }
-        self.budget.last_instruction.set(Instruction::next(interp));
-        self.gas_before = interp.gas.remaining();
-        self.inner.step(interp, context);
     }
 
     #[inline]
     fn step_end(&mut self, interp: &mut Interpreter, context: &mut CTX) {
-        let used = self.gas_before.saturating_sub(interp.gas.remaining());
-        self.unchecked_gas = self.unchecked_gas.saturating_add(used);
+        self.count_gas_since(self.gas_before, interp);
         self.inner.step_end(interp, context);
     }
 

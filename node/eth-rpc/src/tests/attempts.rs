@@ -32,6 +32,8 @@ async fn only_small_reads_are_answered_without_a_slot() {
         (request("eth_getTransactionReceipt", json!([small])), false),
         (request("eth_getTransactionReceipt", json!([large])), true),
         (request("eth_feeHistory", json!([2, "latest", [50]])), false),
+        (request("eth_gasPrice", json!([])), false),
+        (request("eth_maxPriorityFeePerGas", json!(null)), false),
         (request("eth_estimateGas", json!([{ "to": sender }])), false),
         (request("eth_estimateGas", json!([{ "to": pairing }])), true),
         (request("eth_call", json!([{ "to": pairing }])), true),

@@ -9,7 +9,9 @@ use serde_json::json;
 
 use super::Node;
 use super::calls::{GWEI, TARGET, get, number, plain, signed};
-use crate::Api;
+use super::limits::{exchange, request};
+use super::repeats::counted;
+use crate::{Api, Server};
 
 /// Returns three transactions that use 80 % of a block's gas.
 fn crowd(first_nonce: u64, tip: u128) -> Vec<Tx> {
@@ -39,6 +41,15 @@ async fn calls_accept_the_suggested_price_as_fees_fall_and_rise() {
             }
         }
     }
+}
+
+#[tokio::test]
+async fn an_attempt_does_not_take_a_full_block_for_a_missing_one() {
+    let mut node = Node::at(0);
+    node.execute(crowd(0, 7 * GWEI));
+    let server = Server::Embedded(counted(&node).0);
+    let reply = exchange(&server, 1, request("eth_maxPriorityFeePerGas", json!([]))).await;
+    assert_eq!(number(&reply["result"]), 7 * GWEI + 1);
 }
 
 #[tokio::test]

@@ -24,8 +24,9 @@ use revm::context::{BlockEnv, CfgEnv};
 use revm::handler::instructions::EthInstructions;
 use revm::handler::{EthFrame, Handler};
 use revm::inspector::{InspectorHandler, NoOpInspector};
-use revm::interpreter::Instruction;
+use revm::interpreter::instructions::{InstructionTable, instruction_table};
 use revm::interpreter::interpreter::EthInterpreter;
+use revm::interpreter::{Host, Instruction};
 use revm::primitives::hardfork::SpecId;
 use revm::{ExecuteEvm, InspectEvm, InspectSystemCallEvm, Inspector, SystemCallEvm};
 
@@ -38,6 +39,14 @@ use crate::rules::runnable::Runnable;
 type Instructions<DB> = EthInstructions<EthInterpreter, EthEvmContext<DB>>;
 
 type Revm<DB, I> = revm::context::Evm<EthEvmContext<DB>, I, Instructions<DB>, PrecompilesMap, EthFrame>;
+
+/// Returns the instructions that a [`Machine`] runs.
+#[must_use]
+pub const fn instructions<H: Host>() -> InstructionTable<EthInterpreter, H> {
+    let mut table = instruction_table();
+    table[KECCAK256 as usize] = Instruction::new(keccak::instruction);
+    table
+}
 
 /// An EVM with the rules of one block of a chain.
 pub struct Machine<DB: Database, I = NoOpInspector> {
@@ -65,8 +74,7 @@ impl<DB: Database, I: Inspector<EthEvmContext<DB>>> Machine<DB, I> {
         let precompiles = precompiles::all(chain, &env);
         let builder = EthEvmBuilder::new(db, chain.extended(env)).inspector(inspector);
         let mut revm: Revm<DB, I> = builder.precompiles(precompiles).build().into_inner();
-        revm.instruction.instruction_table_mut()[usize::from(KECCAK256)] =
-            Instruction::new(keccak::instruction);
+        *revm.instruction.instruction_table_mut() = const { instructions() };
         let has_deploy_admin = chain.deploy_admin_at(number).is_some();
         Self { revm, extensions, has_batches, has_deploy_admin, is_inspected: true }
     }

@@ -44,6 +44,8 @@ pub struct StateAt<'a> {
     number: Option<u64>,
     /// Whether block `number` was the last executed block at the previous read.
     is_head: Cell<bool>,
+    /// The store's version before `is_head` was last confirmed.
+    confirmed_at: Cell<Option<u64>>,
     code: Option<&'a CodeCache>,
     values: Option<&'a Values>,
     failure: Failure,
@@ -64,6 +66,7 @@ impl<'a> StateAt<'a> {
             backend,
             number: None,
             is_head: Cell::new(false),
+            confirmed_at: Cell::new(None),
             code: None,
             values: None,
             failure: Failure::default(),
@@ -106,9 +109,14 @@ impl<'a> StateAt<'a> {
         let Some(number) = self.number else { return current() };
         if self.is_head.get() {
             let value = current()?;
+            let version = self.backend.version();
+            if version.is_some() && version == self.confirmed_at.get() {
+                return Ok(value);
+            }
             // A block's changes and its undo record are written in one batch. If the next block has no undo
             // record after the read, it cannot have changed the value.
             if self.backend.get(Family::KvUndo, &(number + 1).to_be_bytes())?.is_none() {
+                self.confirmed_at.set(version);
                 return Ok(value);
             }
             self.is_head.set(false);
@@ -216,5 +224,38 @@ impl Database for StateAt<'_> {
 
     fn block_hash(&mut self, number: u64) -> Result<B256, ReadError> {
         self.block_hash_ref(number)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use alloy_trie::EMPTY_ROOT_HASH;
+    use baton_storage::Batch;
+    use baton_storage::rocks::Rocks;
+
+    use super::*;
+    use crate::state::AccountChange;
+
+    #[test]
+    fn a_view_of_the_head_keeps_its_values_when_the_next_block_is_stored() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Rocks::open(directory.path()).unwrap();
+        let mut state = State::new(EMPTY_ROOT_HASH);
+        let mut execute = |number: u64| {
+            let slots = BTreeMap::from([(U256::ONE, U256::from(number))]);
+            let changes =
+                BTreeMap::from([(Address::ZERO, AccountChange { account: Some(Account::EMPTY), slots })]);
+            let mut batch = Batch::default();
+            state.change(&store, &mut batch, number, &changes).unwrap();
+            store.write(batch).unwrap();
+        };
+        execute(1);
+        let view = StateAt::after_head(&store, 1);
+        assert_eq!(view.slot(Address::ZERO, U256::ONE), Ok(U256::ONE));
+        assert!(view.confirmed_at.get().is_some(), "the next read needs no second lookup");
+        execute(2);
+        assert_eq!(view.slot(Address::ZERO, U256::ONE), Ok(U256::ONE));
     }
 }
