@@ -12,6 +12,7 @@ mod bandwidth;
 mod client;
 mod counts;
 mod floor;
+mod gas;
 mod genesis;
 mod hour;
 mod idle;
@@ -62,6 +63,7 @@ const PARTS: &[(&str, Part)] = &[
     ("paced", single::print_paced),
     ("wallets", wallets::print_loopback),
     ("distance", wallets::print_distance),
+    ("gas", gas::print),
     ("state", state::print),
     ("stored", stored::print),
     ("bandwidth", bandwidth::print),

@@ -16,22 +16,27 @@ pub struct Workload {
 
 impl Workload {
     pub fn all() -> Vec<Self> {
-        let calling = |Call { name, address, input, gas, .. }| {
-            let (copy, call) = (hex!("365f5f37" "5b" "5f5f365f" "61"), hex!("fa50" "600456"));
-            (name, [&copy[..], &address.to_be_bytes(), &[0x63], &gas.to_be_bytes(), &call].concat(), input)
-        };
-        // The stack holds a counter, which begins at the input.
-        let counting =
-            |name, body: &[u8]| (name, [&hex!("600035" "5b")[..], body, &WHILE_GAS_IS_LEFT].concat(), vec![]);
+        let calls = (0x20..).zip(slowest::calls()).map(|(byte, call)| Self::calling(byte, call));
         let others = [
-            counting("KECCAK", &hex!("60205f20" "5f52")),
-            counting("cold reads", &hex!("805450" "600101")),
-            counting("new slots", &hex!("438155" "600101")),
-            counting("huge logs", &hex!("6120005fa0")),
+            Self::counting("KECCAK", 0x40, &hex!("60205f20" "5f52")),
+            Self::counting("cold reads", 0x41, &hex!("805450" "600101")),
+            Self::counting("new slots", 0x42, &hex!("438155" "600101")),
+            Self::counting("huge logs", 0x43, &hex!("6120005fa0")),
         ];
-        let all = (0x20..).zip(slowest::calls().into_iter().map(calling).chain(others));
-        all.map(|(byte, (name, code, input))| Self { name, address: Address::repeat_byte(byte), code, input })
-            .collect()
+        calls.chain(others).collect()
+    }
+
+    /// Creates a loop around a precompile, at the address that repeats `byte`.
+    fn calling(byte: u8, Call { name, address, input, gas }: Call) -> Self {
+        let (copy, call) = (hex!("365f5f37" "5b" "5f5f365f" "61"), hex!("fa50" "600456"));
+        let code = [&copy[..], &address.to_be_bytes(), &[0x63], &gas.to_be_bytes(), &call].concat();
+        Self { name, address: Address::repeat_byte(byte), code, input }
+    }
+
+    /// Creates a loop around `body`. The stack holds a counter, which begins at the input.
+    pub fn counting(name: &'static str, byte: u8, body: &[u8]) -> Self {
+        let code = [&hex!("600035" "5b")[..], body, &WHILE_GAS_IS_LEFT].concat();
+        Self { name, address: Address::repeat_byte(byte), code, input: vec![] }
     }
 
     /// Adds the contract to a genesis. The one that reads gets this many slots.
