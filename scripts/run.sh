@@ -11,7 +11,7 @@ set -euo pipefail
 cd "$root"
 
 target=${CARGO_TARGET_DIR:-$root/target}
-# A devnet does not need the feature `kms`.
+# A devnet does not need the features `fast-crypto` and `kms`.
 build_baton quick 25 --no-default-features --features evm
 built=$target/quick/baton
 # target/dist/baton.debug marks a build of `make release`, which this slower binary must not replace.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the missing tools for building and testing: a C++ compiler, make, iproute2 and libclang (which bindgen
-# needs for RocksDB's headers). Installation needs Debian or Ubuntu, and root or sudo. Otherwise the script
+# Installs the missing tools for building and testing: a C++ compiler, make, CMake, iproute2 and libclang (which
+# bindgen needs for RocksDB's headers). Installation needs Debian or Ubuntu, and root or sudo. Otherwise the script
 # prints what to install and fails.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -62,6 +62,7 @@ check_rust
 need gcc command -v gcc
 need g++ command -v g++
 need make command -v make
+need cmake command -v cmake
 need libc6-dev has_header stdio.h gcc c
 # Some tests run members in network namespaces, if this machine allows them.
 if unshare --net true 2>/dev/null; then

@@ -31,6 +31,11 @@ BUNDLED = {
         ("BoringSSL", "Apache-2.0 AND ISC", ["LICENSE-BoringSSL"]),
         ("fiat-crypto", "Apache-2.0", ["third_party/fiat/LICENSE"]),
     ],
+    "aws-lc-sys": [
+        ("AWS-LC", "ISC AND Apache-2.0 AND MIT AND BSD-3-Clause", ["aws-lc/LICENSE"]),
+        ("fiat-crypto", "MIT", ["aws-lc/third_party/fiat/LICENSE"]),
+    ],
+    "mcl_rust": [("mcl and Xbyak", "BSD-3-Clause", ["mcl/COPYRIGHT"])],
     "blst": [("blst", "Apache-2.0", ["blst/src/server.c"])],
 }
 

@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use alloy_primitives::{B256, U256, hex};
 use baton_messages::types::Hash;
-use revm::precompile::{PrecompileSpecId, Precompiles, u64_to_address};
+use revm::precompile::u64_to_address;
+use revm::primitives::hardfork::SpecId;
 use tokio::time::Instant;
 
 use super::Key;
+use crate::execution::machine::precompiles::ethereum;
 use crate::rules::chain::Chain;
 
 /// The gas of one turn of a loop around a call.
@@ -46,7 +48,7 @@ fn words<const N: usize>(numbers: [usize; N]) -> Vec<u8> {
 }
 
 fn output(address: u64, input: &[u8]) -> Vec<u8> {
-    let precompile = Precompiles::osaka().get(&u64_to_address(address)).expect("Osaka has it");
+    let precompile = ethereum(SpecId::OSAKA).get(&u64_to_address(address)).expect("Osaka has it");
     precompile.execute(input, u64::MAX, 0).expect("the input is valid").bytes.to_vec()
 }
 
@@ -105,7 +107,7 @@ impl Slowest {
     #[must_use]
     pub fn measure(chain: &Chain, time: u64) -> Self {
         let first = chain.first_header(B256::ZERO);
-        let active = Precompiles::new(PrecompileSpecId::from_spec_id(chain.next(&first, time).cfg_env.spec));
+        let active = ethereum(chain.next(&first, time).cfg_env.spec);
         let rate = |call: &Call| {
             let (precompile, began) = (active.get(&u64_to_address(call.address.into()))?, Instant::now());
             let output = precompile.execute(&call.input, call.gas.into(), 0).ok()?;
@@ -143,11 +145,11 @@ mod tests {
     #[test]
     fn every_precompile_has_a_call_that_does_all_its_work() {
         let calls = calls();
-        for address in Precompiles::osaka().addresses() {
+        for address in ethereum(SpecId::OSAKA).addresses() {
             assert!(calls.iter().any(|call| u64_to_address(call.address.into()) == *address), "{address}");
         }
         for Call { name, address, input, gas } in calls {
-            let precompile = Precompiles::osaka().get(&u64_to_address(address.into())).unwrap();
+            let precompile = ethereum(SpecId::OSAKA).get(&u64_to_address(address.into())).unwrap();
             let status = format!("{:?}", precompile.execute(&input, gas.into(), 0).unwrap().status);
             assert_eq!(
                 status,
