@@ -29,9 +29,9 @@ fn swap(wiring: &mut Wiring) {
 }
 
 fn open(settings: &Settings) -> Result<Rc<dyn DaLayer>, ExitError> {
-    match settings.value(table::DA_ADDRESS).strip_prefix("file://") {
-        Some(path) => Ok(Rc::new(Directory(path.into()))),
-        None => Err(ExitError::config("da.address must be file:///DIRECTORY")),
+    match settings.value(table::DA_ADDRESS).strip_prefix("file://").map(PathBuf::from) {
+        Some(path) if path.is_dir() => Ok(Rc::new(Directory(path))),
+        _ => Err(ExitError::config("da.address must be file:///DIRECTORY, and that directory must exist")),
     }
 }
 
