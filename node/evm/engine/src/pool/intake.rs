@@ -228,6 +228,11 @@ impl Intake {
         let mut results: Vec<_> =
             verdicts.into_iter().map(|verdict| verdict?.pop().expect("a group of one")).collect();
         if self.queue.is_some() {
+            for (tx, result) in txs.iter().zip(&mut results) {
+                if *result == Err(Refusal::Known) && self.pool.index().entry(&tx.id).is_none() {
+                    *result = Err(refusal_of_departed(&self.pool, tx));
+                }
+            }
             let needs_store = |(tx, result): &(&Arc<PendingTx>, &mut Result<(), Refusal>)| match result {
                 Ok(()) => true,
                 Err(Refusal::Known) => {
@@ -245,6 +250,15 @@ impl Intake {
         self.finish().await;
         results
     }
+}
+
+/// Returns the refusal of a repeated transaction that has left the index since its admission. The request that added it
+/// may have failed to store it, and a relay would take "already known" for an acknowledgement (P3).
+fn refusal_of_departed(pool: &Pool, tx: &PendingTx) -> Refusal {
+    if let Status::Dropped(fate) = pool.status(&tx.hash) {
+        return Refusal::Other(fate.to_string());
+    }
+    Refusal::Unavailable("the transaction has just left the pool: sending it again is safe".to_owned())
 }
 
 /// Replaces "already known" by the fate of a transaction that has been dropped since, for example by a later one of the
