@@ -31,15 +31,16 @@ until_true() { # command...
     done
 }
 
-# Makes the program available as DIRECTORY/program. A test build may link conda-forge's RocksDB in the cache, which the
-# node's user cannot reach.
+# Makes the program available as DIRECTORY/program. A test build may link conda-forge's RocksDB and C++ library in
+# the cache, which the node's user cannot reach.
 place_program() { # directory
     local rocksdb libraries
     if rocksdb=$(ldd "$program" 2>/dev/null | grep -o '/[^ ]*/lib/librocksdb\.so'); then
         libraries=${rocksdb%/*}
         mkdir -m 755 "$1/lib"
         mount --bind "$libraries" "$1/lib"
-        "$libraries/../bin/patchelf" --replace-needed "$rocksdb" "$1/lib/librocksdb.so" --output "$1/program" "$program"
+        "$libraries/../bin/patchelf" --replace-needed "$rocksdb" "$1/lib/librocksdb.so" \
+            --replace-needed "$libraries/libstdc++.so" "$1/lib/libstdc++.so" --output "$1/program" "$program"
         chmod 755 "$1/program"
     else
         touch "$1/program"
