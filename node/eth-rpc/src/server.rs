@@ -9,7 +9,7 @@ use axum::extract::{ConnectInfo, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get, post};
+use axum::routing::{get, post};
 use axum::{Router, middleware};
 use baton_evm_engine::pool::Pool;
 use baton_evm_engine::rules::senders::Senders;
@@ -51,13 +51,8 @@ impl Server {
             .layer(middleware::from_fn_with_state(names, hosts::check))
             .layer(middleware::map_response_with_state(self.capacity().clone(), count))
             .with_state(self.clone());
-        Router::new().route("/", self.posts()).merge(others)
-    }
-
-    /// Returns the busy route, that of `POST` requests. It has no layer, because each clones and boxes the route and
-    /// its state for every request.
-    pub fn posts(self) -> MethodRouter {
-        post(serve_post).with_state(Arc::new(self))
+        // Each layer clones and boxes the route and its state for every request, so the busy route has none.
+        Router::new().route("/", post(serve_post)).with_state(Arc::new(self)).merge(others)
     }
 
     pub(super) fn config(&self) -> &Config {

@@ -89,14 +89,12 @@ impl Sandbox {
             }))
         };
         let page = with_explorer(self.reader.clone(), explorer).route("/status", get(status));
-        let server = Server::Embedded(self.api.clone());
-        let rpc = server.clone().router();
+        let rpc = Server::Embedded(self.api.clone()).router();
         // Both have a route for `GET /`.
-        let others = tower::service_fn(move |request: Request| {
+        Router::new().fallback_service(tower::service_fn(move |request: Request| {
             let is_page = request.method() == Method::GET && !request.headers().contains_key(header::UPGRADE);
             if is_page { page.clone().oneshot(request) } else { rpc.clone().oneshot(request) }
-        });
-        Router::new().route("/", server.posts().fallback_service(others.clone())).fallback_service(others)
+        }))
     }
 
     async fn carry_out(self, command: Command) -> Answer {
