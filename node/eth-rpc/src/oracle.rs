@@ -166,7 +166,7 @@ impl Api {
         if block.header.gas_used <= block.header.gas_limit / 2 {
             return Ok(0);
         }
-        // An attempt could not tell a missing body from one that is only on disk.
+        // In an attempt, a body on disk would look like a missing one.
         self.expect_slot()?;
         match self.stored_tips(block) {
             // An equal tip would wait behind all earlier transactions.

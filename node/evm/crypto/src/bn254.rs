@@ -19,7 +19,7 @@ pub(crate) static CURVE: LazyLock<Curve> = LazyLock::new(Curve::new);
 
 /// The constants of the curve.
 pub(crate) struct Curve {
-    /// The constant term of the twist, on which the points of G2 lie.
+    /// The constant `b` of the twist `y² = x³ + b`, which contains G2.
     twist_b: Fp2,
     /// The factors by which the twist's Frobenius map multiplies x and y.
     frobenius: (Fp2, Fp2),
@@ -27,7 +27,7 @@ pub(crate) struct Curve {
 
 impl Curve {
     fn new() -> Self {
-        // mcl's `BN254` is another curve.
+        // mcl calls Ethereum's curve `SNARK`. Its `BN254` has other parameters.
         assert!(mcl_rust::init(CurveType::SNARK), "mcl supports Ethereum's curve");
         let non_residue = complex(9, 1);
         let power_for = |divisor: u64| power(non_residue, (P - U256::ONE) / U256::from(divisor));

@@ -8,8 +8,8 @@ use aws_lc_sys::{BIGNUM, BN_CTX_free, BN_CTX_new, BN_bin2bn, BN_bn2bin_padded, B
 /// The product of the sizes of exponent and modulus, in bytes, from which the library's set-up pays.
 const MIN_WORK: usize = 192;
 
-/// Returns whether the library beats revm's code. It is up to seven times as slow with an even modulus, and with one
-/// of a single word.
+/// Returns whether the library beats revm's code. It is up to seven times as slow if the modulus is even, or fits
+/// in 64 bits.
 pub(crate) fn is_faster(exponent: &[u8], modulus: &[u8]) -> bool {
     let size = |number: &[u8]| number.iter().skip_while(|byte| **byte == 0).count();
     let is_odd = modulus.last().is_some_and(|byte| byte % 2 == 1);
