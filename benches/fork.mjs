@@ -96,7 +96,7 @@ async function writeGenesis(path) {
 
 const hasState = async (port) => (await rpc(port, "eth_getStorageAt", CONTRACT, word(0), "latest")) === word(0);
 
-/** Runs the chain, backs it up, and returns the time of its drill. */
+/** Runs the chain, backs it up, and returns the times of that and of its drill. */
 async function backUpAndDrill() {
     fs.writeFileSync(join(work, "passphrase"), "a passphrase for a benchmark", { mode: 0o600 });
     for (const directory of ["node/config", "archive"]) fs.mkdirSync(join(work, directory), { recursive: true });
@@ -108,11 +108,11 @@ async function backUpAndDrill() {
     const node = start(baton, "start --home node");
     await until(node, async () => (await rpc(ethPort, "eth_blockNumber")) > 20 && (await hasState(ethPort)));
     await until(node, async () => (await start(baton, "backup verify archive").ended)[0] === 0);
-    await complete("backup create backup --home node");
+    const backup = await milliseconds(() => complete("backup create backup --home node"));
     const drill = await milliseconds(() => complete("backup drill scratch --home node"));
     await stop(node);
     await stop(da);
-    return drill;
+    return { backup, drill };
 }
 
 async function startFork() {
@@ -122,8 +122,9 @@ async function startFork() {
     return [child, performance.now() - began];
 }
 
-/** Returns the times of a transaction with its receipt, and of the revert that undoes it. */
+/** Returns the times of a transaction with its receipt, of the revert that undoes it, and of the round with its reads. */
 async function round(port, number) {
+    const began = performance.now();
     const snapshot = await rpc(port, "evm_snapshot");
     const slot = word(slots + number);
     const transaction = await milliseconds(async () => {
@@ -136,7 +137,7 @@ async function round(port, number) {
     assert.equal(await value(), slot);
     const revert = await milliseconds(() => rpc(port, "evm_revert", snapshot));
     assert.equal(BigInt(await value()), 0n);
-    return { transaction, revert };
+    return { transaction, revert, whole: performance.now() - began };
 }
 
 function spread(samples, name) {
@@ -146,7 +147,7 @@ function spread(samples, name) {
 }
 
 try {
-    const drill = await backUpAndDrill();
+    const { backup, drill } = await backUpAndDrill();
     const [first, firstStart] = await startFork();
     await stop(first);
     const [, secondStart] = await startFork();
@@ -164,10 +165,11 @@ try {
     const seconds = (time) => `${(time / 1000).toFixed(2)} s`;
     console.log(`| ${slots} slots | sandbox | anvil, empty | anvil, forking |
 | --- | --- | --- | --- |
-| first answer, from a backup | ${seconds(firstStart)} (a drill: ${seconds(drill)}) | | |
+| first answer, from a backup | ${seconds(firstStart)} (the backup: ${seconds(backup)}, a drill: ${seconds(drill)}) | | |
 | first answer, second start | ${seconds(secondStart)} | | |
 | transaction with receipt, median of ${rounds} | ${spread(own, "transaction")} | ${spread(empty, "transaction")} | ${spread(forked, "transaction")} |
-| revert | ${spread(own, "revert")} | ${spread(empty, "revert")} | ${spread(forked, "revert")} |`);
+| revert | ${spread(own, "revert")} | ${spread(empty, "revert")} | ${spread(forked, "revert")} |
+| the whole round | ${spread(own, "whole")} | ${spread(empty, "whole")} | ${spread(forked, "whole")} |`);
 } catch (error) {
     console.error(error, `\nthe log is ${work}/log`);
     process.exitCode = 1;

@@ -43,9 +43,10 @@ pub(crate) struct Blocks {
 }
 
 /// A state of [`Blocks`].
-#[derive(Clone)]
 pub(crate) struct Saved {
     store: Savepoint,
+    /// The header and the hash of the last block.
+    newest: (Arc<alloy_consensus::Header>, B256),
     time: Time,
 }
 
@@ -177,14 +178,19 @@ impl Blocks {
     }
 
     pub(crate) fn save(&self) -> Saved {
-        Saved { store: self.store.save(), time: self.with_time(|time, _| *time) }
+        Saved { store: self.store.save(), newest: self.newest(), time: self.with_time(|time, _| *time) }
     }
 
     /// Goes back to a saved state, which invalidates all later ones.
-    pub(crate) fn restore(&mut self, saved: &Saved) -> Result<(), EngineError> {
+    pub(crate) fn restore(&self, saved: &Saved) {
         self.store.restore(&saved.store);
         self.with_time(|time, _| *time = saved.time);
-        // This makes the engine reload, and show the earlier head to the server.
+        let (header, hash) = saved.newest.clone();
+        self.engine.show_head(header, hash);
+    }
+
+    /// Does the work that [`Self::restore`] leaves to the next use of the store and the engine.
+    pub(crate) fn finish_restore(&mut self) -> Result<(), EngineError> {
         block_on(self.engine.position()).map(drop)
     }
 }

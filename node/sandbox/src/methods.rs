@@ -1,5 +1,6 @@
 //! The methods with which tests drive anvil, under anvil's names and aliases. They run one at a time.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256, U64, U256};
@@ -37,7 +38,7 @@ enum MineOptions {
 pub(crate) struct Methods {
     /// The server without these methods.
     api: Api,
-    pub(crate) miner: Mutex<Miner>,
+    pub(crate) miner: Arc<Mutex<Miner>>,
     pub(crate) origin: Origin,
     /// Tools discard their records of deployments when this changes.
     instance: B256,
@@ -64,7 +65,7 @@ impl Extension for Methods {
 impl Methods {
     pub(crate) fn new(api: Api, miner: Miner, origin: Origin) -> Self {
         let instance = B256::left_padding_from(Uuid::new_v4().as_bytes());
-        Self { api, miner: Mutex::new(miner), origin, instance }
+        Self { api, miner: Arc::new(Mutex::new(miner)), origin, instance }
     }
 
     async fn answer(&self, miner: &mut Miner, method: &str, params: &mut Params) -> Result<Value, RpcError> {
@@ -118,7 +119,13 @@ impl Methods {
 
             // Snapshots
             "snapshot" => json!(U64::from(miner.snapshot()?)),
-            "revert" => json!(miner.revert(number(params)?)?),
+            "revert" => {
+                let is_reverted = miner.revert(number(params)?)?;
+                // This runs while the client handles the reply. After a failure, the engine's next call reports the error.
+                let miner = Arc::clone(&self.miner);
+                tokio::spawn(async move { miner.lock().await.blocks.finish_restore() });
+                json!(is_reverted)
+            }
             "reset" => {
                 let forking = &params.argument::<Value>()?["forking"];
                 if !forking["jsonRpcUrl"].is_null() || !forking["blockNumber"].is_null() {

@@ -27,7 +27,6 @@ pub(crate) enum Mining {
     Manual,
 }
 
-#[derive(Clone)]
 struct Snapshot {
     blocks: Saved,
     waiting: Vec<Arc<PendingTx>>,
@@ -153,11 +152,15 @@ impl Miner {
     /// Goes back to the start, and deletes all snapshots.
     pub(crate) fn reset(&mut self) -> Result<(), RpcError> {
         self.snapshots.clear();
-        self.restore(&self.start.clone())
+        self.restore(&self.start)
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), RpcError> {
-        self.blocks.restore(&snapshot.blocks).map_err(failed)?;
+    fn restore(&self, snapshot: &Snapshot) -> Result<(), RpcError> {
+        self.blocks.restore(&snapshot.blocks);
+        if snapshot.waiting.is_empty() {
+            self.pool.clear();
+            return Ok(());
+        }
         self.refill(&snapshot.waiting)
     }
 

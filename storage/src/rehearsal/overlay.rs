@@ -5,7 +5,7 @@ use std::ops::{Bound, Range};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use baton_messages::sync::RwLock;
+use baton_messages::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use bytes::Bytes;
 
 use super::read_cache::ReadCache;
@@ -61,6 +61,8 @@ struct State {
     families: [Arc<Changes>; Family::ALL.len()],
     /// The replaced entries, oldest first. `None` before the first mark.
     undo_log: Option<Vec<Entry>>,
+    /// The mark whose later writes must be undone before the next access.
+    reverted_to: Option<Mark>,
 }
 
 impl State {
@@ -76,6 +78,14 @@ impl State {
             None => map.remove(&entry.key),
         };
         Entry { value, ..entry }
+    }
+
+    fn finish_revert(&mut self) {
+        let Some(Mark(position)) = self.reverted_to.take() else { return };
+        let undone = self.undo_log.get_or_insert_default().split_off(position);
+        for entry in undone.into_iter().rev() {
+            self.swap(entry);
+        }
     }
 
     fn set(&mut self, family: Family, map: Map, key: Bytes, value: Option<Bytes>) {
@@ -128,23 +138,37 @@ impl Overlay {
         }
     }
 
-    pub(super) fn mark(&self) -> Mark {
-        Mark(self.state.write().undo_log.get_or_insert_default().len())
+    fn read(&self) -> RwLockReadGuard<'_, State> {
+        loop {
+            let state = self.state.read();
+            if state.reverted_to.is_none() {
+                return state;
+            }
+            drop(state);
+            self.state.write().finish_revert();
+        }
     }
 
-    /// Undoes the writes since `mark`, which invalidates all later marks.
+    fn change(&self) -> RwLockWriteGuard<'_, State> {
+        let mut state = self.state.write();
+        state.finish_revert();
+        state
+    }
+
+    pub(super) fn mark(&self) -> Mark {
+        Mark(self.change().undo_log.get_or_insert_default().len())
+    }
+
+    /// Undoes the writes since `mark`, which invalidates all later marks. The next access does the work.
     pub(super) fn undo(&self, mark: Mark) {
         let mut state = self.state.write();
-        let undone = state.undo_log.get_or_insert_default().split_off(mark.0);
-        for entry in undone.into_iter().rev() {
-            state.swap(entry);
-        }
+        state.reverted_to = Some(mark);
         self.generation.fetch_add(1, Ordering::SeqCst);
     }
 
     /// Returns a key's value, or `None` if the base must be read.
     fn known(&self, family: Family, key: &[u8]) -> Option<Option<Bytes>> {
-        let changed = self.state.read().families[family as usize].get(key);
+        let changed = self.read().families[family as usize].get(key);
         changed.or_else(|| self.reads.get(family, key))
     }
 }
@@ -178,7 +202,7 @@ impl Backend for Overlay {
         if is_empty(&range) {
             return Ok(vec![]);
         }
-        let state = self.state.read();
+        let state = self.read();
         let changes = &state.families[family as usize];
         let mut found = BTreeMap::new();
         let mut rest = range;
@@ -207,7 +231,7 @@ impl Backend for Overlay {
     }
 
     fn write(&self, batch: Batch) -> Result<(), StoreError> {
-        let mut state = self.state.write();
+        let mut state = self.change();
         for operation in batch.operations {
             match operation {
                 Operation::Put(family, key, value) => state.set(family, Map::Written, key, Some(value)),
@@ -226,7 +250,7 @@ impl Backend for Overlay {
     }
 
     fn freeze(&self, read: &mut ReadView<'_>) -> Result<(), StoreError> {
-        let state = State { families: self.state.read().families.clone(), undo_log: None };
+        let state = State { families: self.read().families.clone(), ..State::default() };
         read(&Self {
             base: self.base.clone(),
             reads: self.reads.clone(),

@@ -8,6 +8,7 @@ use alloy_primitives::{Address, B256};
 use baton_messages::sync::Mutex;
 use tokio::sync::watch;
 
+use super::Evm;
 use crate::execution::pool_link::PoolLink;
 use crate::pool::Pool;
 use crate::rules::amendment::LiveChain;
@@ -114,11 +115,22 @@ impl EngineSide {
     }
 
     pub(crate) fn set_head(&self, BlockRecord { header, hash, .. }: &BlockRecord) {
-        if header.number < *self.head.borrow() {
+        self.show(Arc::new(header.clone()), *hash);
+    }
+
+    fn show(&self, header: Arc<Header>, hash: B256) {
+        let number = header.number;
+        if number < *self.head.borrow() {
             self.rollbacks.fetch_add(1, Ordering::SeqCst);
         }
-        let newest = Some((Arc::new(header.clone()), *hash));
-        *self.newest.lock() = newest;
-        self.head.send_replace(header.number);
+        *self.newest.lock() = Some((header, hash));
+        self.head.send_replace(number);
+    }
+}
+
+impl Evm {
+    /// Shows the server the block to which a sandbox's store has gone back. The engine reloads its state at its next call.
+    pub fn show_head(&self, header: Arc<Header>, hash: B256) {
+        self.shared.show(header, hash);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::index::{Head, Origin};
+use super::index::{Head, Index, Origin};
 use super::{PendingTx, Pool, Reading};
 use crate::rules::tx::Refusal;
 
@@ -35,13 +35,15 @@ impl Pool {
         entries.into_iter().map(|entry| Arc::clone(&entry.tx)).collect()
     }
 
+    /// Removes all transactions, and forgets the last block.
+    pub fn clear(&self) {
+        clear(&mut self.index_mut());
+    }
+
     /// Replaces the content by those of `txs` whose nonces are unused in `reading`, which may be of an earlier block.
     pub fn refill(&self, txs: &[Arc<PendingTx>], reading: &Reading) {
         let mut index = self.index_mut();
-        for id in index.entries().map(|entry| entry.tx.id).collect::<Vec<_>>() {
-            index.take(&id);
-        }
-        index.head = Head::default();
+        clear(&mut index);
         for tx in txs {
             index.stored(tx);
         }
@@ -49,4 +51,12 @@ impl Pool {
         index.learn_sponsors(reading);
         index.departures.clear();
     }
+}
+
+fn clear(index: &mut Index) {
+    for id in index.entries().map(|entry| entry.tx.id).collect::<Vec<_>>() {
+        index.take(&id);
+    }
+    index.head = Head::default();
+    index.departures.clear();
 }
