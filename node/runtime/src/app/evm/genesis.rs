@@ -2,6 +2,8 @@
 
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+use std::time::SystemTime;
 
 use alloy_primitives::Address;
 use baton_base::exit::ExitError;
@@ -13,6 +15,7 @@ use baton_evm_engine::rules::fees::units::{DA_COVERING_FEE, format_fee};
 use baton_evm_engine::rules::lockouts::Lockout;
 use baton_evm_engine::state::records;
 use baton_evm_engine::{Chain, GenesisError};
+use baton_messages::sync::Mutex;
 use baton_messages::text::decode;
 use baton_messages::types::Hash;
 use baton_ports::signer::files::{Overwrite, write_private};
@@ -30,6 +33,26 @@ use crate::keys::KeysError;
 /// Maximum size of the genesis file, in bytes.
 const MAX_GENESIS_BYTES: u64 = 1 << 30;
 
+/// The last large genesis that this process has loaded. Reading one takes seconds, and a backup's checks open several
+/// engines.
+static LAST_LARGE: LazyLock<Mutex<Option<(Source, Chain)>>> = LazyLock::new(Mutex::default);
+
+/// The inputs of [`load`].
+#[derive(PartialEq, Eq)]
+struct Source {
+    path: PathBuf,
+    /// The file's length and the time of its last change.
+    version: (u64, SystemTime),
+    has_chain: bool,
+}
+
+impl Source {
+    fn of(path: &Path, has_chain: bool) -> std::io::Result<Self> {
+        let file = std::fs::metadata(path)?;
+        Ok(Self { path: std::path::absolute(path)?, version: (file.len(), file.modified()?), has_chain })
+    }
+}
+
 /// Returns the path of the genesis file.
 pub(super) fn path(files: &Home, settings: &Settings) -> PathBuf {
     match settings.value(table::ETH_GENESIS).as_str() {
@@ -41,13 +64,26 @@ pub(super) fn path(files: &Home, settings: &Settings) -> PathBuf {
 /// Reads the genesis file for the chain in `store`, and logs the result. The chain does not keep a large
 /// genesis in memory.
 pub(super) fn load(path: &Path, store: &dyn Backend) -> Result<Chain, ExitError> {
-    let reader = if has_chain(store)? { Reading::for_existing_chain } else { Reading::for_empty_store };
+    let has_chain = has_chain(store)?;
+    // The reader reports a file that is missing.
+    let source = Source::of(path, has_chain).ok();
+    if let Some((known, chain)) = &*LAST_LARGE.lock()
+        && source.as_ref() == Some(known)
+    {
+        return Ok(chain.clone());
+    }
+    let reader = if has_chain { Reading::for_existing_chain } else { Reading::for_empty_store };
     let Reading { chain, warnings } = read_with(path, reader)?;
     info!(path = %path.display(), chain = chain.summary(), "read the Ethereum genesis");
     for warning in warnings {
         warn!(path = %path.display(), warning, "check the Ethereum genesis");
     }
-    Ok(chain.release_accounts(path))
+    let is_large = chain.has_large_state();
+    let chain = chain.release_accounts(path);
+    if is_large {
+        *LAST_LARGE.lock() = source.map(|source| (source, chain.clone()));
+    }
+    Ok(chain)
 }
 
 /// Applies the checks of a new chain before its first start, if the file has changed since `baton init`.

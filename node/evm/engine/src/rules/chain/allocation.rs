@@ -48,7 +48,8 @@ fn entries(account: &GenesisAccount) -> usize {
 
 impl Chain {
     /// Returns whether the initial state is too large for one batch.
-    pub(crate) fn has_large_state(&self) -> bool {
+    #[must_use]
+    pub fn has_large_state(&self) -> bool {
         self.genesis.alloc.values().map(entries).sum::<usize>() >= LARGE_ENTRIES
     }
 

@@ -233,14 +233,21 @@ fn account(field: &Field<'_>, ignored: &mut Vec<String>) -> Result<GenesisAccoun
 }
 
 fn storage(field: &Field<'_>) -> Result<BTreeMap<B256, B256>, GenesisError> {
-    let (entries, mut slots, mut by_spelling) = (field.object()?, BTreeMap::new(), BTreeMap::new());
-    for (key, field) in entries.fields() {
+    let mut entries = Vec::new();
+    for (key, field) in field.object()?.fields() {
         let slot = json::short_word(key);
         let slot = slot.ok_or_else(|| field.invalid("a slot has 0x and at most 64 hex digits"))?;
-        let value = field.word()?;
-        slots.insert(B256::left_padding_from(&slot), value);
-        by_spelling.insert(slot, value);
+        entries.push((slot, field.word()?));
     }
+    // Collecting sorts once, which is several times faster than insertions. It keeps any of a slot's entries.
+    let padded = || entries.iter().map(|(slot, value)| (B256::left_padding_from(slot), *value));
+    let mut slots: BTreeMap<B256, B256> = padded().collect();
+    if slots.len() == entries.len() {
+        return Ok(slots);
+    }
+    slots.extend(padded());
+    let mut by_spelling = BTreeMap::new();
+    by_spelling.extend(entries);
     // A slot can appear twice with different padding. geth uses the last entry in the file, and the legacy
     // reader the last in the byte order of the spellings.
     let mut legacy = BTreeMap::new();
