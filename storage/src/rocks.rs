@@ -65,8 +65,8 @@ fn read_options(tier: ReadTier) -> ReadOptions {
 pub struct Rocks {
     /// The database; `None` after closing and during a reopen. Never do slow work under this lock, because
     /// readers run on threads that must not block.
-    db: RwLock<Option<InUse>>,
-    /// Serializes `close` and `reopen`. The channel disconnects when the last [`InUse`] is dropped.
+    db: RwLock<Option<Arc<InUse>>>,
+    /// Serializes `close` and `reopen`. The channel disconnects when the [`InUse`] is dropped.
     lifecycle_lock: Mutex<Receiver<()>>,
     /// Serializes the uses of [`INCOMING`].
     incoming_lock: Mutex<()>,
@@ -177,7 +177,7 @@ impl Rocks {
     }
 
     /// Borrows the database for one call.
-    fn db(&self) -> Result<InUse, StoreError> {
+    fn db(&self) -> Result<Arc<InUse>, StoreError> {
         let db = self.db.read();
         db.clone().ok_or_else(|| self.unavailable_error())
     }
@@ -191,8 +191,10 @@ impl Rocks {
     /// return.
     fn close_db(&self, users: &Receiver<()>) {
         let before = self.db.write().take();
-        if let Some(InUse { db, reclaimer, user, .. }) = before {
-            drop(user);
+        if let Some(in_use) = before {
+            let db = Arc::clone(&in_use.db);
+            let reclaimer = in_use.reclaimer.clone();
+            drop(in_use);
             users.recv().expect_err("nothing is sent");
             drop(reclaimer);
             db.cancel_all_background_work(true);
@@ -201,24 +203,23 @@ impl Rocks {
 }
 
 /// A handle that keeps the database open during a call. It is no lock, so a scan's visitor may make further calls.
-#[derive(Clone)]
 struct InUse {
     // This field is dropped first, so `close_db` holds the last reference once the channel has disconnected.
     db: Arc<DB>,
     access: Access,
     /// `None` if the database is read-only.
     reclaimer: Option<Arc<Reclaimer>>,
-    user: Sender<()>,
+    _user: Sender<()>,
 }
 
 impl InUse {
-    fn new(db: DB, access: Access, user: Sender<()>) -> Result<Self, StoreError> {
+    fn new(db: DB, access: Access, user: Sender<()>) -> Result<Arc<Self>, StoreError> {
         let db = Arc::new(db);
         let reclaimer =
             matches!(access, Access::ReadWrite(_)).then(|| Reclaimer::start(db.clone())).transpose();
         let reclaimer =
             reclaimer.map_err(|error| StoreError::Io(format!("cannot start a thread: {error}")))?;
-        Ok(Self { db, access, reclaimer: reclaimer.map(Arc::new), user })
+        Ok(Arc::new(Self { db, access, reclaimer: reclaimer.map(Arc::new), _user: user }))
     }
 }
 
