@@ -130,6 +130,11 @@ pub struct ExecuteBlock {
     pub block: Arc<Block>,
 }
 
+/// Announce the blocks that probably follow the last executed one. Sent to the engine by a full node that catches up.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub struct PrepareBlocks(pub Vec<Arc<Block>>);
+
 /// Mark a block as final, because it is included on DA. Idempotent. The final height never decreases.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<(), EngineError>")]

@@ -60,6 +60,12 @@ pub trait Execution: 'static {
     /// engine can compute the state root here. The default does nothing.
     async fn finish_build(&mut self) {}
 
+    /// Announces the blocks that probably follow, while a full node catches up. An engine can verify their signatures on
+    /// another thread. The default does nothing.
+    fn prepare_blocks(&mut self, blocks: Vec<Arc<Block>>) {
+        let _ = blocks;
+    }
+
     /// Executes the next block. If `block` is the last executed block, returns the same height, hash and root
     /// as before; the transaction results may then be omitted.
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError>;

@@ -3,7 +3,7 @@
 use actix::{Context, Handler, ResponseFuture};
 use baton_messages::engine::{
     BuildBlock, Built, EngineError, EnginePosition, ExecutionInfo, FilterStatus, FilterTxs, GetExecutionInfo,
-    GetNextProposer, GetPosition, InitChain, PendingTxs, Rollback, SetFinal,
+    GetNextProposer, GetPosition, InitChain, PendingTxs, PrepareBlocks, Rollback, SetFinal,
 };
 use baton_messages::floor::{GetDurableHeight, ResumeBefore};
 use baton_messages::sequencer::{Receipt, SubmitError, SubmitTxs};
@@ -108,6 +108,17 @@ fn check_count(statuses: &[FilterStatus], tx_count: usize) -> Answer<()> {
         count if count == tx_count => Ok(()),
         count => {
             Err(EngineError::Unavailable(format!("the engine classified {count} of {tx_count} transactions")))
+        }
+    }
+}
+
+/// A busy engine misses the announcement.
+impl Handler<PrepareBlocks> for Engine {
+    type Result = ();
+
+    fn handle(&mut self, PrepareBlocks(blocks): PrepareBlocks, _: &mut Self::Context) {
+        if let Some(engine) = &mut self.execution {
+            engine.prepare_blocks(blocks);
         }
     }
 }

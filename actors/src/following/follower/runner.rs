@@ -9,7 +9,7 @@ use std::time::Duration;
 use actix::{Actor, Context, Handler, Message, Recipient, ResponseFuture};
 use baton_messages::chain::Header;
 use baton_messages::command::{BlockEntry, Verdict};
-use baton_messages::engine::{ExecuteBlock, Executed, GetNextProposer};
+use baton_messages::engine::{ExecuteBlock, Executed, GetNextProposer, PrepareBlocks};
 use baton_messages::types::Hash;
 use baton_storage::Writer;
 use tokio::time::Instant;
@@ -54,6 +54,7 @@ pub struct ExecuteRun {
 
 #[derive(Debug)]
 struct Links {
+    prepare: Recipient<PrepareBlocks>,
     execute: Recipient<ExecuteBlock>,
     next_proposer: Recipient<GetNextProposer>,
 }
@@ -66,8 +67,12 @@ pub struct Runner {
 impl Runner {
     /// Creates the actor. Start it on the engine's thread, where its requests wake no other thread.
     #[must_use]
-    pub fn new(execute: Recipient<ExecuteBlock>, next_proposer: Recipient<GetNextProposer>) -> Self {
-        Self { links: Rc::new(Links { execute, next_proposer }) }
+    pub fn new(
+        prepare: Recipient<PrepareBlocks>,
+        execute: Recipient<ExecuteBlock>,
+        next_proposer: Recipient<GetNextProposer>,
+    ) -> Self {
+        Self { links: Rc::new(Links { prepare, execute, next_proposer }) }
     }
 }
 
@@ -86,6 +91,8 @@ impl Handler<ExecuteRun> for Runner {
 async fn execute_run(links: Rc<Links>, run: ExecuteRun) -> Result<Reached, Error> {
     let ExecuteRun { mut reached, entries, writer, patience, reply_timeout } = run;
     let began = Instant::now();
+    // The announcement only saves time, so a full mailbox may drop it.
+    let _ = links.prepare.try_send(PrepareBlocks(entries.iter().map(|entry| entry.block.clone()).collect()));
     for entry in entries {
         let block = entry.block.clone();
         if began.elapsed() >= RUN_TIME || !reached.allows(block.header()) {

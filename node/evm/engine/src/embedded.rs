@@ -449,6 +449,10 @@ impl Execution for Evm {
         self.working(Self::seal_candidate).await;
     }
 
+    fn prepare_blocks(&mut self, blocks: Vec<Arc<Block>>) {
+        self.shared.senders.recover_ahead(blocks);
+    }
+
     async fn execute_block(&mut self, block: Arc<Block>) -> Result<Executed, EngineError> {
         let answer = self.working(|this| this.execute(&block)).await;
         self.retryable_if_reopened(answer)

@@ -161,7 +161,7 @@ impl StartedEngine {
     /// Starts the follower's runner on the engine's thread.
     pub(super) fn start_runner(&self) -> Option<Addr<Runner>> {
         let engine = self.actor.clone()?;
-        let make = move || Runner::new(port(&engine), port(&engine));
+        let make = move || Runner::new(port(&engine), port(&engine), port(&engine));
         Some(match &self.thread {
             Some(thread) => Runner::start_in_arbiter(thread, move |_| make()),
             None => make().start(),

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use alloy_consensus::TxEnvelope;
 use alloy_consensus::transaction::Recovered;
 use alloy_primitives::{Address, B256};
+use baton_messages::chain::Block;
 use baton_messages::sync::Mutex;
 use baton_messages::types::Tx;
+use tokio::sync::Semaphore;
 
 use super::envelope::{Envelope, Sent};
 use super::tx::{Refusal, Rules, decode, recover};
@@ -24,6 +26,8 @@ pub struct Senders {
     known: Arc<Mutex<lru::LruCache<B256, Address>>>,
     threads: usize,
     rules: Rules,
+    /// The permit for the one thread that works ahead.
+    ahead: Arc<Semaphore>,
 }
 
 impl Default for Senders {
@@ -32,6 +36,7 @@ impl Default for Senders {
             known: Arc::new(Mutex::new(lru::LruCache::new(SENDER_CACHE_SIZE))),
             threads: 1,
             rules: Rules::Ethereum,
+            ahead: Arc::new(Semaphore::new(1)),
         }
     }
 }
@@ -87,6 +92,31 @@ impl Senders {
         Ok(Recovered::new_unchecked(Envelope::Ethereum(tx), sender))
     }
 
+    /// Fills the cache for blocks that are about to be executed, on another thread, unless an earlier call still does.
+    pub(crate) fn recover_ahead(&self, blocks: Vec<Arc<Block>>) {
+        if self.threads < 2 || blocks.iter().all(|block| block.txs().is_empty()) {
+            return;
+        }
+        let Ok(permit) = Arc::clone(&self.ahead).try_acquire_owned() else { return };
+        let senders = self.clone();
+        crate::workers::INTAKE.spawn_blocking(move || {
+            senders.recover_from_end(blocks.iter().flat_map(|block| block.txs()));
+            drop(permit);
+        });
+    }
+
+    /// Recovers senders from the last transaction back to a known one. The engine begins at the other end, so no
+    /// signature is checked twice.
+    fn recover_from_end<'a>(&self, txs: impl DoubleEndedIterator<Item = &'a Tx>) {
+        for tx in txs.rev().filter_map(|tx| decode(&tx.0).ok()) {
+            if self.known.lock().contains(tx.tx_hash()) {
+                return;
+            }
+            // The engine reports an invalid signature.
+            let _ = self.of(&tx);
+        }
+    }
+
     /// Calls `read` on each transaction, in parallel, and returns the results in input order.
     #[must_use]
     pub(crate) fn read_all(&self, txs: &[&Tx]) -> Vec<Result<Sent, Refusal>> {
@@ -102,6 +132,19 @@ mod tests {
 
     use super::*;
     use crate::dev::Key;
+
+    #[test]
+    fn the_work_ahead_ends_where_the_engine_has_arrived() {
+        let sent = |nonce: u64| Tx(Key::of(1).transfer(1, nonce, Address::ZERO, U256::ONE, 1).0);
+        let mut txs: Vec<Tx> = (0..6).map(sent).collect();
+        txs[4] = Tx(bytes::Bytes::from_static(b"no transaction"));
+        let senders = Senders::default();
+        senders.read(&txs[1].0).unwrap();
+        senders.recover_from_end(txs.iter());
+        let known = |tx: &Tx| senders.known.lock().peek(&alloy_primitives::keccak256(&tx.0)).copied();
+        let sender = Some(Key::of(1).address());
+        assert_eq!(txs.iter().map(known).collect::<Vec<_>>(), [None, sender, sender, sender, None, sender]);
+    }
 
     #[test]
     fn senders_are_the_same_on_any_number_of_threads() {
