@@ -9,8 +9,8 @@ peers=() ethereum=()
 for part in ${PARTS:-table stages workloads single paced overload latency idle}; do
     case $part in
         table | stages | kills | cadence | growth | age | follow) peers+=("$part") ;;
-        workloads | single | paced | wallets | distance | gas | state | stored | bandwidth | hour | overload | latency | idle | accounts | reads | requests | subscribers | prepare-accounts | prepare-reads) ethereum+=("$part") ;;
-        *) die "PARTS has \"$part\", but the parts are table, stages, kills, cadence, growth, age, follow, workloads, single, paced, wallets, distance, gas, state, stored, bandwidth, hour, overload, latency, idle, accounts, reads, requests, subscribers, prepare-accounts and prepare-reads" ;;
+        workloads | single | paced | wallets | distance | gas | state | backup | sync | stored | bandwidth | hour | overload | latency | idle | accounts | reads | requests | subscribers | prepare-accounts | prepare-reads) ethereum+=("$part") ;;
+        *) die "PARTS has \"$part\", but the parts are table, stages, kills, cadence, growth, age, follow, workloads, single, paced, wallets, distance, gas, state, backup, sync, stored, bandwidth, hour, overload, latency, idle, accounts, reads, requests, subscribers, prepare-accounts and prepare-reads" ;;
     esac
 done
 

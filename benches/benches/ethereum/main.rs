@@ -6,6 +6,7 @@
 #![allow(clippy::disallowed_methods, reason = "a client of real processes, outside of the simulation")]
 
 mod accounts;
+mod backup;
 mod bandwidth;
 #[allow(dead_code, reason = "only `peers` uses the key-value app")]
 #[path = "../peers/client.rs"]
@@ -38,6 +39,7 @@ mod state;
 mod stored;
 mod stores;
 mod subscribers;
+mod sync;
 mod table;
 mod threads;
 mod txs;
@@ -65,6 +67,8 @@ const PARTS: &[(&str, Part)] = &[
     ("distance", wallets::print_distance),
     ("gas", gas::print),
     ("state", state::print),
+    ("backup", backup::print),
+    ("sync", sync::print),
     ("stored", stored::print),
     ("bandwidth", bandwidth::print),
     ("hour", hour::print),

@@ -35,6 +35,13 @@ impl Node {
     }
 }
 
+/// The DA server of a Baton system.
+pub struct Da {
+    /// `host:port`.
+    pub address: String,
+    pub _process: Process,
+}
+
 /// CPU time per request to a network, in µs.
 #[derive(Clone, Copy, Default)]
 pub struct Cost {
@@ -47,15 +54,15 @@ pub struct Cost {
 pub struct Network {
     /// The nodes. The first one was the leader when the network became ready.
     pub nodes: Vec<Node>,
-    _da: Option<Process>,
+    da: Option<Da>,
     log: PathBuf,
     directory: Option<TempDir>,
 }
 
 impl Network {
     /// Waits until every node serves JSON-RPC.
-    pub fn new(nodes: Vec<Node>, da: Option<Process>, log: PathBuf) -> Self {
-        let mut network = Self { nodes, _da: da, log, directory: None };
+    pub fn new(nodes: Vec<Node>, da: Option<Da>, log: PathBuf) -> Self {
+        let mut network = Self { nodes, da, log, directory: None };
         for node in &mut network.nodes {
             until("JSON-RPC", || {
                 assert!(node.process.runs(), "a node ended during its start");
@@ -94,6 +101,18 @@ impl Network {
             .iter()
             .flat_map(|node| &node.rpc)
             .position(|rpc| client::json(rpc, "/raft/node")["is_leader"] == true)
+    }
+
+    pub fn da_address(&self) -> &str {
+        &self.da.as_ref().expect("the system has a DA server").address
+    }
+
+    /// Returns the id of the first node in the peer-to-peer network.
+    pub fn peer_id(&self) -> String {
+        let rpc = self.nodes[0].rpc.as_ref().expect("Baton has an RPC address");
+        let reply =
+            Connection::to(rpc).expect("the node listens").call_service("P2PService", "GetNetInfo", "{}");
+        reply["netInfo"]["id"].as_str().expect("the node has a peer id").to_owned()
     }
 
     /// Waits until DA has included all current blocks, which takes up to one batching delay.

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use serde_json::Value;
 
 use crate::genesis::GAS_LIMIT;
-use crate::network::{Network, Node};
+use crate::network::{Da, Network, Node};
 use crate::options::{Kind, Options, System};
 use crate::process::{self, Process};
 
@@ -120,7 +120,7 @@ impl Site<'_> {
         addresses
     }
 
-    /// Creates and starts a full node without DA, beside a single node. It does not wait for the start.
+    /// Creates and starts a full node beside a single node. It does not wait for the start.
     pub fn start_full_node(&self, flags: &str) -> Node {
         let config = self.home(1).join("config");
         fs::create_dir_all(&config).expect("the directory is writable");
@@ -133,7 +133,7 @@ impl Site<'_> {
         ));
         let (eth, rpc) = (self.free_address(), self.free_address());
         let process = self.spawn(&format!(
-            "start --home ./node1 --da.address= --eth.address {eth} --rpc.address {rpc} \
+            "start --home ./node1 --eth.address {eth} --rpc.address {rpc} \
              --p2p.listen_address {} {flags} {}",
             self.free_multiaddr(),
             self.options.start_flags
@@ -188,7 +188,8 @@ impl Site<'_> {
             ));
             Node { eth, rpc: Some(rpc), process }
         };
-        Network::new((0..self.system.nodes).map(start).collect(), Some(server), self.log())
+        let nodes = (0..self.system.nodes).map(start).collect();
+        Network::new(nodes, Some(Da { address: da, _process: server }), self.log())
     }
 
     pub fn start_geth(&self, flags: &str) -> Network {

@@ -11,7 +11,7 @@ use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, hex, keccak256};
 use serde_json::{Value, json};
 
-use crate::client::{self, Connection};
+use crate::client;
 use crate::genesis::{Genesis, word};
 use crate::network::{BACKGROUND_TIMEOUT, Network};
 use crate::options::{Kind, Options, System};
@@ -69,7 +69,7 @@ pub fn print(options: &Options, genesis: &Genesis) {
 }
 
 /// Returns the store for a system. All versions of Baton share one.
-fn prepare(options: &Options, system: &System, genesis: &Genesis, slots: u64) -> PathBuf {
+pub fn prepare(options: &Options, system: &System, genesis: &Genesis, slots: u64) -> PathBuf {
     let preparer = System::preparer();
     let is_geth = system.kind == Kind::Geth;
     let (name, system) = if is_geth { ("geth", system) } else { ("baton", &preparer) };
@@ -190,9 +190,10 @@ fn measure_import(site: &Site<'_>, table: &mut Table) {
     // A node accepts a snapshot only with two later blocks. Until then it executes blocks, which would count as import.
     source.await_executed(height + 2);
 
-    let peer = format!("{listen_address}/p2p/{}", peer_id(&source));
+    let peer = format!("{listen_address}/p2p/{}", source.peer_id());
     // A node that has executed this many blocks keeps its history, and takes no snapshot.
-    let mut node = site.start_full_node(&format!("--p2p.peers {peer} --snapshot.join_blocks {KEPT_BLOCKS}"));
+    let mut node = site
+        .start_full_node(&format!("--da.address= --p2p.peers {peer} --snapshot.join_blocks {KEPT_BLOCKS}"));
     let rpc = node.rpc.clone().expect("Baton has an RPC address");
     await_work("the import", Duration::from_secs(1), || {
         assert!(node.process.runs(), "the full node has exited");
@@ -209,10 +210,4 @@ fn measure_import(site: &Site<'_>, table: &mut Table) {
     let next = height + 1;
     joined.await_executed(next);
     assert_eq!(joined.client(0).block_hash(next), source.client(0).block_hash(next));
-}
-
-fn peer_id(network: &Network) -> String {
-    let rpc = network.nodes[0].rpc.as_ref().expect("Baton has an RPC address");
-    let reply = Connection::to(rpc).expect("the node listens").call_service("P2PService", "GetNetInfo", "{}");
-    reply["netInfo"]["id"].as_str().expect("the node has a peer id").to_owned()
 }

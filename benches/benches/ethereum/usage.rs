@@ -25,8 +25,13 @@ impl Usage {
 
     /// Stops a node cleanly, and returns the usage from its start to its exit.
     pub fn until_exit(node: Node) -> Self {
+        Self::of_children(|| drop(node))
+    }
+
+    /// Returns the usage of the processes whose exit `work` awaits.
+    pub fn of_children(work: impl FnOnce()) -> Self {
         let before = Self::of_exited_children();
-        drop(node);
+        work();
         Self::of_exited_children().since(before)
     }
 
