@@ -63,28 +63,31 @@ impl From<PostTxs> for RelayedPost {
 /// The result of each post, in order.
 pub type PostResults = Vec<Result<Posted, SubmitError>>;
 
+/// The event after which the relay replies to a post.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplyAfter {
+    /// The leader reports the commit. The client finds its transaction on this node only after the read barrier.
+    Commit,
+    /// This node has applied the entry too.
+    Apply,
+}
+
 /// Have the leader admit posts, and reply once a quorum has stored them. Sent by the app's pool to the relay.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "PostResults")]
 pub struct RelayPosts {
     pub posts: Vec<RelayedPost>,
+    /// The sender of each post, or none if they are unknown. A post need not wait for a distant leader's reply to
+    /// another sender.
+    pub senders: Vec<Sender>,
     /// Whether an earlier attempt for the same request may have succeeded.
     pub is_retry: bool,
+    pub reply_after: ReplyAfter,
 }
 
 /// The account whose posts must reach the leader in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Sender(pub [u8; 20]);
-
-/// Like [`RelayPosts`], but a post keeps its order only among those of its sender. It therefore need not wait for a
-/// distant leader's reply to another sender.
-#[derive(Clone, Debug, Message)]
-#[rtype(result = "PostResults")]
-pub struct RelayBySender {
-    pub posts: RelayPosts,
-    /// The sender of each post.
-    pub senders: Vec<Sender>,
-}
 
 /// Admit posts on this node, and add them to the queue.
 ///
@@ -109,7 +112,10 @@ impl RelayedPost {
 /// Deliver posts to the leader, which may be this node. Sent by the relay to Raft.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Result<Admitted, RelayError>")]
-pub struct SendToLeader(pub AdmitPosts);
+pub struct SendToLeader {
+    pub posts: AdmitPosts,
+    pub reply_after: ReplyAfter,
+}
 
 /// The leader's reply to relayed posts. Every accepted transaction is in a committed log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -73,6 +73,12 @@ impl LogStore {
         self.inner.log.lock().vote
     }
 
+    /// Returns the last entry that this member knows to be committed.
+    #[must_use]
+    pub fn committed(&self) -> Option<LogId> {
+        self.inner.log.lock().committed
+    }
+
     /// Returns `true` if the log durably holds this entry, and therefore all entries before it.
     ///
     /// # Errors

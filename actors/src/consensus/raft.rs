@@ -37,6 +37,7 @@ mod serve;
 mod settings_record;
 mod setup;
 mod silence;
+mod spares;
 mod state_watch;
 mod succession;
 mod third_vote;
@@ -185,6 +186,7 @@ pub struct Raft {
     appends_paused: Arc<AtomicBool>,
     /// Liveness signal of this node's actors.
     pulse: Arc<Pulse>,
+    spares: tokio::sync::watch::Sender<spares::Spares>,
     lease_held: bool,
     quorum_log: quorum_log::QuorumLog,
     /// The task that runs an early election after the loss of the leader.
@@ -259,6 +261,7 @@ impl Raft {
             heartbeats: true,
             appends_paused: Arc::default(),
             pulse: Arc::default(),
+            spares: tokio::sync::watch::Sender::default(),
             lease_held: false,
             quorum_log: quorum_log::QuorumLog::default(),
             succession: None,
@@ -312,6 +315,7 @@ impl Raft {
             own: self.shared.id(),
             pledges: self.shared.pledges.clone(),
             awaited: self.shared.awaited.watch(),
+            spares: self.spares.subscribe(),
             heartbeat: self.config.heartbeat_interval,
             appends_paused: self.appends_paused.clone(),
             pulse: self.pulse.clone(),

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use actix::{Context, Recipient, ResponseFuture};
 use baton_messages::raft::LeadershipChanged;
-use baton_messages::relay::{AdmitPosts, PostResults, RelayPosts, SendToLeader, Sender};
+use baton_messages::relay::{AdmitPosts, PostResults, RelayPosts, SendToLeader};
 use baton_messages::sequencer::{CheckQueued, CountAccepted, FindTxs, PostEach, SubmitError};
 use baton_messages::types::Height;
 use baton_storage::Reader;
@@ -142,13 +142,9 @@ impl Relay {
         self.is_stranger || self.has_disk_error || !self.reader.has_other_members()
     }
 
-    /// Adds posts to the backlog. `senders` has the sender of each, or is empty if they are unknown.
-    fn relay(
-        &mut self,
-        RelayPosts { posts, is_retry }: RelayPosts,
-        senders: &[Sender],
-        ctx: &mut Context<Self>,
-    ) -> ResponseFuture<PostResults> {
+    /// Adds posts to the backlog.
+    fn relay(&mut self, message: RelayPosts, ctx: &mut Context<Self>) -> ResponseFuture<PostResults> {
+        let RelayPosts { posts, senders, is_retry, reply_after } = message;
         let checked = self.tip_or_start();
         let deadline = Instant::now() + self.config.within;
         let mut results = Vec::with_capacity(posts.len());
@@ -166,7 +162,16 @@ impl Relay {
                 self.arrivals += 1;
                 let number = self.arrivals;
                 let sender = senders.get(index).copied();
-                self.backlog.push(Waiting { number, post, sender, checked, deadline, is_retry, reply });
+                self.backlog.push(Waiting {
+                    number,
+                    post,
+                    sender,
+                    checked,
+                    deadline,
+                    is_retry,
+                    reply_after,
+                    reply,
+                });
             }
         }
         self.begin_batch(ctx);

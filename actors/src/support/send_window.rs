@@ -16,7 +16,7 @@ const MAX_REQUESTS: u32 = 8;
 const MAX_BYTES: usize = 128 << 10;
 
 /// Shortest reply time at which a link counts as distant.
-const DISTANT: Duration = Duration::from_millis(20);
+pub(crate) const DISTANT: Duration = Duration::from_millis(20);
 
 /// Minimum interval between two requests in flight.
 const MIN_INTERVAL: Duration = Duration::from_millis(5);

@@ -386,7 +386,7 @@ pub(super) fn is_plain(params: &str) -> bool {
 }
 
 /// Returns whether a request's parameters may name the pending block. JSON escapes could hide the tag.
-fn may_be_named_in(params: &str) -> bool {
+pub(super) fn may_be_named_in(params: &str) -> bool {
     params.contains('\\') || params.to_ascii_lowercase().contains("pending")
 }
 

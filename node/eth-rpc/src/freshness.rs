@@ -6,7 +6,9 @@
 use baton_messages::reads::Stage;
 
 use super::Server;
+use super::capacity::may_be_named_in;
 use super::error::RpcError;
+use super::message::Request;
 
 /// The result of the read barrier for requests that had all arrived before it began. Empty until one needs it.
 #[derive(Debug, Default)]
@@ -22,10 +24,12 @@ impl Pass {
     }
 }
 
-/// Returns whether a method reports pending transactions. It must then wait until the pool has the applied entries.
+/// Returns whether a request depends on pending transactions. It must then wait until the pool has the applied entries.
 /// Other reads do not, because a flood of transactions would delay them.
-pub(super) fn reads_pool(method: &str) -> bool {
+pub(super) fn reads_pool(request: &Request) -> bool {
+    let method = request.method.as_str();
     method.starts_with("txpool_")
+        || request.params.as_deref().is_some_and(|params| may_be_named_in(params.get()))
         || matches!(
             method,
             "eth_getTransactionCount"

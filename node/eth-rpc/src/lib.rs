@@ -79,6 +79,7 @@ mod request;
 mod respond;
 mod rules;
 mod sandbox;
+mod send_sync;
 pub mod server;
 mod settled;
 mod shapes;

@@ -84,8 +84,7 @@ impl Server {
         };
         let mut left: VecDeque<Checked> = requests.into_iter().map(check).collect();
         self.await_fresh(&mut left, pass).await;
-        if pass.has_waited() && left.iter().any(|(request, cost)| cost.is_ok() && reads_pool(&request.method))
-        {
+        if pass.has_waited() && left.iter().any(|(request, cost)| cost.is_ok() && reads_pool(request)) {
             self.pool().settled().await;
         }
         if let Self::Embedded(api) = self

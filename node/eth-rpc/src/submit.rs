@@ -15,12 +15,7 @@ use super::capacity::Cost;
 use super::error::RpcError;
 use super::freshness::Pass;
 use super::gateway::Gateway;
-use super::table::{Answer, to_raw};
 use super::{Server, Submission, unfunded};
-
-/// Default and maximum timeout of `eth_sendRawTransactionSync`.
-const DEFAULT_WAIT: Duration = Duration::from_secs(20);
-const MAX_WAIT: Duration = Duration::from_secs(60);
 
 /// Maximum size of a transaction whose check takes little longer than its signature.
 const MAX_SHORT_BYTES: usize = 2 << 10;
@@ -187,7 +182,11 @@ impl Server {
             return Ok(Vec::new());
         }
         let (turn, pool) = (self.capacity().take_turn(txs.len()).await?, self.pool().clone());
-        let store = move |txs| async move { pool.submit(txs).await };
+        // The read barrier lets the client find its transaction here.
+        let has_barrier = self.config().reads.must_wait();
+        let store = move |txs| async move {
+            if has_barrier { pool.submit_without_applying(txs).await } else { pool.submit(txs).await }
+        };
         let results = self.capacity().grouping().submit(txs, store);
         // The transactions stay in flight if the client disconnects, so they must keep their part of the window.
         let finished = tokio::spawn(async move {
@@ -196,42 +195,5 @@ impl Server {
             results
         });
         finished.await.map_err(|error| RpcError::internal(&error))
-    }
-
-    /// Handles `eth_sendRawTransactionSync` (EIP-7966): submits a transaction and waits for its receipt.
-    ///
-    /// The receipt exists once this node has executed the block, which implies that a quorum has stored the
-    /// block.
-    pub(super) async fn send_and_wait(&self, raw: Bytes, timeout: Option<u64>) -> Answer {
-        let wait =
-            timeout.filter(|timeout| *timeout > 0).map_or(DEFAULT_WAIT, Duration::from_millis).min(MAX_WAIT);
-        let mut heads = self.heads();
-        let hash = self.send(raw).await?;
-        let params = to_raw(&[hash])?;
-        let receipt = async {
-            let fate = self.pool().departure(hash).await?;
-            // Without a fate, the transaction was mined, or a full node's pool had no room to show it.
-            loop {
-                heads.borrow_and_update();
-                let receipt = self.call("eth_getTransactionReceipt", Some(&params)).await?;
-                if receipt.get() != "null" {
-                    return Ok(receipt);
-                }
-                if let Some(fate) = &fate {
-                    return Err(RpcError {
-                        data: Some(hash.to_string().into()),
-                        ..RpcError::server(self.visibility().redact(fate.to_string()))
-                    });
-                }
-                if heads.changed().await.is_err() {
-                    return Err(RpcError::server("the node is stopping: the transaction stays queued"));
-                }
-            }
-        };
-        tokio::time::timeout(wait, receipt).await.unwrap_or_else(|_| {
-            let message =
-                format!("The transaction was added to the transaction pool but wasn't processed in {wait:?}");
-            Err(RpcError { data: Some(hash.to_string().into()), ..RpcError::new(4, message) })
-        })
     }
 }

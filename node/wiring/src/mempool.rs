@@ -7,7 +7,7 @@ use crate::wiring::{Pool, PoolLinks};
 /// Describes the actor that owns `pool`, for a node's wiring.
 pub fn actor(pool: pool::Pool, ledger: impl Ledger + Send, metrics: pool::Metrics) -> Pool {
     pool.expect_actor();
-    Pool::ethereum(move |links, survey, relay_by_sender| {
+    Pool::ethereum(move |links, survey| {
         if let Some(survey) = survey {
             pool.check_rotations(survey);
         }
@@ -18,6 +18,6 @@ pub fn actor(pool: pool::Pool, ledger: impl Ledger + Send, metrics: pool::Metric
             find,
             relay,
         });
-        Mempool::new(pool, ledger, queue, metrics).with_relay_by_sender(relay_by_sender)
+        Mempool::new(pool, ledger, queue, metrics)
     })
 }

@@ -295,7 +295,7 @@ pub(super) fn send(cluster: &mut Cluster, node: usize, boot: Boot, txs: Vec<Tx>,
             posted.receipts.into_iter().map(ack).collect()
         } else {
             let read = |tx| admission::read(&boot.shared.senders, tx).expect("it is well-formed");
-            let results = boot.pool().submit(txs.iter().map(read).collect()).await;
+            let results = boot.pool().submit_without_applying(txs.iter().map(read).collect()).await;
             // A real connection duplicates no request.
             if net.duplicates() == duplicates && !power.is_off() {
                 for (tx, result) in txs.iter().zip(&results) {

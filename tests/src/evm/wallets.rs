@@ -33,7 +33,8 @@ impl WalletPools {
     pub async fn submit(&self, node: usize, tx: &Tx) -> Result<(), Refusal> {
         let boot = self.0.borrow()[&node].clone();
         let pending = admission::read(&boot.shared.senders, tx)?;
-        boot.pool().submit(vec![pending]).await.pop().expect("each transaction has a result")
+        let mut results = boot.pool().submit_without_applying(vec![pending]).await;
+        results.pop().expect("each transaction has a result")
     }
 }
 

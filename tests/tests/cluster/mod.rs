@@ -60,6 +60,7 @@ mod shared_queue;
 mod sick;
 mod silence;
 mod snapshots;
+mod spares;
 mod stale_majority;
 mod status;
 mod succession;

@@ -79,6 +79,7 @@ pub(crate) fn admit(
         | Request::Pause { .. }
         | Request::Peer { .. }
         | Request::Admit(_)
+        | Request::AdmitWithoutNotice(_)
         | Request::Accepted
         | Request::Offers { .. }
         | Request::Chunk { .. }

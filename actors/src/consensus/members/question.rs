@@ -97,6 +97,8 @@ questions! {
         Bulk(Request::Forward { txs, checked }), Answer::Forward(reply) => reply;
     admit(posts: AdmitPosts) -> Result<Admitted, RelayError> =
         Bulk(Request::Admit(posts)), Answer::Admit(reply) => reply;
+    admit_without_notice(posts: AdmitPosts) -> Result<Admitted, RelayError> =
+        Bulk(Request::AdmitWithoutNotice(posts)), Answer::Admit(reply) => reply;
     accepted() -> Option<u64> = Bulk(Request::Accepted), Answer::Accepted(reply) => reply;
     hint(hint: BuildHint) -> () = Urgent(Request::Hint(hint)), Answer::Taken => ();
     root(report: RootReport) -> Option<Ruling> =

@@ -284,10 +284,9 @@ mod tests {
         golden(&Request::Accepted, "0108");
         let post =
             RelayedPost { txs: vec![Tx(Bytes::from_static(&[9]))], since: None, repeats: Repeats::Refuse };
-        golden(
-            &Request::Admit(AdmitPosts { posts: vec![post], checked: Some(Height(7)) }),
-            "01100101010900010107",
-        );
+        let posts = AdmitPosts { posts: vec![post], checked: Some(Height(7)) };
+        golden(&Request::Admit(posts.clone()), "01100101010900010107");
+        golden(&Request::AdmitWithoutNotice(posts), "011a170101010900010107");
         let results = vec![Ok(Posted::new(vec![], Height(5))), Err(SubmitError::NotReady("a".to_owned()))];
         let admitted = Admitted { results, index: LogIndex(8), tip: Height(6) };
         golden(&Answer::Admit(Ok(admitted)), "010f0002000005010301610806");

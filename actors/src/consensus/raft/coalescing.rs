@@ -1,11 +1,13 @@
-//! Holds back *notices*: append requests that carry a new commit index and no entry.
+//! Holds back append requests for which no client waits, so that a later request replaces them.
 //!
-//! openraft sends one to every member after each commit. The next append or heartbeat carries the index too, so a notice
-//! is worth its round trip only if someone waits for it on that member.
+//! openraft sends a *notice*, a new commit index without an entry, to every member after each commit. The next append
+//! or heartbeat carries the index too. Likewise, a [spare](super::spares) gets queue entries with the next block.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use baton_messages::command::Command;
+use baton_messages::sync::Mutex;
 use baton_messages::types::MemberId;
 use baton_storage::raft_types::{Entry, Payload, TypeConfig};
 use futures::{Stream, StreamExt, stream};
@@ -13,12 +15,20 @@ use openraft::raft::AppendEntriesRequest;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+use super::pipeline::tx_bytes;
+use super::spares::{Spares, Standby};
 use crate::consensus::members::awaited::Indexes;
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
 /// How long the notice of an entry waits for a later request, by the entry's `class`.
 const HOLDS: [Duration; 3] = [Duration::ZERO, Duration::from_millis(2), Duration::from_millis(250)];
+
+/// Number of held entries at which they are sent. A spare must not look like a lagging member.
+const MAX_HELD_ENTRIES: usize = 8;
+
+/// Size of the held transactions, in bytes, at which they are sent. More would delay the next block.
+const MAX_HELD_BYTES: usize = 32 << 10;
 
 fn class(entry: &Entry) -> usize {
     match &entry.payload {
@@ -32,11 +42,38 @@ fn class(entry: &Entry) -> usize {
     }
 }
 
+fn can_wait(entries: &[Entry]) -> bool {
+    entries.len() < MAX_HELD_ENTRIES
+        && entries.iter().all(|entry| matches!(entry.payload, Payload::Normal(Command::Queue(_))))
+        && entries.iter().map(tx_bytes).sum::<usize>() < MAX_HELD_BYTES
+}
+
+fn last_index(request: &Request) -> u64 {
+    request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id).map_or(0, |id| id.index)
+}
+
+/// Returns the index up to which a request lets its receiver apply entries.
+fn commit_index(request: &Request) -> u64 {
+    request.leader_commit.map_or(0, |id| id.index).min(last_index(request))
+}
+
+fn has_uncommitted_entries(request: &Request) -> bool {
+    !request.entries.is_empty() && commit_index(request) < last_index(request)
+}
+
+/// The signals that end a wait for one member.
+#[derive(Clone, Debug)]
+pub(super) struct Demand {
+    pub(super) member: MemberId,
+    pub(super) awaited: watch::Receiver<Indexes>,
+    pub(super) spares: watch::Receiver<Spares>,
+    pub(super) standby: Arc<Mutex<Standby>>,
+}
+
 /// The requests to one member.
 struct Coalescer<S> {
     requests: S,
-    member: MemberId,
-    awaited: watch::Receiver<Indexes>,
+    demand: Demand,
     /// The commit index in the last request. `None` before the first, which may be a probe.
     sent_commit: Option<u64>,
     /// The last sent entry of each class.
@@ -46,43 +83,62 @@ struct Coalescer<S> {
 impl<S: Stream<Item = Request> + Unpin> Coalescer<S> {
     async fn next(&mut self) -> Option<Request> {
         let mut request = self.requests.next().await?;
-        let since = Instant::now();
-        while let Some(sent_commit) = self.sent_commit
-            && request.entries.is_empty()
-        {
-            let hold =
-                self.last.iter().position(|last| *last > sent_commit).map_or(HOLDS[2], |class| HOLDS[class]);
-            if hold.is_zero() {
-                break;
-            }
-            let is_awaited = |all: &Indexes| all.get(&self.member).is_some_and(|index| *index > sent_commit);
-            tokio::select! {
-                biased;
-                later = self.requests.next() => request = later?,
-                _ = self.awaited.wait_for(is_awaited) => break,
-                () = sleep_until(since + hold) => break,
-            }
-        }
-        if self.sent_commit.is_none() {
+        match self.sent_commit {
+            Some(sent_commit) => self.hold(&mut request, sent_commit).await?,
             // The kinds of the entries that an earlier stream has sent are unknown.
-            self.last[0] = request.prev_log_id.map_or(0, |id| id.index);
+            None => self.last[0] = request.prev_log_id.map_or(0, |id| id.index),
         }
         request.entries.iter().for_each(|entry| self.last[class(entry)] = entry.log_id.index);
-        self.sent_commit = Some(request.leader_commit.map_or(0, |id| id.index));
+        self.sent_commit = Some(commit_index(&request));
         Some(request)
+    }
+
+    /// Adds later requests to `request` until it must be sent. Returns `None` if the stream ends meanwhile.
+    async fn hold(&mut self, request: &mut Request, sent_commit: u64) -> Option<()> {
+        let Demand { member, awaited, spares, standby } = &mut self.demand;
+        let member = *member;
+        let hold =
+            self.last.iter().position(|last| *last > sent_commit).map_or(HOLDS[2], |class| HOLDS[class]);
+        let mut uncommitted_since = Instant::now();
+        let latest = uncommitted_since + hold;
+        while !hold.is_zero() && can_wait(&request.entries) {
+            let has_entries = !request.entries.is_empty();
+            let patience = standby.lock().patience();
+            if has_entries && (patience.is_none() || !spares.borrow().contains(&member)) {
+                break;
+            }
+            let is_open = has_uncommitted_entries(request);
+            let late = patience.filter(|_| is_open).map(|patience| uncommitted_since + patience);
+            let is_awaited = |all: &Indexes| all.get(&member).is_some_and(|index| *index > sent_commit);
+            let later = tokio::select! {
+                biased;
+                later = self.requests.next() => later?,
+                _ = awaited.wait_for(is_awaited) => break,
+                _ = spares.wait_for(|spares| !spares.contains(&member)), if has_entries => break,
+                () = sleep_until(late.unwrap_or(latest).min(latest)) => {
+                    if late.is_some_and(|late| late <= latest) {
+                        standby.lock().step_in();
+                    }
+                    break;
+                }
+            };
+            request.leader_commit = later.leader_commit;
+            if !has_uncommitted_entries(request) {
+                uncommitted_since = Instant::now();
+            }
+            // Each request of a stream begins where its predecessor ends.
+            request.entries.extend(later.entries);
+        }
+        Some(())
     }
 }
 
-/// Omits from the requests to `member` the notices that a later request replaces in time.
-pub(super) fn gathered<S>(
-    requests: S,
-    member: MemberId,
-    awaited: watch::Receiver<Indexes>,
-) -> impl Stream<Item = Request> + Send + Unpin + 'static
+/// Combines the requests to a member that can wait with the later ones.
+pub(super) fn gathered<S>(requests: S, demand: Demand) -> impl Stream<Item = Request> + Send + Unpin + 'static
 where
     S: Stream<Item = Request> + Send + Unpin + 'static,
 {
-    let paced = Coalescer { requests, member, awaited, sent_commit: None, last: [0; HOLDS.len()] };
+    let paced = Coalescer { requests, demand, sent_commit: None, last: [0; HOLDS.len()] };
     Box::pin(stream::unfold(paced, |mut paced| async move { Some((paced.next().await?, paced)) }))
 }
 
@@ -118,9 +174,54 @@ mod tests {
     async fn second(requests: Vec<Request>, (waiting, index): (u64, u64)) -> (Duration, usize) {
         let (_sender, awaited) = watch::channel([(MemberId(waiting), index)].into());
         let began = Instant::now();
-        let paced = gathered(stream::iter(requests).chain(stream::pending()), MemberId(1), awaited);
+        let demand = Demand { awaited, ..demand(watch::channel(Spares::new()).1) };
+        let paced = gathered(stream::iter(requests).chain(stream::pending()), demand);
         let request = paced.skip(1).next().await.expect("a request");
         (began.elapsed(), request.entries.len())
+    }
+
+    /// Returns the signals of member 1, whose patience is 4 ms.
+    fn demand(spares: watch::Receiver<Spares>) -> Demand {
+        let mut standby = Standby::default();
+        standby.record_reply(Duration::from_millis(1), true);
+        let awaited = watch::channel(Indexes::new()).1;
+        Demand { member: MemberId(1), awaited, spares, standby: Arc::new(Mutex::new(standby)) }
+    }
+
+    /// Returns the time in ms at which a spare gets `requests`, the indexes in its first append, and whether it has
+    /// stepped in. It is spare for `spare_ms`, and its clients wait for the entry `index`.
+    async fn to_spare(requests: Vec<Request>, index: u64, spare_ms: u64) -> (u128, Vec<u64>, bool) {
+        let (_waiting, awaited) = watch::channel([(MemberId(1), index)].into());
+        let (leader, spares) = watch::channel([MemberId(1)].into());
+        tokio::spawn(async move {
+            tokio::time::sleep(Duration::from_millis(spare_ms)).await;
+            leader.send_replace(Spares::new());
+        });
+        let demand = Demand { awaited, ..demand(spares) };
+        let began = Instant::now();
+        let requests =
+            stream::iter([request(6, vec![])]).chain(stream::iter(requests)).chain(stream::pending());
+        let sent = gathered(requests, demand.clone()).skip(1).next().await.expect("a request");
+        assert_eq!(sent.prev_log_id, Some(log_id(1, 6)));
+        let indexes = sent.entries.iter().map(|entry| entry.log_id.index).collect();
+        (began.elapsed().as_millis(), indexes, demand.standby.lock().patience().is_none())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_spare_gets_queue_entries_when_it_needs_them() {
+        let committed = || vec![request(6, vec![queue()]), request(7, vec![])];
+        let with_block = [committed(), vec![request(7, vec![queue(), block(1)])]].concat();
+        assert_eq!(to_spare(with_block, 0, 1_000).await, (0, vec![7, 8, 9], false));
+        assert_eq!(to_spare(committed(), 0, 1_000).await, (250, vec![7], false));
+        assert_eq!(to_spare(committed(), 7, 1_000).await, (0, vec![7], false), "a client waits");
+        assert_eq!(to_spare(committed(), 0, 30).await, (30, vec![7], false), "a hand-off begins");
+        let many = (6..30).map(|index| request(index, vec![queue()])).collect();
+        assert_eq!(to_spare(many, 0, 1_000).await, (0, (7..15).collect(), false));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_spare_steps_in_if_the_commit_is_late() {
+        assert_eq!(to_spare(vec![request(6, vec![queue()])], 0, 1_000).await, (4, vec![7], true));
     }
 
     #[tokio::test(start_paused = true)]

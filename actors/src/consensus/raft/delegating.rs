@@ -23,6 +23,6 @@ delegate! { Raft, async:
     Resume => |shared, _| pausing::send(&shared, None);
     FinishResume => |shared, _| pausing::finish_resume(&shared);
     Repost => |shared, message| reposting::note(&shared, message);
-    SendToLeader => |services, message| relaying::send(&services, message.0);
+    SendToLeader => |services, message| relaying::send(&services, message);
     WriteKey => |shared, message| control::write(&shared, message);
 }

@@ -27,8 +27,9 @@ use openraft::storage::RaftStateMachine;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::coalescing::gathered;
+use super::coalescing::{Demand, gathered};
 use super::pipeline::{Pipeline, Reply};
+use super::spares::Spares;
 use crate::consensus::members::awaited::Indexes;
 use crate::consensus::members::pledge::Pledges;
 use crate::consensus::members::process_voter::{Calls, ProcessVoter};
@@ -85,6 +86,7 @@ pub(crate) struct Network {
     /// This node's support for other candidates.
     pub(crate) pledges: Arc<Pledges>,
     pub(crate) awaited: watch::Receiver<Indexes>,
+    pub(crate) spares: watch::Receiver<Spares>,
     /// Retry interval for an unreachable member. It is short so that a returning member is found quickly.
     pub(crate) heartbeat: Duration,
     /// Whether this leader withholds all appends. Pausing only heartbeats is not enough, because retried
@@ -107,7 +109,13 @@ impl Network {
         };
         // The record delays its replies on purpose, and a heartbeat is a single request.
         let is_pipelined = !member.is_record() && class == Class::Append;
-        MemberClient { network: self.clone(), target, voter, is_pipelined }
+        let demand = Demand {
+            member: target,
+            awaited: self.awaited.clone(),
+            spares: self.spares.clone(),
+            standby: Arc::default(),
+        };
+        MemberClient { network: self.clone(), target, voter, is_pipelined, demand }
     }
 }
 
@@ -130,6 +138,7 @@ pub(crate) struct MemberClient {
     voter: Box<dyn RemoteVoter>,
     /// Whether several appends can be in flight.
     is_pipelined: bool,
+    demand: Demand,
 }
 
 baton_ports::debug_with!(MemberClient { target });
@@ -192,7 +201,12 @@ impl MemberClient {
     async fn replicate(&self, request: AppendEntriesRequest<TypeConfig>, within: Duration) -> Reply {
         let previous = request.prev_log_id;
         let last = request.entries.last().map(|entry| entry.log_id).or(previous);
+        let began = Instant::now();
         let appended = self.append(request.into(), within).await;
+        if appended.is_ok() && last != previous {
+            let was_committed = self.network.calls.store.log().committed() >= last;
+            self.demand.standby.lock().record_reply(began.elapsed(), was_committed);
+        }
         if appended.is_err() && planted(Mutation::CommitWithoutQuorum) {
             return Ok(Ok(last));
         }
@@ -225,7 +239,7 @@ impl RaftNetworkV2<TypeConfig> for MemberClient {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let input = gathered(input, self.target, self.network.awaited.clone());
+        let input = gathered(input, self.demand.clone());
         if !self.is_pipelined {
             return stream_append_sequential(self, input, option);
         }

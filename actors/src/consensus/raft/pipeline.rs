@@ -45,7 +45,7 @@ pub(super) struct Pipeline<'a, S> {
     timer: Option<Pin<Box<Sleep>>>,
 }
 
-fn tx_bytes(entry: &Entry) -> usize {
+pub(super) fn tx_bytes(entry: &Entry) -> usize {
     match &entry.payload {
         Payload::Normal(Command::Block(entry)) => entry.block.tx_bytes(),
         Payload::Normal(Command::Queue(entry)) => entry.added.iter().map(|tx| tx.0.len()).sum(),

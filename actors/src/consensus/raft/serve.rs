@@ -158,6 +158,7 @@ async fn answer(services: &Services, caller: &Caller, request: Request) -> Resul
             let admitted = relaying::admit(services, posts).await;
             Ok(Answer::Admit(admitted.inspect(|entry| shared.awaited.note(caller.id, entry.index.0))))
         }
+        Request::AdmitWithoutNotice(posts) => Ok(Answer::Admit(relaying::admit(services, posts).await)),
         Request::Fetch { from, hash, max_bytes, down_to } => {
             let read = blocks::answer(services, from, hash, max_bytes, down_to).await?;
             read.map(Answer::Fetch).map_err(unreadable)
@@ -300,6 +301,7 @@ fn admit_disk(
         | Request::Offers { .. }
         | Request::Chunk { .. }
         | Request::Admit(_)
+        | Request::AdmitWithoutNotice(_)
         | Request::History(_)
         | Request::HistoryView
         | Request::Keys

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use baton_messages::relay::{RelayedPost, Sender};
+use baton_messages::relay::{RelayedPost, ReplyAfter, Sender};
 use baton_messages::sequencer::{Posted, SubmitError};
 use baton_messages::types::Height;
 use tokio::sync::oneshot;
@@ -27,6 +27,7 @@ pub(super) struct Waiting {
     pub(super) deadline: Instant,
     /// Whether an earlier attempt may have succeeded.
     pub(super) is_retry: bool,
+    pub(super) reply_after: ReplyAfter,
     pub(super) reply: oneshot::Sender<Result<Posted, SubmitError>>,
 }
 
@@ -127,6 +128,7 @@ mod tests {
                 checked: Height(0),
                 deadline: Instant::now(),
                 is_retry: false,
+                reply_after: ReplyAfter::Apply,
                 reply: oneshot::channel().0,
             });
         }

@@ -45,15 +45,19 @@ impl Relay {
                 };
                 let _ = timeout(CONFIRM_WITHIN, confirm).await;
             }
-            for (waiting, result) in posts {
-                // The client may have disconnected.
-                let _ = waiting.reply.send(result);
-            }
+            reply(posts);
         };
         ctx.spawn(confirmed.into_actor(self).map(move |(), this, _| {
             this.confirming -= count;
             this.review();
         }));
+    }
+}
+
+pub(super) fn reply(posts: Decided) {
+    for (waiting, result) in posts {
+        // The client may have disconnected.
+        let _ = waiting.reply.send(result);
     }
 }
 

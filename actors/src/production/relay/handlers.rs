@@ -5,7 +5,7 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext, Context, Handler, ResponseFuture};
 use baton_messages::cluster::MembershipDenialChanged;
 use baton_messages::raft::{Applied, LeadershipChanged};
-use baton_messages::relay::{AdmitPosts, PostResults, RelayBySender, RelayPosts};
+use baton_messages::relay::{AdmitPosts, PostResults, RelayPosts, ReplyAfter};
 use baton_messages::sequencer::{PostEach, PostTxs, Posted, Receipt, SubmitError, SubmitTxs};
 use baton_messages::supervisor::{DiskHealthChanged, Shutdown};
 use baton_messages::types::Role;
@@ -31,7 +31,8 @@ impl Handler<PostEach> for Relay {
     fn handle(&mut self, posts: PostEach, ctx: &mut Context<Self>) -> Self::Result {
         if self.undecided().0 > 0 || self.reader.has_other_members() {
             let posts = posts.0.into_iter().map(Into::into).collect();
-            return self.relay(RelayPosts { posts, is_retry: false }, &[], ctx);
+            let reply_after = ReplyAfter::Apply;
+            return self.relay(RelayPosts { posts, senders: Vec::new(), is_retry: false, reply_after }, ctx);
         }
         // The only member's disk is a quorum by itself.
         let count = posts.0.len();
@@ -62,15 +63,7 @@ impl Handler<RelayPosts> for Relay {
     type Result = ResponseFuture<PostResults>;
 
     fn handle(&mut self, posts: RelayPosts, ctx: &mut Context<Self>) -> Self::Result {
-        self.relay(posts, &[], ctx)
-    }
-}
-
-impl Handler<RelayBySender> for Relay {
-    type Result = ResponseFuture<PostResults>;
-
-    fn handle(&mut self, message: RelayBySender, ctx: &mut Context<Self>) -> Self::Result {
-        self.relay(message.posts, &message.senders, ctx)
+        self.relay(posts, ctx)
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use actix::{ActorFutureExt, AsyncContext, Context, SpawnHandle, WrapFuture};
 use baton_messages::mutation::{Mutation, planted};
-use baton_messages::relay::{AdmitPosts, Admitted, PostResults, RelayError, SendToLeader};
+use baton_messages::relay::{AdmitPosts, Admitted, PostResults, RelayError, ReplyAfter, SendToLeader};
 use baton_messages::sequencer::{CountAccepted, SubmitError};
 use baton_messages::types::{Height, LogIndex};
 use tokio::time::Instant;
@@ -13,6 +13,7 @@ use tracing::debug;
 
 use super::Relay;
 use super::backlog::{Waiting, bytes_of};
+use super::confirm::reply;
 use crate::support::send_window::Turn;
 use crate::support::timer::Timer;
 
@@ -39,6 +40,16 @@ fn request_of(posts: &[Waiting]) -> AdmitPosts {
     AdmitPosts {
         posts: posts.iter().map(|waiting| waiting.post.clone()).collect(),
         checked: posts.first().map(|first| first.checked),
+    }
+}
+
+/// Returns the event after which a batch gets its replies. Only this node's queue and chain explain the refusal of a
+/// repeated post.
+fn reply_after(posts: &[Waiting]) -> ReplyAfter {
+    if posts.iter().all(|waiting| waiting.reply_after == ReplyAfter::Commit && !waiting.is_retry) {
+        ReplyAfter::Commit
+    } else {
+        ReplyAfter::Apply
     }
 }
 
@@ -93,9 +104,9 @@ impl Relay {
     }
 
     fn begin_send(&mut self, posts: Vec<Waiting>, deadline: Instant, ctx: &mut Context<Self>) {
-        let mut request = request_of(&posts);
+        let mut request = SendToLeader { posts: request_of(&posts), reply_after: reply_after(&posts) };
         if planted(Mutation::RepeatWithNewTip) {
-            request.checked = Some(self.tip_or_start());
+            request.posts.checked = Some(self.tip_or_start());
         }
         let links = self.links.clone();
         let now = Instant::now();
@@ -109,7 +120,7 @@ impl Relay {
             if waits_for_local && links.count_local.send(CountAccepted).await != Ok(Some(0)) {
                 return None;
             }
-            Some(links.send.send(SendToLeader(request)).await)
+            Some(links.send.send(request).await)
         };
         self.attempt += 1;
         let attempt = self.attempt;
@@ -189,6 +200,7 @@ impl Relay {
         may_retry: bool,
         ctx: &mut Context<Self>,
     ) {
+        let reply_after = reply_after(&posts);
         let mut done = Vec::with_capacity(results.len());
         let mut again = Vec::new();
         let mut failure = None;
@@ -214,7 +226,10 @@ impl Relay {
                 result => done.push((waiting, result)),
             }
         }
-        self.begin_confirm(done, (index, tip), ctx);
+        match reply_after {
+            ReplyAfter::Commit => reply(done),
+            ReplyAfter::Apply => self.begin_confirm(done, (index, tip), ctx),
+        }
         match failure {
             Some(reason) => self.retry(again, reason, ctx),
             None => self.begin_batch(ctx),

@@ -11,10 +11,10 @@ use baton_evm_engine::fixtures::queue::FakeQueue;
 use baton_evm_engine::pool::{Mempool, Metrics, Queue, StoreLedger};
 use baton_messages::raft::RaftView;
 use baton_messages::reads::{AwaitFresh, ReadError};
-use baton_messages::relay::RelayPosts;
-use baton_messages::sequencer::QueueChanged;
+use baton_messages::relay::{RelayPosts, ReplyAfter};
+use baton_messages::sequencer::{Posted, QueueChanged, Receipt};
 use baton_messages::status::{GetNodeStatus, NodeStatus};
-use baton_messages::types::{Member, MemberId, Term, Tx};
+use baton_messages::types::{Height, Member, MemberId, Term, Tx};
 use baton_ports::barrier::Reads;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
@@ -122,6 +122,39 @@ async fn only_a_caught_up_follower_refuses_for_funds() {
     node.execute(vec![Tx(Key::of(0).transfer(CHAIN_ID, 0, to, value, 2_000_000_000).0)]);
     let _ = pass.send(Ok(()));
     drop(next(&mut relayed).await);
+}
+
+/// Replies as a leader that has queued the transaction.
+fn accept((relayed, reply): Call<RelayPosts>) {
+    let receipt = Receipt::Queued(relayed.posts[0].txs[0].hash());
+    reply.send(vec![Ok(Posted::new(vec![receipt], Height(0)))]).unwrap();
+}
+
+#[actix::test]
+async fn only_a_follower_with_a_read_barrier_replies_on_the_leaders_word() {
+    let (barrier, _passes) = scripted::<AwaitFresh>();
+    let consistent = Reads::new(barrier, None, Duration::from_secs(600));
+    for (reads, expected) in [(consistent, ReplyAfter::Commit), (Reads::default(), ReplyAfter::Apply)] {
+        let (server, mut relayed) = follower(&Node::at(0), reads).await;
+        let sent = actix::spawn(async move { server.send(transfer(0)).await });
+        let call = next(&mut relayed).await;
+        assert_eq!(call.0.reply_after, expected);
+        accept(call);
+        sent.await.unwrap().unwrap();
+    }
+}
+
+#[actix::test]
+async fn a_wait_for_a_receipt_outlasts_a_failed_read_barrier() {
+    let (mut node, (barrier, mut passes)) = (Node::at(0), scripted::<AwaitFresh>());
+    let (server, mut relayed) = follower(&node, Reads::new(barrier, None, Duration::from_secs(600))).await;
+    let waiting = actix::spawn(async move { server.send_and_wait(transfer(0), None).await });
+    accept(next(&mut relayed).await);
+    next(&mut passes).await.1.send(Err(ReadError::NoLeader)).unwrap();
+    let (_, pass) = next(&mut passes).await;
+    node.execute(vec![Tx(transfer(0).0)]);
+    pass.send(Ok(())).unwrap();
+    assert!(waiting.await.unwrap().unwrap().get().contains(r#""status":"0x1""#));
 }
 
 #[actix::test]

@@ -41,6 +41,7 @@ use std::time::Duration;
 use actix::{Addr, Recipient};
 use alloy_primitives::{Address, B256};
 use baton_messages::cluster::SurveyKeys;
+use baton_messages::relay::RelayPosts;
 use baton_messages::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use baton_messages::types::Hash;
 use tokio::sync::{broadcast, watch};
@@ -149,6 +150,8 @@ struct Shared {
     is_loading: watch::Sender<bool>,
     /// Set when the actor starts.
     mempool: OnceLock<Addr<Mempool>>,
+    /// The relay, while this node is a member that admits no transactions itself.
+    followers_relay: Mutex<Option<Recipient<RelayPosts>>>,
     link: PoolLink,
 }
 
@@ -181,6 +184,7 @@ impl Pool {
             feed,
             is_loading: watch::Sender::new(false),
             mempool: OnceLock::new(),
+            followers_relay: Mutex::default(),
             link: PoolLink {
                 is_strict,
                 decoded,

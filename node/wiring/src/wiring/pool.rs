@@ -9,7 +9,7 @@ use actix::{Actor, Addr, Context, Recipient};
 use baton_actors::production::relay::Relay;
 use baton_messages::cluster::{ForwardedTxs, SurveyKeys};
 use baton_messages::engine::BlockExecuted;
-use baton_messages::relay::{AdmitPosts, RelayBySender, RelayPosts};
+use baton_messages::relay::{AdmitPosts, RelayPosts};
 use baton_messages::sequencer::{
     DropTxs, FindTxs, HoldTxs, NextBatch, PostEach, PostTxs, QueueChanged, SubmitTxs,
 };
@@ -32,10 +32,7 @@ pub struct PoolLinks {
 /// The source of the members' keys. A full node has none.
 type Survey = Option<Recipient<SurveyKeys>>;
 
-/// The relay's port for posts with known senders. A full node has none.
-type BySender = Option<Recipient<RelayBySender>>;
-
-type Start = dyn FnOnce(Threads, Option<PoolLinks>, Survey, BySender) -> PoolPorts + Send;
+type Start = dyn FnOnce(Threads, Option<PoolLinks>, Survey) -> PoolPorts + Send;
 
 /// An app's pool before it starts.
 pub struct Pool(Box<Start>);
@@ -63,16 +60,16 @@ impl Pool {
             + Handles<QueueChanged>
             + Handles<BlockExecuted>,
     {
-        Self(Box::new(|threads, links, _, _| PoolPorts::of(&start_blocking(threads, || make(links)))))
+        Self(Box::new(|threads, links, _| PoolPorts::of(&start_blocking(threads, || make(links)))))
     }
 
     /// Like `new`, for the Ethereum pool, which also reports its backlog, and checks rotations.
     #[cfg(feature = "evm")]
     pub(crate) fn ethereum(
-        make: impl FnOnce(Option<PoolLinks>, Survey, BySender) -> baton_evm_engine::pool::Mempool + Send + 'static,
+        make: impl FnOnce(Option<PoolLinks>, Survey) -> baton_evm_engine::pool::Mempool + Send + 'static,
     ) -> Self {
-        Self(Box::new(|threads, links, survey, by_sender| {
-            let actor = start_blocking(threads, || make(links, survey, by_sender));
+        Self(Box::new(|threads, links, survey| {
+            let actor = start_blocking(threads, || make(links, survey));
             PoolPorts {
                 check_backlog: Some(actor.clone().recipient()),
                 da_limit: Some(actor.clone().recipient()),
@@ -86,7 +83,7 @@ impl Pool {
 
     /// Starts the pool of a full node.
     pub(super) fn start_alone(self, threads: Threads) -> PoolPorts {
-        (self.0)(threads, None, None, None)
+        (self.0)(threads, None, None)
     }
 
     /// Starts the pool of a member, and redirects the sequencer's ports to it.
@@ -105,8 +102,7 @@ impl Pool {
             find: sequencer.find.clone(),
             relay: Some(relay.clone().recipient()),
         };
-        let by_sender = Some(relay.clone().recipient());
-        let pool = (self.0)(threads, Some(links), Some(survey), by_sender);
+        let pool = (self.0)(threads, Some(links), Some(survey));
         sequencer.submit_txs = pool.submit_txs.clone();
         sequencer.post_txs = pool.post_txs.clone();
         sequencer.forwarded = pool.forwarded.clone();

@@ -118,7 +118,7 @@ requests! {
     },
     /// The block that the leader's engine built. The reply is `Answer::Taken`.
     [15] Hint(hint: BuildHint),
-    /// Clients' posts for the shared queue.
+    /// Clients' posts for the shared queue. The leader notifies the caller of their commit at once.
     [16] Admit(posts: AdmitPosts),
     /// A request from the app's server to the receiver's.
     [17] App(request: Bytes),
@@ -178,6 +178,8 @@ requests! {
         /// Whether a connection to the receiver is stalled. Otherwise the receiver should test its own.
         is_confirmed: bool,
     },
+    /// Like `Admit`, for a caller that does not wait until it has applied the posts.
+    [26, 23] AdmitWithoutNotice(posts: AdmitPosts),
     /// Reports the caller's state root, and requests the receiver's `Ruling`.
     [26, 16] Root(report: RootReport),
 }

@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use actix::{Context, Handler, ResponseFuture};
-use baton_messages::command::{Command, QueueEntry, Refusal, SHARED_VERSION, Verdict};
+use baton_messages::command::{Command, PREVIOUS_VERSION, QueueEntry, Refusal, SHARED_VERSION, Verdict};
 use baton_messages::raft::ProposeError;
-use baton_messages::relay::{AdmitPosts, Admitted, ProposeQueue, RelayError};
+use baton_messages::relay::{AdmitPosts, Admitted, ProposeQueue, RelayError, ReplyAfter, SendToLeader};
 use baton_messages::types::Term;
 use baton_ports::transport::CallError;
 use hashbrown::HashSet;
@@ -82,14 +82,21 @@ fn no_leader(reason: impl ToString) -> RelayError {
     RelayError::NoLeader(reason.to_string())
 }
 
-pub(crate) async fn send(services: &Services, posts: AdmitPosts) -> Result<Admitted, RelayError> {
+pub(crate) async fn send(services: &Services, message: SendToLeader) -> Result<Admitted, RelayError> {
+    let SendToLeader { posts, reply_after } = message;
     let shared = &*services.cluster;
     let leader = shared.hint().ok_or_else(|| no_leader(LeaderError::Unknown))?.id;
     if leader == shared.id() {
         return admit(services, posts).await;
     }
+    // Until an upgrade is finalized, the leader may know only the other request.
+    let question =
+        if reply_after == ReplyAfter::Commit && shared.reader().command_version() > PREVIOUS_VERSION {
+            question::admit_without_notice(posts)
+        } else {
+            question::admit(posts)
+        };
     // Progress does not extend this call. Its clients stop waiting, and abandoned batches would fill a slow link.
-    let question = question::admit(posts);
     let within = shared.times.request_timeout;
     let reply = timeout(within, shared.ask_leader(Some(leader), &question)).await;
     reply.map_err(|_| no_leader(CallError::TimedOut(within)))?.map_err(|error| match error {

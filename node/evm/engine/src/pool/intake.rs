@@ -323,9 +323,7 @@ impl Handler<Submit> for Mempool {
         let (pool, hashes) = (self.pool.clone(), txs.iter().map(|tx| tx.hash).collect::<Vec<_>>());
         let (intake, txs) = (self.intake(ctx), txs.into_iter().map(Arc::new).collect());
         let results: Self::Result = match self.queue.as_ref().and_then(|queue| queue.relay.clone()) {
-            Some(relay) => {
-                Box::pin(intake.submit_to_leader(txs, relay, self.relay_by_sender.clone(), self.leads))
-            }
+            Some(relay) => Box::pin(intake.submit_to_leader(txs, relay, self.leads)),
             None => Box::pin(intake.submit(txs, origin, |stage| stage == Stage::Storing)),
         };
         Box::pin(async move {

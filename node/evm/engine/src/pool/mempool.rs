@@ -14,7 +14,7 @@ use actix::{
 use alloy_primitives::{Address, B256};
 use baton_messages::cluster::ForwardedTxs;
 use baton_messages::engine::BlockExecuted;
-use baton_messages::relay::{RelayBySender, RelayPosts};
+use baton_messages::relay::RelayPosts;
 use baton_messages::roots::AwaitRoot;
 use baton_messages::sequencer::{
     Batch, DropTxs, FindTxs, HoldTxs, NextBatch, PostEach, QueueChanged, TxsProposed,
@@ -69,8 +69,6 @@ pub struct Mempool {
     pub(super) ledger: Rc<dyn Ledger>,
     /// `None` on a full node, whose pool only shows the transactions that it has forwarded.
     pub(super) queue: Option<Queue>,
-    /// The port that replaces `Queue::relay`, if the relay can order posts by sender.
-    pub(super) relay_by_sender: Option<Recipient<RelayBySender>>,
     /// Confirms a state before it drops a transaction. Connected on a member.
     pub(super) root_verifier: Option<Recipient<AwaitRoot>>,
     pub(super) is_purging: bool,
@@ -119,7 +117,6 @@ impl Mempool {
             pool,
             ledger: Rc::new(ledger),
             queue,
-            relay_by_sender: None,
             root_verifier: None,
             is_purging: false,
             is_queue_down: Rc::default(),
@@ -139,11 +136,10 @@ impl Mempool {
         }
     }
 
-    /// Names each transaction's sender to the relay, so that different senders do not wait for each other.
-    #[must_use]
-    pub fn with_relay_by_sender(mut self, relay: Option<Recipient<RelayBySender>>) -> Self {
-        self.relay_by_sender = relay;
-        self
+    fn set_leads(&mut self, leads: bool) {
+        self.leads = leads;
+        let relay = self.queue.as_ref().and_then(|queue| queue.relay.clone());
+        *self.pool.0.followers_relay.lock() = if leads { None } else { relay };
     }
 
     /// Changes the index, and then removes the dropped transactions from the queue and replies to waiting clients.
@@ -372,6 +368,7 @@ impl Actor for Mempool {
 
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.pool.0.mempool.set(ctx.address()).expect("a pool has one owner");
+        self.set_leads(false);
         self.pool.0.link.limit_candidates.get_or_init(|| ctx.address().recipient());
         self.pool.0.link.offer_confirmations.get_or_init(|| ctx.address().recipient());
         self.pool.0.link.drop_txs.get_or_init(|| ctx.address().recipient());
@@ -409,7 +406,7 @@ impl Handler<QueueChanged> for Mempool {
                     index.remove(&id, Stage::Stored, Some(Fate::decode(reason)));
                 }
             })),
-            QueueChanged::Leads(leads) => self.leads = leads,
+            QueueChanged::Leads(leads) => self.set_leads(leads),
         }
         self.begin_purge(ctx);
         if !self.stale.is_empty() {

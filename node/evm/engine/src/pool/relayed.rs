@@ -6,9 +6,7 @@
 use std::sync::Arc;
 
 use actix::{AsyncContext, Context, Handler, Message, Recipient, ResponseFuture};
-use baton_messages::relay::{
-    AdmitPosts, PostResults, RelayBySender, RelayPosts, RelayedPost, Repeats, Sender,
-};
+use baton_messages::relay::{AdmitPosts, PostResults, RelayPosts, RelayedPost, Repeats, ReplyAfter, Sender};
 use baton_messages::sequencer::{FindTxs, Posted, Receipt, SubmitError};
 use baton_messages::types::{Height, Tx};
 use futures::{StreamExt, stream};
@@ -16,7 +14,7 @@ use futures::{StreamExt, stream};
 use super::entry::Stage;
 use super::index::Origin;
 use super::intake::{Finish, Intake, name_fates, no_reply};
-use super::{Mempool, PendingTx};
+use super::{Mempool, PendingTx, Pool};
 use crate::rules::tx::Refusal;
 
 /// Number of relayed transactions that are verified and admitted together. A whole batch at once would delay the next
@@ -49,6 +47,36 @@ fn from_relayed(result: Result<Posted, SubmitError>) -> Result<(), Refusal> {
     }
 }
 
+/// Has the leader admit transactions, and returns one result each.
+async fn relay_txs(
+    relay: &Recipient<RelayPosts>,
+    txs: Vec<&PendingTx>,
+    is_retry: bool,
+    reply_after: ReplyAfter,
+) -> Vec<Result<(), Refusal>> {
+    let mut message = RelayPosts { posts: Vec::new(), senders: Vec::new(), is_retry, reply_after };
+    for tx in &txs {
+        message.posts.push(RelayedPost { txs: vec![tx.raw.clone()], since: None, repeats: Repeats::Refuse });
+        message.senders.push(Sender(tx.sender.into_array()));
+    }
+    match relay.send(message).await {
+        Ok(results) => results.into_iter().map(from_relayed).collect(),
+        Err(error) => vec![Err(Refusal::Unavailable(no_reply(error))); txs.len()],
+    }
+}
+
+impl Pool {
+    /// Like [`Pool::submit`], but a follower replies on the leader's word. Its own pool has the transactions only after
+    /// the read barrier and [`Pool::settled`].
+    pub async fn submit_without_applying(&self, txs: Vec<PendingTx>) -> Vec<Result<(), Refusal>> {
+        let relay = self.0.followers_relay.lock().clone();
+        match relay {
+            Some(relay) => relay_txs(&relay, txs.iter().collect(), false, ReplyAfter::Commit).await,
+            None => self.submit(txs).await,
+        }
+    }
+}
+
 impl Intake {
     /// Has the leader admit a client's transactions. A node that `leads` admits them itself, and relays only those
     /// for which it has lost the lead or its quorum.
@@ -56,7 +84,6 @@ impl Intake {
         self,
         txs: Vec<Arc<PendingTx>>,
         relay: Recipient<RelayPosts>,
-        by_sender: Option<Recipient<RelayBySender>>,
         leads: bool,
     ) -> Vec<Result<(), Refusal>> {
         let mempool = self.mempool.clone();
@@ -65,28 +92,14 @@ impl Intake {
         } else {
             vec![Err(Refusal::Unavailable(String::new())); txs.len()]
         };
-        let open =
-            txs.iter().zip(&mut results).filter(|(_, result)| matches!(result, Err(Refusal::Unavailable(_))));
-        let post = |tx: &Arc<PendingTx>| RelayedPost {
-            txs: vec![tx.raw.clone()],
-            since: None,
-            repeats: Repeats::Refuse,
-        };
-        let (unsent, open): (Vec<&Arc<PendingTx>>, Vec<_>) = open.unzip();
+        let all = txs.iter().map(Arc::as_ref).zip(&mut results);
+        let (unsent, open): (Vec<&PendingTx>, Vec<_>) =
+            all.filter(|(_, result)| matches!(result, Err(Refusal::Unavailable(_)))).unzip();
         if unsent.is_empty() {
             return results;
         }
-        let posts = RelayPosts { posts: unsent.iter().copied().map(post).collect(), is_retry: leads };
-        let relayed = match by_sender {
-            Some(relay) => {
-                let senders = unsent.iter().map(|tx| Sender(tx.sender.into_array())).collect();
-                relay.send(RelayBySender { posts, senders }).await
-            }
-            None => relay.send(posts).await,
-        };
-        let relayed =
-            relayed.unwrap_or_else(|error| vec![Err(SubmitError::NotReady(no_reply(error))); open.len()]);
-        open.into_iter().zip(relayed).for_each(|(result, relayed)| *result = from_relayed(relayed));
+        let relayed = relay_txs(&relay, unsent, leads, ReplyAfter::Apply).await;
+        open.into_iter().zip(relayed).for_each(|(result, relayed)| *result = relayed);
         // The sequencer's reports precede this message, so the client then finds its transaction in the index.
         let _ = mempool.send(Finish(Vec::new())).await;
         results
