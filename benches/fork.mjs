@@ -156,11 +156,15 @@ try {
     const forking = start(anvil, `--port ${forkingPort} --silent --fork-url http://127.0.0.1:${forkPort} --no-rate-limit`);
     await until(forking, () => hasState(forkingPort));
     const [own, empty, forked] = [[], [], []];
-    for (let number = 0; number < rounds; number++) {
-        own.push(await round(forkPort, number));
-        empty.push(await round(anvilPort, number));
+    const turns = [
+        async (number) => own.push(await round(forkPort, number)),
+        async (number) => empty.push(await round(anvilPort, number)),
         // With other slots, so that the sandbox has not just read them.
-        forked.push(await round(forkingPort, rounds + number));
+        async (number) => forked.push(await round(forkingPort, rounds + number)),
+    ];
+    // A round depends on what its predecessor has left in the processor's caches, so the order alternates.
+    for (let number = 0; number < rounds; number++) {
+        for (const turn of number % 2 ? [0, 2, 1] : [0, 1, 2]) await turns[turn](number);
     }
     const seconds = (time) => `${(time / 1000).toFixed(2)} s`;
     console.log(`| ${slots} slots | sandbox | anvil, empty | anvil, forking |
