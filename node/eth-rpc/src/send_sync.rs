@@ -43,7 +43,8 @@ impl Server {
             if let Ok(executed) = timeout(NEXT_BLOCK_WAIT, next_block(&mut heads)).await {
                 executed?;
             }
-            if let Some(receipt) = self.executed_receipt(hash).await? {
+            // An error means nothing yet: a node without old blocks reports an unknown hash as pruned.
+            if let Ok(Some(receipt)) = self.executed_receipt(hash).await {
                 return Ok(receipt);
             }
             // The transaction outlasts a failover, so the wait does too.

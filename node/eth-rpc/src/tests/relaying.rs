@@ -9,6 +9,7 @@ use baton_evm_engine::dev::blocks::CHAIN_ID;
 use baton_evm_engine::fixtures::extensions::PENNILESS;
 use baton_evm_engine::fixtures::queue::FakeQueue;
 use baton_evm_engine::pool::{Mempool, Metrics, Queue, StoreLedger};
+use baton_evm_engine::state::records::FIRST_VERIFIED;
 use baton_messages::raft::RaftView;
 use baton_messages::reads::{AwaitFresh, ReadError};
 use baton_messages::relay::{RelayPosts, ReplyAfter};
@@ -16,6 +17,7 @@ use baton_messages::sequencer::{Posted, QueueChanged, Receipt};
 use baton_messages::status::{GetNodeStatus, NodeStatus};
 use baton_messages::types::{Height, Member, MemberId, Term, Tx};
 use baton_ports::barrier::Reads;
+use baton_storage::{Batch, Family};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -152,6 +154,26 @@ async fn a_wait_for_a_receipt_outlasts_a_failed_read_barrier() {
     accept(next(&mut relayed).await);
     next(&mut passes).await.1.send(Err(ReadError::NoLeader)).unwrap();
     let (_, pass) = next(&mut passes).await;
+    node.execute(vec![Tx(transfer(0).0)]);
+    pass.send(Ok(())).unwrap();
+    assert!(waiting.await.unwrap().unwrap().get().contains(r#""status":"0x1""#));
+}
+
+#[actix::test]
+async fn a_member_from_a_snapshot_awaits_the_receipt_of_a_tx_that_it_lacks() {
+    let (mut node, (barrier, mut passes)) = (Node::at(0), scripted::<AwaitFresh>());
+    node.execute(vec![]);
+    let mut imported = Batch::default();
+    imported.put(Family::KvMeta, FIRST_VERIFIED, 2_u64.to_be_bytes().to_vec());
+    node.store.backend().write(imported).unwrap();
+    let (server, mut relayed) = follower(&node, Reads::new(barrier, None, Duration::from_secs(600))).await;
+    let mut waiting = actix::spawn(async move { server.send_and_wait(transfer(0), None).await });
+    accept(next(&mut relayed).await);
+    let (_, pass) = tokio::select! {
+        biased;
+        early = &mut waiting => panic!("a reply before the barrier: {early:?}"),
+        pass = next(&mut passes) => pass,
+    };
     node.execute(vec![Tx(transfer(0).0)]);
     pass.send(Ok(())).unwrap();
     assert!(waiting.await.unwrap().unwrap().get().contains(r#""status":"0x1""#));
