@@ -37,10 +37,10 @@ mod serve;
 mod settings_record;
 mod setup;
 mod silence;
-mod spares;
 mod state_watch;
 mod succession;
 mod third_vote;
+mod trailing;
 mod transfer;
 
 use std::cell::{Cell, RefCell};
@@ -186,7 +186,8 @@ pub struct Raft {
     appends_paused: Arc<AtomicBool>,
     /// Liveness signal of this node's actors.
     pulse: Arc<Pulse>,
-    spares: tokio::sync::watch::Sender<spares::Spares>,
+    /// The members that get queue entries with the next block.
+    trailing: tokio::sync::watch::Sender<trailing::Trailing>,
     lease_held: bool,
     quorum_log: quorum_log::QuorumLog,
     /// The task that runs an early election after the loss of the leader.
@@ -261,7 +262,7 @@ impl Raft {
             heartbeats: true,
             appends_paused: Arc::default(),
             pulse: Arc::default(),
-            spares: tokio::sync::watch::Sender::default(),
+            trailing: tokio::sync::watch::Sender::default(),
             lease_held: false,
             quorum_log: quorum_log::QuorumLog::default(),
             succession: None,
@@ -315,7 +316,7 @@ impl Raft {
             own: self.shared.id(),
             pledges: self.shared.pledges.clone(),
             awaited: self.shared.awaited.watch(),
-            spares: self.spares.subscribe(),
+            trailing: self.trailing.subscribe(),
             heartbeat: self.config.heartbeat_interval,
             appends_paused: self.appends_paused.clone(),
             pulse: self.pulse.clone(),

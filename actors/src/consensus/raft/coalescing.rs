@@ -1,7 +1,8 @@
 //! Holds back append requests for which no client waits, so that a later request replaces them.
 //!
 //! openraft sends a *notice*, a new commit index without an entry, to every member after each commit. The next append
-//! or heartbeat carries the index too. Likewise, a [spare](super::spares) gets queue entries with the next block.
+//! or heartbeat carries the index too. Likewise, a [trailing member](super::trailing) gets queue entries
+//! with the next block.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,8 +16,8 @@ use openraft::raft::AppendEntriesRequest;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use super::pipeline::tx_bytes;
-use super::spares::{Spares, Standby};
+use super::pipeline::{last_id, tx_bytes};
+use super::trailing::{Replies, Trailing};
 use crate::consensus::members::awaited::Indexes;
 
 type Request = AppendEntriesRequest<TypeConfig>;
@@ -24,7 +25,7 @@ type Request = AppendEntriesRequest<TypeConfig>;
 /// How long the notice of an entry waits for a later request, by the entry's `class`.
 const HOLDS: [Duration; 3] = [Duration::ZERO, Duration::from_millis(2), Duration::from_millis(250)];
 
-/// Number of held entries at which they are sent. A spare must not look like a lagging member.
+/// Number of held entries at which they are sent. With more, the member could count as lagging.
 const MAX_HELD_ENTRIES: usize = 8;
 
 /// Size of the held transactions, in bytes, at which they are sent. More would delay the next block.
@@ -49,7 +50,7 @@ fn can_wait(entries: &[Entry]) -> bool {
 }
 
 fn last_index(request: &Request) -> u64 {
-    request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id).map_or(0, |id| id.index)
+    last_id(request).map_or(0, |id| id.index)
 }
 
 /// Returns the index up to which a request lets its receiver apply entries.
@@ -66,8 +67,8 @@ fn has_uncommitted_entries(request: &Request) -> bool {
 pub(super) struct Demand {
     pub(super) member: MemberId,
     pub(super) awaited: watch::Receiver<Indexes>,
-    pub(super) spares: watch::Receiver<Spares>,
-    pub(super) standby: Arc<Mutex<Standby>>,
+    pub(super) trailing: watch::Receiver<Trailing>,
+    pub(super) replies: Arc<Mutex<Replies>>,
 }
 
 /// The requests to one member.
@@ -95,7 +96,7 @@ impl<S: Stream<Item = Request> + Unpin> Coalescer<S> {
 
     /// Adds later requests to `request` until it must be sent. Returns `None` if the stream ends meanwhile.
     async fn hold(&mut self, request: &mut Request, sent_commit: u64) -> Option<()> {
-        let Demand { member, awaited, spares, standby } = &mut self.demand;
+        let Demand { member, awaited, trailing, replies } = &mut self.demand;
         let member = *member;
         let hold =
             self.last.iter().position(|last| *last > sent_commit).map_or(HOLDS[2], |class| HOLDS[class]);
@@ -103,8 +104,8 @@ impl<S: Stream<Item = Request> + Unpin> Coalescer<S> {
         let latest = uncommitted_since + hold;
         while !hold.is_zero() && can_wait(&request.entries) {
             let has_entries = !request.entries.is_empty();
-            let patience = standby.lock().patience();
-            if has_entries && (patience.is_none() || !spares.borrow().contains(&member)) {
+            let patience = replies.lock().patience();
+            if has_entries && (patience.is_none() || !trailing.borrow().contains(&member)) {
                 break;
             }
             let is_open = has_uncommitted_entries(request);
@@ -114,10 +115,10 @@ impl<S: Stream<Item = Request> + Unpin> Coalescer<S> {
                 biased;
                 later = self.requests.next() => later?,
                 _ = awaited.wait_for(is_awaited) => break,
-                _ = spares.wait_for(|spares| !spares.contains(&member)), if has_entries => break,
+                _ = trailing.wait_for(|trailing| !trailing.contains(&member)), if has_entries => break,
                 () = sleep_until(late.unwrap_or(latest).min(latest)) => {
                     if late.is_some_and(|late| late <= latest) {
-                        standby.lock().step_in();
+                        replies.lock().step_in();
                     }
                     break;
                 }
@@ -174,54 +175,54 @@ mod tests {
     async fn second(requests: Vec<Request>, (waiting, index): (u64, u64)) -> (Duration, usize) {
         let (_sender, awaited) = watch::channel([(MemberId(waiting), index)].into());
         let began = Instant::now();
-        let demand = Demand { awaited, ..demand(watch::channel(Spares::new()).1) };
+        let demand = Demand { awaited, ..demand(watch::channel(Trailing::new()).1) };
         let paced = gathered(stream::iter(requests).chain(stream::pending()), demand);
         let request = paced.skip(1).next().await.expect("a request");
         (began.elapsed(), request.entries.len())
     }
 
     /// Returns the signals of member 1, whose patience is 4 ms.
-    fn demand(spares: watch::Receiver<Spares>) -> Demand {
-        let mut standby = Standby::default();
-        standby.record_reply(Duration::from_millis(1), true);
+    fn demand(trailing: watch::Receiver<Trailing>) -> Demand {
+        let mut replies = Replies::default();
+        replies.record_reply(Duration::from_millis(1), true);
         let awaited = watch::channel(Indexes::new()).1;
-        Demand { member: MemberId(1), awaited, spares, standby: Arc::new(Mutex::new(standby)) }
+        Demand { member: MemberId(1), awaited, trailing, replies: Arc::new(Mutex::new(replies)) }
     }
 
-    /// Returns the time in ms at which a spare gets `requests`, the indexes in its first append, and whether it has
-    /// stepped in. It is spare for `spare_ms`, and its clients wait for the entry `index`.
-    async fn to_spare(requests: Vec<Request>, index: u64, spare_ms: u64) -> (u128, Vec<u64>, bool) {
+    /// Returns the time in ms at which a trailing member gets `requests`, the indexes in its first append, and
+    /// whether it has stepped in. It trails for `trailing_ms`, and its clients wait for the entry `index`.
+    async fn to_trailing(requests: Vec<Request>, index: u64, trailing_ms: u64) -> (u128, Vec<u64>, bool) {
         let (_waiting, awaited) = watch::channel([(MemberId(1), index)].into());
-        let (leader, spares) = watch::channel([MemberId(1)].into());
+        let (leader, trailing) = watch::channel([MemberId(1)].into());
         tokio::spawn(async move {
-            tokio::time::sleep(Duration::from_millis(spare_ms)).await;
-            leader.send_replace(Spares::new());
+            tokio::time::sleep(Duration::from_millis(trailing_ms)).await;
+            leader.send_replace(Trailing::new());
         });
-        let demand = Demand { awaited, ..demand(spares) };
+        let demand = Demand { awaited, ..demand(trailing) };
         let began = Instant::now();
         let requests =
             stream::iter([request(6, vec![])]).chain(stream::iter(requests)).chain(stream::pending());
         let sent = gathered(requests, demand.clone()).skip(1).next().await.expect("a request");
         assert_eq!(sent.prev_log_id, Some(log_id(1, 6)));
         let indexes = sent.entries.iter().map(|entry| entry.log_id.index).collect();
-        (began.elapsed().as_millis(), indexes, demand.standby.lock().patience().is_none())
+        (began.elapsed().as_millis(), indexes, demand.replies.lock().patience().is_none())
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_spare_gets_queue_entries_when_it_needs_them() {
+    async fn a_trailing_member_gets_queue_entries_when_it_needs_them() {
         let committed = || vec![request(6, vec![queue()]), request(7, vec![])];
         let with_block = [committed(), vec![request(7, vec![queue(), block(1)])]].concat();
-        assert_eq!(to_spare(with_block, 0, 1_000).await, (0, vec![7, 8, 9], false));
-        assert_eq!(to_spare(committed(), 0, 1_000).await, (250, vec![7], false));
-        assert_eq!(to_spare(committed(), 7, 1_000).await, (0, vec![7], false), "a client waits");
-        assert_eq!(to_spare(committed(), 0, 30).await, (30, vec![7], false), "a hand-off begins");
+        assert_eq!(to_trailing(with_block, 0, 1_000).await, (0, vec![7, 8, 9], false));
+        assert_eq!(to_trailing(committed(), 0, 1_000).await, (250, vec![7], false));
+        assert_eq!(to_trailing(committed(), 7, 1_000).await, (0, vec![7], false), "a client waits");
+        assert_eq!(to_trailing(committed(), 0, 30).await, (30, vec![7], false), "a hand-off begins");
         let many = (6..30).map(|index| request(index, vec![queue()])).collect();
-        assert_eq!(to_spare(many, 0, 1_000).await, (0, (7..15).collect(), false));
+        assert_eq!(to_trailing(many, 0, 1_000).await, (0, (7..15).collect(), false));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_spare_steps_in_if_the_commit_is_late() {
-        assert_eq!(to_spare(vec![request(6, vec![queue()])], 0, 1_000).await, (4, vec![7], true));
+    async fn a_trailing_member_steps_in_if_the_commit_is_late() {
+        assert_eq!(to_trailing(vec![request(6, vec![queue()])], 0, 1_000).await, (4, vec![7], true));
     }
 
     #[tokio::test(start_paused = true)]

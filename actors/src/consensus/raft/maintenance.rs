@@ -35,7 +35,7 @@ use super::finalization::Observed;
 use super::report_pace::{ReportPace, SentReport};
 use super::retention::{self, Holder, Limits, Situation};
 use super::round_trips::RoundTrips;
-use super::spares::{self, Spares};
+use super::trailing::{self, Trailing};
 use super::{Raft, change, joining};
 use crate::consensus::members::admit::Denial;
 use crate::consensus::members::question;
@@ -287,7 +287,7 @@ impl Raft {
         condition.silent |= view.as_ref().is_some_and(|view| self.shared.leads_without_quorum(view));
         self.shared.record_status(condition.clone());
         let Some(view) = view else { return };
-        self.review_spares(&view, &condition);
+        self.review_trailing(&view, &condition);
         let own = self.shared.id();
         let membership = view.membership_config.membership();
         self.removal.retain(|id| membership.get_node(&id).is_some());
@@ -341,17 +341,18 @@ impl Raft {
 }
 
 impl Raft {
-    /// Chooses the spares. A leader that does not produce has none, because the target of a hand-off needs its whole log.
-    fn review_spares(&self, view: &View, own: &Condition) {
+    /// Chooses the trailing members. A leader that does not produce has none, because the target of a hand-off needs
+    /// the whole log.
+    fn review_trailing(&self, view: &View, own: &Condition) {
         let max_age = self.shared.times.silent_after();
         let can_lead = |id| self.shared.recent_report(id, max_age).is_some_and(|report| report.is_eligible());
         let chosen = if own.producing {
-            spares::choose(view.membership_config.membership(), self.shared.id(), can_lead)
+            trailing::choose(view.membership_config.membership(), self.shared.id(), can_lead)
         } else {
-            Spares::new()
+            Trailing::new()
         };
-        if *self.spares.borrow() != chosen {
-            self.spares.send_replace(chosen);
+        if *self.trailing.borrow() != chosen {
+            self.trailing.send_replace(chosen);
         }
     }
 

@@ -28,8 +28,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::coalescing::{Demand, gathered};
-use super::pipeline::{Pipeline, Reply};
-use super::spares::Spares;
+use super::pipeline::{Pipeline, Reply, last_id};
+use super::trailing::Trailing;
 use crate::consensus::members::awaited::Indexes;
 use crate::consensus::members::pledge::Pledges;
 use crate::consensus::members::process_voter::{Calls, ProcessVoter};
@@ -86,7 +86,7 @@ pub(crate) struct Network {
     /// This node's support for other candidates.
     pub(crate) pledges: Arc<Pledges>,
     pub(crate) awaited: watch::Receiver<Indexes>,
-    pub(crate) spares: watch::Receiver<Spares>,
+    pub(crate) trailing: watch::Receiver<Trailing>,
     /// Retry interval for an unreachable member. It is short so that a returning member is found quickly.
     pub(crate) heartbeat: Duration,
     /// Whether this leader withholds all appends. Pausing only heartbeats is not enough, because retried
@@ -112,8 +112,8 @@ impl Network {
         let demand = Demand {
             member: target,
             awaited: self.awaited.clone(),
-            spares: self.spares.clone(),
-            standby: Arc::default(),
+            trailing: self.trailing.clone(),
+            replies: Arc::default(),
         };
         MemberClient { network: self.clone(), target, voter, is_pipelined, demand }
     }
@@ -200,12 +200,12 @@ impl MemberClient {
 
     async fn replicate(&self, request: AppendEntriesRequest<TypeConfig>, within: Duration) -> Reply {
         let previous = request.prev_log_id;
-        let last = request.entries.last().map(|entry| entry.log_id).or(previous);
+        let last = last_id(&request);
         let began = Instant::now();
         let appended = self.append(request.into(), within).await;
         if appended.is_ok() && last != previous {
             let was_committed = self.network.calls.store.log().committed() >= last;
-            self.demand.standby.lock().record_reply(began.elapsed(), was_committed);
+            self.demand.replies.lock().record_reply(began.elapsed(), was_committed);
         }
         if appended.is_err() && planted(Mutation::CommitWithoutQuorum) {
             return Ok(Ok(last));

@@ -45,6 +45,11 @@ pub(super) struct Pipeline<'a, S> {
     timer: Option<Pin<Box<Sleep>>>,
 }
 
+/// Returns the entry that a full acknowledgement of a request names.
+pub(super) fn last_id(request: &Request) -> Option<LogId> {
+    request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id)
+}
+
 pub(super) fn tx_bytes(entry: &Entry) -> usize {
     match &entry.payload {
         Payload::Normal(Command::Block(entry)) => entry.block.tx_bytes(),
@@ -69,7 +74,7 @@ impl<'a, S> Pipeline<'a, S> {
         let sent = Sent {
             at: Instant::now(),
             bytes: request.entries.iter().map(tx_bytes).sum(),
-            last: request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id),
+            last: last_id(&request),
             may_overtake: !self.sent.is_empty(),
         };
         self.sent.push_back(sent);

@@ -36,7 +36,7 @@ fn submit(cluster: &mut Cluster, member: usize, name: &'static str, count: usize
 }
 
 #[test]
-fn a_spare_syncs_once_for_several_queue_entries() {
+fn a_trailing_member_syncs_once_for_several_queue_entries() {
     for voters in [3, 5, 7] {
         cluster_run(1, move |seed| {
             let (mut cluster, leader, followers) = start(voters, seed);
@@ -71,13 +71,13 @@ fn a_silent_successor_delays_one_round() {
 }
 
 #[test]
-fn the_first_successor_takes_over_at_once_although_spares_lag() {
+fn the_first_successor_takes_over_at_once_although_others_trail() {
     for voters in [3, 5, 7] {
         cluster_run(1, move |seed| {
             let (mut cluster, leader, followers) = start(voters, seed);
             submit(&mut cluster, leader, "a", 3);
             let end = |index: usize| cluster.reader(index).last_log();
-            assert!(end(followers[voters - 2]) < end(leader), "the last successor is spare");
+            assert!(end(followers[voters - 2]) < end(leader), "the last successor trails");
             let began = cluster.elapsed();
             cluster.kill(leader);
             assert_eq!(cluster.wait_for_leader(), followers[0]);
