@@ -284,6 +284,17 @@ pub trait Backend: Send + Sync + 'static {
         None
     }
 
+    /// Returns the first pair of a range, under the conditions of `get_from_memory`.
+    fn first_from_memory(
+        &self,
+        family: Family,
+        range: (Bound<&[u8]>, Bound<&[u8]>),
+        max_bytes: usize,
+    ) -> Option<Option<(Bytes, Bytes)>> {
+        let _ = (family, range, max_bytes);
+        None
+    }
+
     /// Returns a number that changes no later than a batch becomes visible. It is far cheaper than a read. The default
     /// implementation has none.
     fn version(&self) -> Option<u64> {

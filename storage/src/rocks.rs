@@ -45,6 +45,9 @@ const INCOMING: &str = "INCOMING";
 /// Number of attempts to read a database whose files another process replaces.
 const READ_ATTEMPTS: usize = 8;
 
+/// Number of deleted or overwritten keys after which a search in memory gives up.
+const MAX_SKIPPED_KEYS: u64 = 64;
+
 /// The width of RocksDB's sequence numbers.
 const SEQUENCE_BITS: u32 = 56;
 
@@ -312,6 +315,32 @@ impl Backend for Rocks {
         match value.as_deref() {
             Some(bytes) if bytes.len() > max_bytes => None,
             bytes => Some(bytes.map(Bytes::copy_from_slice)),
+        }
+    }
+
+    fn first_from_memory(
+        &self,
+        family: Family,
+        range: (Bound<&[u8]>, Bound<&[u8]>),
+        max_bytes: usize,
+    ) -> Option<Option<(Bytes, Bytes)>> {
+        let db = self.db().ok()?;
+        if is_empty(&range) {
+            return Some(None);
+        }
+        let mut read = within(&range);
+        read.set_read_tier(ReadTier::BlockCache);
+        read.set_max_skippable_internal_keys(MAX_SKIPPED_KEYS);
+        // Otherwise the last user of a compacted table deletes its file.
+        read.set_background_purge_on_iterator_cleanup(true);
+        let mut pairs = db.raw_iterator_cf_opt(family_handle(&db, family), read);
+        pairs.seek_to_first();
+        pairs.status().ok()?;
+        match pairs.item() {
+            Some((_, value)) if value.len() > max_bytes => None,
+            pair => {
+                Some(pair.map(|(key, value)| (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value))))
+            }
         }
     }
 

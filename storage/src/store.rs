@@ -653,6 +653,15 @@ impl Backend for ReportingBackend {
         self.0.backend.get_from_memory(family, key, max_bytes)
     }
 
+    fn first_from_memory(
+        &self,
+        family: Family,
+        range: (Bound<&[u8]>, Bound<&[u8]>),
+        max_bytes: usize,
+    ) -> Option<Option<(Bytes, Bytes)>> {
+        self.0.backend.first_from_memory(family, range, max_bytes)
+    }
+
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.0.report_err(self.0.backend.get(family, key))
     }

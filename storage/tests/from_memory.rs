@@ -1,7 +1,9 @@
 //! Tests reads that must not wait for the device.
 
+use std::ops::Bound;
+
 use baton_storage::rocks::Rocks;
-use baton_storage::{Backend, Batch, Family};
+use baton_storage::{Backend, Batch, Direction, Family};
 use bytes::Bytes;
 
 #[test]
@@ -32,4 +34,42 @@ fn a_value_on_disk_is_unknown_but_never_absent_or_outdated() {
         }
         assert!(unknown > 0);
     }
+}
+
+#[test]
+fn the_first_pair_of_a_range_is_unknown_or_that_of_a_scan() {
+    let directory = tempfile::tempdir().unwrap();
+    let rocks = Rocks::open(directory.path()).unwrap();
+    // Three files and the write buffer overlap, and each file's index has several partitions.
+    for step in [7, 5, 11, 1_001] {
+        rocks.checkpoint(&tempfile::tempdir().unwrap().path().join("copy")).unwrap();
+        let mut batch = Batch::default();
+        for key in (0..100_000_u32).step_by(step) {
+            batch.put(Family::KvState, key.to_be_bytes().to_vec(), vec![step as u8; 400]);
+        }
+        rocks.write(batch).unwrap();
+    }
+    let (mut unknown, mut absent) = (0, 0);
+    for start in (0..100_000_u32).step_by(13) {
+        let [from, to] = [start, start + 2].map(u32::to_be_bytes);
+        let range = (Bound::Included(&from[..]), Bound::Included(&to[..]));
+        let before = rocks.first_from_memory(Family::KvState, range, 400);
+        let first = rocks.scan(Family::KvState, range, Direction::Forward, 1).unwrap().pop();
+        assert!(before.is_none() || before.as_ref() == Some(&first), "{start}");
+        assert_eq!(rocks.first_from_memory(Family::KvState, range, 399).is_none(), first.is_some());
+        unknown += usize::from(before.is_none());
+        absent += usize::from(first.is_none());
+        assert_eq!(rocks.first_from_memory(Family::KvState, range, 400), Some(first));
+    }
+    assert!(unknown > 0 && absent > 0);
+}
+
+#[test]
+fn a_search_gives_up_among_many_deleted_keys() {
+    let directory = tempfile::tempdir().unwrap();
+    let rocks = Rocks::open(directory.path()).unwrap();
+    let mut batch = Batch::default();
+    (0..1_000_u32).for_each(|key| batch.delete(Family::KvState, key.to_be_bytes().to_vec()));
+    rocks.write(batch).unwrap();
+    assert_eq!(rocks.first_from_memory(Family::KvState, (Bound::Unbounded, Bound::Unbounded), 1), None);
 }

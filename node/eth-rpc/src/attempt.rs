@@ -44,12 +44,17 @@ impl Backend for InMemory {
 
     fn scan(
         &self,
-        _: Family,
-        _: (Bound<&[u8]>, Bound<&[u8]>),
-        _: Direction,
-        _: usize,
+        family: Family,
+        range: (Bound<&[u8]>, Bound<&[u8]>),
+        direction: Direction,
+        limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
-        Err(StoreError::closed())
+        // A read of an earlier state needs only the first pair of the undo log.
+        if direction != Direction::Forward || limit != 1 {
+            return Err(StoreError::closed());
+        }
+        let first = self.0.first_from_memory(family, range, MAX_VALUE_BYTES);
+        first.map(Vec::from_iter).ok_or_else(StoreError::closed)
     }
 
     fn write(&self, _: Batch) -> Result<(), StoreError> {

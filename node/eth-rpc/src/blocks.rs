@@ -198,10 +198,15 @@ impl Api {
         if let Some((number, index)) = self.tx_location(hash)? {
             let (block, body) = self.indexed_with_body(number)?;
             expect_tx(&block.record, index, hash)?;
-            return Ok(Some(mined(&block.record, index, executed_tx(&block.record, &body, index)?)));
+            let tx = executed_tx(&block.record, &body, index)?;
+            self.expect_slot_for(tx.encode_2718_len())?;
+            return Ok(Some(mined(&block.record, index, tx)));
         }
         match waiting {
-            Some(waiting) => Ok(Some(pending((*waiting).clone()))),
+            Some(waiting) => {
+                self.expect_slot_for(waiting.encode_2718_len())?;
+                Ok(Some(pending((*waiting).clone())))
+            }
             None => self.expect_unmined(hash).map(|()| None),
         }
     }

@@ -44,7 +44,7 @@ impl Api {
         let head = self.head();
         // The pool is read first, because a transaction that is executed meanwhile leaves it.
         let was_pending = self.shared.pool.get(&hash).is_some();
-        let error = match self.run(Cost::Read, move |api| lookup(api, &hash)).await {
+        let error = match self.run_lookups(move |api| lookup(api, &hash)).await {
             Err(error) if error.code == RpcError::PRUNED => error,
             found => return found,
         };

@@ -48,7 +48,7 @@ impl Server {
                 Submission::Forward(members) if !members.is_empty() || members.is_relaying() => {
                     api.nonce_at_member(members, address).await
                 }
-                _ => api.run(Cost::Read, move |api| api.pending_nonce(address)).await,
+                _ => api.run_lookups(move |api| api.pending_nonce(address)).await,
             },
             Self::Embedded(api) => {
                 api.run_lookups(move |api| Ok(api.account_after(address, id)?.nonce)).await

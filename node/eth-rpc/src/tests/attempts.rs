@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use alloy_consensus::TxEip1559;
 use alloy_primitives::{Address, keccak256};
 use baton_evm_engine::dev::Key;
+use baton_evm_engine::dev::blocks::CHAIN_ID;
+use baton_messages::types::Tx;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -25,7 +28,8 @@ async fn only_small_reads_are_answered_without_a_slot() {
     let pairing = Address::with_last_byte(8);
     for (body, needs_slot) in [
         (request("eth_getBalance", json!([sender, "latest"])), false),
-        (request("eth_getBalance", json!([sender, "0x0"])), true),
+        (request("eth_getBalance", json!([sender, "0x0"])), false),
+        (request("eth_call", json!([{ "from": sender, "to": sender }, "0x0"])), false),
         (request("eth_getBalance", json!([sender, "pending"])), true),
         (request("eth_getBlockByNumber", json!(["0x1", false])), false),
         (request("eth_getBlockByNumber", json!(["0x1", true])), true),
@@ -49,13 +53,30 @@ async fn only_small_reads_are_answered_without_a_slot() {
 }
 
 #[tokio::test]
-async fn only_an_earlier_nonce_needs_a_slot() {
+async fn a_nonce_needs_no_slot() {
     let mut node = Node::at(0);
     node.execute(vec![emit(0, 1, 0)]);
     let (api, store) = counted(&node);
-    for (block, nonce, needs_slot) in [("latest", "0x1", false), ("0x0", "0x0", true)] {
+    for (block, nonce) in [("latest", "0x1"), ("pending", "0x1"), ("0x0", "0x0")] {
         let answer = api.answer("eth_getTransactionCount", json!([Key::of(0).address(), block])).await;
-        assert_eq!((answer, store.take_reads() > 0), (Ok(json!(nonce)), needs_slot));
+        assert_eq!((answer, store.take_reads()), (Ok(json!(nonce)), 0), "{block}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_large_transaction_of_a_cached_block_needs_a_slot() {
+    let mut node = Node::at(0);
+    let txs = [(0, 100), (1, 40_000)].map(|(nonce, bytes)| {
+        let (to, input) = (Address::repeat_byte(7).into(), vec![0; bytes].into());
+        let terms = TxEip1559 { chain_id: CHAIN_ID, nonce, to, input, ..TxEip1559::default() };
+        Tx(Key::of(0).raw(TxEip1559 { gas_limit: 1_000_000, max_fee_per_gas: 10_000_000_000, ..terms }).0)
+    });
+    let [small, large] = txs.each_ref().map(|tx| keccak256(&tx.0));
+    node.execute(txs.to_vec());
+    let (api, store) = counted(&node);
+    for (hash, needs_slot) in [(small, true), (small, false), (large, true)] {
+        let found = api.answer("eth_getTransactionByHash", json!([hash])).await.unwrap();
+        assert_eq!((&found["hash"], store.take_reads() > 0), (&json!(hash), needs_slot));
     }
 }
 

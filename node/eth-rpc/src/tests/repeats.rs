@@ -41,6 +41,16 @@ impl Backend for Counted {
         value.as_ref().is_none_or(|value| value.len() <= max_bytes).then_some(value)
     }
 
+    fn first_from_memory(
+        &self,
+        family: Family,
+        range: (Bound<&[u8]>, Bound<&[u8]>),
+        max_bytes: usize,
+    ) -> Option<Option<(Bytes, Bytes)>> {
+        let first = self.inner.scan(family, range, Direction::Forward, 1).ok()?.pop();
+        first.as_ref().is_none_or(|(_, value)| value.len() <= max_bytes).then_some(first)
+    }
+
     fn scan(
         &self,
         family: Family,

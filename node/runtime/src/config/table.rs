@@ -382,7 +382,7 @@ settings! {
     SIGNER_MAX_UNSIGNED_BLOCKS = own("signer.max_unsigned_blocks", Count, "0").rule(Rule::Between(0, 1000))
         .doc("Committed blocks without a signature above which production pauses; 0: 4 if all keys are files, otherwise 100.");
     SIGNER_DATA_KEY_FROM = own("signer.data_key_from", Count, "0")
-        .doc("First height whose data on DA is signed with the data key; 0: never. The same on all members; upgrade all full nodes first."),
+        .doc("First height whose data on DA is signed with the data key; 0: never. The same on all members."),
         scope(Shared, PRODUCERS).recorded().hashed(UnlessDefault(7, "data key "));
     SIGNER_ROTATED_ADDRESS = own("signer.rotated_address", Text, "")
         .doc("Address of the configured key, in hex, if it became the proposer by a rotation; empty: it must be the genesis's.");

@@ -1,6 +1,6 @@
 //! The stream codec of the exchange protocol, by which peers request headers and block data.
 //!
-//! Requests, single frames and complete replies all have size limits. See `docs/reference/wire.md` for the format.
+//! Requests, single frames and complete replies all have size limits. See `docs/internals/formats.md` for the format.
 
 use std::io;
 use std::time::Duration;
