@@ -47,7 +47,7 @@ pub fn prepare<'a>(options: &'a Options, genesis: &Genesis) -> Vec<(&'a System, 
     let (preparer, file) = (&System::preparer(), genesis_file(genesis));
     let baton = options.stores.get(&format!("blocks-{}-baton", options.blocks), |directory| {
         let site = Site { options, system: preparer, directory };
-        assert!(preparer.has_flag("store generate", "--txs-from"), "prepare STORES with a newer BATON_BIN");
+        assert!(preparer.has_flag("store generate", "--txs-from"), "prepare STORES with a newer version");
         init_in_the_past(&site, &file).and_then(|()| generate(&site, genesis)).expect("the disk has room");
     });
     let mut chains: Vec<_> = options.systems_of(Kind::One).map(|system| (system, baton.clone())).collect();

@@ -40,9 +40,10 @@ impl System {
         String::from_utf8_lossy(&help.stdout).contains(flag)
     }
 
-    /// Returns a single node of `BATON_BIN`, which prepares the stores.
+    /// Returns the single node that prepares the stores. A baseline may be unable to open those of a later version.
     pub fn preparer() -> Self {
-        Self { name: "one".to_owned(), kind: Kind::One, nodes: 1, program: process::baton() }
+        let program = text("BATON_BASELINE").map_or_else(process::baton, PathBuf::from);
+        Self { name: "one".to_owned(), kind: Kind::One, nodes: 1, program }
     }
 }
 
