@@ -162,7 +162,7 @@ fn with_hint(error: ExitError, source: &str) -> ExitError {
         return error;
     }
     let hint = "if that URL is a node's, name its address from `baton net-info`, not its JSON-RPC";
-    ExitError::new(error.code, format!("{error}; {hint}"))
+    ExitError::new(error.code, format!("{hint}; as an archive, it fails: {error}"))
 }
 
 /// Creates or recognises the sandbox's directory, and locks it.

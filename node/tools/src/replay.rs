@@ -27,6 +27,12 @@ pub struct ReplayArgs {
 /// Returns exit code 70 if a result differs, and 75 if no transaction was tested. No other error has these codes.
 pub fn run(args: &ReplayArgs) -> Result<(), ExitError> {
     let node = StoppedNode::of(&args.node)?;
+    if !node.files.genesis().exists() {
+        return Err(ExitError::config(format!(
+            "{} has no genesis.json: set --home to a node's home (in a devnet: DIRECTORY/node1)",
+            node.files.root().display()
+        )));
+    }
     match node.settings.value(table::ENGINE_KIND).as_str() {
         #[cfg(feature = "evm")]
         "evm" => findings::collect(&node, args.transactions.get())?.report(),

@@ -240,6 +240,7 @@ async fn a_fork_takes_no_flag_of_a_node_and_no_other_home() {
     ] {
         desk.expect(&format!("devnet --fork {arguments}"), 64, words).await;
     }
+    desk.expect("replay --home node", 78, "set --home to a node's home").await;
     desk.write("backup/manifest.json", "{}");
     desk.write("backup/config/eth-genesis.json", "{}");
     desk.expect("devnet --fork backup --home backup/fork", 64, "inside the source").await;

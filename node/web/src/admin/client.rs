@@ -28,7 +28,7 @@ const MAX_RESPONSE_BYTES: u64 = 16 * MAX_LINE_BYTES as u64;
 pub enum Error {
     /// No node is listening on the socket.
     #[error(
-        "no running node found at home {}: cannot connect to {} ({source}); start the node, or set --home to its home \
+        "no running node found at home {}: cannot connect to {} ({source}); start the node or the sandbox, or set --home to its home \
          (in a devnet: DIRECTORY/node1); for a plan's cluster, load an operator's file `env`; a full or light node has no admin socket, see /status on its RPC port",
         home.display(), path.display()
     )]

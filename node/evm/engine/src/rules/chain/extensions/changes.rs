@@ -76,8 +76,8 @@ pub(in crate::rules::chain) fn check(extensions: &Extensions) -> Result<(), Gene
         let has_list = active(&extensions.sender_list, height).is_some();
         if !change.effects.senders.is_empty() && !has_list {
             return refuse(format!(
-                "needs a list of senders: add senderListAdmin, senderListMode and \"senderListActivationHeight\": \
-                 {height} under config.evolve"
+                "needs a list of senders, which this chain lacks: remove \"senders\", or add senderListAdmin, \
+                 senderListMode and \"senderListActivationHeight\": {height} to the file, under config.evolve"
             ));
         }
         for role in change.effects.admins.keys() {
