@@ -103,21 +103,16 @@ impl Api {
     pub(super) fn attempt(&self, request: &Request, handler: Local, out: &mut Outgoing) -> bool {
         let Some(id) = request.id.as_deref() else { return false };
         let params = request.params.as_deref();
-        let share = self.capacity.attempt_share();
-        let began = Instant::now();
-        let has_plain_params = params.is_none_or(|params| is_plain(params.get()));
-        if !is_attempted(&request.method) || !has_plain_params || !share.has_room(began) {
+        if !is_attempted(&request.method) || !params.is_none_or(|params| is_plain(params.get())) {
             return false;
         }
-        let cpu_before = cpu_time();
-        let is_answered = out.try_add_with(id, |out, limit| {
-            handler(&self.in_memory(), Params::parse(params)?, out, limit.min(MAX_RESULT_BYTES))
+        let answered = self.within_share(|api| {
+            let is_answered = out.try_add_with(id, |out, limit| {
+                handler(api, Params::parse(params)?, out, limit.min(MAX_RESULT_BYTES))
+            });
+            is_answered.then_some(())
         });
-        let free = if is_answered { FREE_TIME } else { Duration::ZERO };
-        if began.elapsed() > free {
-            share.charge(began, cpu_time().saturating_sub(cpu_before + free));
-        }
-        is_answered
+        answered.is_some()
     }
 
     /// Runs a fixed, small number of lookups: on this thread if their data is in memory, and otherwise in a slot.
@@ -125,10 +120,26 @@ impl Api {
         &self,
         read: impl Fn(&Self) -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, RpcError> {
-        if let Ok(found) = self.in_memory().consistently(&read) {
+        if let Some(found) = self.within_share(|api| api.consistently(&read).ok()) {
             return Ok(found);
         }
         self.run(Cost::Read, read).await
+    }
+
+    /// Runs an attempt on the data in memory, unless this thread's share is spent, and charges its time.
+    fn within_share<T>(&self, attempt: impl FnOnce(&Self) -> Option<T>) -> Option<T> {
+        let share = self.capacity.attempt_share();
+        let began = Instant::now();
+        if !share.has_room(began) {
+            return None;
+        }
+        let cpu_before = cpu_time();
+        let result = attempt(&self.in_memory());
+        let free = if result.is_some() { FREE_TIME } else { Duration::ZERO };
+        if began.elapsed() > free {
+            share.charge(began, cpu_time().saturating_sub(cpu_before + free));
+        }
+        result
     }
 
     /// Ends an attempt before work of unbounded size.

@@ -52,7 +52,7 @@ async fn only_small_reads_are_answered_without_a_slot() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_nonce_needs_no_slot() {
     let mut node = Node::at(0);
     node.execute(vec![emit(0, 1, 0)]);
@@ -63,7 +63,7 @@ async fn a_nonce_needs_no_slot() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_a_large_transaction_of_a_cached_block_needs_a_slot() {
     let mut node = Node::at(0);
     let txs = [(0, 100), (1, 40_000)].map(|(nonce, bytes)| {
@@ -98,8 +98,11 @@ async fn attempts_pause_while_their_share_is_spent() {
     api.capacity.attempt_share().charge(Instant::now(), Duration::from_secs(1));
     let server = Server::Embedded(api);
     for needs_slot in [true, false] {
-        assert!(exchange(&server, 1, call_returning(1)).await["result"].is_string());
-        assert_eq!(store.take_reads() > 0, needs_slot);
+        let nonce = request("eth_getTransactionCount", json!([Key::of(0).address(), "pending"]));
+        for body in [call_returning(1), nonce] {
+            assert!(exchange(&server, 1, &body).await["result"].is_string());
+            assert_eq!(store.take_reads() > 0, needs_slot, "{body}");
+        }
         tokio::time::advance(Duration::from_secs(4)).await;
     }
 }
