@@ -6,7 +6,7 @@
 name: baton
 
 x-baton: &baton
-  image: ${BATON_IMAGE:-baton:0.6.0}
+  image: ${BATON_IMAGE:-baton:0.7.0}
   # The image is in no public registry, and a pull would fetch a stranger's.
   pull_policy: never
   read_only: true

@@ -1,4 +1,4 @@
-# Builds and tests the packages for a tag such as v0.6.0, and attaches them to a draft release.
+# Builds and tests the packages for a tag such as v0.7.0, and attaches them to a draft release.
 name: release
 
 on:
