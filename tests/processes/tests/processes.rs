@@ -18,6 +18,7 @@ mod control;
 mod da_cost;
 mod da_outage;
 mod damaged;
+mod damaged_state;
 mod dashboard;
 mod devnet;
 mod disk;

@@ -7,11 +7,10 @@ use alloy_consensus::TxLegacy;
 use alloy_primitives::{Address, TxKind, U256};
 use baton_evm_engine::dev::{FIRST_KEY, Key};
 use baton_evm_engine::rules::genesis::{self, dev_accounts};
-use baton_evm_engine::state::{self, tables};
-use baton_runtime::place::open_options;
-use baton_storage::{Batch, Family, Store};
 use serde_json::{Value, json};
 use sim::process::{Eth, Follower, Site, baton, free_ports, is_logged, last_line};
+
+use crate::damaged_state::damage_balance;
 
 const RUNBOOK: &str = "docs/operate/failures.md#a-header-has-a-wrong-root";
 const INTEGRITY: Option<i32> = Some(70);
@@ -154,22 +153,6 @@ async fn a_key_value_chain_continues_after_a_rollback() {
     assert_eq!(node.terminate().await, Some(0));
 }
 
-/// Changes an account's balance in the store of the stopped sequencer, but not in its trie.
-fn damage_balance(site: &Site, address: Address) {
-    let store = Store::open(open_options(&site.home, &site.genesis())).expect("the store opens");
-    let (backend, key) = (store.backend(), tables::Key::Account(address).bytes());
-    let balance = state::account(backend.as_ref(), address).expect("readable").expect("funded").balance;
-    let balance = balance.to_be_bytes_trimmed_vec();
-    let mut record = backend.get(Family::KvState, &key).expect("readable").expect("stored").to_vec();
-    let start = record.windows(balance.len()).position(|bytes| bytes == balance).expect("it has the balance");
-    record[start + balance.len() - 1] ^= 1;
-    let mut batch = Batch::default();
-    batch.put(Family::KvState, key, record);
-    backend.write(batch).expect("writable");
-    backend.sync().expect("writable");
-    store.close();
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_ethereum_chain_continues_after_a_restore() {
     let directory = tempfile::tempdir().expect("a temporary directory");
@@ -185,7 +168,7 @@ async fn an_ethereum_chain_continues_after_a_restore() {
     let site = Site::made_with(&flags(0), &["--fund-dev-accounts"]).await;
     assert_eq!(site.started().await.terminate().await, Some(0));
     let key = Key::new(FIRST_KEY).expect("a constant is a key");
-    damage_balance(&site, key.address());
+    damage_balance(&site.home, key.address());
 
     let node = site.started().await;
     let mut full = Follower::new(&site.home.genesis(), &site.da_url(), &flags(1)).await;

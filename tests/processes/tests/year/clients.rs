@@ -26,8 +26,10 @@ pub const CHAIN_ID: u64 = 726_001;
 pub const ACCOUNTS: usize = 2;
 /// The account that sends only forced transactions.
 pub const FORCER: usize = ACCOUNTS;
-/// The account that sends only large transactions.
+/// The account that sends the transactions of steps, such as large ones.
 pub const FILLER: usize = FORCER + 1;
+/// The account that sends nothing, so that only a step touches it.
+pub const IDLER: usize = FILLER + 1;
 /// Maximum pause before a client's next request.
 const MAX_PAUSE_MS: u64 = 2_000;
 const GAS_LIMIT: u64 = 100_000;

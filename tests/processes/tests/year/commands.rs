@@ -78,7 +78,7 @@ const COMMANDS: &[(Coverage, &str)] = &[
         Reason("they give up signed blocks, which the checks forbid"),
         "keys guard-from-committed, signer set-guard",
     ),
-    (Reason("it needs an engine that computes wrongly, and a year has none"), "cluster trust-root"),
+    (Reason("it needs a tie of two engines, which evm_root_tie.rs stages"), "cluster trust-root"),
     (Reason("it removes a store, and the steps remove whole homes"), "unsafe-clean"),
     (
         Reason("they store a given key where the steps store a generated one"),

@@ -27,11 +27,14 @@ use crate::year::Year;
 
 const DEPLOYMENT: &str = "five file pruning headers archive accounts forced control endurance";
 /// The steps that can be repeated, and that end no spared process.
-pub const FAULTS: [&str; 9] = [
+pub const FAULTS: [&str; 12] = [
     "fail-over",
     "lose-two",
     "freeze",
     "close-port",
+    "wrong-mtu",
+    "wrong-root",
+    "damaged-state",
     "node-away",
     "da-away",
     "archive-away",

@@ -112,7 +112,7 @@ impl Network {
 
 pub struct Process {
     child: Child,
-    /// The node was started by mistake, so it may refuse to run.
+    /// The node was started by mistake or is damaged, so it may refuse to run.
     may_exit: bool,
 }
 
@@ -127,6 +127,11 @@ impl Year {
 
     pub fn start_by_mistake(&self, hosts: &[Host]) {
         hosts.iter().for_each(|&host| self.spawn(host, "", true));
+    }
+
+    /// Lets a running node end with an integrity error.
+    pub fn allow_exit(&self, host: Host) {
+        self.processes.borrow_mut().get_mut(&host).expect("the node runs").may_exit = true;
     }
 
     fn spawn(&self, host: Host, flags: &str, may_exit: bool) {

@@ -14,6 +14,8 @@ mod checks;
 mod clients;
 mod commands;
 mod da;
+#[path = "../damaged_state.rs"]
+mod damaged_state;
 mod ending;
 mod endurance;
 mod headers;

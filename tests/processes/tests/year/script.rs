@@ -159,8 +159,7 @@ impl Script {
         let listed_as = if shape == Shape::Seven { Shape::Five } else { shape };
         let step = |word: &str| {
             let (name, slip) = word.split_once('+').map_or((word, None), |(name, slip)| (name, Some(slip)));
-            let Some(step) = steps::ALL.iter().chain([&steps::CLOSE_PORT]).find(|step| step.name == name)
-            else {
+            let Some(step) = steps::ALL.iter().chain(steps::FIREWALL).find(|step| step.name == name) else {
                 panic!("{name} is none of the steps: {}", steps::names(|_| true));
             };
             assert!(step.shapes.contains(&listed_as), "{name} needs one of the shapes {:?}", step.shapes);

@@ -23,6 +23,7 @@ mod roster;
 mod rule;
 mod state_change;
 mod upgrade;
+mod wrong_root;
 
 use futures::future::LocalBoxFuture;
 
@@ -52,9 +53,11 @@ const REJECTED: &str = "has no vote in the cluster";
 
 const CLUSTERS: &[Shape] = &[Shape::Three, Shape::Five, Shape::Witness, Shape::Record];
 const THREE_MEMBERS: &[Shape] = &[Shape::Three, Shape::Five];
+const FIVE: &[Shape] = &[Shape::Five];
 const RECORD: &[Shape] = &[Shape::Record];
 const PRUNING: &[Feature] = &[Feature::Pruning];
 const ARCHIVE: &[Feature] = &[Feature::Archive];
+const ENDURANCE: &[Feature] = &[Feature::Endurance];
 
 pub const ALL: &[Step] = &[
     procedure("replace-machine", CLUSTERS, |year| Box::pin(machines::replace_any(year))).paired(),
@@ -85,8 +88,10 @@ pub const ALL: &[Step] = &[
     outage("account-empty", SHAPES, |year| Box::pin(outages::account_empty(year))),
     outage("disk-full", THREE_MEMBERS, |year| Box::pin(outages::disk_full(year))),
     procedure("fail-over", CLUSTERS, |year| Box::pin(machines::fail_over(year))),
-    procedure("lose-two", &[Shape::Five], |year| Box::pin(machines::lose_two(year))),
+    procedure("lose-two", FIVE, |year| Box::pin(machines::lose_two(year))),
     procedure("freeze", THREE_MEMBERS, |year| Box::pin(machines::freeze(year))),
+    procedure("wrong-root", THREE_MEMBERS, |year| Box::pin(wrong_root::read_damaged_balance(year))),
+    procedure("damaged-state", THREE_MEMBERS, |year| Box::pin(wrong_root::change_damaged_balance(year))),
     procedure("power-cut", SHAPES, |year| Box::pin(machines::power_cut(year))),
     procedure("start-from-snapshot", CLUSTERS, |year| Box::pin(machines::replace_from_snapshot(year))),
     procedure("self-repair", CLUSTERS, |year| Box::pin(roster::self_repair(year))),
@@ -107,10 +112,11 @@ pub const ALL: &[Step] = &[
     mistake("return-after-restore", RECORD, |year| Box::pin(restore::and_other_returns(year))),
 ];
 
-/// This step needs a network namespace, which only an endurance run has. So no seed draws it.
-pub static CLOSE_PORT: Step =
-    procedure("close-port", &[Shape::Five], |year| Box::pin(firewall::close_port(year)))
-        .needing(&[Feature::Endurance]);
+/// These steps need a network namespace, which only an endurance run has. So no seed draws them.
+pub const FIREWALL: &[Step] = &[
+    procedure("close-port", FIVE, |year| Box::pin(firewall::close_port(year))).needing(ENDURANCE),
+    procedure("wrong-mtu", FIVE, |year| Box::pin(firewall::lose_large_packets(year))).needing(ENDURANCE),
+];
 
 type Run = fn(&mut Year) -> LocalBoxFuture<'_, ()>;
 /// Takes the number of the step that it prepares.

@@ -19,7 +19,7 @@ struct State {
 }
 
 impl Disruptions {
-    /// Records that a member is signalled, or that its port closes.
+    /// Records that a member is signalled, that its port drops packets, or that its root goes wrong.
     pub fn record(&self) {
         self.state().last = Some(Instant::now());
     }

@@ -21,12 +21,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
 
 use super::Disruptions;
-use crate::clients::{self, FILLER};
+use crate::clients::{self, IDLER};
 use crate::hosts::{Host, Network, POLL_INTERVAL};
 use crate::year::Year;
 
 /// The accounts that write. The first one also deploys the contract.
-pub const WRITERS: Range<usize> = FILLER + 1..FILLER + 11;
+pub const WRITERS: Range<usize> = IDLER + 1..IDLER + 11;
 const WRITE_INTERVAL: Duration = Duration::from_millis(200);
 /// Size of a transaction's input and of its log. It is chosen to fill the write-ahead log and the cache of blocks in
 /// the first half of an hour, also on a full node. A buffer that fills later would look like a leak.
