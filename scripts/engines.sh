@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Builds an example engine with the commands in docs/extend/any-language.md, and prints its path.
 #
-#   scripts/engines.sh go|python
+#   scripts/engines.sh go|python [FILE]
 #
+# FILE has other commands to use, such as those of the last release.
 # The result is reused until the commands or sources change. It is kept in the cache directory if that is writable.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -15,11 +16,12 @@ case $language in
         use_quick_go
         ;;
     python) ;;
-    *) die "usage: $0 go|python" ;;
+    *) die "usage: $0 go|python [FILE]" ;;
 esac
 command -v python3 >/dev/null || die "Python is missing"
 
 commands=$(awk -v mark="\`\`\`sh $language" '$0 == mark { inside = 1; next } /^```$/ { inside = 0 } inside' "$root/docs/extend/any-language.md")
+[ -z "${2:-}" ] || commands=$(cat "$2")
 [ -n "$commands" ] || die "the page has no commands for $language"
 
 where=$root/target

@@ -32,7 +32,9 @@ find_programs() {
         if lacks "$name"; then die "$name is missing: install it, or select scenarios"; fi
     done
     BATON_GETH=${BATON_GETH:-$("$root/scripts/geth.sh")}
-    BATON_GO_ENGINE=${BATON_GO_ENGINE:-$("$root/scripts/engines.sh" go)}
+    # This block needs the package registries, which no scenario can reach.
+    BATON_GO_ENGINE=$("$root/scripts/engines.sh" go "$work/blocks/any-language.01")
+    digests "$work/blocks/any-language.01" >"$work/programs.ran"
     export BATON_GETH BATON_GO_ENGINE
 }
 
@@ -48,12 +50,12 @@ follow() { # scenario
     return "$status"
 }
 
+unpack "$work/blocks" <"$root/tests/outside/3ea38191/guides.txt"
 scenarios=("$@")
 if (($# == 0)); then
     find_programs
     mapfile -t scenarios < <(basename -s .sh "$guides"/scenarios/*.sh)
 fi
-unpack "$work/blocks" <"$root/tests/outside/3ea38191/guides.txt"
 failed=()
 for scenario in "${scenarios[@]}"; do
     [ -e "$guides/scenarios/$scenario.sh" ] || die "there is no scenario $scenario"
