@@ -73,7 +73,7 @@ define_step abuse 180 '[ -n "${BATON_BIN:-}" ] || scripts/cargo.sh build --relea
     run simulated slow_blocks:: --ignored
     exit "$status"'
 define_step disks 90 'BATON_KILLS=${KILLS:-50} run processes evm_long::replace:: --ignored'
-define_step production 60 'run processes production:: --ignored'
+define_step production 60 'scripts/safe.sh --fetch; run processes production:: --ignored'
 define_step lease 90 'stores=${BATON_RECORD_STORES:-$(scripts/record-stores.sh)}
     BATON_RECORD_STORES=$stores BATON_KILLS=${KILLS:-50} run processes two_machines:: --include-ignored --test-threads 1'
 define_step signers 45 'find_signers; run processes signers:: --include-ignored --test-threads 1'
