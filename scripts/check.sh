@@ -44,6 +44,15 @@ deny() {
     cargo deny --locked --offline check bans licenses sources
 }
 
+# An update of a crate can move the texts that the packages must carry.
+license_texts() {
+    if command -v python3 >/dev/null && command -v rustup >/dev/null && [ -d /usr/share/common-licenses ]; then
+        scripts/packages/licenses.py unreleased >/dev/null
+    else
+        say "note: the packages' licence texts were not checked, which needs python3, rustup, and Debian or Ubuntu"
+    fi
+}
+
 docs() { RUSTDOC=$root/scripts/rustdoc-lint.sh scripts/cargo.sh ci test --doc --quiet; }
 
 # A file of tests that no program names would never run.
@@ -76,6 +85,7 @@ fi
 check "test files" tests_check
 check "pinned files" outside_check
 check "licences and sources" deny
+check "licence texts" license_texts
 check "scripts" scripts_check
 check "step runner" scripts/check-steps.sh
 check "workflows" workflows

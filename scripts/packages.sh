@@ -32,6 +32,8 @@ for arch in "${archs[@]}"; do
     [ "$arch" = "$host_arch" ] || tools+=("qemu-$arch:qemu-user")
 done
 need "${tools[@]}"
+# A missing text must not waste a build either.
+licenses=$(scripts/packages/licenses.py "$version")
 
 # Fills the staging directory of an architecture with the program, its documents and the image's base.
 stage() { # arch, program
@@ -96,7 +98,7 @@ export SOURCE_DATE_EPOCH
 output=$staging/output
 rm -rf "$staging"
 mkdir -p "$output"
-scripts/packages/licenses.py "$version" >"$output/THIRD-PARTY-LICENSES.txt"
+printf '%s\n' "$licenses" >"$output/THIRD-PARTY-LICENSES.txt"
 for arch in "${archs[@]}"; do
     say "== packages for $arch"
     stage "$arch" "${programs[$arch]}"

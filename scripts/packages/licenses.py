@@ -25,7 +25,7 @@ BUNDLED = {
         ("PerconaFT's lock tree", "Apache-2.0", ["rocksdb/utilities/transactions/lock/range/range_tree/lib/COPYING.APACHEv2"]),
     ],
     "lz4-sys": [("LZ4", "BSD-2-Clause", ["liblz4/lib/LICENSE"])],
-    "libmimalloc-sys": [("mimalloc", "MIT", ["c_src/mimalloc/v3/LICENSE"])],
+    "libmimalloc-sys": [("mimalloc", "MIT", ["mimalloc/LICENSE"])],
     "secp256k1-sys": [("libsecp256k1", "MIT", ["depend/secp256k1/COPYING"])],
     "ring": [
         ("BoringSSL", "Apache-2.0 AND ISC", ["LICENSE-BoringSSL"]),

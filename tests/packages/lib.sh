@@ -2,6 +2,8 @@
 # Helpers for the tests of the packages in target/packages, or in $BATON_PACKAGES. The tests run as root.
 # shellcheck source=scripts/packages/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../../scripts/packages/lib.sh"
+# shellcheck source=tests/packages/precompiles.sh
+. "$root/tests/packages/precompiles.sh"
 
 [ "$(id -u)" = 0 ] || die "run this as root"
 need jq:jq curl:curl ip:iproute2
@@ -60,7 +62,8 @@ until_true() { # command...
     done
 }
 
-# Runs a devnet until its transfer has succeeded and is on DA. Sets $mined to the value of $SECONDS at that time.
+# Runs a devnet until its transfer has succeeded and is on DA, and checks its precompiles. Sets $mined to the value of
+# $SECONDS after the transfer.
 devnet_mines_a_transfer() { # nodes, command that runs `baton`...
     local nodes=$1 line
     mined=''
@@ -70,6 +73,7 @@ devnet_mines_a_transfer() { # nodes, command that runs `baton`...
         [[ $line == *'"event":"sample'* ]] || continue
         equal "the transfer's receipt" "$(jq -r '.receipt | "\(.status) \(.gasUsed)"' <<<"$line")" "0x1 0x5208"
         mined=$SECONDS
+        check_precompiles http://127.0.0.1:27001
         # The devnet may be in a container. Its URL's port identifies it in this script's network.
         kill "$(ss --no-header --listening --tcp --processes 'sport = 27001' | grep -oP 'pid=\K\d+')"
     done < <("$@" devnet --engine evm --nodes "$nodes" --sample --json --for 5m 2>>"$work/devnet.log")
