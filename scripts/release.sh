@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$root"
 
 target=${CARGO_TARGET_DIR:-$root/target}
-build_baton release 49
+build_baton release 105
 mkdir -p "$target/dist"
 built=$target/release/baton
 if [ ! "$target/dist/baton.debug" -nt "$built" ] || [ ! -e "$target/dist/baton" ]; then
