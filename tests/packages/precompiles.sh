@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Checks the precompiles that run on C and C++ libraries. No other test has the packages' compiler.
+# Checks BN254, MODEXP and P-256, which run on mcl and AWS-LC. No other test has the packages' C and C++ compiler.
 
 # Prints each hexadecimal number as 32 bytes.
 words() { printf '%64s' "$@" | tr ' ' 0; }
@@ -20,7 +20,7 @@ check_precompiles() { # URL
     g2+=090689d0585ff075ec9e99ad690c3395bc4b313370b38ef355acdadcd122975b
     g2+=12c85ea5db8c6deb4aab71808dcb408fe3d1e7690c43d37b4ce6cc0166fa7daa
     local order_less_one=30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000000
-    precompile_returns "$1" "a BN254 product" 7 "$(words 1 2 $order_less_one)" "$negated"
+    precompile_returns "$1" "a BN254 product" 7 "$(words 1 2 "$order_less_one")" "$negated"
     precompile_returns "$1" "pairings that cancel" 8 "$(words 1 2)$g2$negated$g2" "$(words 1)"
     precompile_returns "$1" "a single pairing" 8 "$(words 1 2)$g2" "$(words 0)"
 

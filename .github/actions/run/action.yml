@@ -28,7 +28,7 @@ runs:
         micromamba create --yes --prefix "$RUNNER_TEMP/tools" --channel conda-forge actionlint cargo-deny grpcurl
         for tool in actionlint cargo-deny grpcurl; do sudo ln -sf "$RUNNER_TEMP/tools/bin/$tool" /usr/local/bin; done
         sudo apt-get update
-        sudo apt-get install --yes --no-install-recommends haproxy opensc prometheus prometheus-alertmanager
+        sudo apt-get install --yes --no-install-recommends haproxy prometheus prometheus-alertmanager
         sudo systemctl stop haproxy prometheus prometheus-alertmanager
         # cargo-deny runs offline, before the build.
         cargo fetch --locked
