@@ -4,16 +4,16 @@
 #     scripts/test.sh [--ci | --full]
 #     scripts/test.sh [--quick] FILTER...
 #
-# The first form runs a tier of tests/tiers.txt: `test` without peers, with --ci also `ci` and the pinned seeds, and with
-# --full all tests and whole ranges of seeds. A filter selects among all tests. With --quick it installs no peers.
+# The first form runs a tier of tests/tiers.txt: `test` without peers, with --ci also `ci`, and with --full all tests,
+# the pinned seeds and whole ranges of seeds. A filter selects among all tests. With --quick it installs no peers.
 #
 # A test that cannot run on this machine appends one line to the file $BATON_SKIPS:
 #     BATON-SKIP <check> <capability> <reason>
 # Skipped and ignored tests are listed at the end. A skip fails the run if tests/allowed-skips.txt does not list it,
 # or if this machine has the capability. The last line of output is `N passed, N failed, N skipped`.
 #
-# If BATON_LINT is set, a warning of the compiler, clippy or rustdoc fails the run, and the simulation must compile
-# without its feature `evm`.
+# If BATON_LINT is set, a warning of the compiler, clippy or rustdoc fails the run. With --full, the simulation must
+# then also compile without its feature `evm`.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -31,7 +31,7 @@ tier=all with_peers=true
 case "$*" in
     "" | --quick) tier=test with_peers=false && export BATON_SAMPLE=unpinned ;;
     --quick\ *) with_peers=false ;;
-    --ci) tier=ci && export BATON_SAMPLE=pinned ;;
+    --ci) tier=ci && export BATON_SAMPLE=unpinned ;;
     --full*) unset BATON_SAMPLE ;;
 esac
 case ${1:-} in --quick | --ci | --full) shift ;; esac
@@ -77,7 +77,7 @@ install_peers | step "build tests" build || {
 . "$work/peers"
 if [ -n "${BATON_LINT:-}" ]; then
     step "clippy" deny_warnings || lint=1
-    step "simulation without evm" check_sim_without_evm || lint=1
+    if [ "$tier" = all ]; then step "simulation without evm" check_sim_without_evm || lint=1; fi
     export RUSTDOC=$root/scripts/rustdoc-lint.sh
 fi
 step "run tests" scripts/run-tests.sh "$work" "$tier" "$@" || status=$?
@@ -172,10 +172,10 @@ if ((refused > 0)); then echo "$refused skip(s) are not allowed"; fi
 if ((lint > 0)); then echo "a lint or a build has failed: see above"; fi
 left_to() { grep -c "^$1 " "$work/left.txt" || true; }
 if [ -e "$work/left.txt" ] && [ "$tier" = test ]; then
-    echo "Left to .ci/run: $(left_to ci) tests, the doc tests and the pinned seeds."
+    echo "Left to .ci/run: $(left_to ci) tests and the doc tests."
 fi
 if [ -e "$work/left.txt" ] && [ "$tier" != all ]; then
-    echo "Left to make test-all: $(left_to all) tests and the ranges of seeds."
+    echo "Left to make test-all: $(left_to all) tests, the pinned seeds and the ranges of seeds."
 fi
 echo "$passed passed, $((failed + refused + lint)) failed, $skipped skipped"
 ((status == 0 && failed == 0 && refused == 0 && lint == 0))
