@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the failover from a vanished leader, and counts the elections in clusters whose members all run.
 
-Each trial runs two clusters side by side: a baseline with election timeouts alone, and the given binary.
+With --baseline, a second cluster with election timeouts alone runs beside that of the given binary.
 Needs root and Python 3.15.
 benches/README.md describes the trials.
 """
@@ -103,12 +103,12 @@ def run_side(options):
     print(f"{trial}, {voters} voters, {round_trip} ms, {options.side}: {result}", flush=True)
 
 
-def compare(trial, voters, round_trip):
+def run_sides(names, trial, voters, round_trip):
     directory = Path(tempfile.mkdtemp(prefix="baton-failover-"))
     isolated = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", sys.executable, *sys.argv]
     case = [f"--trials={trial}", f"--voters={voters}", f"--round-trips={round_trip}"]
     sides = []
-    for side in ("baseline", "detection"):
+    for side in names:
         (directory / side).mkdir()
         sides.append(subprocess.Popen([*isolated, *case, f"--side={side}", f"--directory={directory / side}"]))
     try:
@@ -124,7 +124,7 @@ def compare(trial, voters, round_trip):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=Path, help="the baton binary")
-    parser.add_argument("--baseline", type=Path, required=True, help="a 0.6.0 binary, which can omit the detection")
+    parser.add_argument("--baseline", type=Path, help="a 0.6.0 binary, which can omit the detection")
     parser.add_argument("--trials", nargs="+", choices=TRIALS, default=TRIALS)
     parser.add_argument("--voters", nargs="+", type=int, choices=[3, 5, 7], default=[3, 5])
     parser.add_argument("--round-trips", nargs="+", type=int, choices=TIMES, default=list(TIMES), help="in ms")
@@ -138,10 +138,11 @@ def main():
         return
     if os.geteuid() != 0:
         parser.error("network namespaces need root")
+    sides = ["baseline", "detection"] if options.baseline else ["detection"]
     for trial in options.trials:
         for voters in options.voters:
             for round_trip in options.round_trips:
-                directory = compare(trial, voters, round_trip)
+                directory = run_sides(sides, trial, voters, round_trip)
                 if options.keep:
                     print(f"homes and logs: {directory}", flush=True)
                 else:
