@@ -42,7 +42,10 @@ results=$(realpath -m "${CARGO_TARGET_DIR:-target}/year")
 if [ "$mode" = endurance ]; then
     export BATON_MINUTES=${BATON_MINUTES:-60} BATON_RESULTS=${BATON_RESULTS:-$results/endurance.csv}
     [[ $BATON_MINUTES =~ ^[1-9][0-9]{0,5}$ ]] || die "BATON_MINUTES must be a whole number from 1 to 999999"
-    command -v iptables >/dev/null || die "iptables is missing: install it, or add /usr/sbin to PATH"
+    [ "$(id -u)" = 0 ] || die "run this as root: it needs a firewall and a loop device"
+    for program in iptables mkfs.ext4; do
+        command -v "$program" >/dev/null || die "$program is missing: install it, or add /usr/sbin to PATH"
+    done
     # The ending reads the whole chain.
     BATON_PATIENCE=${BATON_PATIENCE:-$((90 + BATON_MINUTES))}
     mkdir -p "$(dirname "$BATON_RESULTS")"
@@ -81,11 +84,17 @@ if [ "$mode" = pairs ]; then
 fi
 find_porcupine
 [ -n "${BATON_BIN:-}" ] || scripts/cargo.sh ci build --bin baton
-private=()
-if [ "$mode" = endurance ]; then
-    # Its faults include a firewall, so it gets a network of its own. Nothing can be downloaded there.
-    scripts/cargo.sh ci test --test year --no-run
-    # shellcheck disable=SC2016  # the inner shell expands it
-    private=(unshare --map-root-user --net sh -ec 'ip link set lo up; exec "$@"' sh)
-fi
-"${private[@]}" scripts/cargo.sh ci test --test year -- --nocapture --include-ignored "$test" porcupine::
+run=(scripts/cargo.sh ci test --test year -- --nocapture --include-ignored "$test" porcupine::)
+[ "$mode" = endurance ] || exec "${run[@]}"
+
+# Its faults include a firewall, so it gets a network of its own. Nothing can be downloaded there.
+scripts/cargo.sh ci test --test year --no-run
+# All nodes share one disk, and each forecasts when it is full. On a disk of a usual size, they would warn.
+disk=$(mktemp -d)
+truncate --size 2T "$disk.img"
+mkfs.ext4 -q -m 0 -N 4000000 -E lazy_itable_init,lazy_journal_init "$disk.img"
+# shellcheck disable=SC2016  # the inner shell expands it
+TMPDIR=$disk unshare --mount --net sh -ec \
+    'ip link set lo up; mount -o loop,discard,noinit_itable "$TMPDIR.img" "$TMPDIR"; exec "$@"' sh "${run[@]}" ||
+    die "to see the kept files, run: mount -o loop $disk.img $disk"
+rm -r "$disk" "$disk.img"
