@@ -1,17 +1,42 @@
 # shellcheck shell=bash
-# Checks BN254, MODEXP and P-256, which run on mcl and AWS-LC. No other test has the packages' C and C++ compiler.
+# Checks the precompiles that run on mcl, AWS-LC and blst. No other test has the packages' C and C++ compiler.
 
 # Prints each hexadecimal number as 32 bytes.
 words() { printf '%64s' "$@" | tr ' ' 0; }
 
-precompile_returns() { # URL, description, address, input, output
+# Prints the output without `0x`, or the error.
+call_precompile() { # URL, address, input
     local request
-    request=$(jq --null-input --arg to "0x$(printf %040x "$3")" --arg input "0x$4" \
+    request=$(jq --null-input --arg to "0x$(printf %040x "$2")" --arg input "0x$3" \
         '{jsonrpc: "2.0", id: 1, method: "eth_call", params: [{$to, $input}, "latest"]}')
-    equal "$2" "$(curl -fsS --json "$request" "$1" | jq -r '.result // .error')" "0x$5"
+    curl -fsS --json "$request" "$1" | jq -r '.result[2:] // .error.message'
+}
+
+precompile_returns() { # URL, description, address, input, output
+    equal "$2" "$(call_precompile "$1" "$3" "$4")" "$5"
+}
+
+check_bls12_381() { # URL
+    # The generator of G1 and its negation. A coordinate has 64 bytes.
+    local x=17f1d3a73197d7942695638c4fa9ac0fc3688c4f9774b905a14e3a3f171bac586c55e83ff97a1aeffb3af00adb22c6bb g1 negated
+    g1=$(printf '%128s' "$x" 08b3f481e3aaa0f1a09e30ed741d8ae4fcf5e095d5d00af600db18cb2c04b3edd03cc744a2888ae40caa232946c5e7e1 | tr ' ' 0)
+    negated=$(printf '%128s' "$x" 114d1d6855d545a8aa7d76c8cf2e21f267816aef1db507c96655b9d5caac42364e6f38ba0ecb751bad54dcd6b939c2ca | tr ' ' 0)
+    local order=73eda753299d7d483339d80809a1d80553bda402fffe5bfeffffffff00000001 g2
+    precompile_returns "$1" "a BLS product" 0x0c "$g1${order%1}0" "$negated"
+    g2=$(call_precompile "$1" 0x11 "$(words 0 1 0 2)")
+    precompile_returns "$1" "BLS pairings that cancel" 0x0f "$g1$g2$negated$g2" "$(words 1)"
+    precompile_returns "$1" "a single BLS pairing" 0x0f "$g1$g2" "$(words 0)"
+
+    # KZG: the polynomial 1 has the compressed generator as its commitment, and infinity as every proof.
+    local commitment=9${x#1} proof hash=01cf478a431837728dcec3461f4f53b8749cdc4e03496dcaed459dea82b82eb8
+    proof=c$(printf %095d 0)
+    precompile_returns "$1" "a KZG proof" 0x0a "$hash$(words 5 1)$commitment$proof" "$(words 1000)$order"
+    [ "$(call_precompile "$1" 0x0a "$hash$(words 5 2)$commitment$proof")" != "$(words 1000)$order" ] || die "a wrong KZG proof passed"
 }
 
 check_precompiles() { # URL
+    check_bls12_381 "$1"
+
     # BN254: the generator of G1 is (1, 2). These are its negation, and the generator of G2.
     local negated g2
     negated=$(words 1 30644e72e131a029b85045b68181585d97816a916871ca8d3c208c16d87cfd45)
