@@ -29,9 +29,9 @@ log=$work/all
 
 tier=all with_peers=true
 case "$*" in
-    "" | --quick) tier=test with_peers=false && export BATON_SAMPLE=unpinned ;;
+    "" | --quick) tier=test with_peers=false && export BATON_SAMPLE=1 ;;
     --quick\ *) with_peers=false ;;
-    --ci) tier=ci && export BATON_SAMPLE=unpinned ;;
+    --ci) tier=ci && export BATON_SAMPLE=1 ;;
     --full*) unset BATON_SAMPLE ;;
 esac
 case ${1:-} in --quick | --ci | --full) shift ;; esac

@@ -106,16 +106,14 @@ pub fn is_sampling() -> bool {
     std::env::var_os("BATON_SAMPLE").is_some() && std::env::var_os("BATON_SEEDS").is_none()
 }
 
-/// Returns the seeds that `tests/seeds.txt` lists for `test`. With `BATON_SAMPLE=unpinned`, which `make test` sets, only
-/// the known failures are listed.
+/// Returns the seeds that `tests/seeds.txt` lists for `test`. If [`is_sampling`], only the known failures are listed.
 ///
 /// # Panics
 ///
 /// Panics if the list is malformed.
 #[must_use]
 pub fn listed(test: &str) -> Vec<u64> {
-    let is_unpinned = std::env::var_os("BATON_SAMPLE").is_some_and(|sample| sample == "unpinned");
-    if is_unpinned && !test.starts_with("known/") {
+    if is_sampling() && !test.starts_with("known/") {
         return vec![];
     }
     regressions(include_str!("../seeds.txt"), test)
