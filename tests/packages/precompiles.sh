@@ -31,7 +31,7 @@ check_bls12_381() { # URL
     local commitment=9${x#1} proof hash=01cf478a431837728dcec3461f4f53b8749cdc4e03496dcaed459dea82b82eb8
     proof=c$(printf %095d 0)
     precompile_returns "$1" "a KZG proof" 0x0a "$hash$(words 5 1)$commitment$proof" "$(words 1000)$order"
-    [ "$(call_precompile "$1" 0x0a "$hash$(words 5 2)$commitment$proof")" != "$(words 1000)$order" ] || die "a wrong KZG proof passed"
+    precompile_returns "$1" "a wrong KZG proof" 0x0a "$hash$(words 5 2)$commitment$proof" "precompile failed"
 }
 
 check_precompiles() { # URL
