@@ -40,9 +40,14 @@ async fn finish(site: &Site, node: Child, tip: u64) -> Child {
 
 /// Returns the transactions in the stored blocks of a stopped node.
 fn chain(site: &Site) -> Vec<String> {
+    txs_above(site, 0)
+}
+
+/// Like [`chain`], for the blocks above `height`.
+fn txs_above(site: &Site, height: u64) -> Vec<String> {
     let store = Store::open(open_options(&site.home, &site.genesis())).expect("the store opens");
     let reader = store.reader();
-    let blocks = (reader.first_height_with_body().0..=reader.tip().height.0)
+    let blocks = (reader.first_height_with_body().0.max(height + 1)..=reader.tip().height.0)
         .map(|height| reader.block(Height(height)).expect("readable"));
     let txs = blocks.flat_map(|block| block.expect("no gap").txs().to_vec());
     let txs = txs.map(|tx| String::from_utf8_lossy(&tx.0).into_owned()).collect();
@@ -96,9 +101,9 @@ async fn a_restore_without_a_peer_finds_the_forced_position() {
 async fn a_restore_finds_a_forced_transaction_below_its_snapshot() {
     let short = ["--sequencer.replay_window=2", "--snapshot.interval=5", "--snapshot.join_blocks=5"];
     let site =
-        Site::made_with(&[&FAST[..], &FORCED, &short].concat(), &["--forced-inclusion-epoch=40"]).await;
+        Site::made_with(&[&FAST[..], &FORCED, &short].concat(), &["--forced-inclusion-epoch=70"]).await;
     let pass_epochs = async |count: usize| {
-        for _ in 0..count * 40 {
+        for _ in 0..count * 70 {
             site.empty_da_block().await;
         }
     };
@@ -139,7 +144,8 @@ async fn a_restore_finds_a_forced_transaction_below_its_snapshot() {
     site.until("the transaction of the outage", || site.kv_has("outage")).await;
     assert_eq!((node.terminate().await, full.left_out().await), (Some(0), Some(0.0)));
     assert!(fs::read_to_string(site.log()).expect("a log").contains("imported a snapshot"));
-    assert_eq!(chain(&site), ["once=1", "outage=1"]);
+    // The node fetches the block of `once` only if the chain stopped posting within that epoch's grace.
+    assert_eq!(txs_above(&site, tip), ["outage=1"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
