@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
-use sim::process::{Child, Follower, Site};
+use sim::process::{Child, Follower, Site, baton};
 use sim::skip;
 use tokio::process::Command;
 
@@ -49,19 +49,19 @@ async fn ask_everything(probe: PathBuf) {
     let block = call(&site, "StoreService/GetBlock", &json!({"height": height.to_string()})).await;
     let hash = place["header_hash"].as_str().expect("an executed transaction has a block").to_owned();
     let key = format!("rhb/{height}/h");
-    // The state changes with every block, so the results are comparable only if no block arrives during the
-    // calls. Retry until that is the case.
-    let (state, printed) = loop {
-        let before = call(&site, "StoreService/GetState", &json!({})).await["state"].clone();
-        let mut asked = Command::new(&probe);
-        asked.arg(site.rpc_url()).args([&height.to_string(), &hash, &key]);
-        let output = asked.output().await.expect("the program runs");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        let printed: Value = serde_json::from_slice(&output.stdout).expect("it prints JSON");
-        if call(&site, "StoreService/GetState", &json!({})).await["state"] == before {
-            break (before, printed);
-        }
-    };
+    // The state changes with every block, so the results are comparable only in a pause.
+    let paused = Command::new(baton()).arg("pause").arg("--home").arg(site.home.root()).output().await;
+    assert!(paused.as_ref().is_ok_and(|paused| paused.status.success()), "{paused:?}");
+    site.until("every block on DA", || async {
+        site.status().await.is_some_and(|status| status["da"]["included"] == status["tip"]["height"])
+    })
+    .await;
+    let state = call(&site, "StoreService/GetState", &json!({})).await["state"].clone();
+    let mut asked = Command::new(&probe);
+    asked.arg(site.rpc_url()).args([&height.to_string(), &hash, &key]);
+    let output = asked.output().await.expect("the program runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let printed: Value = serde_json::from_slice(&output.stdout).expect("it prints JSON");
     assert_eq!(printed["block"], block);
     assert_eq!(printed["block by hash"], block);
     assert_eq!(printed["block"]["block"]["data"]["txs"], json!([BASE64_STANDARD.encode("a=1")]));
@@ -70,10 +70,6 @@ async fn ask_everything(probe: PathBuf) {
         assert_eq!(printed["state"][field], state[field], "{field}");
     }
     let last = json!({"height": state["lastBlockHeight"]});
-    site.until("the signature of that block", || async {
-        site.store_service("GetBlock", &last).await["block"].is_object()
-    })
-    .await;
     let last = site.store_service("GetBlock", &last).await;
     let time = last["block"]["header"]["header"]["time"].as_str().expect("nanoseconds");
     assert_eq!(Some(&*printed["state"]["lastBlockSeconds"].to_string()), time.get(..time.len() - 9));
