@@ -6,8 +6,9 @@
 # DIRECTORY holds cargo's messages, `build.json`, and receives the logs. The second argument is the highest tier of
 # tests/tiers.txt that runs. Arguments of the tests select among all tests instead.
 #
-# Tests of processes mostly wait, so many run at once, beside the unit tests. Those in tests/quiet.txt follow one at a
-# time. The tests in virtual time only compute, so they take the CPU time that the others leave.
+# Tests of processes mostly wait, so many run at once. They follow the unit tests, because their nodes make blocks
+# however busy the machine is, and can starve other tests. Those in tests/quiet.txt come last, one at a time. The tests
+# in virtual time only compute, so they take the CPU time that the others leave.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -80,7 +81,8 @@ else
 fi
 
 in_real_time() {
-    RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc) < 12 ? 2 * $(nproc) : 12))} run busy 0 >&3 | run units 0
+    run units 0
+    RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc) < 12 ? 2 * $(nproc) : 12))} run busy 0
     RUST_TEST_THREADS=1 run quiet 0
     if [ "$tier" != test ] && ((${#arguments[@]} == 0)); then
         logged doc "doc tests" scripts/cargo.sh ci test --doc --no-fail-fast
